@@ -16,13 +16,14 @@ import msgspec
 from edge.observation import Observation, alternate_key
 from gateway.formats.values import times_in
 from gateway.readings import decode_reading, whole_value
-from gateway.validation import EVENT_S_MAX, UNNUMBERED, Limits, validation_error
+from gateway.validation import EVENT_S_MAX, PAYLOAD_LIMIT_MAX, UNNUMBERED, Limits, validation_error
 from underlay.data.meaning import key_of, plain_names
 from underlay.messages import Message
 
 READINGS_MAX = 2000
 """Per request."""
-_LIMITS = Limits(future_s_max=inf)
+LIMITS = msgspec.structs.replace(Limits.for_payloads(PAYLOAD_LIMIT_MAX), future_s_max=inf)
+"""An import takes whatever any service can export."""
 
 
 class Imported(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -104,4 +105,4 @@ def storage_problem(observation: Observation) -> str:
     """Why the store cannot hold an observation, or an empty string."""
     if not 0.0 <= observation.t_event <= EVENT_S_MAX:
         return "its time is outside the years 1970 to 2286, which the store can hold"
-    return validation_error(observation, len(observation.payload), 0.0, _LIMITS)
+    return validation_error(observation, len(observation.payload), 0.0, LIMITS)

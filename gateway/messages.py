@@ -158,7 +158,11 @@ class IgnoredTopics(Question, frozen=True, array_like=True, tag=True):
     """A tuple of `IgnoredTopic`."""
 
 
-MergedQuestion = Devices | RouteStates | DestinationStates | DeadLetters | IgnoredTopics
+class Clocks(Question, frozen=True, array_like=True, tag=True):
+    """A `ClockState` for each gateway that answers."""
+
+
+MergedQuestion = Devices | RouteStates | DestinationStates | DeadLetters | IgnoredTopics | Clocks
 """Queries whose results are merged across peer gateways."""
 AnyQuestion = MergedQuestion | TimeRange | Fetch | StorageState | Readiness | HealthCheck
 
@@ -338,6 +342,22 @@ class HealthState(msgspec.Struct, frozen=True):
     """None without MQTT."""
     disk_free_bytes: int | None
     """On the gateway's disk, after its reserve. None if unknown."""
+
+
+class ClockStep(msgspec.Struct, frozen=True, array_like=True):
+    """A clock showed the Unix times from `first_s` to `last_s`, and was then set forward by `step_s`."""
+
+    first_s: float
+    last_s: float
+    step_s: float
+
+
+class ClockState(msgspec.Struct, frozen=True):
+    """A gateway's clock, for `gateway.retention.clocks`."""
+
+    name: str
+    unix_s: float
+    steps: tuple[ClockStep, ...] = ()
 
 
 class IgnoredTopic(msgspec.Struct, frozen=True):

@@ -45,6 +45,7 @@ from gateway.ingest_log import IngestLog
 from gateway.messages import (
     NODE,
     Ask,
+    Clocks,
     DeadLetter,
     Decision,
     HandedOn,
@@ -60,8 +61,9 @@ from gateway.messages import (
 from gateway.queries import QueryHandler
 from gateway.recovery import RECOVER, Recovery
 from gateway.registry import Registry
+from gateway.retention.clocks import ClockHistory
 from gateway.retention.limits import Retention
-from gateway.retention.sweeper import SWEEP, Sweeper
+from gateway.retention.sweeper import SWEEP, OnClocks, Sweeper
 from gateway.store_monitor import StoreMonitor
 from gateway.times import gateway_time, on_gateway_clock
 from gateway.validation import Limits, validation_error
@@ -129,7 +131,8 @@ class Gateway(Node):
         if self._config.keep_dead_letters:
             to_store += (self._table.dead_letter,)
         stored = Spool(batched, STORE, to_store)
-        self._sweeper = Sweeper(self._config.retention, self._client)
+        self._clock = ClockHistory()
+        self._sweeper = Sweeper(self._config.retention, self._client, self._read_clocks)
         self._tier = StoreDestination(self._client, self._sweeper.recorder, self._on_stored)
         self._writers = {STORE: self._writer(STORE, STORE, self._tier.write, stored, writes_max)}
         for name, destination in self._config.routing.destination.items():
@@ -165,6 +168,7 @@ class Gateway(Node):
             self._counters,
             self._monitor,
             self._log,
+            self._clock,
             self._config.peers,
         )
         self._parts = PartAssembler()
@@ -177,6 +181,7 @@ class Gateway(Node):
         for writer in self._writers.values():
             writer.spool.load(ctx.store, ctx.now)
         self._adopt_orphans(ctx)
+        self._clock.on_start(ctx)
         self._sweeper.on_start(ctx)
         self._destinations.on_start(ctx)
         self._pump(ctx)
@@ -250,6 +255,16 @@ class Gateway(Node):
         self._queries.peers.on_peer_down(ctx, peer)
         if not self._destinations.on_peer_down(ctx, peer):
             self._client.on_peer_down(ctx, peer)
+
+    def _read_clocks(self, ctx: Context, then: OnClocks) -> None:
+        """A service trusts no clock unless at least half of its gateways answer."""
+        if not self._config.follow_store:
+            then(ctx, (self._clock.state(ctx),))
+            return
+        needed = (len(self._config.peers) + 2) // 2
+        self._queries.peers.ask(
+            ctx, Clocks(), lambda ctx, clocks: then(ctx, clocks if len(clocks) >= needed else ())
+        )
 
     # -- ingest
 

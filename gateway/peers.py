@@ -14,6 +14,8 @@ import msgspec
 
 from gateway.messages import (
     NODE,
+    Clocks,
+    ClockState,
     DeadLetter,
     DeadLetters,
     DestinationState,
@@ -149,6 +151,8 @@ def merge(question: MergedQuestion, parts: Iterable[Sequence[Any]]) -> Rows:
             (letter for part in parts for letter in part), key=lambda letter: letter.at, reverse=True
         )
         return tuple(letters[: question.limit])
+    if isinstance(question, Clocks):
+        return tuple(clock for part in parts for clock in part)
     same: dict[str, list[Any]] = {}
     for part in parts:
         for row in part:
@@ -196,6 +200,7 @@ _ROW: dict[type[Any], type[Any]] = {
     RouteStates: RouteState,
     DestinationStates: DestinationState,
     DeadLetters: DeadLetter,
+    Clocks: ClockState,
     IgnoredTopics: IgnoredTopic,
 }
 _JOIN: dict[type[Any], Callable[[Any, Any], Any]] = {

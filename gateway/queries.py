@@ -19,6 +19,7 @@ from gateway.large_observations import Manifest
 from gateway.messages import (
     Answer,
     Ask,
+    Clocks,
     DeadLetters,
     DestinationState,
     DestinationStates,
@@ -38,6 +39,7 @@ from gateway.messages import (
 )
 from gateway.peers import Peers
 from gateway.registry import Registry
+from gateway.retention.clocks import ClockHistory
 from gateway.store_monitor import StoreMonitor
 from gateway.store_reader import DEADLINE_S, StoreReader, problem_of
 from kv.client import Client, Reply
@@ -64,6 +66,7 @@ class QueryHandler:
         counters: Mapping[str, Counts],
         monitor: StoreMonitor,
         log: IngestLog,
+        clock: ClockHistory,
         peers: Sequence[str] = (),
     ) -> None:
         self._client = client
@@ -75,6 +78,7 @@ class QueryHandler:
         self._counters = counters
         self._monitor = monitor
         self._log = log
+        self._clock = clock
         self.brokers: dict[Address, BrokerState] = {}
         """The last report of each local node that subscribes to a broker."""
         self.peers = Peers(peers, self._own)
@@ -114,6 +118,8 @@ class QueryHandler:
                 return tuple(_destination(writer, ctx) for writer in self._writers.values())
             case DeadLetters(limit):
                 return self._dead.newest(ctx.store, limit)
+            case Clocks():
+                return (self._clock.state(ctx),)
             case IgnoredTopics():
                 return self._log.ignored_topics()
 

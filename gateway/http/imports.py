@@ -9,9 +9,8 @@ from fastapi import FastAPI, Request, Response
 
 from gateway.http.body_reader import BodyReader
 from gateway.http.errors import Problem, json_response
-from gateway.http.ingest import BODY_BYTES_MAX
 from gateway.http.node_client import NodeClient
-from gateway.imported import READINGS_MAX, Imported, storage_problem
+from gateway.imported import LIMITS, READINGS_MAX, Imported, storage_problem
 
 _decoder = msgspec.msgpack.Decoder(Annotated[tuple[Imported, ...], msgspec.Meta(max_length=READINGS_MAX)])
 
@@ -20,7 +19,7 @@ def add_imports(app: FastAPI, node: NodeClient, bodies: BodyReader) -> None:
     """Register the endpoints."""
 
     async def handle(request: Request, *, measure: bool) -> Response:
-        async with bodies.read(request, BODY_BYTES_MAX) as body:
+        async with bodies.read(request, LIMITS.message_bytes_max) as body:
             try:
                 readings = _decoder.decode(body)
             except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:

@@ -18,10 +18,9 @@ from gateway.formats.source import Source
 from gateway.http.body_reader import BodyReader
 from gateway.http.errors import Problem, json_response
 from gateway.http.node_client import NodeClient, NodeUnavailable
-from gateway.validation import BATCH_BYTES_MAX, Limits, size_error
+from gateway.validation import Limits, size_error
 from underlay.kernel.dilation import unix_s
 
-BODY_BYTES_MAX = BATCH_BYTES_MAX
 _ALIASES = {"application/x-msgpack": MSGPACK, "application/vnd.msgpack": MSGPACK}
 
 

@@ -17,6 +17,7 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from typing import NamedTuple
 
+from gateway.retention.clocks import cutoff_s
 from gateway.retention.pages import (
     CHUNKS,
     DEAD_LETTERS,
@@ -220,7 +221,7 @@ def _unfinished_chunks(slot: SlotAccess, listing: Listing) -> Script[int]:
                 row.chunk_prefix, end_of(row.chunk_prefix), revision=listing.revision
             )
             count += len(chunks.sizes)
-            if row.stored_s + ABANDONED_S < slot.sweep.unix_s:
+            if row.stored_s < cutoff_s(slot.sweep.clocks, ABANDONED_S):
                 yield from slot.delete_unused_chunks(row)
     return count
 

@@ -12,6 +12,7 @@ import heapq
 from collections import deque
 from collections.abc import Callable
 
+from gateway.retention import clocks
 from gateway.retention.census import Series
 from gateway.retention.limits import Retention
 from gateway.retention.pages import Row
@@ -28,7 +29,7 @@ _BUFFERED_ROWS = 100_000
 def enforce(retention: Retention, all_series: list[Series]) -> Script[None]:
     """Delete what exceeds the limits, and update the spans."""
     for series in all_series:
-        yield from _expire(series, series.slot.sweep.unix_s - retention.keep_s(series.kind))
+        yield from _expire(series, clocks.cutoff_s(series.slot.sweep.clocks, retention.keep_s(series.kind)))
     readings = [series for series in all_series if not series.is_dead_letters]
     for kind, limits in retention.kinds.items():
         yield from _shrink([series for series in readings if series.kind == kind], limits.keep_bytes)

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from gateway.messages import ClockState
 from gateway.retention.pages import PREFIX, Page, Row, decode_rows, encode_pages, end_of, series_of
 from gateway.store_script import CommandFailed, Script
 from kv.operations import Command
@@ -36,6 +37,8 @@ class Sweep:
     unix_s: float
     """Its start."""
     rng: Random
+    clocks: Sequence[ClockState]
+    """They decide what is old. Without any, nothing expires."""
     full_groups: set[str] = field(default_factory=set)
     """The groups that have refused a write for lack of space."""
     listed_keys: int = 0

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from math import inf
 from typing import TypeVar
 
 from gateway.events import Expired
-from gateway.messages import Answer
+from gateway.messages import Answer, ClockState
 from gateway.retention import ledger
 from gateway.retention.census import Census, Series, reading_bytes
+from gateway.retention.clocks import cutoff_s
 from gateway.retention.eviction import enforce
 from gateway.retention.limits import Retention
 from gateway.retention.pages import encode_pages
@@ -30,6 +31,7 @@ PAUSE_S_MAX = 30.0
 _TRY_S = 4.0
 
 T = TypeVar("T")
+OnClocks = Callable[[Context, Sequence[ClockState]], None]
 _Asker = tuple[Address, int]
 """The sender and token of an `AskBudgets`."""
 
@@ -37,7 +39,10 @@ _Asker = tuple[Address, int]
 class Sweeper:
     """One gateway's retention. It runs one sweep at a time."""
 
-    def __init__(self, retention: Retention, client: Client[Context]) -> None:
+    def __init__(
+        self, retention: Retention, client: Client[Context], read_clocks: Callable[[Context, OnClocks], None]
+    ) -> None:
+        self._read_clocks = read_clocks
         self.recorder = Recorder(enabled=retention.enabled)
         self._retention = retention
         self._client = client
@@ -78,20 +83,20 @@ class Sweeper:
         if records:
             self._run(ctx, _set_all(encode_pages(rows, ctx.rng)), partial(self._on_moved, records))
         else:
-            self._begin(ctx)
+            self._read_clocks(ctx, self._begin)
 
     def _on_moved(self, records: list[bytes], ctx: Context, moved: bool | None) -> None:
         if not moved:  # the disks may be full, and only a sweep can change that
-            self._begin(ctx)
+            self._read_clocks(ctx, self._begin)
             return
         for key in records:
             ctx.store.delete(key)
         ctx.set_timer(SWEEP, 0.0)
 
-    def _begin(self, ctx: Context) -> None:
+    def _begin(self, ctx: Context, clocks: Sequence[ClockState]) -> None:
         asking, self._asking = self._asking, []
         self._wanted = False
-        sweep = Sweep(ctx.unix_now, ctx.rng)
+        sweep = Sweep(ctx.unix_now, ctx.rng, clocks)
         script = count_and_delete(self._census, self._retention, sweep)
         self._run(ctx, script, partial(self._on_swept, sweep, asking))
 
@@ -110,14 +115,14 @@ class Sweeper:
         elif left is None or self._wanted:
             self._schedule(ctx, INTERVAL_S)
         else:
-            self._schedule(ctx, min(IDLE_S, self._next_expiry_s(left) - ctx.unix_now))
+            self._schedule(ctx, min(IDLE_S, self._next_expiry_s(sweep, left) - ctx.unix_now))
 
-    def _next_expiry_s(self, all_series: list[Series]) -> float:
-        expiry_s = inf
+    def _next_expiry_s(self, sweep: Sweep, all_series: list[Series]) -> float:
+        left_s = inf
         for series in all_series:
             stored_s = min((span.earliest_stored_s for span in series.spans), default=inf)
-            expiry_s = min(expiry_s, stored_s + self._retention.keep_s(series.kind))
-        return expiry_s
+            left_s = min(left_s, stored_s - cutoff_s(sweep.clocks, self._retention.keep_s(series.kind)))
+        return sweep.unix_s + left_s
 
     def _schedule(self, ctx: Context, delay_s: float) -> None:
         self._due_s = max(ctx.now, ctx.now + delay_s, self._not_before_s)

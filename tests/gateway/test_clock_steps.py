@@ -8,6 +8,7 @@ import pytest
 from gateway.formats.decoder import Decoder
 from gateway.messages import NODE, Ask, Devices, Offered
 from gateway.node import Gateway, GatewayConfig
+from gateway.retention.limits import Retention
 from kv.tiers import tier
 from tests.gateway.scene import HOSTS, WIRE, Endpoint, Execute, StoreClient, ToGateway, client_of
 from underlay.clock import DeviceClock
@@ -25,11 +26,11 @@ AHEAD_S = 150.0
 class Service:
     """The device `pond` sends to the gateway `a`. The gateway `b` learns of it from `a` and the store."""
 
-    def __init__(self, clock_error_s=0.0):
+    def __init__(self, clock_error_s=0.0, **settings):
         store = tier("paxos", HOSTS)
         nodes = store.nodes() | {"client": (NodePlan("client", partial(StoreClient, store), 7002),)}
         for name, peer in ("ab", "ba"):
-            config = GatewayConfig(peers=(peer,), durable_registry=True, follow_store=True)
+            config = GatewayConfig(peers=(peer,), durable_registry=True, follow_store=True, **settings)
             gateway = NodePlan(NODE, partial(Gateway, partial(client_of, store), config), 7000)
             nodes[name] = (gateway, NodePlan("endpoint", Endpoint, 7003))
         clock = DeviceClock(start_s=START_S + clock_error_s)
@@ -170,3 +171,21 @@ def test_a_deleted_reading_is_no_longer_the_latest():
     assert service.latest() == []
     service.restart()
     assert service.latest() == []
+
+
+@pytest.mark.parametrize("case", ["corrected after storing", "the sweeper is ahead", "the writer is behind"])
+def test_a_wrong_clock_does_not_shorten_retention(case):
+    error_s = 0.0 if case == "the sweeper is ahead" else -DAYS_3
+    service = Service(error_s, retention=Retention(keep_days=60 / 86_400))
+    if case != "corrected after storing":
+        service.world.apply(SkewClock("b", offset_s=DAYS_3))
+        for verb in (Crash, LoseDisk, Restart):  # It does not know of the step.
+            service.world.apply(verb("b"))
+    service.send(1)
+    if case == "corrected after storing":
+        service.set_clocks()
+        service.run(15.0)
+        service.restart()
+    service.run(65.0)
+    (expired,) = (record for record in service.world.records() if record["event"] == "expired")
+    assert 60 <= START_S + expired["t"] - service.sent_s <= 72

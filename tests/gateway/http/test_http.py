@@ -24,11 +24,11 @@ from jsonschema import ValidationError
 
 from edge.observation import Observation, ObservationId
 from gateway.http.app import make_app
-from gateway.http.ingest import BODY_BYTES_MAX
 from gateway.http.job_client import JobClient
 from gateway.http.network import WATCHERS_MAX
 from gateway.http.node_client import NodeClient
 from gateway.http.supervisor_client import NetworkInfo, SupervisorClient
+from gateway.validation import BATCH_BYTES_MAX
 from tests.gateway.http.contract import Contract
 from tests.gateway.http.hosting import Cluster, document, running
 from tests.waiting import until
@@ -134,7 +134,7 @@ def test_compressed_bodies(client):
     assert outcomes(post(gzip.compress(body[:9]) + gzip.compress(body[9:]))) == ["duplicate"]
     assert outcomes(post(zlib.compress(body), "deflate")) == ["duplicate"]
     assert post(gzip.compress(body)[:-4]).status_code == post(b"{}").status_code == 400
-    assert post(gzip.compress(b" " * (BODY_BYTES_MAX + 1))).status_code == 413
+    assert post(gzip.compress(b" " * (BATCH_BYTES_MAX + 1))).status_code == 413
     assert post(b"{}", "br").status_code == 415
 
 
@@ -196,7 +196,7 @@ def test_invalid_observations_become_dead_letters(client: httpx.Client) -> None:
         (b"\x92\x92\xa1a", "application/msgpack", 400, "problem"),
         (json.dumps([document(n) for n in range(1001)]).encode(), "application/json", 400, "1000"),
         (b"x", "text/plain", 415, "application/json"),
-        (b" " * (BODY_BYTES_MAX + 1), "application/json", 413, "bytes"),
+        (b" " * (BATCH_BYTES_MAX + 1), "application/json", 413, "bytes"),
     ],
 )
 def test_a_body_that_is_no_observation_is_told_why(
@@ -210,7 +210,7 @@ def test_a_body_that_is_no_observation_is_told_why(
 
 
 def test_a_body_without_a_length_is_bounded_too(client: httpx.Client) -> None:
-    pieces = (b" " * 65536 for _ in range(BODY_BYTES_MAX // 65536 + 2))
+    pieces = (b" " * 65536 for _ in range(BATCH_BYTES_MAX // 65536 + 2))
     assert client.post("/api/v1/observations", content=pieces).status_code == 413
 
 

@@ -9,6 +9,7 @@ import pytest
 
 from edge.observation import DEAD_LETTERS
 from gateway.large_observations import Manifest
+from gateway.messages import ClockState
 from gateway.retention import census, eviction, pages, rebuilding, spans
 from gateway.retention.census import Census
 from gateway.retention.limits import KindLimits, Retention
@@ -72,7 +73,7 @@ class Store:
 
     def _steps(self, gateway, retention, crash_ratio, sweeps):
         for attempt in range(100):
-            sweeps.append(Sweep(self.unix_now, self.rng))
+            sweeps.append(Sweep(self.unix_now, self.rng, [ClockState("sink", self.unix_now)]))
             script = count_and_delete(self.censuses[gateway], retention, sweeps[-1])
             try:
                 command, _ = next(script)

@@ -23,7 +23,7 @@ OnBadRow = Callable[[int, str], None]
 _UNDECODED = re.compile("[\udc80-\udcff]")
 
 # A gateway's export has whole photographs in cells, and the default limit is 128 KiB.
-csv.field_size_limit(max(csv.field_size_limit(), 1 << 26))
+csv.field_size_limit(max(csv.field_size_limit(), 1 << 27))
 
 
 class Reading(NamedTuple):

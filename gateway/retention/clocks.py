@@ -1,0 +1,68 @@
+"""Keeps a wrong clock from deleting data early.
+
+An age is the difference between two clock readings: the writer's then, and the sweeper's now. So a sweep asks
+the other gateways for their time, and uses the earliest. That covers a sweeper that is ahead, and a writer
+that is still behind.
+
+A writer may also have been corrected since. A Raspberry Pi that was off for the winter starts with a date in
+autumn, stores its broker's backlog, and then learns the time. That backlog would be months old at once. So
+each gateway remembers the dates that it used before a step forward, and those expire later by the step.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from math import inf
+
+import msgspec
+
+from gateway.messages import ClockState, ClockStep
+from gateway.times import SKEW_S_MAX
+from underlay.node import Context
+
+STEPS_MAX = 500
+_STEPS = b"n:clock-steps"
+
+
+class ClockHistory:
+    """Notices when this machine's clock is set forward, and keeps those steps on the gateway's disk."""
+
+    def __init__(self) -> None:
+        self._steps: list[ClockStep] = []
+        self._offset_s = 0.0
+        self._steady_since_s = 0.0
+
+    def on_start(self, ctx: Context) -> None:
+        if saved := ctx.store.get(_STEPS):
+            self._steps = msgspec.msgpack.decode(saved, type=list[ClockStep])
+        self._offset_s, self._steady_since_s = ctx.unix_now - ctx.now, ctx.now
+
+    def state(self, ctx: Context) -> ClockState:
+        """Read the clock, and record a step if there was one."""
+        unix_s = ctx.unix_now
+        step_s = unix_s - ctx.now - self._offset_s
+        if step_s > SKEW_S_MAX:
+            first_s = self._steady_since_s + self._offset_s - SKEW_S_MAX
+            self._steps.append(ClockStep(first_s=first_s, last_s=unix_s - step_s + 1, step_s=step_s))
+            del self._steps[:-STEPS_MAX]
+            ctx.store.put(_STEPS, msgspec.msgpack.encode(self._steps))
+        if abs(step_s) > SKEW_S_MAX:
+            self._offset_s, self._steady_since_s = unix_s - ctx.now, ctx.now
+        return ClockState(ctx.device, unix_s, tuple(self._steps))
+
+
+def cutoff_s(clocks: Sequence[ClockState], keep_s: float) -> float:
+    """The latest time of storing that is at least `keep_s` ago by all of these clocks.
+
+    >>> corrected = ClockState("a", 1100.0, (ClockStep(first_s=0.0, last_s=50.0, step_s=1000.0),))
+    >>> [cutoff_s([corrected], keep_s) for keep_s in (500, 80, 10)]
+    [0.0, 20.0, 1090.0]
+    """
+    plain_s = min((clock.unix_s for clock in clocks), default=-inf) - keep_s
+    safe_s = plain_s
+    for clock in clocks:
+        for step in clock.steps:
+            on_old_clock_s = plain_s - step.step_s
+            if on_old_clock_s < step.last_s:
+                safe_s = min(safe_s, max(step.first_s, on_old_clock_s))
+    return safe_s
