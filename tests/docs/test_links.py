@@ -49,6 +49,8 @@ def test_links_resolve(page):
 @pytest.mark.parametrize("page", PAGES)
 def test_source_paths_exist(page):
     paths = [span for span in code_spans(page) if re.fullmatch(rf"({'|'.join(FOLDERS)})/[\w./-]*", span)]
+    topic = re.compile(r"birdhouse(/[\w-]+){2,}")  # An MQTT topic starts like the package's folder.
+    paths = [path for path in paths if not topic.fullmatch(path)]
     assert [path for path in paths if not (ROOT / path).exists()] == []
 
 
