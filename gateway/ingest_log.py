@@ -1,4 +1,4 @@
-"""Tells the owner about input that did not become a reading: in the log, and as counts of unread topics."""
+"""Tells the owner about data that is not among the readings: refused, invalid, ignored or deleted."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from contextlib import suppress
 from gateway.messages import IgnoredTopic
 from underlay.hosting.notices import NoticeLimit
 from underlay.node import Context
+from underlay.wording import counted
 
 TOPICS_MAX = 200
 OTHER_TOPICS = "#"
@@ -25,6 +26,8 @@ class IngestLog:
         self._enabled = enabled
         # Each kind of line has a limit of its own, so that a chatty device cannot hide a full disk.
         self._refusals, self._letters, self._topics = NoticeLimit(), NoticeLimit(), NoticeLimit()
+        self._deletions = NoticeLimit()
+        self._unreported: Counter[str] = Counter()
         self._ignored: Counter[str] = Counter()
 
     def refused(self, ctx: Context, endpoint: str, sender: str, reason: str) -> None:
@@ -44,14 +47,25 @@ class IngestLog:
                 topic = OTHER_TOPICS
         self._ignored[topic] += count
 
+    def deleted(self, ctx: Context, counts: Counter[str]) -> None:
+        """Call after each sweep, with its deletions by kind. They add up between two lines."""
+        self._unreported += counts
+        for kind in list(self._unreported):
+            if self._deletions.admits(kind, ctx.now):
+                count = self._unreported.pop(kind)
+                self._print(f"retention: deleted {counted(count, 'observation')} of the kind {kind}")
+
     def ignored_topics(self) -> tuple[IgnoredTopic, ...]:
         return tuple(IgnoredTopic(topic, count) for topic, count in self._ignored.items())
 
     def _write(self, ctx: Context, limit: NoticeLimit, action: str, sender: str, reason: str) -> None:
         reason = reason[:_TEXT_MAX]
-        if not self._enabled or not limit.admits(action + _DETAILS.sub("", reason), ctx.now):
+        if self._enabled and limit.admits(action + _DETAILS.sub("", reason), ctx.now):
+            self._print(f"{action} {sender[:_TEXT_MAX]}: {reason}")
+
+    def _print(self, line: str) -> None:
+        if not self._enabled:
             return
-        line = f"{action} {sender[:_TEXT_MAX]}: {reason}"
         if not line.isprintable():
             line = repr(line)
         with suppress(OSError):  # The log may be on a full disk.

@@ -16,6 +16,7 @@ import msgspec
 from edge.events import Stored
 from edge.observation import DEAD_LETTERS, Arrived, Observation, Observed
 from edge.sink import BrokerState, Busy, Kept, Unreadable
+from gateway.admission import Admitter
 from gateway.audit import AUDIT, Audit
 from gateway.backoff import Backoff
 from gateway.dead_letters import DeadLetterRouter
@@ -23,20 +24,16 @@ from gateway.delivery.confirmation import CHECK, Admission, Confirmations, Inges
 from gateway.delivery.destinations.dispatch import LANES, Destinations, bounds_of, paced
 from gateway.delivery.destinations.parts import NextPart, Part, PartAssembler
 from gateway.delivery.destinations.store import StoreDestination
-from gateway.delivery.destinations.upstream import HOPS_MAX, TIMEOUT_S
+from gateway.delivery.destinations.upstream import TIMEOUT_S
 from gateway.delivery.device_queue import Entry
 from gateway.delivery.routing.config import Routing
-from gateway.delivery.routing.routes import DEAD_LETTER, DROP, STORE, Counts, Route
+from gateway.delivery.routing.routes import DEAD_LETTER, STORE, Counts
 from gateway.delivery.routing.targets import type_of
-from gateway.delivery.spool import END, PREFIX, Bounds, Refusal, Spool
+from gateway.delivery.spool import END, PREFIX, Bounds, Spool
 from gateway.delivery.undated import SharedDates
 from gateway.delivery.writer import Write, Writer
-from gateway.duplicates import Duplicates
 from gateway.events import (
     DestinationWritten,
-    DroppedOldest,
-    RoutedElsewhere,
-    Spooled,
     SpoolFull,
 )
 from gateway.import_writer import ImportWriter
@@ -56,23 +53,20 @@ from gateway.messages import (
     Offered,
     Refused,
     Told,
-    Undated,
 )
 from gateway.queries import QueryHandler
 from gateway.recovery import RECOVER, Recovery
 from gateway.registry import Registry
 from gateway.retention.clocks import ClockHistory
-from gateway.retention.limits import Retention
+from gateway.retention.limits import LETTERS_MIN, Retention
 from gateway.retention.sweeper import SWEEP, OnClocks, Sweeper
 from gateway.store_monitor import StoreMonitor
-from gateway.times import gateway_time, on_gateway_clock
-from gateway.validation import Limits, validation_error
+from gateway.times import gateway_time
+from gateway.validation import Limits
 from kv.client import Client
 from kv.messages import CLIENT_MESSAGES
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer
-
-_REUSED = "this sequence number was used before: the device restarted, or two devices share its name"
 
 
 class GatewayConfig(msgspec.Struct, frozen=True):
@@ -132,7 +126,11 @@ class Gateway(Node):
             to_store += (self._table.dead_letter,)
         stored = Spool(batched, STORE, to_store)
         self._clock = ClockHistory()
-        self._sweeper = Sweeper(self._config.retention, self._client, self._read_clocks)
+        self._log = IngestLog(enabled=self._config.keep_dead_letters)
+        retention = msgspec.structs.replace(
+            self._config.retention, dead_letter_bytes_min=LETTERS_MIN * self._config.limits.message_bytes_max
+        )
+        self._sweeper = Sweeper(retention, self._client, self._read_clocks, self._log)
         self._tier = StoreDestination(self._client, self._sweeper.recorder, self._on_stored)
         self._writers = {STORE: self._writer(STORE, STORE, self._tier.write, stored, writes_max)}
         for name, destination in self._config.routing.destination.items():
@@ -150,14 +148,23 @@ class Gateway(Node):
         self._confirmations = Confirmations(
             stored, SharedDates(self._client, self._pump), self._monitor.outage, self._config.peers
         )
-        self._duplicates = Duplicates()
-        self._log = IngestLog(enabled=self._config.keep_dead_letters)
         self._dead = DeadLetterRouter(
             routing.dead_letter,
             self._writers,
             self._counters[DEAD_LETTER],
             self._log,
             whole=self._config.keep_dead_letters,
+        )
+        self._admitter = Admitter(
+            self._config.limits,
+            self._table,
+            self._writers,
+            self._counters,
+            self._registry,
+            self._dead,
+            self._on_abandoned,
+            acknowledge_stored=self._config.acknowledge_stored,
+            audited=self._config.read_back_at_s is not None,
         )
         self._queries = QueryHandler(
             self._client,
@@ -204,7 +211,7 @@ class Gateway(Node):
                     ctx,
                     endpoint,
                     observations,
-                    lambda ctx, each: self._ingest(ctx, endpoint, each),
+                    lambda ctx, each: self._admitter.admit(ctx, endpoint, each),
                     lambda ctx, decisions: ctx.when_durable(_Safe(sender, Judged(token, decisions))),
                 )
                 self._pump(ctx)
@@ -279,7 +286,7 @@ class Gateway(Node):
         def ingest(ctx: Context, observation: Observation) -> Admission:
             must_keep = self._config.acknowledge_stored or self._config.keep_dead_letters
             may_drop = Arrived.of(message).may_drop_surplus and not must_keep
-            return self._ingest(ctx, endpoint, observation, may_drop_surplus=may_drop)
+            return self._admitter.admit(ctx, endpoint, observation, may_drop_surplus=may_drop)
 
         def respond(ctx: Context, decisions: tuple[Decision, ...]) -> None:
             nonlocal refused
@@ -310,7 +317,7 @@ class Gateway(Node):
             nonlocal last
             if last and last.outcome == "busy":
                 return Admission(msgspec.structs.replace(last, id=str(observation.id)))
-            admission = self._ingest(ctx, NODE, observation, message.hops)
+            admission = self._admitter.admit(ctx, NODE, observation, message.hops)
             last = admission.decision
             return admission
 
@@ -362,103 +369,6 @@ class Gateway(Node):
             self._confirmations.submit(ctx, observations, ingest, log_and_respond)
         else:
             log_and_respond(ctx, tuple(ingest(ctx, each).decision for each in observations))
-
-    def _ingest(
-        self,
-        ctx: Context,
-        endpoint: str,
-        observation: Observation,
-        hops: int = 0,
-        *,
-        may_drop_surplus: bool = False,
-    ) -> Admission:
-        """Decide on one observation, and spool it or record a dead letter.
-
-        Args:
-            hops: the number of gateways it has passed.
-            may_drop_surplus: a refusal would block other devices, so a flood's surplus is dead-lettered.
-        """
-        id_, device, data = str(observation.id), observation.id.device, observation.encode()
-        now = ctx.now
-        made_s = on_gateway_clock(observation.t_gen, now, ctx.unix_now)
-        problem = validation_error(
-            msgspec.structs.replace(observation, t_gen=made_s), len(data), now, self._config.limits
-        )
-        if not problem and hops > HOPS_MAX:
-            problem = f"forwarded through {hops} gateways: their routes form a loop"
-        if problem:
-            return self._reject(ctx, endpoint, observation, problem)
-        fingerprint, undated = observation.fingerprint(), isinstance(observation, Undated)
-        waiting = any(each.spool.holds(fingerprint) for each in self._writers.values())
-        is_retry = waiting or self._duplicates.has(observation, fingerprint, undated=undated)
-        routes = self._table.match(observation, len(data), now - made_s)
-        if is_retry:
-            routes = self._routes_of_retry(routes, fingerprint)
-        refused = self._refusal(ctx, routes, device, len(data))
-        if refused:
-            name, refusal = refused
-            if may_drop_surplus and refusal.others_fit:
-                return self._reject(ctx, endpoint, observation, refusal.reason)
-            self._counters[name].refused += 1
-            return Admission(Decision(id_, "busy", refusal.reason, refusal.retry_after_s))
-        for route in routes:
-            self._counters[route.name].matched += 1
-            if route.to != DROP:
-                self._spool(ctx, route, observation, data, fingerprint, hops)
-        if is_retry:
-            self._registry.repeated(device, now)
-            return Admission(Decision(id_, "duplicate"), fingerprint)
-        if not hops and all(route.to != STORE for route in routes):
-            ctx.emit(RoutedElsewhere(id_, tuple(route.to for route in routes)))
-        self._duplicates.add(observation, fingerprint, undated=undated)
-        for_tier = any(route.to == STORE for route in routes)
-        reused = self._registry.kept(observation, len(data), now, made_s, for_tier=for_tier)
-        return Admission(Decision(id_, "kept", _REUSED if reused else ""), fingerprint)
-
-    def _routes_of_retry(self, routes: tuple[Route, ...], fingerprint: bytes) -> tuple[Route, ...]:
-        """The first copy may have been deleted since, so only the store can confirm that it has a retry."""
-        if not self._config.acknowledge_stored or self._writers[STORE].spool.holds(fingerprint):
-            return ()
-        return tuple(route for route in routes if route.to == STORE)
-
-    def _reject(self, ctx: Context, endpoint: str, observation: Observation, reason: str) -> Admission:
-        at = gateway_time(ctx.now, ctx.unix_now)
-        letter = DeadLetter(at, endpoint, str(observation.id), reason, observation.encode())
-        admission = self._dead.admit(ctx, letter)
-        if admission.decision.outcome == "dead-letter":
-            self._registry.refused(observation.id.device, ctx.now)
-        return admission
-
-    def _refusal(
-        self, ctx: Context, routes: tuple[Route, ...], device: str, size_bytes: int
-    ) -> tuple[str, Refusal] | None:
-        """Return the first route that refuses, and why. An observation must fit on all of its routes."""
-        for route in routes:
-            if route.to != DROP:
-                spool = self._writers[route.to].spool
-                refusal = spool.refusal(
-                    device, size_bytes, ctx.now, route.name, len(self._registry), ctx.room_bytes
-                )
-                if refusal:
-                    return route.name, refusal
-        return None
-
-    def _spool(
-        self,
-        ctx: Context,
-        route: Route,
-        observation: Observation,
-        data: bytes,
-        fingerprint: bytes,
-        hops: int = 0,
-    ) -> None:
-        spool = self._writers[route.to].spool
-        if route.to == STORE and self._config.read_back_at_s is not None:
-            ctx.emit(Spooled(str(observation.id)))
-        for entry in spool.add(ctx.store, observation, data, ctx.now, route.name, hops, fingerprint):
-            self._counters[entry.route].dropped += 1
-            ctx.emit(DroppedOldest(entry.id, entry.route, route.to))
-            self._on_abandoned(ctx, route.to, entry, "dropped from a full spool by drop-oldest")
 
     def _pump(self, ctx: Context) -> None:
         for writer in self._writers.values():

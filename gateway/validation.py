@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from math import isfinite
 
 import msgspec
@@ -38,6 +39,8 @@ class Limits(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     past_s_max: float | None = None
     """How far `t_gen` may be behind the gateway's clock. None means no limit."""
     payload_bytes_max: int = PAYLOAD_BYTES_MAX
+    retention_error: Callable[[Observation, int], str] | None = None
+    """Says why the store would not keep an observation of that encoded size."""
 
     @staticmethod
     def for_payloads(bytes_max: int) -> Limits:
@@ -86,6 +89,8 @@ def size_error(observation: Observation, size_bytes: int, limits: Limits) -> str
         return f"the payload has {len(observation.payload)} bytes and the limit is {limits.payload_bytes_max}"
     if size_bytes > limits.size_bytes_max:
         return f"the observation has {size_bytes} bytes and the limit is {limits.size_bytes_max}"
+    if limits.retention_error:
+        return limits.retention_error(observation, size_bytes)
     return ""
 
 

@@ -288,6 +288,8 @@ class JobList(msgspec.Struct):
     jobs: list[JobState]
     workers: dict[str, str]
     ready_made: dict[str, str]
+    problem: str = ""
+    """Names the machines whose jobs are missing."""
 
 
 class JobResult(Table, frozen=True, kw_only=True):

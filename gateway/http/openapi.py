@@ -20,6 +20,7 @@ from gateway.http.jobs import JobRequest
 from gateway.imported import ImportCounts
 from gateway.mapreduce.engine.messages import SplitPlan
 from gateway.messages import DeadLetter, DestinationState, IgnoredTopic, RouteState
+from gateway.retention.limits import Budget
 from underlay.faults import KINDS
 from underlay.faults.requests import FaultRequest
 
@@ -39,6 +40,7 @@ _BODIES: dict[str, Content] = {
     "POST /observations": _OBSERVATIONS,
     "POST /topics/{topic}": {**_OBSERVATIONS, JSON: Any, "text/plain": "A value such as 21.5.", **_JPEG},
     "POST /imports": {MSGPACK: "An array of [observation, copy]. `copy` numbers equal readings from 0."},
+    "POST /imports/size": {MSGPACK: "The same as for /imports."},
     "POST /faults": {JSON: FaultRequest},
     "POST /jobs": {JSON: JobRequest},
 }
@@ -46,6 +48,8 @@ _ANSWERS: dict[str, Content] = {
     "POST /observations": {JSON: answers.Outcomes},
     "POST /topics/{topic}": {JSON: answers.Outcomes},
     "POST /imports": {JSON: ImportCounts},
+    "POST /imports/size": {JSON: dict[str, int]},
+    "GET /retention": {JSON: list[Budget]},
     "GET /devices": {JSON: list[answers.Device]},
     "GET /devices/{device}": {JSON: answers.Device},
     "GET /devices/{device}/{kind}/latest": {JSON: answers.StoredObservation},

@@ -128,7 +128,7 @@ def _delete(series: Series, span: Span, is_chosen: Callable[[Row], bool]) -> Scr
             series.prefix, span.pages, [rest], revision, deleted=keys, watched=watched
         )
         span.update(rest, pages)
-        slot.sweep.deleted += len(batch)
+        slot.sweep.deleted[series.kind] += len(batch)
         slot.sweep.deleted_bytes += sum(row.size_bytes for row in batch.values())
         if not any(map(is_chosen, rest)):
             return

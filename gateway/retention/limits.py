@@ -8,9 +8,16 @@ from typing import Annotated
 
 import msgspec
 
+from edge.observation import Observation
+from gateway.delivery.routing.routes import STORE, Table
+from gateway.large_observations import stored_value
+from gateway.retention.pages import Row
+
 DEAD_LETTER_KIND = "dead-letter"
 DEAD_LETTER_SHARE = 10
 """By default, dead letters may take a tenth of `keep_bytes` even if readings have used all of it."""
+LETTERS_MIN = 5
+"""They also have room for this many of the largest messages, or one picture would displace them all."""
 _DAY_S = 86_400
 
 KeepDays = Annotated[float, msgspec.Meta(gt=0, le=1e6)]
@@ -33,6 +40,7 @@ class Retention(msgspec.Struct, frozen=True):
     keep_bytes: int | None = None
     """The total size of keys and values, counted once and not per replica."""
     kinds: dict[str, KindLimits] = {}
+    dead_letter_bytes_min: int = 0
 
     @property
     def enabled(self) -> bool:
@@ -51,7 +59,23 @@ class Retention(msgspec.Struct, frozen=True):
         own_bytes = self.kinds.get(DEAD_LETTER_KIND, KindLimits()).keep_bytes
         if own_bytes or not self.keep_bytes:
             return own_bytes
-        return max(self.keep_bytes - reading_bytes, self.keep_bytes // DEAD_LETTER_SHARE)
+        return max(
+            self.keep_bytes - reading_bytes, self.keep_bytes // DEAD_LETTER_SHARE, self.dead_letter_bytes_min
+        )
+
+    def size_error(self, routes: Table, observation: Observation, size_bytes: int) -> str:
+        """Refuse what exceeds a limit by itself. It would be deleted at once, after everything older."""
+        own_bytes = self.kinds.get(observation.kind, KindLimits()).keep_bytes
+        limit_bytes = min(own_bytes or inf, self.keep_bytes or inf)
+        if 4 * size_bytes < limit_bytes:  # keys add much less than that
+            return ""
+        if any(route.to != STORE for route in routes.match(observation, size_bytes, age_s=0.0)):
+            return ""
+        row = Row.of(observation.key(), stored_value(observation.encode()), stored_s=0)
+        if row.size_bytes <= limit_bytes:
+            return ""
+        table = f"storage.kinds.{observation.kind}" if limit_bytes == own_bytes else "storage"
+        return f"the observation needs {row.size_bytes} bytes and {table}.keep_bytes is {limit_bytes}"
 
     def budgets(self, used_bytes: Mapping[str, int]) -> list[Budget]:
         """The limits on size, given the size of each kind's readings."""

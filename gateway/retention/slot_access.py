@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
@@ -43,7 +44,8 @@ class Sweep:
     """The groups that have refused a write for lack of space."""
     listed_keys: int = 0
     """A measure of the load that it has caused."""
-    deleted: int = 0
+    deleted: Counter[str] = field(default_factory=Counter)
+    """The number of observations, by kind."""
     deleted_bytes: int = 0
 
 

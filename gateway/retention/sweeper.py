@@ -8,6 +8,7 @@ from math import inf
 from typing import TypeVar
 
 from gateway.events import Expired
+from gateway.ingest_log import IngestLog
 from gateway.messages import Answer, ClockState
 from gateway.retention import ledger
 from gateway.retention.census import Census, Series, reading_bytes
@@ -40,9 +41,14 @@ class Sweeper:
     """One gateway's retention. It runs one sweep at a time."""
 
     def __init__(
-        self, retention: Retention, client: Client[Context], read_clocks: Callable[[Context, OnClocks], None]
+        self,
+        retention: Retention,
+        client: Client[Context],
+        read_clocks: Callable[[Context, OnClocks], None],
+        log: IngestLog,
     ) -> None:
         self._read_clocks = read_clocks
+        self._log = log
         self.recorder = Recorder(enabled=retention.enabled)
         self._retention = retention
         self._client = client
@@ -102,8 +108,9 @@ class Sweeper:
 
     def _on_swept(self, sweep: Sweep, asking: list[_Asker], ctx: Context, left: list[Series] | None) -> None:
         self._running = False
-        if sweep.deleted:
-            ctx.emit(Expired(sweep.deleted, sweep.deleted_bytes))
+        if sweep.deleted.total():
+            ctx.emit(Expired(sweep.deleted.total(), sweep.deleted_bytes))
+        self._log.deleted(ctx, sweep.deleted)
         for sender, token in asking:
             if left is None:
                 ctx.send(sender, Answer(token, problem="retention could not count the store"))

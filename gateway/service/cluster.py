@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 import tomllib
 from contextlib import suppress
+from functools import partial
 from ipaddress import IPv4Address, ip_address
 from pathlib import Path
 from typing import Annotated, Any
@@ -101,7 +102,10 @@ class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     @property
     def limits(self) -> Limits:
         """The limits of every gateway and its endpoints."""
-        return Limits.for_payloads(self.ingest.payload_bytes)
+        return msgspec.structs.replace(
+            Limits.for_payloads(self.ingest.payload_bytes),
+            retention_error=partial(self.retention.size_error, self.gateway.table),
+        )
 
     @property
     def tier(self) -> Tier:

@@ -20,7 +20,7 @@ from gateway.formats.decoder import Decoder
 from gateway.formats.source import Source
 from gateway.messages import NODE, Ignored, Judged, Offered, Undated, Unidentified
 from gateway.service.mqtt_repeats import Compared, Done, Repeats
-from gateway.validation import Limits
+from gateway.validation import Limits, size_error
 from kv.client import Client
 from underlay.node import Context, Timer, address
 
@@ -92,6 +92,15 @@ class Contents(NamedTuple):
     @property
     def largest_bytes(self) -> int:
         return max(self.payload_sizes, default=0)
+
+    def size_error(self, limits: Limits) -> str:
+        """Why the message is too large to be kept, or an empty string."""
+        if self.largest_bytes > limits.payload_bytes_max:
+            return too_large(self.largest_bytes, limits)
+        for observation in self.observations:
+            if problem := size_error(observation, len(observation.encode()), limits):
+                return problem
+        return ""
 
     def numbered(self) -> tuple[Observation, ...]:
         """A picture stays `Unidentified`, so that the gateway recognises a retry by its content."""

@@ -9,7 +9,7 @@ from edge.mqtt.client_packets import Publication
 from edge.sink import Busy, Kept
 from gateway.formats.source import Source
 from gateway.messages import Judged
-from gateway.service.mqtt_intake import NAME, STORE_LANES, Intake, Origin, Stamp, too_large
+from gateway.service.mqtt_intake import NAME, STORE_LANES, Intake, Origin, Stamp
 from gateway.validation import Limits
 from kv.client import Client
 from kv.messages import CLIENT_MESSAGES
@@ -96,8 +96,7 @@ class LocalIngest(Node):
     def _on_submitted(self, ctx: Context, sender: Address, message: Submitted) -> None:
         token, publication = message.token, message.publication
         contents = self._intake.read(ctx, publication.topic, publication.payload, message.origin)
-        if contents.largest_bytes > self._limits.payload_bytes_max:
-            problem = too_large(contents.largest_bytes, self._limits)
+        if problem := contents.size_error(self._limits):
             ctx.send(sender, Decided(token, refusal=f"under {publication.topic[:256]!r}, {problem}"))
             return
         if publication.qos:

@@ -14,6 +14,7 @@ from gateway.delivery.spool import Bounds
 from gateway.formats.decoder import Decoder
 from gateway.messages import NODE, Devices, Ignored, IgnoredTopics, Offered, TimeRange, Undated
 from gateway.node import Gateway, GatewayConfig
+from gateway.retention.limits import Retention
 from gateway.validation import Limits
 from kv.tiers import tier
 from tests.gateway.scene import HOSTS, Endpoint, Scene, ToGateway, client_of, ids, seen
@@ -194,6 +195,16 @@ def test_a_deleted_reading_that_is_sent_again_is_stored_again():
     assert scene.do(b"DEL", reading.key()) == 1
     assert scene.through("sink", reading) == ["duplicate"]
     assert scene.has(reading)
+
+
+def test_a_small_store_keeps_a_large_dead_letter_and_logs_what_it_deletes(capsys):
+    scene = Pair(retention=Retention(keep_bytes=300))
+    scene.unreadable("#1", b"?")
+    scene.unreadable("#2", bytes(200_000))
+    scene.through("sink", *seen(1, 2, 3, 4, 5), for_s=15.0)
+    assert scene.letters() == [b"?", bytes(200_000)]
+    assert len(scene.payloads()) == 2
+    assert capsys.readouterr().err.count("retention: deleted 3 observations of the kind temperature") == 1
 
 
 def test_what_a_full_route_drops_is_not_acknowledged():
