@@ -24,6 +24,7 @@ SPELLINGS = {
 """The usual headings of each role, best first. Case, punctuation and units do not matter."""
 _UNIT = re.compile(r"(.+?)[\s,]*(?:[(\[](.*)[)\]]|(°\w?|%\w*|℃))")
 _SERIAL_NUMBER = re.compile(r"\s*\([^()]*S/N[^()]*\)")
+_HEADING_LETTERS_MAX = 1000
 _HOBO_SENSOR = re.compile(r"([^()]+?)(?:, ([^,()]+?))?\s*\([^()]*S/N(?:[^()]|\([^()]*\))*\)")
 """A quantity, its unit, and serial numbers with a label that may have brackets of its own."""
 ROW_COUNTER = re.compile(r"#|no\.?|nr\.?|row|index|record|entry_id|unnamed: 0", re.IGNORECASE)
@@ -53,7 +54,10 @@ def heading_key(name: str) -> str:
 
 def is_known(name: str) -> bool:
     """Whether a cell is a usual heading."""
-    return any(heading_key(name) in spellings.replace("_", "").split() for spellings in SPELLINGS.values())
+    if len(name) > _HEADING_LETTERS_MAX:  # it may be a whole photograph
+        return False
+    key = heading_key(name)
+    return any(key in spellings.replace("_", "").split() for spellings in SPELLINGS.values())
 
 
 def places_of(column: str, names: Sequence[str]) -> list[int]:

@@ -53,6 +53,7 @@ _DATE_AND_HOUR = re.compile(
 ZONE_COLUMN = re.compile(r"tz(_cd)?|time[ _]?zone|utc[ _]?offset", re.IGNORECASE)
 _OFFSETS_H = {"Z": 0, "UTC": 0, "GMT": 0, "CET": 1, "CEST": 2, "EET": 2, "EEST": 3, "JST": 9}
 _OFFSETS_H |= {"EST": -5, "EDT": -4, "CDT": -5, "MST": -7, "MDT": -6, "PST": -8, "PDT": -7}
+_DATE_LETTERS_MAX = 1000
 
 
 class RepeatedTime(ValueError):
@@ -132,6 +133,8 @@ def moment_of(cell: str, form: str) -> datetime:
 
 def is_date(cell: str) -> bool:
     """Whether a cell is a date in some order of day, month and year."""
+    if len(cell) > _DATE_LETTERS_MAX:
+        return False
     for form in ("dmy", "mdy", "ymd") if SHORT_DATE.match(cell) and "." not in cell[:8] else ("dmy", "mdy"):
         with suppress(ValueError, OverflowError):
             return bool(moment_of(cell, form))
