@@ -9,7 +9,6 @@ from typing import Annotated
 import msgspec
 
 from edge.observation import Observation
-from gateway.delivery.routing.routes import STORE, Table
 from gateway.large_observations import stored_value
 from gateway.retention.pages import Row
 
@@ -63,13 +62,11 @@ class Retention(msgspec.Struct, frozen=True):
             self.keep_bytes - reading_bytes, self.keep_bytes // DEAD_LETTER_SHARE, self.dead_letter_bytes_min
         )
 
-    def size_error(self, routes: Table, observation: Observation, size_bytes: int) -> str:
+    def size_error(self, observation: Observation, size_bytes: int) -> str:
         """Refuse what exceeds a limit by itself. It would be deleted at once, after everything older."""
         own_bytes = self.kinds.get(observation.kind, KindLimits()).keep_bytes
         limit_bytes = min(own_bytes or inf, self.keep_bytes or inf)
         if 4 * size_bytes < limit_bytes:  # keys add much less than that
-            return ""
-        if any(route.to != STORE for route in routes.match(observation, size_bytes, age_s=0.0)):
             return ""
         row = Row.of(observation.key(), stored_value(observation.encode()), stored_s=0)
         if row.size_bytes <= limit_bytes:

@@ -16,7 +16,9 @@ from typing import Annotated, Any
 
 import msgspec
 
+from edge.observation import Observation
 from gateway.delivery.routing.config import Routing
+from gateway.delivery.routing.routes import STORE, Table
 from gateway.delivery.routing.targets import OnDisk
 from gateway.retention.limits import KeepBytes, KeepDays, KindLimits, Retention
 from gateway.validation import KIND, PAYLOAD_LIMIT_MAX, Limits
@@ -104,7 +106,7 @@ class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         """The limits of every gateway and its endpoints."""
         return msgspec.structs.replace(
             Limits.for_payloads(self.ingest.payload_bytes),
-            retention_error=partial(self.retention.size_error, self.gateway.table),
+            retention_error=partial(_retention_error, self.retention, self.gateway.table),
         )
 
     @property
@@ -233,6 +235,14 @@ def from_tables(tables: dict[str, Any]) -> Cluster:
         hint = f"use at most {len(cluster.hosts)}"
         raise InputError("there are more replicas than hosts", key="storage.replicas", hint=hint)
     return cluster
+
+
+def _retention_error(retention: Retention, routes: Table, observation: Observation, size_bytes: int) -> str:
+    """An observation that also goes to another destination need not fit the store."""
+    problem = retention.size_error(observation, size_bytes)
+    if problem and all(route.to == STORE for route in routes.match(observation, size_bytes, age_s=0.0)):
+        return problem
+    return ""
 
 
 def _convert(table: object, kind: type[msgspec.Struct], key: str) -> Any:
