@@ -18,6 +18,8 @@ Whatever does not fit counts as live. In particular, a backlog that fills the br
 
 from __future__ import annotations
 
+from zlib import crc32
+
 from edge.mqtt.client_packets import Publication
 
 PAUSE_S = 2.0
@@ -64,7 +66,7 @@ class BridgeReplay:
         return not self._replay_ended
 
     def _is_first_retained(self, publication: Publication, *, after_greeting: bool) -> bool:
-        replay = hash(publication.topic), after_greeting
+        replay = crc32(publication.topic.encode()), after_greeting
         if not publication.retain or replay in self._replayed or len(self._replayed) >= _PACKET_IDS:
             return False
         self._replayed.add(replay)

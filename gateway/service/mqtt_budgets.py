@@ -89,7 +89,7 @@ class SlowReaders:
 
     def __init__(self, bytes_max: int = _UNREAD_BYTES_MAX) -> None:
         self._bytes_max = bytes_max
-        self._blocked: set[_Reader] = set()
+        self._blocked: dict[_Reader, None] = {}
 
     def sender(
         self, writer: asyncio.StreamWriter, log: Callable[[str], None]
@@ -111,17 +111,17 @@ class SlowReaders:
             reader.behind_bytes = 0
         reader.behind_bytes = max(0, reader.behind_bytes - len(data))
         reader.writer.write(data)
-        self._blocked.add(reader)
+        self._blocked[reader] = None
         timeout = loop.call_later(_BLOCKED_S_MAX, self._disconnect, reader)
         try:
             with suppress(OSError):
                 await reader.writer.drain()
         finally:
             timeout.cancel()
-            self._blocked.discard(reader)
+            self._blocked.pop(reader, None)
             reader.sent_s = loop.time()
 
     def _disconnect(self, reader: _Reader) -> None:
-        self._blocked.discard(reader)
+        self._blocked.pop(reader, None)
         reader.log("it reads its subscriptions too slowly")
         reader.writer.transport.abort()

@@ -16,7 +16,7 @@ from gateway.delivery.routing.config import Routing
 from gateway.host_report import HostReport
 from gateway.service.announcement import announcement, waiting_for
 from gateway.service.client import client_of
-from gateway.service.cluster import FILE, Cluster, Storage
+from gateway.service.cluster import FILE, Cluster, Ingest, Storage
 from gateway.service.cluster_folder import Machine, secure_store
 from gateway.service.cluster_stamp import STAMP, write_stamp
 from gateway.service.log_relay import LogRelay
@@ -143,9 +143,9 @@ class MachineSupervisor(Supervisor[_Config]):
         self._settings = settings
         self._machine = machine
         self._store = secure_store(machine.folder, cluster)
-        # Storage processes keep running when only routes or retention change.
+        # Storage processes keep running when only the gateway's settings change.
         size = Storage(groups=cluster.storage.groups, replicas=cluster.storage.replicas)
-        for_storage = replace(cluster, gateway=Routing(), storage=size)
+        for_storage = replace(cluster, gateway=Routing(), ingest=Ingest(), storage=size)
         self._wanted = {
             device: _Config(for_storage if device == host else cluster, machine.credentials, settings.digests)
             for device, host in cluster.devices.items()
