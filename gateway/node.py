@@ -194,7 +194,8 @@ class Gateway(Node):
         self._pump(ctx)
         self._audit.on_start(ctx)
         if self._config.durable_registry:
-            self._registry.load(ctx.store, ctx.now)
+            routes = (*self._table.routes, self._table.unmatched)
+            self._registry.load(ctx.store, ctx.now, all_for_tier=all(route.to == STORE for route in routes))
         if self._config.follow_store or (self._config.durable_registry and self._table.leading_to(STORE)):
             self._recovery.run(ctx)
         self._monitor.on_start(ctx)

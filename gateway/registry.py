@@ -61,7 +61,8 @@ class _Saved(msgspec.Struct, array_like=True):
     latest: Latest
     newest_s: float
     """When the device's newest observation of any kind was generated."""
-    for_tier: bool = False
+    for_tier: bool | None = None
+    """Release 0.3.0 did not save it."""
 
 
 class _DeviceRecord:
@@ -92,8 +93,11 @@ class Registry:
             for entry in self.entries():
                 self._save(entry)
 
-    def load(self, store: Store, now: float) -> None:
-        """Restore the latest observations from a store, and keep them there from now on."""
+    def load(self, store: Store, now: float, *, all_for_tier: bool = False) -> None:
+        """Restore the latest observations from a store, and keep them there from now on.
+
+        `all_for_tier` says that every route leads to the storage tier.
+        """
         self._store = store
         rows = [
             msgspec.msgpack.decode(data, type=_Saved) for _, data in store.scan(PREFIX, prefix_end(PREFIX))
@@ -108,7 +112,8 @@ class Registry:
             device, arrival = ObservationId.parse(latest.id).device, Moment(now, latest.t_kept)
             record = self._heard(device, arrival)
             record.newest = self._later(record.newest, Moment(now, newest_s))
-            entry = record.entries[latest.kind] = LatestEntry(device, latest, arrival, row.for_tier)
+            for_tier = all_for_tier if row.for_tier is None else row.for_tier
+            entry = record.entries[latest.kind] = LatestEntry(device, latest, arrival, for_tier)
             if self._dated(entry) != row.latest or newest_s != row.newest_s:
                 self._save(entry)
 

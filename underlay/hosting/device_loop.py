@@ -38,7 +38,7 @@ from underlay.hosting.notices import NoticeLimit
 from underlay.hosting.recording import Recorder
 from underlay.hosting.streams import Streams
 from underlay.hosting.timers import Timers
-from underlay.kernel.dilation import monotonic
+from underlay.kernel.dilation import monotonic, uptime_s
 from underlay.node import Address, address
 from underlay.trace import (
     Event,
@@ -98,6 +98,7 @@ class DeviceLoop:
                 *incarnation.messages, incarnation.device, self.t, incarnation.duration_s
             )
         self._t0_s: float | None = None
+        self._elapsed_s = monotonic
         self._started = False
         self._trace = TraceWriter(trace) if trace is not None else None
         self._slow_commit_s = 0.0
@@ -121,6 +122,10 @@ class DeviceLoop:
     def start(self, t0_s: float) -> None:
         """Power on, at `t0_s`, the monotonic time of the run's start, or now if that is past."""
         self._t0_s = t0_s
+        if self.incarnation.run is None:
+            # An emulated network sleeps with its machine, but a service's readings grow older meanwhile.
+            self._elapsed_s = uptime_s
+            self._t0_s += uptime_s() - monotonic()
         self.timers.set(("start",), max(0.0, t0_s - monotonic()), self._begin)
 
     def _begin(self, _token: int) -> None:
@@ -254,7 +259,7 @@ class DeviceLoop:
 
     def t(self) -> float:
         """Global seconds since the run's start; 0 before it."""
-        return monotonic() - self._t0_s if self._t0_s is not None else 0.0
+        return self._elapsed_s() - self._t0_s if self._t0_s is not None else 0.0
 
     def set_clock(self, clock: DeviceClock, step_s: float) -> None:
         """Follow a clock fault. The news comes late, which must not turn the monotonic clock back."""

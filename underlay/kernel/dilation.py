@@ -33,6 +33,13 @@ def monotonic() -> float:
     return _real_monotonic() / _factor
 
 
+def uptime_s() -> float:
+    """Like `monotonic`, but on Linux it also counts the time for which the machine was suspended."""
+    if hasattr(time, "CLOCK_BOOTTIME"):
+        return time.clock_gettime(time.CLOCK_BOOTTIME) / _factor
+    return monotonic()
+
+
 def unix_s() -> float:
     """The time of day. It was the real one at `dilate`, and has advanced at the experiment's pace since."""
     return _since_unix_s + (time.time() - _since_unix_s) / _factor
