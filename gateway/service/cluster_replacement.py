@@ -18,11 +18,11 @@ from time import monotonic, sleep
 
 import msgspec
 
-from gateway.service.cluster import Cluster, load, parse, read_text
+from gateway.service.cluster import FILE, Cluster, load, parse, read_text
 from gateway.service.cluster_admin import load_as_administrator, write_machines
 from gateway.service.cluster_folder import DATA, DISCARD, changing, identity_in, save_text, store_of
 from gateway.service.cluster_text import with_value
-from gateway.service.reporting import ANSWER_S, WrongHost, connect_to_host
+from gateway.service.reporting import ANSWER_S, WrongHost, connect_to_host, fetch_reports
 from kv.service.connection import SecureStore
 from kv.service.status import ReplicaStatus, StoreStatus, status
 from underlay.errors import InputError, RunFailed, unknown
@@ -62,10 +62,11 @@ def finish(folder: Path, host: str, deadline_s: float, say: Callable[[str], None
     """Wait until the new machine votes and the others refuse the old one. Raises RunFailed."""
     store = store_of(folder)
     as_new = msgspec.structs.replace(store, identity=identity_in(folder / host))
-    obstacle = wait_until_clear(
-        lambda: _outdated(status(as_new), host) or _not_voting(status(store), host), deadline_s, say
-    )
-    if obstacle:
+
+    def pending() -> str:
+        return _outdated(status(as_new), host) or _rejected(folder, host) or _not_voting(status(store), host)
+
+    if obstacle := wait_until_clear(pending, deadline_s, say):
         raise RunFailed(f"{obstacle} (`birdhouse cluster replace {host} --dir {folder}` continues to wait)")
     with changing(folder):
         (folder / _PENDING / host).unlink(missing_ok=True)
@@ -176,6 +177,19 @@ def _not_voting(now: StoreStatus, host: str) -> str:
             return replica.refusal or f"the new {host} does not answer"
         if replica.lag is None or replica.role not in _VOTERS:
             return f"{host} has not caught up with all its groups"
+    return ""
+
+
+def _rejected(folder: Path, replaced: str) -> str:
+    """A machine that rejects its cluster file accepts the new certificate, but keeps the old address."""
+    cluster = load(folder)
+    others = [host for host in cluster.tier.hosts if host != replaced]
+    reports = asyncio.run(fetch_reports(cluster, identity_in(folder), others))
+    for host, report in reports.items():
+        if report is None:
+            return f"{host} does not answer"
+        if FILE in report.rejected:
+            return f"{host} has rejected its settings: {report.rejected[FILE]}"
     return ""
 
 

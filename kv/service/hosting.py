@@ -125,7 +125,9 @@ class _HostedReplica(Node):
             self._note_damage(ctx)
 
     def _log_shortage(self) -> None:
-        is_full = bool(self._server.disk.space)
+        """Compactions make a shortage come and go, so it counts as over only when there is ample room."""
+        disk = self._server.disk
+        is_full = bool(disk.space) or (self._logged_full and disk.is_low)
         if is_full == self._logged_full:
             return
         self._logged_full = is_full

@@ -64,8 +64,16 @@ def test_the_founder_is_replaced_at_a_new_address_while_its_old_machine_runs(adm
             finish(admin, "a", 0.0, print)
         until(lambda: service.status(store_of(admin)).replicas[0].role == "joining")
 
-        for host in "bc":
-            copy(host, host)
+        def obstacle():
+            with pytest.raises(RunFailed) as failure:
+                finish(admin, "a", 0.0, print)
+            return str(failure.value)
+
+        copy("b", "b")
+        (admin / "c/cluster.toml").write_text("keep_dyas = 30\n" + read_text(admin))
+        copy("c", "c")
+        until(lambda: "c has rejected its settings" in obstacle(), 0.2)
+        save_text(tmp_path / "c", read_text(admin))
         assert "Continuing" in birdhouse("cluster", "replace", "a", "--dir", admin, "--deadline", PATIENCE_S)
         until(lambda: [each.keys for each in service.status(store_of(admin)).replicas[3:]] == [1, 1, 1])
         assert birdhouse("kv", "get", "key", "--dir", tmp_path / "new") == "kept"
@@ -93,7 +101,7 @@ def test_a_local_service_is_repaired_backed_up_and_restored(tmp_path):
         birdhouse("kv", "restore", file, "--dir", new)
         store = store_of(new)
         assert {key: service.get(store, key) for key in values} == values
-        target.patiently("/api/v1/topics/birdhouse/e/temperature", b"1")  # wakes the retention
+        target.patiently("/api/v1/retention")  # starts a sweep
         until(lambda: not service.scan(store, b"obs:"), 0.2)
 
         service.put(store, b"b", b"new")
