@@ -30,7 +30,7 @@ from gateway.mapreduce.engine.messages import JOBS
 from gateway.messages import NODE
 from gateway.validation import Limits
 from underlay.hosting.secure_listener import Caller, SecureListener
-from underlay.hosting.uploads import STALL_S, Uploads
+from underlay.hosting.uploads import FREE_BYTES_MIN, STALL_S, Uploads
 from underlay.messages import Message
 from underlay.node import Node
 from underlay.plan import BindingHost, BindingPlan
@@ -64,6 +64,7 @@ class HttpConfig(msgspec.Struct, frozen=True):
     host_reports: FetchReports | None = None
     stall_s: float = STALL_S
     """After those headers, how long a client may stop sending a request or reading a response."""
+    free_bytes_min: int = FREE_BYTES_MIN
 
 
 class HttpBinding:
@@ -90,7 +91,7 @@ class HttpBinding:
             sources=config.sources,
             credentials=config.access.credentials if config.access else None,
             host_reports=config.host_reports,
-            uploads=Uploads(host.folder, config.stall_s),
+            uploads=Uploads(host.folder, config.stall_s, free_bytes_min=config.free_bytes_min),
         )
         listener = socket.create_server((config.ip or host.ip, config.port), backlog=128)
         self.address: tuple[str, int] = listener.getsockname()

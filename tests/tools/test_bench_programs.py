@@ -8,9 +8,15 @@ import pytest
 
 from bench.programs import NEEDS, PACKAGES
 
+RUN_MODULE = """
+import runpy, shutil, sys
+shutil.which = lambda *args, **kwargs: None
+runpy.run_module(sys.argv.pop(1), run_name="__main__")
+"""
+
 
 def without_programs(*arguments):
-    command, root = [sys.executable, "-m", *arguments], Path(__file__).parents[2]
+    command, root = [sys.executable, "-c", RUN_MODULE, *arguments], Path(__file__).parents[2]
     return subprocess.run(command, cwd=root, env={"PATH": ""}, capture_output=True, text=True, check=False)
 
 

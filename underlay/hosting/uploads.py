@@ -51,11 +51,16 @@ class Uploads:
     """The uploads of one port. Temporary files are in `folder`, and have no name, so a crash leaves none."""
 
     def __init__(
-        self, folder: Path | None = None, stall_s: float = STALL_S, memory_bytes_max: int = MEMORY_BYTES_MAX
+        self,
+        folder: Path | None = None,
+        stall_s: float = STALL_S,
+        memory_bytes_max: int = MEMORY_BYTES_MAX,
+        free_bytes_min: int = FREE_BYTES_MIN,
     ) -> None:
         self._folder = folder or Path(gettempdir())
         self._stall_s = stall_s
         self._memory_bytes_max = memory_bytes_max
+        self._free_bytes_min = free_bytes_min
         self._memory_bytes = 0
         self._turn = asyncio.Lock()
         self._released = asyncio.Event()
@@ -93,7 +98,7 @@ class Uploads:
     def _append(self, file: IO[bytes], chunk: bytes) -> None:
         try:
             needs_disk = file.tell() + len(chunk) > SMALL_BYTES
-            if needs_disk and shutil.disk_usage(self._folder).free < FREE_BYTES_MIN:
+            if needs_disk and shutil.disk_usage(self._folder).free < self._free_bytes_min:
                 raise NoSpace("the gateway's disk is full")
             file.write(chunk)
             file.flush()

@@ -40,7 +40,7 @@ def expected_clients(method, path):
         return {*Role, "missing", "wrong"}
     if path in ("/healthz", "/readyz", "/openapi.json", ACCESS):
         return set(Role)
-    if re.match(r"/api/v1/(jobs|splits|faults|imports|unlisted)", path):
+    if re.match(r"/api/v1/(jobs|splits|faults|imports|retention|unlisted)", path):
         return {Role.ADMIN}
     return {Role.ADMIN, Role.READ if method in ("GET", "HEAD") else Role.INGEST}
 

@@ -13,6 +13,7 @@ import pytest
 from gateway.delivery.routing.config import Routing
 from gateway.delivery.routing.targets import Lines
 from gateway.delivery.spool import Bounds
+from gateway.http.server import HttpConfig
 from gateway.node import GatewayConfig
 from tests.gateway.http.hosting import GATEWAY, HOSTS, Cluster, document, running
 from tests.gateway.small_disk import resize, small_disk, take_room
@@ -128,7 +129,7 @@ def test_files_do_not_take_the_room_that_the_gateway_needs(tmp_path: Path) -> No
     config = msgspec.structs.replace(CONFIG, routing=routing)
     with (
         small_disk(tmp_path / GATEWAY, SMALL) as folder,
-        running(Cluster(tmp_path, config=config)) as place,
+        running(Cluster(tmp_path, config=config, http=HttpConfig(free_bytes_min=0))) as place,
         place.client() as client,
     ):
         take_room(folder, 3_300_000)  # enough for the batch in the spool (1 MB), but not for the file too

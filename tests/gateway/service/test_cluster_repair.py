@@ -4,9 +4,7 @@ import shutil
 from contextlib import ExitStack
 
 import pytest
-from typer.testing import CliRunner
 
-from birdhouse.cli.app import app
 from gateway.service import cluster_admin, cluster_replacement
 from gateway.service.cluster import load, read_text
 from gateway.service.cluster_folder import ensure_local, save_text, store_of
@@ -14,24 +12,15 @@ from gateway.service.cluster_replacement import begin, finish
 from gateway.service.cluster_text import with_value
 from gateway.service.ports import chosen_ports
 from kv import service
+from tests.gateway.service.administration import birdhouse, init_cluster
 from tests.gateway.service.served import Served, free_port, served
 from tests.waiting import PATIENCE_S, until
 from underlay.errors import InputError, RunFailed
 
 
-def birdhouse(*arguments):
-    result = CliRunner().invoke(app, list(map(str, arguments)), catch_exceptions=False)
-    assert result.exit_code == 0, result.output
-    return result.stdout
-
-
 @pytest.fixture
 def admin(tmp_path):
-    port = free_port()
-    hosts = [f"{name}=127.{port >> 8}.{port & 255}.{number}" for number, name in enumerate("abc", 1)]
-    ports = [f"--port={name}={number}" for name, number in chosen_ports(port, {"nodes": port + 6}).items()]
-    birdhouse("cluster", "init", tmp_path / "admin", *hosts, *ports, "--groups", 1)
-    return tmp_path / "admin"
+    return init_cluster(tmp_path / "admin")
 
 
 def all_vote(store):

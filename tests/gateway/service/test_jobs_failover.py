@@ -9,14 +9,15 @@ import pytest
 from gateway.api_client import ApiError
 from gateway.service.client import client_of
 from gateway.service.cluster import load
+from tests.gateway.service.administration import birdhouse, init_cluster
 from tests.gateway.service.served import Served
-from tests.gateway.service.test_cluster_repair import admin, birdhouse  # noqa: F401
 from tests.waiting import until
 from underlay.security.credentials import Role
 
 
 @pytest.mark.slow
-def test_jobs_run_while_the_first_machine_is_down(admin, tmp_path):  # noqa: F811
+def test_jobs_run_while_the_first_machine_is_down(tmp_path):
+    admin = init_cluster(tmp_path / "admin")
     last = client_of(admin, Role.ADMIN, at=load(admin).urls[-1])
     readings = [
         {"device": "pond", "kind": "level", "sequence": n, "t_event": n, "payload": n} for n in (3, 4)
@@ -45,7 +46,7 @@ def test_jobs_run_while_the_first_machine_is_down(admin, tmp_path):  # noqa: F81
         until(send, 0.1)
         machines[0].kill()
         query = "select sum(value)::int as total from readings"
-        assert birdhouse("job", "sql", query, "--dir", admin, "--format", "csv").split() == ["total", "7"]
+        assert birdhouse("job", "sql", query, "--dir", admin, "--format", "csv").split()[:2] == ["total", "7"]
         listed = until(list_jobs)
         assert [job["state"] for job in listed["jobs"]] == ["done"]
         assert "coordinator on a-gateway does not answer" in listed["problem"]

@@ -11,7 +11,7 @@ from gateway.service.cluster_revocation import begin
 from gateway.service.cluster_text import with_value
 from gateway.service.options import Options
 from gateway.service.reloading import SettingsReader
-from tests.gateway.service.test_revocation import admin_token, create, deliver, tokens
+from tests.gateway.service.administration import admin_token, create, deliver, tokens
 from tests.underlay.security.ports import access_in
 from underlay.errors import InputError
 from underlay.security.credentials import Role

@@ -1,7 +1,6 @@
 """Revocation and rejected settings, with real services on loopback addresses."""
 
 import json
-import shutil
 import socket
 from contextlib import ExitStack
 
@@ -11,49 +10,19 @@ from typer.testing import CliRunner
 from birdhouse.cli.app import app
 from gateway.api_client import ApiClient, ApiError
 from gateway.service import cluster_admin
-from gateway.service.cluster import FILE, Host, load, read_text
+from gateway.service.cluster import FILE, load, read_text
 from gateway.service.cluster_folder import save_text, store_of
 from gateway.service.cluster_text import with_value
-from gateway.service.ports import chosen_ports
 from kv import service
-from tests.gateway.service.served import Served, free_port, served
+from tests.gateway.service.administration import admin_token, birdhouse, create, deliver, tokens
+from tests.gateway.service.served import Served, served
 from tests.underlay.security.ports import access_in, read_to_end
 from tests.waiting import PATIENCE_S, until
-from underlay.security.credentials import Credentials, Role, load_token
-
-
-def birdhouse(*arguments, exit_code=0):
-    result = CliRunner().invoke(app, list(map(str, arguments)), catch_exceptions=False)
-    assert result.exit_code == exit_code, result.output
-    return " ".join(result.output.split())
-
-
-def create(folder, names):
-    """Only `a` has a gateway."""
-    port = free_port()
-    hosts = {}
-    for number, name in enumerate(names, 1):
-        hosts[name] = Host(f"127.{port >> 8}.{port & 255}.{number}", gateway=name == "a")
-    cluster_admin.create(folder, hosts, ports=chosen_ports(port, {"nodes": port + 6}), groups=1)
-    return folder
 
 
 @pytest.fixture
 def admin(tmp_path):
     return create(tmp_path / "admin", "abc")
-
-
-def deliver(admin, host, *left_out):
-    ignore = shutil.ignore_patterns(*left_out)
-    return shutil.copytree(admin / host, admin.parent / host, ignore=ignore, dirs_exist_ok=True)
-
-
-def tokens(folder):
-    return set(Credentials.load(folder / "tokens").tokens.values())
-
-
-def admin_token(folder):
-    return load_token(folder / "tokens", Role.ADMIN)
 
 
 def metrics(admin, token):

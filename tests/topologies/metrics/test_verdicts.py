@@ -9,6 +9,7 @@ from birdhouse.cli.app import app
 from edge.caching.cache import CacheEntry
 from edge.observation import Observed
 from edge.sink import Kept, Sink
+from gateway.admission import Admitter
 from gateway.delivery.destinations.store import StoreDestination
 from gateway.node import Gateway
 from kv.client import Client
@@ -108,7 +109,7 @@ def test_a_gateway_that_alters(run, plant):
             observation = replace(observation, payload=b"other")
         original(ctx, route, observation, observation.encode(), *rest)
 
-    plant(Gateway, "_spool", alter)
+    plant(Admitter, "_spool", alter)
     verdict = run(PAXOS).verdict
     assert_broken(verdict, "lost", VICTIM)
     assert "altered" in verdict.checks["lost"].evidence[0].detail
@@ -178,7 +179,7 @@ def test_a_gateway_that_stores_twice(run, plant):
             again = replace(observation, t_event=observation.t_event + 1)
             original(ctx, route, again, again.encode(), *rest)
 
-    plant(Gateway, "_spool", twice)
+    plant(Admitter, "_spool", twice)
     assert_broken(run(PAXOS).verdict, "stored_twice", VICTIM)
 
 

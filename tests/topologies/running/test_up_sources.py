@@ -94,7 +94,8 @@ def test_every_answer_matches_the_openapi_document(http):
     http.post("/api/v1/topics/zigbee2mqtt/door", json={"contact": True})
     http.post("/api/v1/faults", json={"kind": "crash", "device": "cam2"})
     http.delete("/api/v1/faults")
-    http.post("/api/v1/imports", content=b"\x90", headers={"Content-Type": "application/msgpack"})
+    for path in ("/api/v1/imports", "/api/v1/imports/size"):
+        http.post(path, content=b"\x90", headers={"Content-Type": "application/msgpack"})
     job, door = finished_job(http), "/api/v1/devices/door"
     for path in [
         *(name.removeprefix("GET ") for name, _ in contract.unseen if "GET" in name and "{" not in name),

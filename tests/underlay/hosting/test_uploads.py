@@ -79,7 +79,7 @@ def test_complete_bodies_take_turns_and_neither_small_nor_stalled_ones_are_in_th
     assert [received_s for _, received_s in others] == [1, 2, 502, 1002, 5]
 
 
-def test_only_large_bodies_need_disk_space(tmp_path, monkeypatch):
-    monkeypatch.setattr(uploads, "FREE_BYTES_MIN", 1 << 62)
-    assert in_virtual_time(upload(Uploads(tmp_path), [(0, SMALL_BYTES)]))[0] == (SMALL_BYTES, 0)
-    assert in_virtual_time(upload(Uploads(tmp_path), [(0, SMALL_BYTES + 1)]))[0] is NoSpace
+def test_only_large_bodies_need_disk_space(tmp_path):
+    full = Uploads(tmp_path, free_bytes_min=1 << 62)
+    assert in_virtual_time(upload(full, [(0, SMALL_BYTES)]))[0] == (SMALL_BYTES, 0)
+    assert in_virtual_time(upload(full, [(0, SMALL_BYTES + 1)]))[0] is NoSpace
