@@ -35,6 +35,7 @@ from topologies.spec.roaming import RoamingSettings
 from topologies.spec.route_repair import DEFAULT_REPAIR_S, RouteRepair
 from topologies.spec.shapes import AnyShape, Tree
 from topologies.spec.sun_settings import SunSettings
+from topologies.spec.tcp import TcpSettings
 from topologies.spec.traffic import TrafficSettings as TrafficSettings
 from topologies.spec.traffic import check_traffic
 from topologies.spec.values import Factor as Factor
@@ -417,6 +418,7 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     table_order: Literal["canonical", "written"] = "canonical"
     """With `written`, random draws depend on the order of sensors, links, channels, faults and survey rows.
     In both modes, later tables override earlier ones, and simultaneous faults apply as written."""
+    tcp: TcpSettings = TcpSettings()
 
     def __post_init__(self) -> None:
         check_codes(self.ignore, "ignore")
