@@ -9,6 +9,7 @@ New observations do not end that backoff. Otherwise an outage would cost a full 
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable
 from enum import Enum, auto
 from math import inf
@@ -20,9 +21,10 @@ from edge.observation import Observed
 from underlay.holdings import Holder, Holding
 from underlay.messages import Message
 from underlay.node import Address, Context, Node, Timer
+from underlay.retry import RetryPolicy
 from underlay.sleep import SleepContext, Slept, WakeCause, Woke
 
-_DOUBLINGS_MAX = 40
+_PASSES_MAX = 2
 
 
 class Backlog(NamedTuple):
@@ -34,6 +36,23 @@ class Backlog(NamedTuple):
     """Grows when a peer accepts an observation or a part of one. Retries and refusals do not count."""
     in_flight_bytes: int = 0
     """What a peer that has answered must receive before `progress` can grow. It extends the timeout."""
+
+
+class ConfirmedParts:
+    """Counts the parts of each large observation that each peer has confirmed in one wake-up.
+
+    A peer keeps parts only in memory, so after its restart the sleeper sends them again. That is progress.
+    But a peer that loses them every time would keep the sleeper awake until its battery is empty. So a peer
+    may confirm an observation's parts twice, and after that it counts as failed.
+    """
+
+    def __init__(self) -> None:
+        self._counts = Counter[tuple[str, int]]()
+
+    def add(self, peer: str, number: int, *, confirmed: int, parts: int) -> bool:
+        """Count parts of the queue's entry `number`. Returns whether the peer is within its limit."""
+        self._counts[peer, number] += confirmed
+        return self._counts[peer, number] <= _PASSES_MAX * parts
 
 
 class SleepingNode(Node, Holder):
@@ -165,8 +184,10 @@ class DutyCycle(Node, Holder):
                 ctx.set_awake(True)
                 self._send(ctx)
             case _State.SENDING:
-                self._failures = min(self._failures + 1, _DOUBLINGS_MAX)
-                longest_s = min(self._config.backoff_max_s, self._allowed_s * 2**self._failures)
+                self._failures += 1
+                policy = RetryPolicy(floor_s=0.0, ceiling_s=self._config.backoff_max_s)
+                longest_s = policy.backed_off_s(self._allowed_s, self._failures)
+                # The policy's own jitter lengthens a wait, which would exceed the user's `backoff_max_s`.
                 self._close(ctx, round(longest_s * ctx.rng.uniform(0.75, 1.0), 6))
             case _State.CLOSING if self._backoff_s:
                 ctx.set_awake(False)

@@ -7,56 +7,17 @@ other timers. That is how retransmission looks from outside. A periodic timer fr
 
 from __future__ import annotations
 
-from collections import OrderedDict, deque
 from collections.abc import Callable, Iterator
 from typing import Any, cast
 
-from edge.dissemination import PENDING_MAX, DisseminationNode
+from edge.device_queue import DeviceQueue
+from edge.dissemination import DisseminationNode
 from edge.events import Discarded
-from edge.observation import ObservationId, Observed
+from edge.observation import Observed
 from edge.sleep import Backlog, SleepingNode
-from edge.sleeping_star import SMALL_BYTES_MAX
 from underlay.holdings import Holding
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer
-
-HELD_BYTES = 4_000_000
-"""Payload that may wait for a connection, with pictures of the usual size."""
-
-
-class _Held:
-    """A FIFO queue. When it is full, it discards the oldest photographs, and then the oldest readings."""
-
-    def __init__(self, bytes_max: int) -> None:
-        self._bytes_max, self._bytes = bytes_max, 0
-        self._all = OrderedDict[ObservationId, Observed]()
-        self._large = deque[ObservationId]()
-
-    def __len__(self) -> int:
-        return len(self._all)
-
-    def add(self, ctx: Context, message: Observed) -> None:
-        observation = message.observation
-        self._all[observation.id] = message
-        self._bytes += len(observation.payload)
-        if len(observation.payload) > SMALL_BYTES_MAX:
-            self._large.append(observation.id)
-        while len(self) > PENDING_MAX or (self._bytes > self._bytes_max and len(self) > 1):
-            oldest = self._remove(self._large[0]) if self._large else self.popleft()
-            ctx.emit(Discarded(str(oldest.observation.id), "queue-full"))
-
-    def ids(self) -> Iterator[str]:
-        return map(str, self._all)
-
-    def popleft(self) -> Observed:
-        return self._remove(next(iter(self._all)))
-
-    def _remove(self, id_: ObservationId) -> Observed:
-        message = self._all.pop(id_)
-        self._bytes -= len(message.observation.payload)
-        if self._large and self._large[0] == id_:
-            self._large.popleft()
-        return message
 
 
 class _TrackingContext:
@@ -94,11 +55,11 @@ class _TrackingContext:
 
 
 class SleepingDissemination(SleepingNode):
-    def __init__(self, make: Callable[[], DisseminationNode], held_bytes_max: int) -> None:
+    def __init__(self, make: Callable[[], DisseminationNode], queue_bytes: int) -> None:
         self._node = make()
         self.protocol = self._node.protocol  # type: ignore[misc]
         self._awake = False
-        self._held = _Held(held_bytes_max)
+        self._queue = DeviceQueue[Observed](queue_bytes)
 
     def on_start(self, ctx: Context) -> None:
         self._tracked = _TrackingContext(ctx)
@@ -106,7 +67,9 @@ class SleepingDissemination(SleepingNode):
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         if isinstance(message, Observed) and not self._awake:
-            self._held.add(ctx, message)
+            self._queue.add(message.observation, message)
+            for entry in self._queue.trim():
+                ctx.emit(Discarded(entry.id, "queue-full"))
         else:
             self._node.on_message(self._context(sending=isinstance(message, Observed)), sender, message)
 
@@ -124,8 +87,9 @@ class SleepingDissemination(SleepingNode):
     def on_wake(self, ctx: Context) -> None:
         self._awake = True
         self._node.on_wake(self._context(sending=True))
-        while self._held:
-            self.on_message(ctx, ctx.address, self._held.popleft())
+        while entry := self._queue.oldest():
+            self._queue.remove(entry)
+            self.on_message(ctx, ctx.address, entry.item)
         expired = self._tracked.expired
         for timer in list(expired):
             if timer in expired:  # an earlier handler may have moved it
@@ -137,13 +101,13 @@ class SleepingDissemination(SleepingNode):
         self._awake = False
 
     def in_memory(self) -> Iterator[Holding]:
-        yield Holding(self._held.ids())
+        yield Holding(self._queue.ids())
         yield from self._node.in_memory()
 
     def backlog(self) -> Backlog:
         tracked = self._tracked
         busy = len(tracked.sending_timers) if tracked.declared is None else tracked.declared
-        return Backlog(len(self._held) + busy, tracked.progress)
+        return Backlog(len(self._queue) + busy, tracked.progress)
 
     def _context(self, *, sending: bool) -> Context:
         self._tracked.sending = sending

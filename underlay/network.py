@@ -55,6 +55,8 @@ class Device(msgspec.Struct, frozen=True):
     """From waking until its network is up."""
     power: Power | None = None
     """None for a wired device on mains power, whose energy is not counted."""
+    queue_bytes: int | None = None
+    """Capacity for the payloads of its own observations. None leaves it to the planning."""
 
 
 class Link(msgspec.Struct, frozen=True):

@@ -1,15 +1,14 @@
-"""The observations that a sleeping birdhouse has not given to a mirror yet."""
+"""The observations that a sleeping birdhouse has not given to a mirror yet, as blocks and on its disk."""
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from itertools import islice
 
 from edge.caching.origin import Committed
 from edge.caching.pushes import Push
-from edge.events import Evicted
+from edge.device_queue import DeviceQueue, Lane, Queued
+from edge.events import Discarded
 from edge.observation import Observation
 from underlay.node import Context
 from underlay.store import prefix_end
@@ -18,12 +17,9 @@ _QUEUED = b"queued:"
 
 
 @dataclass(slots=True, eq=False)
-class Queued:
+class Transfer:
     """An observation and the progress of its transfer."""
 
-    number: int
-    id: str
-    payload_bytes: int
     push: Push
     _missing: dict[str, dict[int, None]] = field(default_factory=dict)
 
@@ -38,61 +34,57 @@ class Queued:
 
 
 class Outbox:
-    """Holds up to `bytes_max` of payloads. A crash loses them, unless `durable`.
-
-    When it is full, it evicts the oldest photographs, and then the oldest readings.
-    """
+    """A `DeviceQueue` of transfers. A crash loses them, unless `durable`."""
 
     def __init__(self, bytes_max: int, durable: bool) -> None:
-        self._bytes_max, self._durable = bytes_max, durable
-        self._small = OrderedDict[int, Queued]()
-        self._large = OrderedDict[int, Queued]()
-        self._bytes = self._number = 0
+        self._queue = DeviceQueue[Transfer](bytes_max)
+        self._durable = durable
 
     def __len__(self) -> int:
-        return len(self._small) + len(self._large)
+        return len(self._queue)
 
     def ids(self) -> Iterator[str]:
-        return (queued.id for lane in (self._small, self._large) for queued in lane.values())
+        return self._queue.ids()
 
     def open(self, ctx: Context) -> None:
-        for key, data in ctx.store.scan(_QUEUED, prefix_end(_QUEUED)) if self._durable else ():
-            self._number = int.from_bytes(key.removeprefix(_QUEUED))
+        if not self._durable:
+            return
+        for key, data in ctx.store.scan(_QUEUED, prefix_end(_QUEUED)):
+            self._queue.next_number = int.from_bytes(key.removeprefix(_QUEUED))
             self._insert(Observation.decode(data), data)
 
     def add(self, ctx: Context, observation: Observation) -> None:
-        self._number += 1
         data = observation.encode()
-        self._insert(observation, data)
-        while self._bytes > self._bytes_max and len(self) > 1:
-            oldest = next(iter((self._large or self._small).values()))
-            ctx.emit(Evicted(oldest.id))
-            self.remove(ctx, oldest)
-            if oldest.number == self._number:
-                return
+        added = self._insert(observation, data)
+        discarded = self._queue.trim()
+        for queued in discarded:
+            ctx.emit(Discarded(queued.id, "queue-full"))
+            self.remove(ctx, queued)
+        if self._durable and added not in discarded:
+            ctx.store.put(_key(added.number), data)
+            ctx.when_durable(Committed(added.id))
+
+    def remove(self, ctx: Context, queued: Queued[Transfer]) -> None:
+        self._queue.remove(queued)
         if self._durable:
-            ctx.store.put(_key(self._number), data)
-            ctx.when_durable(Committed(str(observation.id)))
+            ctx.store.delete(_key(queued.number))
 
-    def remove(self, ctx: Context, queued: Queued) -> None:
-        if self._lane(queued).pop(queued.number, None):
-            self._bytes -= queued.payload_bytes
-            if self._durable:
-                ctx.store.delete(_key(queued.number))
+    def due(self, mirror: str) -> Iterator[tuple[Queued[Transfer], int]]:
+        """The blocks to send: all readings of one block, then one larger observation until it is removed."""
+        queue = self._queue
+        yield from ((queued, 0) for queued in queue.waiting(Lane.READINGS))
+        if not queue.in_flight:
+            queue.take(Lane.LONG_READINGS, Lane.PHOTOGRAPHS)
+        for queued in queue.in_flight.values():
+            yield from ((queued, block) for block in queued.item.missing_at(mirror))
 
-    def due(self, mirror: str) -> Iterator[tuple[Queued, int]]:
-        """The blocks to send: all readings, so that none waits for a photograph, then one photograph."""
-        yield from ((queued, 0) for queued in self._small.values())
-        for queued in islice(self._large.values(), 1):
-            yield from ((queued, block) for block in queued.missing_at(mirror))
+    def pause(self) -> None:
+        """Let a full queue discard the unfinished observation too. Otherwise its transfer resumes later."""
+        self._queue.put_back(list(self._queue.in_flight))
 
-    def _insert(self, observation: Observation, data: bytes) -> None:
-        queued = Queued(self._number, str(observation.id), len(observation.payload), Push(data))
-        self._lane(queued)[queued.number] = queued
-        self._bytes += queued.payload_bytes
-
-    def _lane(self, queued: Queued) -> OrderedDict[int, Queued]:
-        return self._small if queued.push.blocks == 1 else self._large
+    def _insert(self, observation: Observation, data: bytes) -> Queued[Transfer]:
+        push = Push(data)
+        return self._queue.add(observation, Transfer(push), parts=push.blocks)
 
 
 def _key(number: int) -> bytes:

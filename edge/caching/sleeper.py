@@ -15,7 +15,7 @@ import msgspec
 
 from edge.caching.node import NAME
 from edge.caching.origin import Committed
-from edge.caching.outbox import Outbox, Queued
+from edge.caching.outbox import Outbox, Transfer
 from edge.caching.timing import Timing, Timings
 from edge.coap.messages import (
     CHANGED,
@@ -32,12 +32,14 @@ from edge.coap.messages import (
     Respond,
 )
 from edge.coap.packets import BLOCK_BYTES
+from edge.device_queue import Queued
 from edge.events import Logged, SessionChanged
 from edge.observation import Observed
-from edge.sleep import Backlog, SleepingNode
+from edge.sleep import Backlog, ConfirmedParts, SleepingNode
 from underlay.holdings import Holding
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Timer
+from underlay.retry import RetryPolicy
 
 RETURN_CONNECTIONS_MAX = 16
 _SILENCE, _RETRY = "silence", "retry"
@@ -49,10 +51,10 @@ class SleeperConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     mirrors: tuple[str, ...]
     """In order of preference."""
     timings: Timings
-    log_bytes: int
+    queue_bytes: int
     durable_log: bool = False
     retry_s: float = 2.0
-    """The pause after all mirrors have failed."""
+    """The first pause after all mirrors have failed."""
     timeout_s: float = 10.0
     """When the duty cycle gives up. A second mirror should have its turn before that."""
 
@@ -64,11 +66,15 @@ class Sleeper(SleepingNode):
 
     def __init__(self, config: SleeperConfig) -> None:
         self._config = config
-        self._outbox = Outbox(config.log_bytes, config.durable_log)
-        self._in_flight: dict[int, tuple[Queued, int]] = {}
+        self._outbox = Outbox(config.queue_bytes, config.durable_log)
+        self._in_flight: dict[int, tuple[Queued[Transfer], int]] = {}
         """By token: the observation and the number of its block."""
         self._sending = self._answered = False
         self._token = self._progress = self._choice = self._failures = 0
+        self._retry = RetryPolicy(floor_s=config.retry_s, ceiling_s=config.timeout_s)
+        self._confirmed = ConfirmedParts()
+        self._pauses = 0
+        """How often all mirrors have failed since the last progress in this wake-up."""
         self._return_in, self._return_after = 0, 1
         """Connections until the first mirror is tried again: now, and after its next failure."""
 
@@ -83,7 +89,8 @@ class Sleeper(SleepingNode):
         return Backlog(len(self._outbox), self._progress, in_flight_bytes)
 
     def on_wake(self, ctx: Context) -> None:
-        self._failures = 0
+        self._failures = self._pauses = 0
+        self._confirmed = ConfirmedParts()
         self._begin(ctx)
 
     def on_sleep(self, ctx: Context) -> None:
@@ -94,6 +101,7 @@ class Sleeper(SleepingNode):
                 self._choice = 0
         elif self._sending:
             self._give_up(ctx)
+        self._outbox.pause()
         ctx.cancel_timer(_RETRY)
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
@@ -142,22 +150,28 @@ class Sleeper(SleepingNode):
         for queued, block in islice(due, tuning.nstart - len(sent)):
             self._token += 1
             self._in_flight[self._token] = queued, block
-            ctx.send(ENDPOINT, Post(self._token, self._mirror, *queued.push.request(block), tuning=tuning))
+            path, payload = queued.item.push.request(block)
+            ctx.send(ENDPOINT, Post(self._token, self._mirror, path, payload, tuning=tuning))
 
     def _on_response(self, ctx: Context, token: int, code: int) -> None:
         queued, block = self._in_flight.pop(token)
-        self._answered = code in (CREATED, CHANGED)
+        if code == CHANGED:
+            blocks = queued.item.push.blocks
+            self._answered = self._confirmed.add(self._mirror, queued.number, confirmed=1, parts=blocks)
+        else:
+            self._answered = code == CREATED
         if not self._answered:
             self._on_failure(ctx)
             return
         ctx.cancel_timer(_SILENCE)  # from here on, the endpoint reports a silent mirror
-        self._progress, self._failures = self._progress + 1, 0
+        self._progress += 1
+        self._failures = self._pauses = 0
         if self._choice == 0:
             self._return_after = 1
         if code == CREATED:
             self._outbox.remove(ctx, queued)
         else:
-            queued.missing_at(self._mirror).pop(block, None)
+            queued.item.missing_at(self._mirror).pop(block, None)
         self._fill_window(ctx)
 
     def _on_failure(self, ctx: Context) -> None:
@@ -166,7 +180,8 @@ class Sleeper(SleepingNode):
             self._begin(ctx)
         else:
             self._failures = 0
-            ctx.set_timer(_RETRY, self._config.retry_s)
+            ctx.set_timer(_RETRY, self._retry.pause_s(self._pauses, ctx.rng))
+            self._pauses += 1
 
     def _give_up(self, ctx: Context) -> None:
         """End a failed attempt, and choose the mirror for the next."""

@@ -17,6 +17,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from edge.device_queue import QUEUE_BYTES, DeviceQueue, Lane, Queued
 from edge.events import Discarded
 from edge.gossip.item_store import split
 from edge.gossip.messages import (
@@ -29,12 +30,12 @@ from edge.gossip.messages import (
     Receipt,
     StreamId,
 )
-from edge.gossip.timeouts import TimeoutEstimator
 from edge.observation import Observation, Observed
-from edge.sleep import Backlog, SleepingNode
+from edge.sleep import Backlog, ConfirmedParts, SleepingNode
 from underlay.holdings import Holding
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer, address, device_of
+from underlay.retry import RetryPolicy, RetryTimer
 from underlay.support.bounded import BoundedMap
 
 RESEND = "resend"
@@ -43,7 +44,7 @@ TRIES, TRIES_IN_TRANSFER = 2, 6
 """Unanswered requests before the next neighbour is tried. Leaving one wastes the chunks that it holds."""
 RETURN_WAKES = 16
 """After this many wake-ups with another neighbour, the best one is tried again."""
-_BACKOFF_MAX = 4
+_CEILING_FLOORS = 8
 _WINDOW_GROWTH = 4
 _REQUESTS_MAX = 64
 
@@ -67,14 +68,10 @@ class SleeperConfig(msgspec.Struct, frozen=True):
     """The best comes first."""
     part_bytes: int = 1024
     """Size of a chunk, and limit on the data of a batch."""
-    memory_bytes: int = 8_000_000
-    """Limit on the queue. Above it, the oldest large observations are discarded, then the oldest small."""
+    queue_bytes: int = QUEUE_BYTES
 
 
-@dataclass(slots=True)
-class _Queued:
-    id: str
-    chunks: list[bytes]
+_Chunks = list[bytes]
 
 
 @dataclass(slots=True)
@@ -82,7 +79,7 @@ class _Transfer:
     """A batch or a large item that has been numbered. It does not change until it is acknowledged."""
 
     first: ItemId
-    items: list[_Queued]
+    entries: list[Queued[_Chunks]]
     lacking: dict[str, list[int]] = field(default_factory=dict)
     """The chunks that each neighbour lacked in its last answer."""
     second_copy: bool = False
@@ -102,15 +99,15 @@ class GossipSleeper(SleepingNode):
 
     def __init__(self, config: SleeperConfig) -> None:
         self._config = config
-        self._small: deque[_Queued] = deque()
-        self._large: deque[_Queued] = deque()
+        self._queue = DeviceQueue[_Chunks](config.queue_bytes)
+        self._confirmed = ConfirmedParts()
         self._batch: _Transfer | None = None
         self._chunked: _Transfer | None = None
         self._next = ItemId(StreamId("", 0), 0)
-        self._count = self._bytes = self._progress = self._in_flight_bytes = self._last_bytes = 0
+        self._progress = self._in_flight_bytes = self._last_bytes = 0
         self._uplinks = deque(config.uplinks)
         """The one in use comes first."""
-        self._timeouts = {each.peer: _timeout_of(each) for each in config.uplinks}
+        self._timers = {each.peer: _timer_of(each) for each in config.uplinks}
         self._requests = BoundedMap[int, _Request](_REQUESTS_MAX)
         """By serial, the requests since the last answer. A gateway may hold that until the next wake-up."""
         self._tries = 0
@@ -125,14 +122,14 @@ class GossipSleeper(SleepingNode):
         self._serial = ctx.rng.getrandbits(16)  # so that answers to an earlier incarnation are ignored
 
     def in_memory(self) -> Iterator[Holding]:
-        transfers = (each.items for each in (self._batch, self._chunked) if each)
-        yield Holding(each.id for queue in (self._small, self._large, *transfers) for each in queue)
+        yield Holding(self._queue.ids())
 
     def backlog(self) -> Backlog:
-        return Backlog(self._count, self._progress, self._in_flight_bytes)
+        return Backlog(len(self._queue), self._progress, self._in_flight_bytes)
 
     def on_wake(self, ctx: Context) -> None:
         self._awake, self._woke_s, self._window = True, ctx.now, 1
+        self._confirmed = ConfirmedParts()
         self._wakes_away += 1
         if self._wakes_away >= RETURN_WAKES and not (self._batch or self._chunked):
             self._uplinks, self._wakes_away = deque(self._config.uplinks), 0
@@ -150,10 +147,11 @@ class GossipSleeper(SleepingNode):
             self._enqueue(ctx, message.observation)
             if self._awake and not self._tries:
                 self._send(ctx)
-        elif isinstance(message, Receipt) and self._tries and device_of(sender) in self._timeouts:
+        elif isinstance(message, Receipt) and self._tries and device_of(sender) in self._timers:
             self._on_receipt(ctx, device_of(sender), message)
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
+        self._timers[self._uplinks[0].peer].on_timeout()
         self._on_silence()
         self._send(ctx)
 
@@ -162,17 +160,9 @@ class GossipSleeper(SleepingNode):
         if not chunks:
             ctx.emit(Discarded(str(observation.id), "too-large"))
             return
-        (self._small if len(chunks) == 1 else self._large).append(_Queued(str(observation.id), chunks))
-        self._count += 1
-        self._bytes += sum(map(len, chunks))
-        while self._bytes > self._config.memory_bytes and self._count > 1 and (self._large or self._small):
-            oldest = (self._large or self._small).popleft()
-            self._forget(oldest)
-            ctx.emit(Discarded(oldest.id, "queue-full"))
-
-    def _forget(self, item: _Queued) -> None:
-        self._count -= 1
-        self._bytes -= sum(map(len, item.chunks))
+        self._queue.add(observation, chunks, parts=len(chunks))
+        for entry in self._queue.trim():
+            ctx.emit(Discarded(entry.id, "queue-full"))
 
     def _on_silence(self) -> None:
         self._window = 1
@@ -195,7 +185,7 @@ class GossipSleeper(SleepingNode):
         while self._uplinks[0].peer != peer:  # It was only slow.
             self._uplinks.rotate()
         if sent_s >= self._woke_s:
-            self._timeouts[peer].add(max(0.0, ctx.now - sent_s - size_bytes * self._uplinks[0].byte_s))
+            self._timers[peer].on_answer(max(0.0, ctx.now - sent_s - size_bytes * self._uplinks[0].byte_s))
         if receipt.cut_off and not transfer.second_copy and len(self._uplinks) > 1:
             transfer.second_copy = True
             self._progress += 1
@@ -203,12 +193,22 @@ class GossipSleeper(SleepingNode):
         elif receipt.first_lacking is None:
             self._complete(transfer)
         else:
-            count = len(transfer.items[0].chunks)
-            lacking = receipt.lacking(count)
-            self._progress += len(lacking) < len(transfer.lacking.get(peer, range(count)))
-            transfer.lacking[peer] = lacking
+            self._on_incomplete(peer, transfer, receipt)
         self._window = min(self._uplinks[0].window_parts, _WINDOW_GROWTH * self._window)
         self._in_flight_bytes = self._last_bytes + self._send(ctx)
+
+    def _on_incomplete(self, peer: str, transfer: _Transfer, receipt: Receipt) -> None:
+        entry = transfer.entries[0]
+        count = len(entry.item)
+        lacked = transfer.lacking.get(peer, range(count))
+        transfer.lacking[peer] = receipt.lacking(count)
+        gained = len(lacked) - len(transfer.lacking[peer])
+        if gained <= 0:
+            return
+        if self._confirmed.add(peer, entry.number, confirmed=gained, parts=count):
+            self._progress += 1
+        else:
+            self._change_neighbour()
 
     def _poll(self, ctx: Context) -> None:
         """An old receipt has come, so the awaited one may be queued behind it.
@@ -223,8 +223,8 @@ class GossipSleeper(SleepingNode):
 
     def _complete(self, transfer: _Transfer) -> None:
         self._progress += 1
-        for item in transfer.items:
-            self._forget(item)
+        for entry in transfer.entries:
+            self._queue.remove(entry)
         if transfer is self._batch:
             self._batch = None
         else:
@@ -253,15 +253,14 @@ class GossipSleeper(SleepingNode):
 
     def _await_answer(self, ctx: Context, size_bytes: int) -> None:
         uplink = self._uplinks[0]
-        backoff = min(_BACKOFF_MAX, 1 + self._tries // len(self._uplinks))
-        # The random part separates sleepers whose requests have collided.
-        wait_s = backoff * self._timeouts[uplink.peer].limit_s * ctx.rng.uniform(1.0, 1.5)
+        wait_s = self._timers[uplink.peer].wait_s(ctx.rng)
         ctx.set_timer(RESEND, size_bytes * uplink.byte_s + wait_s)
 
     def _messages(self, transfer: _Transfer, peer: str) -> list[Message]:
         if transfer is self._batch:
-            return [Handover(transfer.first, tuple(item.chunks[0] for item in transfer.items), self._serial)]
-        chunks = transfer.items[0].chunks
+            data = tuple(entry.item[0] for entry in transfer.entries)
+            return [Handover(transfer.first, data, self._serial)]
+        chunks = transfer.entries[0].item
         burst = (transfer.lacking.get(peer) or range(len(chunks)))[: self._window]
         return [
             HandoverChunk(transfer.first, n, len(chunks), chunks[n], self._serial if n == burst[-1] else None)
@@ -270,24 +269,33 @@ class GossipSleeper(SleepingNode):
 
     def _next_transfer(self) -> _Transfer | None:
         """Small items go first, so that a photograph does not hold them up."""
-        if self._small and not self._batch:
-            items: list[_Queued] = []
-            room_bytes = self._config.part_bytes
-            while self._small and len(items) < ITEMS_MAX and len(self._small[0].chunks[0]) <= room_bytes:
-                items.append(self._small.popleft())
-                room_bytes -= len(items[-1].chunks[0])
-            self._batch = self._numbered(items)
-        if self._large and not (self._batch or self._chunked):
-            self._chunked = self._numbered([self._large.popleft()])
+        if not self._batch and self._queue.first(Lane.READINGS):
+            self._batch = self._numbered(self._take_batch())
+        if not (self._batch or self._chunked):
+            entry = self._queue.take(Lane.LONG_READINGS, Lane.PHOTOGRAPHS)
+            if entry:
+                self._chunked = self._numbered([entry])
         return self._batch or self._chunked
 
-    def _numbered(self, items: list[_Queued]) -> _Transfer:
+    def _take_batch(self) -> list[Queued[_Chunks]]:
+        entries: list[Queued[_Chunks]] = []
+        room_bytes = self._config.part_bytes
+        while len(entries) < ITEMS_MAX:
+            entry = self._queue.first(Lane.READINGS)
+            if entry is None or len(entry.item[0]) > room_bytes:
+                break
+            self._queue.take(Lane.READINGS)
+            entries.append(entry)
+            room_bytes -= len(entry.item[0])
+        return entries
+
+    def _numbered(self, entries: list[Queued[_Chunks]]) -> _Transfer:
         """Items get their numbers only now, so that discards leave no gaps in the stream."""
         first = self._next
-        self._next = ItemId(first.stream, first.number + len(items))
-        return _Transfer(first, items)
+        self._next = ItemId(first.stream, first.number + len(entries))
+        return _Transfer(first, entries)
 
 
-def _timeout_of(uplink: Uplink) -> TimeoutEstimator:
-    least_s = max(ANSWER_S_MIN, 1.5 * uplink.round_trip_s)
-    return TimeoutEstimator(least_s, least_s, 8 * least_s)
+def _timer_of(uplink: Uplink) -> RetryTimer:
+    floor_s = max(ANSWER_S_MIN, 1.5 * uplink.round_trip_s)
+    return RetryTimer(RetryPolicy(floor_s=floor_s, ceiling_s=_CEILING_FLOORS * floor_s))

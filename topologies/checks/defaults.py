@@ -5,14 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import pairwise
 
-from edge.gossip.config import GossipConfig
-from topologies.checks.workload import sent_rates
-from topologies.formats import seconds
-from topologies.planning.airtime import observation_bytes
 from topologies.planning.experiment import Experiment
 from topologies.planning.pace import PACKET_BYTES
 from topologies.rules import capacity as rules
-from topologies.spec.architectures.star import QUEUE_BYTES
+from topologies.rules.specs import UNUSED_KEY
 from topologies.spec.model import StorageSettings
 from underlay.diagnostics import Diagnostic
 from underlay.link import LinkSpec
@@ -21,28 +17,16 @@ from underlay.routes import Router
 DETOUR_RATIO, DETOUR_S_MIN = 4, 1.0
 """A backup link is too slow if an exchange takes this many times longer than usual, and this long."""
 _TIMER_KEYS = {"star": "star.connect_timeout_s and star.keepalive_s", "caching": "caching.ack_timeout_s"}
-_BUFFER_KEYS = {"star": "queue_bytes", "caching": "log_bytes", "gossip": "memory_bytes"}
 
 
-def buffer_overflow(experiment: Experiment) -> Iterator[Diagnostic]:
-    """Warn if a fault lasts long enough to fill a buffer whose size the spec leaves to the architecture."""
-    key = _BUFFER_KEYS.get(experiment.architecture)
-    if key is None or getattr(experiment.options, key) is not None or not experiment.faults:
-        return
-    rates = [sum(observation_bytes(s) * rate for s, rate in own) for own in sent_rates(experiment).values()]
-    if not any(rates):
-        return
-    if experiment.architecture == "gossip":  # Every device stores the observations of all sources.
-        full_s = experiment.default_capacity(GossipConfig(()).memory_bytes) / sum(rates)
-    else:
-        full_s = experiment.default_capacity(QUEUE_BYTES) / max(rates)
-    begun_s = {timed.number: timed.at_s for timed in experiment.faults if timed.ends is None}
-    ends = (timed for timed in experiment.faults if timed.ends and timed.ends in begun_s)
-    fault_s = max((end.at_s - begun_s[end.ends] for end in ends), default=0.0)
-    if fault_s > full_s:
-        message = f"the default buffer fills in {seconds(full_s)}, but a fault lasts {seconds(fault_s)}"
-        hint = "The defaults differ: set star.queue_bytes, caching.log_bytes or gossip.memory_bytes."
-        yield rules.BUFFER_OVERFLOW(message, hint, magnitude=fault_s / full_s)
+def unused_queues(experiment: Experiment) -> Iterator[Diagnostic]:
+    """A queue holds a device's own observations, so the size of a hub's or relay's changes nothing."""
+    for n, settings in enumerate(experiment.spec.device):
+        if settings.queue_bytes is None:
+            continue
+        devices = experiment.topology.devices(settings.devices, f"device[{n}].devices")
+        if experiment.sources.keys().isdisjoint(devices):
+            yield UNUSED_KEY("has no effect: these devices have no sensor", key=f"device[{n}].queue_bytes")
 
 
 def slow_backup_link(experiment: Experiment) -> Iterator[Diagnostic]:

@@ -48,6 +48,7 @@ def _of_spec(experiment: Experiment) -> Iterator[Diagnostic]:
     yield from radio.contention(experiment)
     yield from radio.missing_gateways(experiment)
     yield from radio.always_listening(experiment)
+    yield from defaults.unused_queues(experiment)
     yield from defaults.idle_hosts(experiment)
     yield from workload.sensors(experiment)
     yield from workload.replays(experiment)
@@ -62,7 +63,6 @@ def _of_architecture(experiment: Experiment) -> Iterator[Diagnostic]:
     if not experiment.sources:
         return
     yield from first_hop.fragment_loss(experiment)
-    yield from defaults.buffer_overflow(experiment)
     yield from defaults.slow_backup_link(experiment)
     if experiment.architecture == "star":
         yield from star.tcp_timeouts(experiment)

@@ -108,7 +108,7 @@ def placed(devices: Iterable[Device], tracks: Mapping[str, Track], spec: Spec) -
 def _device(place: Place, settings: Sequence[DeviceSettings]) -> Device:
     given: dict[str, Any] = {"sleep": sleep_of(settings)}
     for one in settings:
-        fields = ("profile", "cpu_share", "memory_mb", *_HARDWARE_KEYS)
+        fields = ("profile", "cpu_share", "memory_mb", "queue_bytes", *_HARDWARE_KEYS)
         given |= {field: getattr(one, field) for field in fields if getattr(one, field) is not None}
         if one.clock_offset_s or one.drift_ppm:
             given["clock"] = DeviceClock(one.clock_offset_s, one.drift_ppm)

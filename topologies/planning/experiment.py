@@ -14,6 +14,8 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 from msgspec.structs import replace
 
+from edge.datasets import photographs
+from edge.device_queue import QUEUE_BYTES
 from edge.dissemination import Placement
 from edge.sensor import SensorConfig, Sensors
 from edge.sink import Sink
@@ -33,6 +35,7 @@ from topologies.faults.timeline import timeline
 from topologies.faults.victims import crashing
 from topologies.network.topology import Topology, build_topology
 from topologies.network.uplink_headers import without_uplink_headers
+from topologies.planning.airtime import observation_bytes
 from topologies.planning.commands import check_commands, located
 from topologies.planning.flows.placement import traffic_nodes
 from topologies.planning.gateways import forwards_to, gateways_of, retention_of
@@ -48,7 +51,7 @@ from topologies.schedule import PlacedClients
 from topologies.spec.architectures import Options
 from topologies.spec.architectures.program import PROGRAM, ProgramOptions
 from topologies.spec.model import Spec
-from topologies.spec.options import ARCHITECTURES, VARIANTS
+from topologies.spec.options import ARCHITECTURES, QUEUE_OPTIONS, VARIANTS
 from topologies.spec.programs import published_ports
 from topologies.spec.protocols import PROTOCOL, ProtocolOptions
 from topologies.spec.reader import unknown_architecture
@@ -140,6 +143,23 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
     @cached_property
     def _leaves(self) -> frozenset[str]:
         return self.topology.network.leaves
+
+    def queue_bytes(self, device: str) -> int:
+        """The capacity of a device's queue: from the architecture's option, the device, or the default."""
+        option = QUEUE_OPTIONS.get(self.architecture)
+        if option and getattr(self.options, option):
+            return int(getattr(self.options, option))
+        return self._device_queues[device]
+
+    @cached_property
+    def _device_queues(self) -> dict[str, int]:
+        default_bytes = self.default_capacity(QUEUE_BYTES)
+        return {device.name: device.queue_bytes or default_bytes for device in self.topology.network.devices}
+
+    @cached_property
+    def all_queues_bytes(self) -> int:
+        """What a device needs to hold the full queues of all sources."""
+        return sum(map(self.queue_bytes, self.sources))
 
     def default_capacity(self, usual_bytes: int) -> int:
         """Scale a buffer to the size of the pictures, which it must not evict before they are passed on."""
@@ -245,6 +265,30 @@ def _validate(experiment: Experiment) -> None:
     workload(experiment)  # Rejects invalid traffic and programs before anything starts.
     cells_of(experiment.spec, experiment.topology)  # Likewise for roaming.
     _check_sleepers(experiment)
+    _check_queues(experiment)
+
+
+def _check_queues(experiment: Experiment) -> None:
+    """Raise InputError if a device cannot hold one of its own observations."""
+    for device in experiment.topology.network.devices:
+        if device.queue_bytes is None:
+            continue
+        for sensor in experiment.sources.get(device.name, ()):
+            size_bytes = _largest_payload_bytes(sensor)
+            if size_bytes > device.queue_bytes:
+                raise InputError(
+                    f"the queue of {device.name} is smaller than one {sensor.kind} observation",
+                    key="device.queue_bytes",
+                    hint=f"use at least {size_bytes}",
+                )
+
+
+def _largest_payload_bytes(sensor: SensorConfig) -> int:
+    if sensor.payload_bytes is not None:
+        return sensor.payload_bytes
+    if sensor.kind == "photograph":
+        return max(len(photograph.data) for photograph in photographs(sensor.pictures))
+    return observation_bytes(sensor)
 
 
 def _check_sleepers(experiment: Experiment) -> None:

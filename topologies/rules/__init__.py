@@ -26,12 +26,14 @@ BY_TOPIC = {
     "Data files": _rules_in(underlay.data.rules),
     "Jobs and the gateway": _rules_in(gateway.rules),
 }
+_RETIRED = ("default-buffer-overflow",)
+"""Codes that only earlier releases report. A spec may still ignore them."""
 
 
 def check_codes(codes: Iterable[str], key: str) -> None:
     """Raise InputError for a code that no diagnostic has."""
     known = [rule.code for rules in BY_TOPIC.values() for rule in rules]
     for code in codes:
-        if code not in known:
+        if code not in known and code not in _RETIRED:
             hint = suggestion(code, known, otherwise="a warning shows its code in brackets")
             raise InputError(f"there is no diagnostic {code!r}", key=key, hint=hint)

@@ -29,11 +29,6 @@ LORAWAN_MESH = Rule("lorawan-mesh", "warning", "A LoRaWAN channel has only birdh
 PAYLOAD_ELIDED = Rule("payload-elided", "warning", "`elided_bytes` removes more than the headers.")
 LORA_LISTENING = Rule("lora-always-listening", "assumption", "LoRa radios never sleep unless configured to.")
 
-BUFFER_OVERFLOW = Rule(
-    "default-buffer-overflow",
-    "warning",
-    "A buffer fills during a fault. Default sizes differ between architectures, and can decide the winner.",
-)
 SLOW_BACKUP_LINK = Rule("slow-backup-link", "warning", "Default timeouts are too short for a backup link.")
 LINK_REVERSED = Rule("link-reversed", "warning", "An asymmetric link's uplink points away from the sink.")
 NEIGHBOUR_DETOUR = Rule("neighbour-detour", "warning", "`ctx.send` bypasses the link to a neighbour.")

@@ -194,6 +194,9 @@ class DeviceSettings(Table, frozen=True, kw_only=True):
     """CPU limit as a share of one core. It is enforced only if given."""
     memory_mb: Annotated[int, msgspec.Meta(ge=1)] | None = None
     """Memory limit. It is enforced only if given."""
+    queue_bytes: Annotated[int, msgspec.Meta(ge=1)] | None = None
+    """Payload bytes of its own observations that a device can keep, in every architecture. A larger queue
+    outlasts a longer outage. Default: 4 MB, or 16 MB with `large` and 32 MB with `huge` pictures."""
     enforce_profile: bool | None = None
     """Whether both fabrics enforce the profile's CPU share and disk."""
     disk: str | None = None

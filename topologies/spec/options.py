@@ -64,3 +64,7 @@ class UnconfirmedOptions(Options, frozen=True):
     """The longest random wait before sending. Without it, two sensors that collide do so in every period."""
     fixed_header: bool = True
     """With `false`, a LoRaWAN frame grows with the sequence number and the names of device and kind."""
+
+
+QUEUE_OPTIONS = {"star": "queue_bytes", "caching": "log_bytes", "gossip": "memory_bytes"}
+"""The option of each architecture that overrides `device.queue_bytes`."""

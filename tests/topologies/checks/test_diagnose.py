@@ -65,7 +65,6 @@ PROBLEMS = [
     ("class-a-downlink", SF7 | {"links.radio.class_a": "cam*"}, UNCONFIRMED),
     ("payload-elided", SF7 | {"links.radio.elided_bytes": 40}, UNCONFIRMED),
     ("lora-always-listening", SF7, {"device": [{"devices": "*", "listen_ratio": 1}]}),
-    ("default-buffer-overflow", CRASH | {PAYLOAD: 50_000, PERIOD: 1}, {"star.queue_bytes": 10**6}),
     ("slow-backup-link", CRASH | link("cam1", "cam2", "lora-sf12"), {"fault": []}),
     (
         "link-reversed",

@@ -136,13 +136,6 @@ def test_the_cable_to_the_sink_is_not_on_air(tmp_path):
     [
         ("links.radio.delay_ms = 3000", "slow-connect", {"warmup_s": 30}),
         (
-            'architectures = ["star"]\n'
-            'sensor = [{ kind = "photograph", period_s = 0.25, devices = "cam1" }]\n'
-            'fault = [{ at_s = 5, kind = "link-down", devices = "cam1", for_s = 60 }]',
-            "default-buffer-overflow",
-            {"star.queue_bytes": 4_000_000},
-        ),
-        (
             'architectures = ["unconfirmed"]\nlinks.radio.profile = "lorawan-sf12"\n'
             'sensor = [{ kind = "temperature", period_s = 600, payload_bytes = 52, devices = "cam1*" }]',
             "fragment-delay",
@@ -160,7 +153,7 @@ def test_the_cable_to_the_sink_is_not_on_air(tmp_path):
             {"link.0.between": ["cam1", "hub"]},
         ),
     ],
-    ids=["set-up", "buffer", "a letter more in the name", "slow detour", "link named backwards"],
+    ids=["set-up", "a letter more in the name", "slow detour", "link named backwards"],
 )
 def test_a_default_that_would_decide_the_result_is_a_warning(tmp_path, text, code, remedy):
     (spec := tmp_path / "spec.toml").write_text(text)

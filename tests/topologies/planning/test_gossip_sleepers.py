@@ -101,7 +101,7 @@ def test_the_ledger_blames_no_crash_after_the_handover(tmp_path):
     [
         ([SINK_CUT, {"kind": "lose-disk", "device": "hub", "at_s": 399}, HUB_CRASH], {}, "disk-lost", "hub"),
         ([SINK_CUT], {"memory_bytes": 1000}, "evicted", "hub"),
-        ([HUB_CRASH | {"at_s": 100, "for_s": 400}], {"memory_bytes": 150}, "queue-full", "cam1"),
+        ([HUB_CRASH | {"at_s": 100, "for_s": 400}], {"memory_bytes": 30}, "queue-full", "cam1"),
     ],
 )
 def test_the_ledger_names_where_a_reading_was_lost(faults, options, cause, device, tmp_path):

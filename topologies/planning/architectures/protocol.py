@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from edge.sleeping_dissemination import HELD_BYTES, SleepingDissemination
+from edge.sleeping_dissemination import SleepingDissemination
 from topologies.planning.architectures import Deployment
 from topologies.planning.architectures.gossip import peers_of
 from topologies.planning.experiment import PORTS, Experiment
@@ -36,7 +36,7 @@ def deploy(experiment: Experiment) -> Deployment:
         )
         make = partial(GuardedNode, source, options.values, placement, quiet=quiet)
         if placement.sleeps:
-            sleeping = partial(SleepingDissemination, make, experiment.default_capacity(HELD_BYTES))
+            sleeping = partial(SleepingDissemination, make, experiment.queue_bytes(name))
             node = experiment.sleeping_node(name, sleeping, linger_round_trips=_LINGER_ROUND_TRIPS)
         else:
             node = experiment.node(make)

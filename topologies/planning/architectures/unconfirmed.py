@@ -6,7 +6,7 @@ from collections.abc import Callable
 from functools import partial
 
 from edge.gossip.frames import carries_payload
-from edge.sleeping_dissemination import HELD_BYTES, SleepingDissemination
+from edge.sleeping_dissemination import SleepingDissemination
 from edge.unconfirmed import Unconfirmed, UnconfirmedNode
 from edge.uplink_codec import FIXED_HEADER_BYTES, FixedHeaderNode
 from topologies.planning.airtime import HEADER_BYTES
@@ -44,7 +44,7 @@ def deploy(experiment: Experiment) -> Deployment:
             make = partial(build, partial(Unconfirmed, 0.0), placement)
             node = experiment.sleeping_node(
                 name,
-                partial(SleepingDissemination, make, experiment.default_capacity(HELD_BYTES)),
+                partial(SleepingDissemination, make, experiment.queue_bytes(name)),
                 spread_s=options.spread_s,
             )
         else:

@@ -19,6 +19,7 @@ from topologies.planning.experiment import Experiment
 from topologies.planning.run_schedule import schedule_of
 from topologies.protocols.loading import load
 from topologies.spec.model import Spec
+from topologies.spec.options import QUEUE_OPTIONS
 from topologies.spec.profiles import link_profiles
 from topologies.spec.reader import dotted, parse_toml, to_toml
 from topologies.spec.shapes import Tree
@@ -67,6 +68,7 @@ def candidates(experiment: Experiment, ledger: Ledger) -> list[Candidate]:
         "transmit power": _power(experiment),
         "link settings": _links(experiment),
         "hardware": _devices(experiment, hints),
+        "queue size": _queues(experiment, hints),
         "sleep": _sleep(experiment),
     }
     if experiment.sources:
@@ -124,6 +126,10 @@ def _options(experiment: Experiment) -> Iterator[Change]:
     for field in kind.fields:
         name = field.encode_name
         if name in _MODEL_OPTIONS and not experiment.protocol:
+            continue
+        # `_queues` tries the device's key instead. Gossip's option also sizes the memory for copies.
+        is_override = name == QUEUE_OPTIONS.get(experiment.architecture) and name != "memory_bytes"
+        if is_override and values[name] is None:
             continue
         for value in other_values(field.type, name, values.get(name), spec.deadline_s):
             yield {f"{table}.{name}": value}
@@ -238,6 +244,18 @@ def _sleep(experiment: Experiment) -> Iterator[Change]:
                 kind = inspect.IntType() if key == "batch" else inspect.FloatType()
                 values = other_values(kind, key, value, experiment.spec.deadline_s)
                 yield from ({f"device.{n}.sleep.{key}": each} for each in values)
+
+
+def _queues(experiment: Experiment, hints: Sequence[str]) -> Iterator[Change]:
+    if "device.queue_bytes" not in hints:
+        return
+    tables = _device_tables(experiment)
+    sized = {n: table["queue_bytes"] for n, table in enumerate(tables) if table.get("queue_bytes")}
+    largest_bytes = max(map(experiment.queue_bytes, experiment.sources))
+    for factor in (FACTOR, FACTOR**2):
+        if sized:
+            yield {f"device.{n}.queue_bytes": size_bytes * factor for n, size_bytes in sized.items()}
+        yield {"device": [*tables, {"devices": "*", "queue_bytes": largest_bytes * factor}]}
 
 
 def _devices(experiment: Experiment, hints: Sequence[str]) -> Iterator[Change]:

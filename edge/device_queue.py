@@ -1,0 +1,138 @@
+"""The observations that a device keeps until the network has taken them. It does no I/O.
+
+The sleepers of all architectures use this queue, so that they lose the same observations in an outage. Only
+payloads count against its capacity, because headers differ between protocols.
+
+An entry is either waiting or in flight. A full queue discards only waiting entries. One in flight may already
+have been delivered, and an overloaded device that dropped the photograph in flight would never finish one.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from enum import Enum, auto
+from itertools import chain, takewhile
+from math import inf
+from typing import Generic, TypeVar
+
+from edge.observation import Observation
+
+QUEUE_BYTES = 4_000_000
+"""The default capacity. An assumption: it is about the PSRAM of an ESP32-CAM."""
+READING_BYTES_MAX = 1400
+"""A larger payload counts as a photograph, whatever its kind."""
+
+Item = TypeVar("Item")
+
+
+class Lane(Enum):
+    """A class of waiting entries. Sleepers serve them in this order, so no reading waits for a photograph."""
+
+    READINGS = auto()
+    LONG_READINGS = auto()
+    """Readings that the protocol sends in several parts."""
+    PHOTOGRAPHS = auto()
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Queued(Generic[Item]):
+    """An entry of the queue."""
+
+    number: int
+    """Increases in the order of arrival."""
+    id: str
+    payload_bytes: int
+    lane: Lane
+    item: Item
+    """The observation in the form that the protocol sends."""
+
+
+class DeviceQueue(Generic[Item]):
+    """Holds up to `bytes_max` of payloads and up to `entries_max` observations, but always at least one.
+
+    When it is full, it discards the oldest photographs, and then the oldest readings. Without
+    `prefer_readings`, photographs count as readings.
+    """
+
+    def __init__(self, bytes_max: int, *, entries_max: float = inf, prefer_readings: bool = True) -> None:
+        self._bytes_max = bytes_max
+        self._entries_max = entries_max
+        self._prefer_readings = prefer_readings
+        self._lanes = {lane: OrderedDict[int, Queued[Item]]() for lane in Lane}
+        self.in_flight: dict[int, Queued[Item]] = {}
+        """By number."""
+        self.next_number = 1
+        """A caller that restores entries from a disk raises it, so that they keep their numbers."""
+        self._bytes = self._count = 0
+
+    def __len__(self) -> int:
+        return self._count
+
+    def ids(self) -> Iterator[str]:
+        return (entry.id for entry in chain(self.in_flight.values(), self.waiting(*Lane)))
+
+    def add(self, observation: Observation, item: Item, *, parts: int = 1) -> Queued[Item]:
+        """Append an observation that the protocol sends in `parts`. `trim` then enforces the capacity."""
+        payload_bytes = len(observation.payload)
+        if self._prefer_readings and payload_bytes > READING_BYTES_MAX:
+            lane = Lane.PHOTOGRAPHS
+        elif parts > 1:
+            lane = Lane.LONG_READINGS
+        else:
+            lane = Lane.READINGS
+        entry = Queued(self.next_number, str(observation.id), payload_bytes, lane, item)
+        self.next_number += 1
+        self._lanes[lane][entry.number] = entry
+        self._bytes += payload_bytes
+        self._count += 1
+        return entry
+
+    def trim(self) -> list[Queued[Item]]:
+        """Remove and return what exceeds the capacity. That may include the newest entry."""
+        discarded = []
+        while self._count > 1 and (self._bytes > self._bytes_max or self._count > self._entries_max):
+            entry = self.first(Lane.PHOTOGRAPHS) or self.oldest()
+            if entry is None:
+                break
+            self.remove(entry)
+            discarded.append(entry)
+        return discarded
+
+    def waiting(self, *lanes: Lane) -> Iterator[Queued[Item]]:
+        """The waiting entries, lane by lane, and oldest first in each."""
+        for lane in lanes:
+            yield from self._lanes[lane].values()
+
+    def first(self, *lanes: Lane) -> Queued[Item] | None:
+        return next(self.waiting(*lanes), None)
+
+    def oldest(self) -> Queued[Item] | None:
+        """The entry that has waited longest, in any lane."""
+        heads = filter(None, map(self.first, Lane))
+        return min(heads, key=lambda entry: entry.number, default=None)
+
+    def take(self, *lanes: Lane) -> Queued[Item] | None:
+        """Mark the `first` entry as in flight, and return it."""
+        entry = self.first(*lanes)
+        if entry is not None:
+            self.in_flight[entry.number] = self._lanes[entry.lane].pop(entry.number)
+        return entry
+
+    def put_back(self, numbers: Iterable[int]) -> None:
+        """Return entries in flight to their original places. Other numbers are ignored."""
+        front = [self.in_flight.pop(number) for number in numbers if number in self.in_flight]
+        last = max((entry.number for entry in front), default=0)
+        # Only the front is sorted, because the queue may hold a long outage's backlog.
+        for lane in Lane:
+            front += takewhile(lambda entry: entry.number < last, self.waiting(lane))
+        for entry in sorted(front, key=lambda entry: entry.number, reverse=True):
+            self._lanes[entry.lane][entry.number] = entry
+            self._lanes[entry.lane].move_to_end(entry.number, last=False)
+
+    def remove(self, entry: Queued[Item]) -> None:
+        """Forget an entry, if it is still waiting or in flight."""
+        if self.in_flight.pop(entry.number, None) or self._lanes[entry.lane].pop(entry.number, None):
+            self._bytes -= entry.payload_bytes
+            self._count -= 1
