@@ -21,6 +21,7 @@ from underlay.messages import Message
 from underlay.network import Network
 from underlay.node import Node
 from underlay.program_service import RESTART_DELAY_S, PublishedPort, Readiness, RestartPolicy
+from underlay.tcp import TcpConfig
 from underlay.trace import NODES, Event
 from underlay.usage_grid import UsageGrid
 
@@ -187,6 +188,7 @@ class Plan(msgspec.Struct, frozen=True):
     """If given, the fabric records which observations it drops (`underlay.drops`)."""
     subscribers: tuple[tuple[str, ...], ...] = ()
     """The devices that stand for each subscriber. The simulation records who holds what one of them lacks."""
+    tcp: TcpConfig = TcpConfig()
 
     def cpu_shares(self) -> list[float]:
         """The shares of a core that devices have from the start, or get from a planned fault."""

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from itertools import pairwise
-from math import prod
 
 from topologies.checks.first_hop import first_hops
 from topologies.formats import seconds
@@ -14,8 +12,8 @@ from topologies.planning.pace import paces
 from topologies.rules import capacity as rules
 from topologies.spec.graph import hops_from
 from underlay.diagnostics import Diagnostic
-from underlay.routes import Router
 from underlay.simulation.forwarding import TTL
+from underlay.tcp import TcpTuning
 
 PUBLISH_BYTES = 154 + 56
 """A PUBLISH of 32 bytes at QoS 1, with its PUBACK and TCP's acknowledgements in both directions."""
@@ -25,7 +23,6 @@ TCP_REPEATS_RATIO = 10
 """A packet that waits for this many timeouts is retransmitted three times meanwhile."""
 NOTICEABLE_S = 1.0
 """A shorter connection set-up is not worth a warning."""
-SEGMENT_BYTES = 1500
 SEGMENT_LOSS_RATIO = 0.2
 """Above this loss, TCP spends most of its time in exponential back-off."""
 
@@ -59,21 +56,12 @@ def distant_broker(experiment: Experiment) -> Iterator[Diagnostic]:
 
 
 def segment_loss(experiment: Experiment) -> Iterator[Diagnostic]:
-    """TCP's segments are as large as on Ethernet. Gossip's parts shrink where fragments are lost."""
-    network, hub = experiment.topology.network, experiment.topology.hub
-    media = {(link.a, link.b): link.forward for link in network.links}
-    media |= {(link.b, link.a): link.backward for link in network.links}
-    for channel in network.channels:
-        media |= {
-            hop: channel.spec for pair in channel.pairs for hop in (pair, pair[::-1]) if hop not in media
-        }
-    if all(spec.mtu_bytes >= SEGMENT_BYTES for spec in media.values()):
-        return
-    router = Router(network)
+    hub = experiment.topology.hub
+    tuning = TcpTuning(experiment.topology.network, experiment.spec.tcp.config())
     for source, sensors in experiment.sources.items():
-        if any(observation_bytes(each) > SEGMENT_BYTES for each in sensors):
-            specs = (media[hop] for hop in pairwise(router.path(source, hub) or ()))
-            lost = 1 - prod(s.arrival_ratio(SEGMENT_BYTES) for s in specs if s.mtu_bytes < SEGMENT_BYTES)
+        segment_bytes = tuning.between(source, hub).segment_bytes
+        if any(observation_bytes(each) > segment_bytes for each in sensors):
+            lost = tuning.fragment_loss_ratio(source, hub)
             if lost > SEGMENT_LOSS_RATIO:
-                message = f"{lost:.0%} of {SEGMENT_BYTES}-byte packets lose a fragment, which can stall TCP"
+                message = f"{lost:.0%} of {segment_bytes}-byte segments lose a fragment, which can stall TCP"
                 yield rules.FRAGMENT_LOSS(message, subjects=[source], magnitude=lost)

@@ -71,6 +71,7 @@ def build_plan(experiment: Experiment) -> Plan:
             *((each,) for each in experiment.subscribers if each not in topology.sinks),
         ),
         find_observations=observations_in,
+        tcp=spec.tcp.config(),
     )
     return with_roaming(plan, spec, topology)
 

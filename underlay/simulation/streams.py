@@ -11,8 +11,8 @@ arrived. For example, two messages of 1,000 bytes leave as the segments 0 to 1,4
 first is lost, neither message is delivered until its retransmission arrives, and then both are.
 
 One stream serves both directions, and the first sender opens it. `tcp_sender` and `tcp_receiver` transfer the
-data. Sources: RFC 9293 (TCP), RFC 5482 (user timeout). Not modelled: receive windows, Nagle's algorithm (our
-programs disable it), and orderly close (nodes never close a stream).
+data, within the limits of `underlay.tcp`. Sources: RFC 9293 (TCP), RFC 5482 (user timeout). Not modelled:
+slow readers, Nagle's algorithm (our programs disable it), and orderly close (nodes never close a stream).
 """
 
 from __future__ import annotations
@@ -28,11 +28,10 @@ from underlay.messages import Message
 from underlay.node import Address, device_of
 from underlay.simulation.drops import DropRecorder
 from underlay.simulation.forwarding import Machine
-from underlay.simulation.tcp_receiver import Ranges, Receiver
+from underlay.simulation.tcp_receiver import MSS_GUESS_BYTES, Ranges, Receiver
 from underlay.simulation.tcp_sender import USER_TIMEOUT_S, Sender
+from underlay.tcp import HEADER_BYTES, TcpTuning
 
-HEADER_BYTES = 52
-"""IPv4, TCP, and the timestamps that Linux puts into every segment (RFC 7323)."""
 HANDSHAKE_BYTES = 60
 """A SYN announces MSS, SACK and window scale as well."""
 RESET_BYTES = 40
@@ -65,7 +64,10 @@ class Segment(msgspec.Struct, gc=False):
 class Listeners:
     """The nodes that accept connections, and the machines they run on."""
 
-    def __init__(self, events: EventQueue, machines: Mapping[str, Machine], drops: DropRecorder) -> None:
+    def __init__(
+        self, events: EventQueue, machines: Mapping[str, Machine], drops: DropRecorder, tuning: TcpTuning
+    ) -> None:
+        self.tuning = tuning
         self.drops = drops
         self.events = events
         self.machines = machines
@@ -207,8 +209,10 @@ class Stream:
         """The peer has opened a newer stream, so closing this one does not mean that the peer is down."""
         self.remote: Stream | None = None
         timeout_s = USER_TIMEOUT_S if ours else _LINUX_DATA_S
-        self.sender = Sender(self.events, self.is_open, self.transmit, self.close, timeout_s)
-        self.receiver = Receiver(self.events, self.sender.rtt, self.acknowledge, self.deliver)
+        limits = listeners.tuning.between(self.here.name, self.there.name)
+        self.sender = Sender(self.events, self.is_open, self.transmit, self.close, limits, timeout_s)
+        guess_bytes = min(MSS_GUESS_BYTES, limits.segment_bytes)
+        self.receiver = Receiver(self.events, self.sender.rtt, self.acknowledge, self.deliver, guess_bytes)
         self._opened_s = self.events.now
         self._delivered = 0
         """Where the last message that this end passed to its node ends."""

@@ -16,7 +16,7 @@ from underlay.simulation.congestion import RttEstimator
 
 DELAYED_ACK_S = 0.04
 _QUICK_ACKS = 16
-_MSS_GUESS_BYTES = 536
+MSS_GUESS_BYTES = 536
 _SACKS_MAX = 3
 
 Ranges = tuple[tuple[int, int], ...]
@@ -32,6 +32,8 @@ class Receiver:
     """Sends an ACK without data, if the connection is open."""
     _deliver: Callable[[int], None]
     """Called with the sequence number up to which all bytes have arrived."""
+    _mss_bytes: int
+    """The size of a full segment: a guess, until a larger one arrives."""
 
     next: int = 0
     """Everything before this byte has arrived."""
@@ -49,7 +51,6 @@ class Receiver:
     _quick: int = 0
     _interactive: bool = False
     _last_s: float = -inf
-    _mss_bytes: int = _MSS_GUESS_BYTES
 
     def on_data(self, seq: int, end: int, sent_s: float) -> None:
         """Handle the bytes `seq` to `end`, sent at `sent_s`."""

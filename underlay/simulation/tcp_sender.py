@@ -24,8 +24,8 @@ from underlay.event_queue import EventQueue
 from underlay.messages import Message
 from underlay.simulation.congestion import Cubic, RttEstimator
 from underlay.simulation.tcp_receiver import Ranges
+from underlay.tcp import TcpLimits
 
-MSS_BYTES = 1448
 USER_TIMEOUT_S = 30.0
 """The connection is closed if a handshake or data stays unacknowledged for this long."""
 _DUPLICATES = 3
@@ -55,14 +55,41 @@ class Sender:
         is_open: returns whether the connection is established.
         transmit: sends a segment (start, end, has observations); returns False if there is no route.
         on_timeout: called when the user timeout expires.
+        limits: the segment size and the peer's receive window.
         user_timeout_s: how long data may stay unacknowledged.
     """
 
     __slots__ = (
-        "_alarm_s", "_congestion", "_deadline_s", "_events", "_flight", "_flushing", "_is_open",
-        "_last_sent_s", "_limited", "_lost", "_needed", "_newest", "_newest_rtt_s", "_on_timeout",
-        "_probed", "_repair", "_repair_end", "_repair_from_s", "_sacked", "_spans", "_timeout_from_s",
-        "_transmit", "_una", "_unroutable_since_s", "_user_timeout_s", "_written", "next", "outbox", "rtt",
+        "_alarm_s",
+        "_congestion",
+        "_deadline_s",
+        "_events",
+        "_flight",
+        "_flushing",
+        "_is_open",
+        "_last_sent_s",
+        "_limited",
+        "_limits",
+        "_lost",
+        "_needed",
+        "_newest",
+        "_newest_rtt_s",
+        "_on_timeout",
+        "_probed",
+        "_repair",
+        "_repair_end",
+        "_repair_from_s",
+        "_sacked",
+        "_spans",
+        "_timeout_from_s",
+        "_transmit",
+        "_una",
+        "_unroutable_since_s",
+        "_user_timeout_s",
+        "_written",
+        "next",
+        "outbox",
+        "rtt",
     )  # fmt: skip
 
     def __init__(
@@ -71,9 +98,11 @@ class Sender:
         is_open: Callable[[], bool],
         transmit: Callable[[int, int, bool], bool],
         on_timeout: Callable[[], None],
+        limits: TcpLimits,
         user_timeout_s: float = USER_TIMEOUT_S,
     ) -> None:
         self._user_timeout_s = user_timeout_s
+        self._limits = limits
         self._events = events
         self._is_open = is_open
         self._transmit = transmit
@@ -129,7 +158,7 @@ class Sender:
                 if now_s - self._last_sent_s > self.rtt.timeout_s:
                     congestion.restart()
         self._limited = False
-        while (repair and self._lost) or self._written > self.next:
+        while (repair and self._lost) or self._may_send_new():
             if self._pipe + 1 > max(congestion.window, 1.0):
                 self._limited = True
                 break
@@ -178,8 +207,18 @@ class Sender:
         self._flushing = False
         self.push(repair=False)
 
+    def _next_end(self) -> int:
+        return min(self.next + self._limits.segment_bytes, self._written)
+
+    def _may_send_new(self) -> bool:
+        """Whether a new segment waits, and the peer's receive window has room for all of it."""
+        if self._written == self.next:
+            return False
+        window_bytes = self._limits.window_bytes
+        return window_bytes is None or self._next_end() - self._una <= window_bytes
+
     def _send_new(self) -> bool:
-        end = min(self.next + MSS_BYTES, self._written)
+        end = self._next_end()
         spans, data = self._spans, False
         for reached, carries_data in spans:
             data |= carries_data
@@ -358,7 +397,7 @@ class Sender:
     def _probe(self) -> None:
         """Tail loss probe: send new data or repeat the last segment, so that the ACK reveals losses."""
         self._probed = True
-        if self._written > self.next:
+        if self._may_send_new():
             self._send_new()
         else:
             self._resend(self._flight[-1])

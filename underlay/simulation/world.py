@@ -33,6 +33,7 @@ from underlay.simulation.schedule import schedule_faults
 from underlay.simulation.streams import Listeners
 from underlay.simulation.transport import Transports
 from underlay.simulation.usage import GriddedUsage, Meters, PeriodicUsage
+from underlay.tcp import TcpTuning
 from underlay.trace import (
     Event,
     Overhearing,
@@ -186,7 +187,8 @@ class World:
 
     def _install(self, transports: Transports, kind: Callable[..., Endpoint]) -> None:
         devices = {device.name: device for device in self.plan.network.devices}
-        listeners = Listeners(self.events, self.carrier.machines, self._drops)
+        tuning = TcpTuning(self.plan.network, self.plan.tcp)
+        listeners = Listeners(self.events, self.carrier.machines, self._drops, tuning)
         for name, device_plan in self.plan.devices.items():
             host = Host(devices[name], self.plan, self.events, listeners, self._trace, self.state)
             host.routing = self._routing

@@ -45,7 +45,7 @@ PROBLEMS = [
     ("link-overloaded", THIN_UPLINK, {"ignore": ["link-overloaded"]}),
     ("link-overloaded", {"links.radio.profile": "ble", "traffic": [FLOW]}, {"traffic.0.rate_kbps": 100}),
     ("slow-transmission", SF7 | {"deadline_s": 0.1}, {"deadline_s": 1}),
-    ("fragment-loss", LOSSY_PICTURES, GOSSIP),
+    ("fragment-loss", LOSSY_PICTURES | {"tcp.embedded": False}, GOSSIP),
     ("fragment-loss", LOSSY_PICTURES | GOSSIP | {"gossip": {"part_bytes": 1024}}, {"gossip": {}}),
     ("fragment-delay", SF7 | {PAYLOAD: 300, PERIOD: 200, "deadline_s": 200}, {PAYLOAD: 10}),
     ("datagram-too-large", UNCONFIRMED | {PAYLOAD: 70_000}, {PAYLOAD: 100}),

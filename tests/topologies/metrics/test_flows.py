@@ -48,6 +48,22 @@ def test_an_overloaded_flow_gets_the_links_rate_and_is_not_safe(run):
     assert [each.actual for each in summary.unmet] == [flow.loss_ratio]
 
 
+@pytest.mark.parametrize(
+    ("tcp", "kbps"),
+    [
+        pytest.param({"segment_bytes": 448}, 1000 * 448 / 500, id="each segment has 52 bytes of headers"),
+        pytest.param(
+            {"segment_bytes": 448, "window_segments": 2},
+            2 * 448 * 8 / (20 + (2 * 500 + 52) * 8e-3),
+            id="one window in each round trip",
+        ),
+    ],
+)
+def test_segment_size_and_window_limit_tcp(run, tcp, kbps):
+    (flow,) = run(TCP, tcp=tcp).summary.flows.each
+    assert flow.goodput_kbps == pytest.approx(kbps, rel=0.01)
+
+
 def test_a_queue_that_drains_later_does_not_inflate_goodput(run):
     burst = FLOOD | {"start_s": 3, "stop_s": 5}
     (flow,) = run(burst, links=links(queue_bytes=10**6, delay_ms=600)).summary.flows.each

@@ -173,6 +173,20 @@ def test_large_pictures_get_as_much_room_as_in_the_other_architectures(run):
     assert run(spec(birdhouses=1, **keys)).summary.delivery.undelivered == 0
 
 
+def test_a_photograph_crosses_three_idle_hops_of_802_15_4(run):
+    keys = {
+        "duration_s": 500,
+        "warmup_s": 10,
+        "deadline_s": 190,
+        "network": {"shape": "line", "birdhouses": 3, "relays": 0},
+        "sensor": [{"kind": "photograph", "payload_bytes": 100_000, "period_s": 300, "devices": "cam3"}],
+    }
+    summary = run(
+        spec(radio={"profile": "802.15.4-6lowpan", "shared": True, "loss_ratio": 0.01}, **keys)
+    ).summary
+    assert (summary.ledger.fates.scheduled, summary.ledger.fates.on_time, summary.disconnects) == (1, 1, 0)
+
+
 def test_tcp_that_stalls_on_lost_fragments_is_warned_of_and_not_blamed_on_its_queue(tmp_path):
     """A packet has 16 fragments. Over four hops at 1 %, 1 - 0.99 ** 64 = 47 % lose one."""
     spec = {
@@ -181,7 +195,8 @@ def test_tcp_that_stalls_on_lost_fragments_is_warned_of_and_not_blamed_on_its_qu
         "warmup_s": 30,
         "deadline_s": 120,
         "network": {"shape": "line", "birdhouses": 4, "relays": 0},
-        "links": {"radio": {"profile": "802.15.4-6lowpan", "shared": True}},
+        "links": {"radio": {"profile": "802.15.4-6lowpan", "shared": True, "loss_ratio": 0.01}},
+        "tcp": {"embedded": False},
         "sensor": [
             {"kind": "temperature", "period_s": 10},
             {"kind": "photograph", "period_s": 120, "devices": ["cam4"]},

@@ -20,6 +20,7 @@ from underlay.drop_log import FindObservations
 from underlay.emulation.ether.hops import FrameClass, Media, Port
 from underlay.emulation.ether.messages import Answer, Failed, FrameOutcome, Totals
 from underlay.emulation.ether.process import EtherProcess, become_ether
+from underlay.emulation.ether.tcp_clamp import TcpClamp
 from underlay.errors import RunFailed
 from underlay.faults import AnyFrameFault
 from underlay.hosting.trace_file import trace_file
@@ -131,6 +132,10 @@ class Ether:
     def record_drops(self, find: FindObservations, addresses: Mapping[str, str]) -> None:
         """Record the dropped observations from `start` on. `addresses` has each device's IPv4 address."""
         self._ask(EtherProcess.record_drops, find, addresses)
+
+    def clamp_tcp(self, clamp: TcpClamp) -> None:
+        """Limit TCP's segments and windows. Call it before the first connection opens."""
+        self._ask(EtherProcess.clamp_tcp, clamp)
 
     def stop(self) -> Totals:
         """Finish the trace and the captures, end the process and return the final counters."""

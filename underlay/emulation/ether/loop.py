@@ -35,6 +35,7 @@ from underlay.emulation.ether.drops import FrameDrops
 from underlay.emulation.ether.duplicates import Duplicates
 from underlay.emulation.ether.hops import ETHERNET_BYTES, FrameClass, Hop, LinkHop, Outcome, Tap
 from underlay.emulation.ether.lag import BUCKETS_PER_S, LagHistogram
+from underlay.emulation.ether.tcp_clamp import TcpClamp
 from underlay.event_queue import EventQueue
 from underlay.kernel.dilation import factor, monotonic
 from underlay.kernel.timerfd import Timer
@@ -74,6 +75,7 @@ class EtherLoop:
         self.origin_s = monotonic()
         self.observer: Observer | None = None
         self.drops: FrameDrops | None = None
+        self.tcp_clamp: TcpClamp | None = None
         self.lag = LagHistogram()
         self._taps = {tap.fd: tap for tap in taps}
         self._frame_class = frame_class
@@ -154,12 +156,15 @@ class EtherLoop:
         read, clock, push, heap, number = os.read, monotonic, heappush, self._heap, self._number
         fd, size, arrival_of = tap.fd, tap.frame_bytes, hop.model.arrival_of
         origin_s, observer, frame_class = self.origin_s, self.observer, self._frame_class
+        tcp_clamp = self.tcp_clamp
         frames = 0
         try:
             while frames < BURST_FRAMES:
                 frame = read(fd, size)
                 frames += 1
                 now_s = clock()
+                if tcp_clamp is not None:
+                    frame = tcp_clamp.apply(frame)
                 if hop.is_cut:
                     hop.cut += 1
                     due_s = CUT
@@ -195,6 +200,8 @@ class EtherLoop:
                 return
             tap.read += 1
             now_s = monotonic()
+            if self.tcp_clamp is not None:
+                frame = self.tcp_clamp.apply(frame)
             decided = partial(self._on_decided, tap, frame, now_s, now_s - earliest_s)
             self.advance(now_s)
             sender.carry(frame, now_s - self.origin_s, self._frame_class, decided)

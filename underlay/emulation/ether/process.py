@@ -24,6 +24,7 @@ from underlay.emulation.ether.lag import EtherLag
 from underlay.emulation.ether.loop import EtherLoop
 from underlay.emulation.ether.messages import Answer, Failed, FrameOutcome, Lags, ProbeLog, Totals
 from underlay.emulation.ether.pcap import FrameCapture
+from underlay.emulation.ether.tcp_clamp import TcpClamp
 from underlay.faults import AnyFrameFault
 from underlay.kernel.dilation import monotonic, real_s
 from underlay.kernel.processes import close_all_but, die_with_parent
@@ -134,6 +135,9 @@ class EtherProcess:
 
     def record_drops(self, find: FindObservations, addresses: Mapping[str, str]) -> None:
         self._search = find, addresses
+
+    def clamp_tcp(self, clamp: TcpClamp) -> None:
+        self._loop.tcp_clamp = clamp
 
     def stop(self) -> Totals:
         self._loop.stop()

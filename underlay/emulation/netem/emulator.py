@@ -329,7 +329,9 @@ class Direction:
 
 
 def check_supported(plan: Plan) -> None:
-    """Raise InputError if netem does not support a channel, link or fault of the plan."""
+    """Raise InputError if netem does not support a channel, link, fault or TCP setting of the plan."""
+    if plan.tcp.segment_bytes or plan.tcp.window_segments:
+        raise InputError("netem cannot limit TCP's segments or window", key="tcp", hint=qdisc.HINT)
     for channel in plan.network.channels:
         raise InputError("netem cannot emulate a shared channel", key=channel.name, hint=qdisc.HINT)
     for link in plan.network.links:

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import ClassVar, Literal, Protocol, Self
 
 from underlay.emulation.ether.emulator import Ether
+from underlay.emulation.ether.tcp_clamp import TcpClamp
 from underlay.emulation.mininet.links import TapLink
 from underlay.emulation.mininet.net import Network
 from underlay.emulation.netem import qdisc
@@ -22,6 +23,7 @@ from underlay.kernel.reactor import Reactor
 from underlay.link import LinkSpec
 from underlay.network import Network as Graph
 from underlay.plan import Plan
+from underlay.tcp import TcpTuning
 
 
 class LinkEmulator(Protocol):
@@ -107,6 +109,9 @@ class EtherEmulator(Ether):
         )
         if plan.find_observations and layout.shard_bytes_max is None:
             ether.record_drops(plan.find_observations, addresses(plan.network))
+        tuning = TcpTuning(plan.network, plan.tcp)
+        if tuning.has_effect:
+            ether.clamp_tcp(TcpClamp(tuning, addresses(plan.network)))
         return ether
 
     @property
@@ -149,6 +154,8 @@ class NetemEmulator(Netem):
             graph=plan.network,
         )
         emulator.limitations += missing_waits(plan.network)
+        if TcpTuning(plan.network, plan.tcp).has_effect:
+            emulator.limitations += ("netem leaves TCP with Linux's segment size and window",)
         return emulator
 
     def verify_links(self, graph: Graph, network: Network) -> LinkVerification:
