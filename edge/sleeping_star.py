@@ -11,6 +11,7 @@ It resumes its session, sends its queue and disconnects. It differs from an awak
 
 from __future__ import annotations
 
+from edge.device_queue import Lane, Queued
 from edge.mqtt.messages import CLIENT, Connected, Disconnected, Ping, Pinged, Published, Released
 from edge.mqtt.outbox import Entry
 from edge.mqtt.session import Session
@@ -19,9 +20,6 @@ from edge.sleep import Backlog, SleepingNode
 from edge.star import REPUBLISH, PublishConfig, Publisher, Star, StarConfig
 from underlay.messages import Message
 from underlay.node import Address, Context
-
-SMALL_BYTES_MAX = 1400
-"""About one TCP segment."""
 
 
 class SleepingStar(Star, SleepingNode):
@@ -49,7 +47,7 @@ class SleepingStar(Star, SleepingNode):
 
 class _SleepingPublisher(Publisher):
     def __init__(self, config: PublishConfig, sessions: dict[str, Session]) -> None:
-        super().__init__(config, sessions, keep_all=False, small_bytes_max=SMALL_BYTES_MAX)
+        super().__init__(config, sessions, keep_all=False, prefer_readings=True)
         self._failures = self._progress = 0
         self._unconfirmed: list[int] = []
         """Sizes of the QoS 0 messages that may still be in TCP's buffer."""
@@ -71,22 +69,22 @@ class _SleepingPublisher(Publisher):
             self._on_failure(ctx)
 
     def backlog(self) -> Backlog:
-        size_bytes = self._outbox.in_flight_bytes + sum(self._unconfirmed)
+        size_bytes = self._in_flight_bytes() + sum(self._unconfirmed)
         connected = self._active.state == "connected"
         return Backlog(
-            len(self._outbox) + len(self._unconfirmed), self._progress, size_bytes if connected else 0
+            len(self._queue) + len(self._unconfirmed), self._progress, size_bytes if connected else 0
         )
 
     def on_message(self, ctx: Context, message: Observed | Published | Released | Pinged) -> None:
-        left, in_flight_bytes = self.backlog().observations, self._outbox.in_flight_bytes
+        left, in_flight_bytes = self.backlog().observations, self._in_flight_bytes()
         match message:
             case Observed(observation):
-                self._queue(ctx, observation)
+                self._enqueue(ctx, observation)
                 left = 0  # dropping from a full queue is no progress
             case Published(token=token) if token in self._broker_of:
                 self._on_published(ctx, message)
                 if self._config.qos == 0:
-                    self._on_written(ctx, in_flight_bytes - self._outbox.in_flight_bytes)
+                    self._on_written(ctx, in_flight_bytes - self._in_flight_bytes())
             case Released(broker):
                 self._orphans.on_released(broker)
             case Pinged():
@@ -105,7 +103,7 @@ class _SleepingPublisher(Publisher):
 
     def _on_written(self, ctx: Context, size_bytes: int) -> None:
         self._unconfirmed.append(size_bytes)
-        if not self._outbox.in_flight:
+        if not self._queue.in_flight:
             ctx.send(CLIENT, Ping(self._active.broker))
 
     def _on_failure(self, ctx: Context) -> None:
@@ -119,10 +117,13 @@ class _SleepingPublisher(Publisher):
         if session is not self._active or self._config.qos == 0 or self._large_in_flight:
             self._abandon(ctx, session.broker)
 
-    def _take(self, ctx: Context) -> Entry | None:
-        outbox = self._outbox
-        if self._unconfirmed or (outbox.in_flight and self._large_in_flight):
+    def _in_flight_bytes(self) -> int:
+        return sum(len(queued.item.payload) for queued in self._queue.in_flight.values())
+
+    def _take(self, ctx: Context) -> Queued[Entry] | None:
+        queue = self._queue
+        if self._unconfirmed or (queue.in_flight and self._large_in_flight):
             return None
-        entry = outbox.take(SMALL_BYTES_MAX)
-        self._large_in_flight = entry is None and not outbox.in_flight
-        return outbox.take() if self._large_in_flight else entry
+        reading = queue.take(Lane.READINGS)
+        self._large_in_flight = reading is None and not queue.in_flight
+        return queue.take(Lane.PHOTOGRAPHS) if self._large_in_flight else reading

@@ -28,6 +28,7 @@ import msgspec
 
 from edge.deduplication import Receipts, SeenIds
 from edge.delivery_queue import RETRY_TIMER, DeliveryQueue
+from edge.device_queue import QUEUE_BYTES, DeviceQueue, Lane, Queued
 from edge.events import Copied, Delivered, Discarded, MqttSubscribed
 from edge.mqtt.messages import (
     CLIENT,
@@ -47,7 +48,7 @@ from edge.mqtt.messages import (
     Subscribe,
     Subscribed,
 )
-from edge.mqtt.outbox import Entry, Outbox, WhenFull
+from edge.mqtt.outbox import Entry, Outbox
 from edge.mqtt.qos2 import Orphans
 from edge.mqtt.session import Session, SessionConfig
 from edge.observation import Observation, Observed
@@ -87,8 +88,7 @@ class PublishConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Limit on unacknowledged messages. The broker's Receive Maximum (MQTT 5) may be lower."""
     queue_max: Annotated[int, msgspec.Meta(ge=1)] | None = None
     """Limit on queued observations, including those in flight. With None, only `queue_bytes` applies."""
-    queue_bytes: Annotated[int, msgspec.Meta(ge=1)] = 4_000_000
-    when_full: WhenFull = "drop-oldest"
+    queue_bytes: Annotated[int, msgspec.Meta(ge=1)] = QUEUE_BYTES
     durable_queue: bool = False
     """Write the queue to the device's store, so that it survives a restart."""
     require_subscriber: bool = True
@@ -217,7 +217,7 @@ class Publisher:
         config: PublishConfig,
         sessions: dict[str, Session],
         keep_all: bool,
-        small_bytes_max: float = inf,
+        prefer_readings: bool = False,
     ) -> None:
         self._config = config
         self._sessions = sessions
@@ -225,9 +225,10 @@ class Publisher:
         self._keep_all = keep_all
         """Keep unused connections open, because the device also subscribes."""
         self._active_index = 0
-        self._outbox = Outbox(
-            config.queue_max, config.queue_bytes, config.when_full, config.durable_queue, small_bytes_max
+        self._queue = DeviceQueue[Entry](
+            config.queue_bytes, entries_max=config.queue_max or inf, prefer_readings=prefer_readings
         )
+        self._outbox = Outbox(self._queue, durable=config.durable_queue)
         self._broker_of: dict[int, str] = {}
         """Broker of each entry in flight, by token."""
         self._orphans = Orphans(self._brokers if config.qos == 2 else ())
@@ -245,7 +246,7 @@ class Publisher:
     def on_message(self, ctx: Context, message: Observed | Published | Released | Pinged) -> None:
         match message:
             case Observed(observation):
-                self._queue(ctx, observation)
+                self._enqueue(ctx, observation)
                 self._active.open(ctx)  # an observation does not wait for a random start
             case Published():
                 self._on_published(ctx, message)
@@ -280,7 +281,7 @@ class Publisher:
         self._publish(ctx)
 
     def queued_ids(self) -> Iterator[str]:
-        return self._outbox.ids()
+        return self._queue.ids()
 
     def on_republish_timer(self, ctx: Context) -> None:
         self._waiting = False
@@ -290,12 +291,12 @@ class Publisher:
     def _active(self) -> Session:
         return self._sessions[self._brokers[self._active_index]]
 
-    def _queue(self, ctx: Context, observation: Observation) -> None:
-        payload = observation.encode()
-        topic = topic_of(observation)
-        reason = "queue-full" if len(payload) <= self._config.queue_bytes else "too-large"
-        for entry in self._outbox.add(ctx.store, str(observation.id), topic, payload):
-            ctx.emit(Discarded(entry.id, reason))
+    def _enqueue(self, ctx: Context, observation: Observation) -> None:
+        if len(observation.payload) > self._config.queue_bytes:
+            ctx.emit(Discarded(str(observation.id), "too-large"))
+            return
+        for id_ in self._outbox.add(ctx.store, observation, topic_of(observation)):
+            ctx.emit(Discarded(id_, "queue-full"))
 
     def _publish(self, ctx: Context) -> None:
         session = self._active
@@ -306,25 +307,26 @@ class Publisher:
             if not self._has_in_flight(session.broker):
                 self._orphans.release(ctx, session.broker, window)
             return
-        while self._outbox.in_flight < (1 if self._probing else window):
-            entry = self._take(ctx)
-            if entry is None:
+        while len(self._queue.in_flight) < (1 if self._probing else window):
+            queued = self._take(ctx)
+            if queued is None:
                 return
+            entry = queued.item
             self._broker_of[entry.token] = session.broker
             qos, retain = self._config.qos, self._config.retain
             ctx.send(CLIENT, Publish(session.broker, entry.token, entry.topic, entry.payload, qos, retain))
 
-    def _take(self, ctx: Context) -> Entry | None:
+    def _take(self, ctx: Context) -> Queued[Entry] | None:
         """QoS 0 would lose a message on a dead connection. Without regular pings, test it first."""
         session = self._active
-        if self._config.qos == 0 and session.reply_timeout_s and len(self._outbox) > self._outbox.in_flight:
+        if self._config.qos == 0 and session.reply_timeout_s and self._queue.first(Lane.READINGS):
             if session.broker not in self._heard_s:
                 return None
             if ctx.now - self._heard_s[session.broker] > session.reply_timeout_s:
                 del self._heard_s[session.broker]
                 ctx.send(CLIENT, Ping(session.broker))
                 return None
-        return self._outbox.take()
+        return self._queue.take(Lane.READINGS)
 
     def _on_published(self, ctx: Context, message: Published) -> None:
         if self._broker_of.pop(message.token, None) is None:
@@ -334,7 +336,7 @@ class Publisher:
         if over_quota:
             self._orphans.suspect(message.broker)
         if self._probing or over_quota:
-            self._outbox.put_back([message.token])
+            self._queue.put_back([message.token])
             self._waiting = True
             ctx.set_timer(REPUBLISH, self._config.unheard_retry_s)
         else:
@@ -361,7 +363,7 @@ class Publisher:
         tokens = [token for token, carrier in self._broker_of.items() if carrier == broker]
         for token in tokens:
             del self._broker_of[token]
-        self._outbox.put_back(tokens)
+        self._queue.put_back(tokens)
 
     def _has_in_flight(self, broker: str) -> bool:
         return broker in self._broker_of.values()

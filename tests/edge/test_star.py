@@ -84,12 +84,9 @@ def test_a_sink_that_was_away_gets_what_its_persistent_session_kept() -> None:
     assert sorted(network.stored) == ids(0, 1, 2, 3, 4)
 
 
-@pytest.mark.parametrize(
-    ("when_full", "lost"),
-    [("drop-oldest", [0, 1, 2]), ("drop-newest", [4, 5, 6])],
-)
-def test_the_queue_is_bounded_in_entries(when_full: Any, lost: list[int]) -> None:
-    network = Network(publish=PublishConfig(queue_max=4, when_full=when_full))
+def test_the_queue_is_bounded_in_entries() -> None:
+    lost = [0, 1, 2]
+    network = Network(publish=PublishConfig(queue_max=4))
     network.power_cut("hub")
     network.wire.run(10.0)
     network.observe(7)

@@ -21,14 +21,12 @@ from edge.mqtt.messages import (
     Release,
     Released,
 )
-from edge.mqtt.outbox import Outbox
 from edge.observation import Observation, ObservationId, Observed
 from edge.star import PublishConfig, Star, StarConfig
 from tests.edge.mqtt.wire import Wire
 from tests.edge.star_network import SESSION
 from underlay.messages import Message
 from underlay.node import Node
-from underlay.store import OrderedMap
 
 
 class Client(Node):
@@ -172,15 +170,3 @@ def test_messages_in_flight_to_a_failed_standby_are_republished_at_the_hub() -> 
     star.observe(0)
     star.hear(CONNECTED, Disconnected("standby", "closed"))
     assert star.published() == [("standby", 1), ("hub", 1)]
-
-
-def test_entries_taken_back_keep_their_places() -> None:
-    store, outbox = OrderedMap(), Outbox(10, 1000, "drop-oldest", durable=False)
-    for name in "abc":
-        assert list(outbox.add(store, name, "topic", b"")) == []
-    first, second = outbox.take(), outbox.take()
-    assert first is not None
-    assert second is not None
-    outbox.put_back([second.token])
-    outbox.put_back([first.token])
-    assert [entry.id for entry in iter(outbox.take, None)] == ["a", "b", "c"]

@@ -33,7 +33,7 @@ from topologies.planning.architectures import Deployment
 from topologies.planning.experiment import Experiment
 from topologies.planning.gateways import sources_of
 from topologies.planning.pace import Pace, paces
-from topologies.spec.architectures.star import QUEUE_BYTES, SESSION_EXPIRY_S, StarOptions
+from topologies.spec.architectures.star import SESSION_EXPIRY_S, StarOptions
 from underlay.errors import InputError
 from underlay.plan import BindingPlan, DevicePlan, ProgramPlan, merge_plans
 
@@ -185,7 +185,7 @@ class _Clients:
         self.broker = BrokerConfig(
             max_in_flight=max((_BROKER.max_in_flight, *self._send_windows.values())),
             max_queued=options.broker_queue_messages or 0,
-            max_queued_bytes=options.broker_capacity_bytes(len(rates)),
+            max_queued_bytes=options.broker_capacity_bytes(experiment.all_queues_bytes),
             autosave_interval_s=options.broker_save_interval_s,
             autosave_on_changes=options.durable_broker,
             session_expiry_s=3600 * ceil(max(map(self._expiry_s, clients), default=0) / 3600),
@@ -280,7 +280,7 @@ class _Clients:
             retain=options.retain,
             in_flight_max=self._send_windows[device],
             queue_max=options.queue_messages,
-            queue_bytes=options.queue_bytes or self._experiment.default_capacity(QUEUE_BYTES),
+            queue_bytes=self._experiment.queue_bytes(device),
             durable_queue=options.durable_queue,
             unheard_retry_s=2 * self.session(device).backoff_base_s,
             failover_after=options.failover_after,

@@ -12,7 +12,6 @@ VARIANTS: Variants = {
     "star-standby": ("star with a second broker that takes over", {"standby": True}),
     "star-durable": ("star with all queues on disk", {"durable_queue": True, "durable_broker": True}),
 }
-QUEUE_BYTES = 4_000_000
 SESSION_EXPIRY_S = 86_400
 BROKER_QUEUE_BYTES_MIN = 256 * 1024 * 1024
 _INT_MAX = 2**31 - 1
@@ -35,8 +34,7 @@ class StarOptions(Options, frozen=True):
     standby: bool = False
     """Whether the first relay runs a second broker, which clients use while the hub does not answer."""
     queue_bytes: PositiveInt | None = None
-    """Capacity of a birdhouse's queue while it is disconnected. The oldest entries are dropped first.
-    Default: 4 MB, or 16 MB with `large` and 32 MB with `huge` pictures."""
+    """Overrides `device.queue_bytes` for the star."""
     durable_queue: bool = False
     """Whether the queue is on disk and survives a crash. This costs one write per observation."""
     durable_broker: bool = False
@@ -47,7 +45,7 @@ class StarOptions(Options, frozen=True):
     """Limit on the number of observations in a birdhouse's queue. By default only `queue_bytes` limits it."""
     broker_queue_bytes: _BrokerInt | None = None
     """Capacity of the broker's queue for one subscriber. When it is full, an experiment drops new messages,
-    and under `up` publishers wait for the sink. By default it holds `queue_bytes` or 4 MB for each birdhouse,
+    and under `up` publishers wait for the sink. By default it holds the full queues of all birdhouses,
     but at least 256 MiB and at most 2 GiB."""
     broker_queue_messages: _BrokerInt | None = None
     """Limit on the number of messages in that queue. By default there is none; mosquitto's own is 1000."""
@@ -73,7 +71,7 @@ class StarOptions(Options, frozen=True):
     def with_base_values(self) -> Self:
         return msgspec.structs.replace(self, session_expiry_s=self.session_expiry_s or SESSION_EXPIRY_S)
 
-    def broker_capacity_bytes(self, sources: int) -> int:
-        """`broker_queue_bytes`, or its default for that many sources."""
-        all_queues = max(BROKER_QUEUE_BYTES_MIN, sources * (self.queue_bytes or QUEUE_BYTES))
+    def broker_capacity_bytes(self, all_queues_bytes: int) -> int:
+        """`broker_queue_bytes`, or its default for sources whose queues have that total size."""
+        all_queues = max(BROKER_QUEUE_BYTES_MIN, all_queues_bytes)
         return self.broker_queue_bytes or min(all_queues, _INT_MAX)
