@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 
 from gateway.mapreduce.in_network import NAME as COMBINE
-from gateway.mapreduce.in_network import CombineConfig
+from gateway.mapreduce.in_network import CombineConfig, Piece
 from gateway.mapreduce.model.job import JobSource, load
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.sorted_runs import frame, merged, pairs_of
@@ -246,7 +246,7 @@ class _InNetworkRecords:
                     self._raw_bytes += record["size_bytes"]
                     self._raw_hop_bytes += record["size_bytes"] * self._levels.get(record["device"], 0)
             case "messages-sent":
-                if record.get("node") == COMBINE and record["message"] == "Partial":
+                if record.get("node") == COMBINE and record["message"] == Piece.__name__:
                     self._hop_bytes += record["bytes"]  # a parent is one hop away
             case "combined-rows":
                 self._rows[record["chunk"]] = b64decode(record["data"])

@@ -2,12 +2,16 @@
 
 The tree follows the routes of the fault-free network. In each epoch, a device sends its parent one state per
 key, covering its own and its children's new data. Each level sends one slot later than the level below, so
-one batch covers a whole subtree. When the sensors stop, the last epoch ends early, so that its batches
-reach the gateway before the result is read.
+one batch covers a whole subtree. Within its slot, a device sends at a random time, or siblings would collide
+in every epoch. When the sensors stop, the last epoch ends early, so that its batches reach the gateway before
+the result is read.
 
 Each record counts exactly once. Pending states are durable, a batch is resent until acknowledged, and the
 parent stores each child's last batch number atomically with its states. A batch therefore waits for a failed
 parent, whereas TAG chooses another parent and accepts the error.
+
+A batch travels in datagrams, one at a time. TCP is unsuitable: its retransmissions begin after a second, and
+exhaust the duty cycle of a LoRa channel.
 
 The job file is trusted: its top level runs in every device's process, with that process's privileges. No user
 function runs per record, since only built-in aggregates over plain attributes are supported.
@@ -39,6 +43,7 @@ from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.sorted_runs import Pair, frame
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer, address
+from underlay.retry import RetryPolicy, RetryTimer
 from underlay.store import prefix_end
 from underlay.trace import Malformed
 
@@ -48,8 +53,9 @@ PAIRS_BYTES_MAX = 40 * 1024
 """Size limit of a batch. The remainder goes into the next one."""
 QUANTILE_VALUES_MAX = 2048
 """The quantiles of a key keep this many distinct values in all, so that their states fit in a message."""
-RESEND_S = 3.0
-"""An unacknowledged batch is resent after this time."""
+PIECE_BYTES_MAX = 1024
+RETRY = RetryPolicy(floor_s=0.2, ceiling_s=3.0, first_s=1.0)
+"""For a fast link."""
 ROWS_BYTES_MAX = 24 * 1024
 _STATE, _OUT, _FROM, _RECORDS, _SEQUENCE = b"s", b"o", b"f", b"n", b"q"
 _EPOCH: Timer = "epoch"
@@ -58,29 +64,30 @@ _RESEND: Timer = "again"
 _RESULT: Timer = "result"
 
 
-class Partial(Message, frozen=True, array_like=True, tag=350):
+class Partial(msgspec.Struct, frozen=True, array_like=True, tag=350):
     """A child's batch: states by key, and the number of records that they cover."""
 
-    transport = "stream"
-    carries_payload = True
     number: int
     records: int
     pairs: tuple[Pair, ...]
 
 
-class PartialKept(Message, frozen=True, array_like=True, tag=351):
-    """Acknowledges that the parent has stored a batch."""
+class Piece(Message, frozen=True, array_like=True, tag=352):
+    """A part of an encoded batch."""
 
-    transport = "stream"
+    carries_payload = True
     number: int
+    offset: int
+    last: bool
+    data: bytes
 
 
-class _Kept(Message, frozen=True, array_like=True, tag=352):
-    """Tells the node that a received batch is durable."""
+class PieceKept(Message, frozen=True, array_like=True, tag=351):
+    """The answer to a `Piece`."""
 
-    transport = "local"
-    to: Address
-    reply: PartialKept
+    number: int
+    next_offset: int | None
+    """None if the whole batch is stored. It goes back to 0 if the parent has restarted."""
 
 
 class CombineConfig(msgspec.Struct, frozen=True):
@@ -95,6 +102,8 @@ class CombineConfig(msgspec.Struct, frozen=True):
         epoch_s: the interval between batches.
         slot_s: the offset between the batches of adjacent levels.
         stop_s: when the sensors stop.
+        retry: the waits for the parent's acknowledgement.
+        piece_bytes: how much of a batch one datagram carries.
     """
 
     job: JobSource
@@ -106,14 +115,20 @@ class CombineConfig(msgspec.Struct, frozen=True):
     epoch_s: float
     slot_s: float
     stop_s: float = inf
+    retry: RetryPolicy = RETRY
+    piece_bytes: int = PIECE_BYTES_MAX
+
+    @property
+    def last_slot_s(self) -> float:
+        """A slot of the last epoch. The levels share the first half of the time until `told_s`."""
+        return min(self.slot_s, (self.told_s - self.stop_s) / (2 * (self.levels + 1)))
 
     @property
     def last_s(self) -> float:
-        """When the last epoch ends. The levels share the first half of the time until `told_s`."""
+        """When the last epoch ends."""
         if self.stop_s >= self.told_s:
             return inf
-        slot_s = min(self.slot_s, (self.told_s - self.stop_s) / (2 * (self.levels + 1)))
-        return self.stop_s + (self.levels - self.level + 1) * slot_s
+        return self.stop_s + (self.levels - self.level + 1) * self.last_slot_s
 
 
 def combinable(source: JobSource) -> Grouping:
@@ -154,7 +169,7 @@ def _with_small_quantiles(operator: Grouping) -> Grouping:
 class Combine(Node):
     """The aggregation node of one device."""
 
-    protocol: ClassVar[Protocol] = Protocol("combine", Partial, PartialKept)
+    protocol: ClassVar[Protocol] = Protocol("combine", Piece, PieceKept)
 
     def __init__(self, config: CombineConfig) -> None:
         job = load(config.job)
@@ -164,19 +179,27 @@ class Combine(Node):
         self._key_names, self._window_s = job.key_names, job.window_s
         self._states: dict[bytes, bytes] = {}
         self._records = 0
-        self._unacknowledged: Partial | None = None
-        self._sent_s = 0.0
+        self._unacknowledged: bytes | None = None
+        """The encoded batch number `_sequence`."""
+        self._offset = 0
+        self._sent_s: float | None = None
+        """When the piece at `_offset` was sent, unless it has been repeated."""
+        self._retry = RetryTimer(config.retry)
         self._sequence = 0
         self._last_batch: dict[str, int] = {}
+        self._incoming: dict[str, tuple[int, bytes]] = {}
+        """By child: the number and the start of an incomplete batch."""
         self._children = frozenset(address(child, NAME) for child in config.children)
 
     def on_start(self, ctx: Context) -> None:
         self._restore(ctx)
         self._next_epoch(ctx)
         if self._config.parent:
-            ctx.set_timer(_RESEND, RESEND_S)
+            if self._unacknowledged is not None:
+                ctx.set_timer(_RESEND, self._retry.wait_s(ctx.rng))
             if self._config.last_s < inf:
-                ctx.set_timer(_LAST, max(0.0, self._config.last_s - ctx.now))
+                wait_s = max(0.0, self._config.last_s - ctx.now)
+                ctx.set_timer(_LAST, wait_s + ctx.rng.uniform(0, self._config.last_slot_s / 2))
         elif ctx.now <= self._config.told_s:
             ctx.set_timer(_RESULT, self._config.told_s - ctx.now)
 
@@ -184,19 +207,16 @@ class Combine(Node):
         match message:
             case Observed(observation):
                 self._take(ctx, Record.of(observation))
-            case Partial() if sender not in self._children:
+            case Piece() if sender not in self._children:
                 ctx.emit(Malformed(sender, "batch from a device that is not a child"))
-            case PartialKept() if sender != self._parent:
+            case PieceKept() if sender != self._parent:
                 ctx.emit(Malformed(sender, "acknowledgement from a device that is not the parent"))
-            case Partial(number):
-                self._merge(ctx, sender, message)
-                ctx.when_durable(_Kept(sender, PartialKept(number)))
+            case Piece(number):
+                ctx.send(sender, PieceKept(number, self._on_piece(ctx, sender, message)))
                 self._send_stragglers(ctx)
-            case PartialKept(number):
-                self._on_acknowledged(ctx, number)
+            case PieceKept():
+                self._on_acknowledged(ctx, message)
                 self._send_stragglers(ctx)
-            case _Kept(to, reply):
-                ctx.send(to, reply)
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
         match timer:
@@ -208,7 +228,6 @@ class Combine(Node):
                 self._send(ctx)
             case "again":
                 self._resend(ctx)
-                ctx.set_timer(_RESEND, RESEND_S)
             case "result":
                 self._emit_result(ctx)
 
@@ -220,15 +239,14 @@ class Combine(Node):
         wait_s = epochs * config.epoch_s + offset_s - ctx.now
         if wait_s < config.epoch_s / 2:  # rounding selected the current epoch
             wait_s += config.epoch_s
-        ctx.set_timer(_EPOCH, wait_s)
+        ctx.set_timer(_EPOCH, wait_s + ctx.rng.uniform(0, config.slot_s / 2))
 
     def _restore(self, ctx: Context) -> None:
         """Load the durable state."""
         self._states = {key[1:]: value for key, value in ctx.store.scan(_STATE, prefix_end(_STATE))}
         self._records = int(ctx.store.get(_RECORDS) or 0)
         self._sequence = int(ctx.store.get(_SEQUENCE) or 0)
-        out = ctx.store.get(_OUT)
-        self._unacknowledged = None if out is None else msgspec.msgpack.decode(out, type=Partial)
+        self._unacknowledged = ctx.store.get(_OUT)
         self._last_batch = {
             key[1:].decode(): int(value) for key, value in ctx.store.scan(_FROM, prefix_end(_FROM))
         }
@@ -245,12 +263,29 @@ class Combine(Node):
             return
         self._add(ctx, 1, pairs)
 
-    def _merge(self, ctx: Context, sender: Address, partial: Partial) -> None:
-        """Merge a child's batch unless it is a duplicate."""
-        if partial.number > self._last_batch.get(sender, 0):
-            self._last_batch[sender] = partial.number
-            ctx.store.put(_FROM + sender.encode(), b"%d" % partial.number)
-            self._add(ctx, partial.records, partial.pairs)
+    def _on_piece(self, ctx: Context, sender: Address, piece: Piece) -> int | None:
+        """Merge a child's batch when it is complete, unless it is a duplicate. Return the next offset."""
+        if piece.number <= self._last_batch.get(sender, 0):
+            return None
+        number, data = self._incoming.get(sender, (0, b""))
+        if number != piece.number:
+            data = b""
+        if piece.offset != len(data):
+            return len(data)
+        data += piece.data
+        if not piece.last:
+            self._incoming[sender] = piece.number, data
+            return len(data)
+        self._incoming.pop(sender, None)
+        try:
+            batch = msgspec.msgpack.decode(data, type=Partial)
+        except msgspec.DecodeError as error:
+            ctx.emit(Malformed(sender, str(error)))
+            return 0
+        self._last_batch[sender] = batch.number
+        ctx.store.put(_FROM + sender.encode(), b"%d" % batch.number)
+        self._add(ctx, batch.records, batch.pairs)
+        return None
 
     def _add(self, ctx: Context, records: int, pairs: Iterable[Pair]) -> None:
         """Merge states. A key keeps its old state if the new one would not fit in a message."""
@@ -283,30 +318,45 @@ class Combine(Node):
         for key, _ in pairs:
             del self._states[key]
             ctx.store.delete(_STATE + key)
-        records, self._records = (self._records, 0)
+        records = 0 if self._states else self._records  # They count when their last state has arrived.
+        self._records -= records
         self._sequence += 1
-        self._unacknowledged = Partial(self._sequence, records, tuple(pairs))
-        ctx.store.put(_RECORDS, b"0")
+        self._unacknowledged = msgspec.msgpack.encode(Partial(self._sequence, records, tuple(pairs)))
+        ctx.store.put(_RECORDS, b"%d" % self._records)
         ctx.store.put(_SEQUENCE, b"%d" % self._sequence)
-        ctx.store.put(_OUT, msgspec.msgpack.encode(self._unacknowledged))
-        self._sent_s = ctx.now
-        ctx.send(self._parent, self._unacknowledged)
+        ctx.store.put(_OUT, self._unacknowledged)
+        self._offset, self._sent_s = 0, ctx.now
+        self._send_piece(ctx, self._unacknowledged)
 
     def _send_stragglers(self, ctx: Context) -> None:
         """After the last epoch, nothing is gained by waiting."""
         if self._config.parent and self._config.last_s <= ctx.now <= self._config.told_s:
             self._send(ctx)
 
-    def _resend(self, ctx: Context) -> None:
-        if self._unacknowledged is not None and ctx.now - self._sent_s >= RESEND_S:
-            self._sent_s = ctx.now
-            ctx.reset_stream(self._parent)
-            ctx.send(self._parent, self._unacknowledged)
+    def _send_piece(self, ctx: Context, batch: bytes) -> None:
+        end = self._offset + self._config.piece_bytes
+        piece = Piece(self._sequence, self._offset, last=end >= len(batch), data=batch[self._offset : end])
+        ctx.send(self._parent, piece)
+        ctx.set_timer(_RESEND, self._retry.wait_s(ctx.rng))
 
-    def _on_acknowledged(self, ctx: Context, number: int) -> None:
-        if self._unacknowledged is not None and self._unacknowledged.number == number:
+    def _resend(self, ctx: Context) -> None:
+        if self._unacknowledged is not None:
+            self._sent_s = None
+            self._retry.on_timeout()
+            self._send_piece(ctx, self._unacknowledged)
+
+    def _on_acknowledged(self, ctx: Context, kept: PieceKept) -> None:
+        if self._unacknowledged is None or kept.number != self._sequence or kept.next_offset == self._offset:
+            return
+        if self._sent_s is not None:
+            self._retry.on_answer(ctx.now - self._sent_s)
+        if kept.next_offset is None:
             self._unacknowledged = None
+            ctx.cancel_timer(_RESEND)
             ctx.store.delete(_OUT)
+        else:
+            self._offset, self._sent_s = kept.next_offset, ctx.now
+            self._send_piece(ctx, self._unacknowledged)
 
     def _emit_result(self, ctx: Context) -> None:
         """Write the root's current result to the trace."""

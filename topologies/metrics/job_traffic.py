@@ -1,7 +1,8 @@
-"""The bytes that a run's first job moved, from the `jobs.json` that `topologies.job_results` writes."""
+"""The bytes that a run's jobs moved, from the `jobs.json` that `topologies.job_results` writes."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
 
 import msgspec
@@ -28,6 +29,8 @@ class JobTraffic(msgspec.Struct, frozen=True):
     result_bytes: int
     on_the_way: InNetwork | None = None
     records: int = 0
+    name: str = ""
+    bad_records: int = 0
 
     @property
     def covered_ratio(self) -> float | None:
@@ -39,11 +42,14 @@ class JobTraffic(msgspec.Struct, frozen=True):
         return self.read_far_bytes + self.shuffled_bytes + self.result_bytes
 
 
-def job_traffic(folder: Path) -> JobTraffic | None:
-    """That of the job with `on_the_way`, or else of the first. None if that job has not finished."""
+def read_job_traffic(folder: Path) -> tuple[JobTraffic, ...]:
     try:
-        jobs = msgspec.json.decode((folder / "jobs.json").read_bytes(), type=list[JobTraffic])
+        return msgspec.json.decode((folder / "jobs.json").read_bytes(), type=tuple[JobTraffic, ...])
     except (FileNotFoundError, msgspec.DecodeError):
-        return None
+        return ()
+
+
+def main_job(jobs: Sequence[JobTraffic]) -> JobTraffic | None:
+    """The job with `on_the_way`, or else the first. None if that job has not finished."""
     job = min(jobs, key=lambda each: each.on_the_way is None, default=None)
     return job if job and job.state == "done" else None

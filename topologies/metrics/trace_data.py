@@ -13,7 +13,7 @@ import msgspec
 
 from topologies.manifest import Manifest
 from topologies.metrics.custody import Custody
-from topologies.metrics.job_traffic import JobTraffic, job_traffic
+from topologies.metrics.job_traffic import JobTraffic, main_job, read_job_traffic
 from topologies.metrics.observations import Counted, counted
 from topologies.metrics.records import handlers, reads
 from topologies.metrics.records.clients import ClientRecords
@@ -62,7 +62,7 @@ class TraceData(DeliveryRecords, StorageRecords, TrafficRecords, FaultRecords):
     series: UsageSeries = field(default_factory=UsageSeries)
     flows: FlowRecords = field(default_factory=FlowRecords)
     sleep: SleepRecords = field(default_factory=SleepRecords)
-    job: JobTraffic | None = None
+    jobs: tuple[JobTraffic, ...] = ()
     copies: CopyRecords = field(default_factory=CopyRecords)
 
     def __post_init__(self) -> None:
@@ -92,8 +92,12 @@ class TraceData(DeliveryRecords, StorageRecords, TrafficRecords, FaultRecords):
             for take in find(record["event"], ()):
                 take(record)
         trace._withdraw_dead_letters()
-        trace.job = job_traffic(folder)
+        trace.jobs = read_job_traffic(folder)
         return trace
+
+    @property
+    def job(self) -> JobTraffic | None:
+        return main_job(self.jobs)
 
     @cached_property
     def counted(self) -> Counted:

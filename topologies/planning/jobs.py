@@ -14,23 +14,27 @@ from gateway.mapreduce.engine.coordinator import CoordinatorConfig
 from gateway.mapreduce.engine.deployment import Connect, jobs_plan
 from gateway.mapreduce.engine.worker import WorkerConfig
 from gateway.mapreduce.in_network import NAME as COMBINE
+from gateway.mapreduce.in_network import PIECE_BYTES_MAX, RETRY, Combine, CombineConfig, combinable, tree
 from gateway.mapreduce.in_network import PORT as COMBINE_PORT
-from gateway.mapreduce.in_network import Combine, CombineConfig, combinable, tree
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.job import JobSource, load
 from topologies.network.topology import Topology
+from topologies.planning.pace import PACKET_BYTES, Pace, paces
 from topologies.spec.graph import hops_from
 from topologies.spec.model import JobSettings, Spec
 from underlay.errors import InputError
 from underlay.network import Network
 from underlay.plan import DevicePlan, NodePlan
+from underlay.retry import RetryPolicy
 from underlay.routes import Router
 
 REPORT_BEFORE_END_S = 1.0
 """The in-network result is read this long before the end, or a third of a shorter cool-down."""
 
 _WORKER_LEAD_S = 60.0
+_PIECE_FRAMES = 2
+"""One lost frame loses a whole piece of a batch, so a piece has only about this many."""
 
 
 def engine_plan(
@@ -139,12 +143,41 @@ def aggregation_tree(
         slot_s=settings.epoch_s / (2 * (deepest + 1)),
         stop_s=spec.counted_s[1],
     )
-    return {
-        device: msgspec.structs.replace(
-            whole, parent=parent, children=tuple(children[device]), level=levels[device]
+    places = {}
+    frames = _frame_bytes(topology.network, parents)
+    uplinks: dict[str, Pace] = {}
+    for parent, siblings in children.items():
+        if siblings:
+            uplinks |= paces(topology.network, siblings, [parent])
+    for device, parent in parents.items():
+        pace = uplinks.get(device, Pace(0.0, 0.0, 0.0))
+        piece_bytes = min(PIECE_BYTES_MAX, _PIECE_FRAMES * frames.get(device, PIECE_BYTES_MAX))
+        retry = RetryPolicy(
+            floor_s=max(RETRY.floor_s, pace.round_trip_s + pace.turn_s),
+            ceiling_s=max(RETRY.ceiling_s, whole.slot_s),
+            first_s=max(RETRY.first_s, pace.round_trip_s * piece_bytes / PACKET_BYTES),
         )
-        for device, parent in parents.items()
-    }
+        places[device] = msgspec.structs.replace(
+            whole,
+            parent=parent,
+            children=tuple(children[device]),
+            level=levels[device],
+            retry=retry,
+            piece_bytes=piece_bytes,
+        )
+    return places
+
+
+def _frame_bytes(network: Network, parents: dict[str, str]) -> dict[str, int]:
+    """The size of a frame from each device to its parent."""
+    media = [(channel.spec, pair) for channel in network.channels for pair in channel.pairs]
+    media += [(link.forward, (link.a, link.b)) for link in network.links]
+    sizes = {}
+    for spec, pair in media:
+        for device, peer in (pair, pair[::-1]):
+            if parents.get(device) == peer:
+                sizes[device] = spec.mtu_bytes
+    return sizes
 
 
 def _hops(network: Network, device: str) -> dict[str, int]:

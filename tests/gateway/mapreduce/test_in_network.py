@@ -5,6 +5,7 @@ from __future__ import annotations
 from base64 import b64decode
 from collections.abc import Sequence
 from functools import partial
+from random import Random
 from typing import Any
 
 import msgspec
@@ -13,11 +14,13 @@ import pytest
 from edge.datasets import Measurement
 from edge.observation import Observation, ObservationId, Observed
 from gateway.mapreduce import JobFailed, JobSource
-from gateway.mapreduce.in_network import NAME, PORT, Combine, CombineConfig, Partial, combinable
+from gateway.mapreduce.in_network import NAME, PORT, Combine, CombineConfig, Partial, Piece, combinable
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.output.results import Result
 from tests.gateway.mapreduce.scene import IMPORT
-from underlay.network import Device, Network
+from underlay.faults import Crash, Restart
+from underlay.link import LinkSpec
+from underlay.network import Device, Link, Network
 from underlay.plan import DevicePlan, NodePlan, Plan
 from underlay.simulation import World
 
@@ -87,9 +90,13 @@ def combined(text: str, kind: str, payloads: Sequence[bytes]) -> tuple[int, list
     return rows_of(world)
 
 
-def rows_of(world: World) -> tuple[int, list[tuple[Any, Any]]]:
+def whole(batch: Partial) -> Piece:
+    return Piece(batch.number, 0, last=True, data=msgspec.msgpack.encode(batch))
+
+
+def rows_of(world: World, at_s: float = 6.0) -> tuple[int, list[tuple[Any, Any]]]:
     """How many records the root has heard of, and what they come to."""
-    world.run_until(6.0)
+    world.run_until(at_s)
     told = [record for record in world.records() if record["event"] == "combined-rows"]
     data = b"".join(b64decode(each["data"]) for each in told)
     return told[0]["records"], list(Result(("key",), 0.0, (data,)).rows())
@@ -117,7 +124,7 @@ def test_batches_are_taken_of_children_alone() -> None:
     operator = combinable(source('job = Observations().key("device").aggregate(n=Count())'))
     collector = operator.collector()
     collector.take(Record.of(Observation(ObservationId("cam1", 0), "note", 0.0, 0.0, b"")))
-    batch = Partial(1, 1, tuple(collector.drain()))
+    batch = whole(Partial(1, 1, tuple(collector.drain())))
     for stranger in ("cam2/combine", "cam1/echo", "caller:1"):
         world.inject(f"sink/{NAME}", batch, stranger)
     world.inject(f"sink/{NAME}", batch, f"cam1/{NAME}")
@@ -131,5 +138,31 @@ def test_quantiles_of_many_distinct_values_fit_in_a_message() -> None:
     world, collector = world_of(text), combinable(source(text)).collector()
     for n in range(8001):
         collector.take(Record("cam1", n, "pressure", 0.0, 0.0, msgspec.msgpack.encode(1000 + n / 512)))
-    world.inject(f"sink/{NAME}", Partial(1, 8001, tuple(collector.drain())), f"cam1/{NAME}")
+    world.inject(f"sink/{NAME}", whole(Partial(1, 8001, tuple(collector.drain()))), f"cam1/{NAME}")
     assert rows_of(world)[1] == [(("cam1",), {"n": 8001, "p50": 1000 + 4000 / 512, "p90": 1000 + 7200 / 512})]
+
+
+@pytest.mark.sweep(5)
+def test_batches_of_many_pieces_count_once_despite_loss_and_crashes(seed) -> None:
+    job = source('job = Observations().key("kind").aggregate(n=Count())')
+    place = partial(CombineConfig, job, told_s=900.0, levels=1, epoch_s=2.0, slot_s=0.5, piece_bytes=16)
+    configs = {
+        "sink": place(parent="", children=("cam1",), level=0),
+        "cam1": place(parent="sink", children=(), level=1),
+    }
+    devices = {
+        name: DevicePlan((NodePlan(NAME, partial(Combine, each), PORT),)) for name, each in configs.items()
+    }
+    lossy = LinkSpec(delay_ms=300, jitter_ms=250, loss_ratio=0.2)
+    network = Network((Device("sink"), Device("cam1")), (Link("cam1", "sink", lossy, lossy),))
+    world, rng = World(Plan(seed=seed, duration_s=1000.0, network=network, devices=devices)), Random(seed)
+    for n in range(200):
+        world.run_until(world.now + 1)
+        observation = Observation(ObservationId("cam1", n), f"kind{n % 5}", 0.0, 0.0, b"")
+        world.inject(f"cam1/{NAME}", Observed(observation))
+        world.run_until(world.now + 1)
+        if rng.random() < 0.1:
+            victim = rng.choice(list(devices))
+            world.apply(Crash(victim))
+            world.apply(Restart(victim))
+    assert rows_of(world, at_s=901.0) == (200, [((f"kind{n}",), {"n": 40}) for n in range(5)])

@@ -124,6 +124,35 @@ def test_in_network_aggregation_agrees_with_the_storage_hosts(tmp_path: Path, fa
     assert "<h2>Job: hourly" in page
 
 
+def run_on_a_channel(tmp_path, profile, **keys):
+    spec = {
+        "duration_s": 9000,
+        "deadline_s": 1800,
+        "network": {"shape": "star", "birdhouses": 3},
+        "links": {"radio": {"profile": profile, "shared": True, "loss_ratio": 0}},
+        "sensor": [{"kind": "temperature", "period_s": 600, "jitter_s": 300}],
+        "storage": {"kind": "primary-backup", "hosts": 3},
+        "job": [{"job": "hourly", "on_the_way": True, "epoch_s": 1200}],
+    }
+    out = tmp_path / "out"
+    return topologies.run(spec | keys, "unconfirmed", fabric="simulation", out=out, report=False).summary
+
+
+def test_in_network_aggregation_does_not_flood_a_slow_channel(tmp_path):
+    summary = run_on_a_channel(tmp_path, "lora-sf7")
+    assert summary.row["queue_dropped"] == 0
+    assert summary.row["combined_covered_ratio"] == 1
+    assert summary.verdict.state == "safe"
+
+
+def test_an_incomplete_result_in_the_network_degrades_the_run(tmp_path):
+    """The camera's last readings reach the store, but it fails before it sends their batch."""
+    crash = {"kind": "crash", "device": "cam1", "at_s": 7201}
+    summary = run_on_a_channel(tmp_path, "wifi-good", fault=[crash])
+    assert summary.row["delivery_ratio"] == 1
+    assert "job_incomplete" in summary.verdict.named("degraded")
+
+
 @pytest.mark.parametrize(
     ("change", "problem"),
     [

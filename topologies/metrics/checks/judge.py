@@ -11,6 +11,7 @@ from topologies.manifest import Manifest
 from topologies.metrics.checks import clients, service, stored_data
 from topologies.metrics.checks.blame import Blame
 from topologies.metrics.checks.flows import flow_loss
+from topologies.metrics.checks.jobs import job_incomplete
 from topologies.metrics.checks.recovery import not_recovered
 from topologies.metrics.checks.store_history import not_linearizable
 from topologies.metrics.clients.totals import StoreUse
@@ -25,6 +26,8 @@ from underlay.wording import with_article
 
 _TIMED = ("not_recovered", "missed_deadline", "unavailable")
 """The checks that a late machine can fail through no fault of the protocol."""
+_OPTIONAL = ("unanswered", "unfinished", "flow_loss", "job_incomplete")
+"""Such checks that only some specs have."""
 _ABOUT_OBSERVATIONS = ("lost", "stored_twice", "out_of_order", *_TIMED)
 _INVALID = "The run is INVALID, so it says nothing about the protocol."
 _NOT_JUDGED = Check("unknown", "The links did not behave as specified.")
@@ -57,13 +60,15 @@ def judge(books: Books, use: StoreUse, flows: Flows | None) -> RunVerdict:
         checks["flow_loss"] = flow_loss(flows)
     if use.changes:
         checks["unfinished"] = clients.unfinished(use.changes, trace, blame)
+    if trace.jobs:
+        checks["job_incomplete"] = job_incomplete(trace.jobs, trace.manifest.duration_s)
     state, sentence = _conclusion(checks)
     if state == "safe" and not trace.manifest.has_sensors:
         said = ("unanswered", "not_linearizable") if use.clients else ("flow_loss", "died")
         sentence = " ".join(checks[name].sentence for name in said if name in checks)
     if trace.manifest.verdict.validity == "invalid":
         checks |= {name: _NOT_JUDGED for name in _TIMED if checks[name].result != "not applicable"}
-        checks |= {name: _NOT_JUDGED for name in ("unanswered", "unfinished", "flow_loss") if name in checks}
+        checks |= {name: _NOT_JUDGED for name in _OPTIONAL if name in checks}
         broken = [check.sentence for check in checks.values() if check.result == "broken"]
         state, sentence = "not judged", " ".join([_INVALID, *broken])
     unavailable_s: defaultdict[str, float] = defaultdict(float)

@@ -1,0 +1,28 @@
+"""Checks that the jobs of a spec have their results."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from topologies.metrics.job_traffic import JobTraffic
+from topologies.metrics.verdict import EVIDENCE_MAX, Check, Evidence
+
+
+def job_incomplete(jobs: Sequence[JobTraffic], end_s: float) -> Check:
+    found = [Evidence(job.name, end_s, end_s, problem) for job in jobs if (problem := _problem(job))]
+    if not found:
+        return Check("passed", "Every job has its result.", 0)
+    sentence = f"The job {found[0].subject} {found[0].detail}."
+    return Check("degraded", sentence, len(found), tuple(found[:EVIDENCE_MAX]))
+
+
+def _problem(job: JobTraffic) -> str:
+    if job.state != "done":
+        return "has no result"
+    in_network = job.on_the_way
+    if in_network is None or in_network.observations is None:
+        return ""
+    expected = in_network.observations - job.bad_records
+    if in_network.records < expected:
+        return f"aggregated only {in_network.records:,} of {expected:,} observations in the network"
+    return ""
