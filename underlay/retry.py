@@ -47,7 +47,7 @@ class RetryPolicy:
 
     def pause_s(self, failures: int, rng: Random) -> float:
         """Draw a wait for a sender that measures no round trips. `failures` is 0 for its first wait."""
-        return _jittered(self.backed_off_s(self.first_s, failures), rng)
+        return jittered(self.backed_off_s(self.first_s, failures), rng)
 
 
 class RetryTimer:
@@ -66,7 +66,7 @@ class RetryTimer:
 
     def wait_s(self, rng: Random) -> float:
         """Draw the time to wait for the answer to a message that is sent now."""
-        return _jittered(self.timeout_s, rng)
+        return jittered(self.timeout_s, rng)
 
     def on_answer(self, after_s: float, *, repeated: bool = False) -> None:
         """Record a round trip, which ends the backoff.
@@ -89,5 +89,6 @@ class RetryTimer:
         self.timeout_s = self._policy.backed_off_s(self.timeout_s, failures=1)
 
 
-def _jittered(wait_s: float, rng: Random) -> float:
+def jittered(wait_s: float, rng: Random) -> float:
+    """Extend a wait by a random share."""
     return wait_s * (1.0 + JITTER_RATIO * rng.random())

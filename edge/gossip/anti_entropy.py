@@ -20,10 +20,12 @@ Sources: Demers et al. (PODC 1987) for anti-entropy, and Trickle (RFC 6206) for 
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import replace
 from itertools import islice
 from math import inf
 
 from edge.gossip.channel import OnChannel
+from edge.gossip.fetch import Request
 from edge.gossip.item_store import Item
 from edge.gossip.messages import (
     STREAMS_MAX,
@@ -33,6 +35,7 @@ from edge.gossip.messages import (
     IHave,
     ItemId,
     Offer,
+    Part,
     Prune,
     StreamDigest,
     StreamId,
@@ -40,7 +43,7 @@ from edge.gossip.messages import (
 )
 from edge.gossip.overlay import ANNOUNCE, FETCH
 from edge.gossip.speed_groups import SpeedGroup
-from underlay.node import Context
+from underlay.node import Address, Context, in_range
 
 LISTED_S = 3.0
 """Announcements list streams changed within this time (at least one interval) and hash the rest."""
@@ -52,6 +55,7 @@ REPAIR_SHARE_MAX = 0.3
 """Above this share of repaired items, the tree is assumed to be broken rather than lossy."""
 ANNOUNCE_SLOWEST = 16
 """The factor by which the announcement interval grows while nothing changes."""
+_HEADER_BYTES = 64
 
 
 class AntiEntropy(OnChannel):
@@ -65,12 +69,14 @@ class AntiEntropy(OnChannel):
         calm = self.config.quiet if now >= self._alert_until_s else None
         if group is self.groups.main and self.config.on_channel:
             self._broadcast_digest(ctx, self._listed(group, now))
+            self._repeat_offers(ctx, in_range(self._name))
         for peer in self.tree.next_turn(now, 1, among=lambda peer: self.groups.of(peer) is group):
             if not calm and self.tree.is_long_silent(peer, now, group.interval_s):
                 self._probe(ctx, peer)
                 self._schedule_watch(ctx, self._next_check_s())
             else:
                 ctx.send(self._address_of(peer), self._digest(group, self._listed(group, now)))
+                self._repeat_offers(ctx, self._address_of(peer))
         if not self.tree.eager:
             self._replace(ctx)
         changed = self.item_store.hash != group.announced_hash
@@ -79,6 +85,9 @@ class AntiEntropy(OnChannel):
         longest_s = max(ANNOUNCE_SLOWEST * shortest_s, calm.announce_interval_s if calm else 0.0)
         group.interval_s = shortest_s if changed and not calm else min(longest_s, 2 * group.interval_s)
         ctx.set_timer((ANNOUNCE, group.number), group.interval_s * (0.75 + 0.5 * ctx.rng.random()))
+
+    def _repeat_offers(self, ctx: Context, to: Address) -> None:
+        """Called with each announcement, for `on_demand`."""
 
     def _reset_interval(self, ctx: Context) -> None:
         """Return to the shortest announcement intervals after a change or an inconsistency."""
@@ -94,7 +103,7 @@ class AntiEntropy(OnChannel):
 
     def _on_ihave(self, ctx: Context, peer: str, ihave: IHave) -> None:
         """Compare a digest with the local items. If it requests an answer, do not wait for the tree."""
-        now, fetch, late_s = ctx.now, self.fetch, self.groups.of(peer).lateness.limit_s
+        now, fetch, late_s = ctx.now, self.fetch, self.groups.of(peer).lateness.timeout_s
         hold_s = 0.0 if ihave.answer else late_s
         if peer in self.tree.edges and peer not in self.tree.eager and self.tree.any_suspected():
             self._replacements.setdefault(peer, 0)
@@ -167,11 +176,12 @@ class AntiEntropy(OnChannel):
     def _reply(self, ctx: Context, peer: str, listed: Collection[StreamId], *, at_once: bool) -> None:
         """Reply with a digest that includes the streams the peer did not list, with exponential backoff."""
         now, group = ctx.now, self.groups.of(peer)
-        next_s, pause_s = self._replies.get(peer, (-inf, group.config.announce_interval_s))
+        next_s, replies = self._replies.get(peer, (-inf, 0))
         if now < next_s and not at_once:
             return
         if not at_once:
-            self._replies[peer] = (now + pause_s, min(self.tree.retry_max_s(peer), 2 * pause_s))
+            policy = replace(self.tree.retry_policy(peer), first_s=group.config.announce_interval_s)
+            self._replies[peer] = (now + policy.pause_s(replies, ctx.rng), replies + 1)
         streams = self._unlisted(ctx, listed)
         if len(streams) < STREAMS_MAX:
             streams += [stream for stream in self._listed(group, now) if stream in listed]
@@ -194,29 +204,33 @@ class AntiEntropy(OnChannel):
                 self._schedule_watch(ctx, self._next_check_s())
         budget = max(SERVED_MAX, self.groups.of(peer).config.window_parts)
         for want in graft.wants:
-            budget -= self._serve(ctx, peer, want, budget)
+            budget -= self._serve(ctx, peer, want, graft.serial, budget)
 
-    def _serve(self, ctx: Context, peer: str, want: Want, at_most: int) -> int:
+    def _serve(self, ctx: Context, peer: str, want: Want, serial: int, at_most: int) -> int:
         """Send the available parts and register the peer for those still missing. Returns the budget used."""
         key = want.item
         if not self.config.passes_on(ctx.device, key.stream):
             return 0
         item = self.item_store.items.get(key)
         missing = self.fetch.missing.get(key)
-        if not want.chunks:
+        if not want.chunks or self.item_store.has_tombstone(key):
             if item is not None and item.whole:
                 self._send_item(ctx, peer, key, item)
             elif missing is not None and missing.count:
                 ctx.send(self._address_of(peer), Offer(key, missing.count, missing.hops + 1, False))
             return 1
+        if self.fetch.demand(key, ctx.now):
+            self._schedule_fetch(ctx, ctx.now)
         sent = 0
         for chunk in islice(_bits(want.chunks), at_most):
             data = item.chunks[chunk] if item is not None and chunk < len(item.chunks) else None
             if item is not None and data is not None:
-                self._send_part(ctx, peer, key, chunk, len(item.chunks), item.hops + 1, data)
+                self._send_part(
+                    ctx, peer, Part(key, chunk, len(item.chunks), item.hops + 1, False, data, serial)
+                )
                 sent += 1
             elif missing is not None and chunk < missing.count:
-                missing.waiting.setdefault(chunk, {})[peer] = None
+                missing.waiting.setdefault(chunk, {})[peer] = Request(peer, ctx.now, serial)
         return sent
 
     def _send_item(self, ctx: Context, peer: str, key: ItemId, item: Item) -> int:
@@ -227,15 +241,12 @@ class AntiEntropy(OnChannel):
                 self._repair(ctx, Copy(key, item.hops + 1, data), peer)
             else:
                 ctx.send(self._address_of(peer), Gossip(key, 0, 1, item.hops + 1, False, data))
-            return len(data)
+            return len(data) or _HEADER_BYTES
         ctx.send(self._address_of(peer), Offer(key, len(item.chunks), item.hops + 1, False))
-        return 64
+        return _HEADER_BYTES
 
-    def _send_part(
-        self, ctx: Context, peer: str, key: ItemId, chunk: int, count: int, hops: int, data: bytes
-    ) -> None:
+    def _send_part(self, ctx: Context, peer: str, part: Part) -> None:
         """Send a requested chunk."""
-        part = Gossip(key, chunk, count, hops, False, data)
         if peer in self.config.on_channel:
             self._send_chunk(ctx, peer, part)
         else:
@@ -244,7 +255,7 @@ class AntiEntropy(OnChannel):
     def _fetch(self, ctx: Context) -> None:
         self._fetch_s = inf
         fetch = self.fetch
-        for peer, wants in fetch.due(ctx.now, self.item_store).items():
+        for peer, wants in fetch.due(ctx.now, self.item_store, ctx.rng).items():
             lazy = peer in self.tree.edges and peer not in self.tree.eager
             eager = lazy and fetch.repair_share > REPAIR_SHARE_MAX
             if eager:
@@ -252,7 +263,7 @@ class AntiEntropy(OnChannel):
                 eager = self.tree.attach(peer, ctx.now)
                 self._probe(ctx, peer)
                 self._schedule_watch(ctx, self._next_check_s())
-            ctx.send(self._address_of(peer), Graft(tuple(wants), eager))
+            ctx.send(self._address_of(peer), Graft(tuple(wants), eager, fetch.sources[peer].serial))
         if not fetch.missing:
             for peer in fetch.overflowed:
                 if peer in self.tree.edges:

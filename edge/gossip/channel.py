@@ -12,10 +12,12 @@ from collections.abc import Iterable
 from itertools import islice, takewhile
 from math import inf
 
+from msgspec.structs import replace
+
 from edge.events import Paced
 from edge.gossip.config import GossipConfig
 from edge.gossip.fetch import MISSING_MAX
-from edge.gossip.messages import STREAMS_MAX, Copy, Gossip, Graft, ItemId, Offer, StreamId, Want
+from edge.gossip.messages import STREAMS_MAX, Copy, Graft, ItemId, Offer, Part, StreamId, Want
 from edge.gossip.outbox import Entry, Outbox, Urgency
 from edge.gossip.overlay import Overlay
 from edge.gossip.relay import Relay
@@ -33,6 +35,8 @@ OWN_WAIT_PACKETS = 8
 once would do so every time."""
 GAP_MAX = 16
 """Items that are requested because a later one was heard. Digests reveal longer gaps."""
+BROADCAST_ASKERS_MIN = 4
+"""Fewer neighbours get their chunks sooner by unicast, because the radio repeats no frame of a broadcast."""
 _SENT_MAX = 256
 _SLACK_S = 1e-3
 """Added to a timer, so that clock rounding cannot make it fire before the round is due."""
@@ -59,7 +63,7 @@ class OnChannel(Overlay):
         """Whether a neighbour announced a different hash of its unlisted streams."""
         self._behind = BoundedMap[StreamId, None](STREAMS_MAX)
         """Streams of which a neighbour has shown that it lacks items."""
-        self._only_asker = BoundedMap[ItemId, str | None](_SENT_MAX)
+        self._askers = BoundedMap[ItemId, set[str]](_SENT_MAX)
         self._sent = BoundedMap[tuple[ItemId, int], float](_SENT_MAX)
 
     def on_start(self, ctx: Context) -> None:
@@ -118,20 +122,20 @@ class OnChannel(Overlay):
         if outbox.entries:
             self._schedule_broadcast(ctx, now)
 
-    def _send_chunk(self, ctx: Context, peer: str, part: Gossip) -> None:
-        """Send a requested chunk. It is broadcast once a second neighbour has asked for the same item.
+    def _send_chunk(self, ctx: Context, peer: str, part: Part) -> None:
+        """Send a requested chunk. It is broadcast once enough neighbours have asked for the same item.
 
-        Until then unicast is better, because the radio repeats its lost frames. A request that may have
-        crossed the last broadcast of its chunk is ignored.
+        A request that may have crossed the last broadcast of its chunk is ignored.
         """
         key = (part.item, part.chunk)
-        alone = self._only_asker.get(part.item, peer) == peer
-        self._only_asker.put(part.item, peer if alone else None)
-        if alone:
+        askers = self._askers.get(part.item, set())
+        askers.add(peer)
+        self._askers.put(part.item, askers)
+        if len(askers) < BROADCAST_ASKERS_MIN:
             ctx.send(self._address_of(peer), part)
         elif ctx.now - self._sent.get(key, -inf) >= self.config.graft_timeout_s:
             self._sent.put(key, ctx.now)
-            ctx.send(in_range(self._name), part)
+            ctx.send(in_range(self._name), replace(part, serial=0))
 
     def _broadcast_digest(self, ctx: Context, changed: list[StreamId]) -> None:
         """Announce the streams in which a neighbour is behind, then the `changed` ones, then any others."""
@@ -174,7 +178,7 @@ class OnChannel(Overlay):
             ctx.set_timer(ROUND, max(0.0, self._round_s - ctx.now) + _SLACK_S)
 
     def _request(self, ctx: Context) -> None:
-        if asked := self.requests.round(ctx.now, ctx.rng.random()):
+        if asked := self.requests.round(ctx.now, ctx.rng):
             peer, items = asked
             ctx.send(self._address_of(peer), Graft(tuple(Want(key, b"") for key in items), eager=False))
         self._schedule_round(ctx)

@@ -23,6 +23,7 @@ from edge.gossip.config import GossipConfig
 from edge.gossip.fetch import MISSING_MAX
 from edge.gossip.messages import Alarm, Check, Checked, ItemId
 from underlay.node import Context, in_range
+from underlay.retry import RetryPolicy
 from underlay.support.bounded import BoundedMap
 
 CHECK, ALARM = "check", "alarm"
@@ -93,9 +94,10 @@ class Checking(AntiEntropy):
         ctx.send(self._address_of(peer), Check(items))
         witness.unanswered += 1
         witness.tries += 1
-        wait_s = self.groups.of(peer).config.graft_timeout_s * max(1, witness.tries - UNANSWERED_MAX)
         longest_s = quiet.alert_s / ALARMS_PER_ALERT if urgent else self.config.retry_max_s
-        self._schedule_check(ctx, peer, quiet.witnesses[peer] + min(wait_s, longest_s))
+        policy = RetryPolicy(floor_s=self.groups.of(peer).config.graft_timeout_s, ceiling_s=longest_s)
+        failures = max(0, witness.tries - UNANSWERED_MAX - 1)  # The backoff must not delay the alarm.
+        self._schedule_check(ctx, peer, quiet.witnesses[peer] + policy.pause_s(failures, ctx.rng))
 
     def _on_check(self, ctx: Context, peer: str, check: Check) -> None:
         held = tuple(filter(self.item_store.whole, check.items))
@@ -103,6 +105,7 @@ class Checking(AntiEntropy):
         if lacking := [key for key in reversed(check.items) if key not in held]:
             for key in lacking:
                 self._expected.put(key, peer)
+                self.fetch.demand(key, ctx.now)
             if peer in self.config.on_channel:
                 self._miss(ctx, peer, lacking, certain=True)
             else:

@@ -78,6 +78,8 @@ class GossipConfig(msgspec.Struct, frozen=True):
     """Limit on outstanding chunk requests per neighbour."""
     memory_bytes: int = 8_000_000
     """Memory for items retained for repairs. The oldest are evicted first, but their ids are remembered."""
+    queue_bytes: int | None = None
+    """Capacity for the payloads of the device's own items. With None, they count against `memory_bytes`."""
     round_trip_s: float = 0.0
     """The longest round trip to a neighbour, without the time for sending."""
     retry_max_s: float = 60.0
@@ -110,6 +112,8 @@ class GossipConfig(msgspec.Struct, frozen=True):
     """Sleeping devices that may hand their items over to this one. They are not among `neighbours`."""
     quiet: Quiet | None = None
     """None keeps the timers of a busy network at all times."""
+    copy_after_s: float | None = None
+    """How long a large item is fetched only on demand (`edge.gossip.on_demand`). None copies it at once."""
 
     def passes_on(self, device: str, stream: StreamId) -> bool:
         """Whether `device` sends this stream's items to others."""

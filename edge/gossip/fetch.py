@@ -1,9 +1,7 @@
 """Decides when to request missing items, and from which neighbour. This state machine does no I/O.
 
 A small item is requested once the tree is later than usual. A large item is requested in chunks, within a
-window per neighbour. As in LEDBAT (RFC 6817), the window shrinks when the queueing delay exceeds
-`QUEUEING_S`, so photographs do not starve readings. Timeouts follow RFC 6298, which avoids repeating requests
-whose replies are still queued.
+window per neighbour (`source`).
 
 A node that has fallen behind misses a thousand items, and each answer makes room for one more request. So no
 step may visit all of them. An `Agenda` keeps them in order, and the search for requests ends as soon as every
@@ -16,82 +14,35 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from itertools import islice
 from math import inf
+from typing import TYPE_CHECKING, NamedTuple
 
 from edge.gossip.agenda import Agenda
-from edge.gossip.config import CONTROL_BYTES, GossipConfig
+from edge.gossip.config import GossipConfig
 from edge.gossip.item_store import ItemStore
-from edge.gossip.messages import WANTS_MAX, ItemId, Want
+from edge.gossip.messages import WANTS_MAX, Gossip, ItemId, Part, Want
+from edge.gossip.source import Source
 from edge.gossip.speed_groups import SpeedGroups
-from edge.gossip.timeouts import TimeoutEstimator
+
+if TYPE_CHECKING:
+    from random import Random
 
 MISSING_MAX = 1024
 """Limit on tracked items. A later digest announces the others again."""
-QUEUEING_S = 0.1
-"""Target queueing delay, measured above the neighbour's shortest response time. At least one turn."""
 WHOLE_ITEM = -1
 """Chunk number that requests the whole item, or an Offer if it is large."""
-LONG_CHUNKS = 64
-"""An item with more chunks meets many loss bursts, and exponential backoff would stall it at each one. Its
-timeout is capped (`Source.timeout_s`), and it gets more tries."""
-_LONG_TURNS = 60
-"""The time for six chunks, so that repeating the smallest window uses at most a third of the link."""
-TRIES_MAX, _LONG_TRIES_MAX = 5, 100
-"""Repeated requests before an item is left to a later digest."""
-_WINDOW_MIN = 2.0
+TRIES_MAX = 5
+"""Repeated requests without any answer before an item is left to a later digest."""
+TRIES_PER_SOURCE = 2
+"""A transfer moves to another neighbour after this many timeouts in a row, not after one lost chunk."""
 _REPAIR_WEIGHT = 0.1
 
 
-class Source:
-    """The request window and timeout for one neighbour."""
+class Request(NamedTuple):
+    """A request to or from a neighbour."""
 
-    __slots__ = (
-        "_cap_s",
-        "_cap_s_min",
-        "_least_s",
-        "_queueing_s",
-        "_window_min",
-        "answer",
-        "asked",
-        "window",
-    )
-
-    def __init__(self, config: GossipConfig) -> None:
-        turn_s = config.turn_s
-        self.asked = 0
-        """Number of outstanding requests."""
-        part_s = turn_s * config.part_bytes / CONTROL_BYTES
-        # Chunks that fit a long path do not queue. A late answer there means that the source had to wait.
-        on_path = (config.round_trip_s - QUEUEING_S) / max(part_s, 1e-9)
-        self.window = self._window_min = max(_WINDOW_MIN, min(config.window_parts, on_path))
-        self.answer = TimeoutEstimator(
-            max(1.0, 2 * config.round_trip_s),
-            max(0.2, config.exchange_s),
-            max(config.timeout_max_s, 2 * _WINDOW_MIN * part_s),
-        )
-        self._queueing_s = max(QUEUEING_S, turn_s)
-        self._least_s = inf
-        self._cap_s = inf
-        self._cap_s_min = max(4 * QUEUEING_S, _LONG_TURNS * turn_s)
-
-    def timeout_s(self, count: int) -> float:
-        """The timeout for a chunk of an item that has `count` of them."""
-        return min(self.answer.limit_s, self._cap_s) if count > LONG_CHUNKS else self.answer.limit_s
-
-    def on_round_trip(self, after_s: float) -> None:
-        """Record the response time of a chunk that was requested only once (Karn's algorithm)."""
-        self._cap_s = min(self._cap_s, max(self._cap_s_min, 4 * after_s))
-
-    def on_response(self, after_s: float, window_max: int) -> None:
-        """Adapt the window and the timeout to a response time."""
-        self._least_s = min(self._least_s, after_s)
-        self.answer.add(after_s)
-        grown = self.window + (1.0 if after_s <= self._least_s + self._queueing_s else -0.5)
-        self.window = max(self._window_min, min(float(window_max), grown))
-
-    def on_timeout(self) -> None:
-        """Back off after a request has timed out."""
-        self.window = max(self._window_min, self.window / 2)
-        self.answer.back_off()
+    peer: str
+    asked_s: float
+    serial: int
 
 
 @dataclass(slots=True)
@@ -103,6 +54,8 @@ class MissingItem:
     announced_s: float
     due_s: float = inf
     """Time of the next request."""
+    deferred_until_s: float = -inf
+    """Nothing is requested before this time (`on_demand`)."""
     count: int = 0
     """Number of chunks, or 0 until an Offer arrives."""
     hops: int = 0
@@ -110,13 +63,25 @@ class MissingItem:
     """Whether the offer came along the tree."""
     sources: dict[str, None] = field(default_factory=dict)
     """Neighbours that have the item, in the order in which to try them."""
-    asked: dict[int, tuple[str, float]] = field(default_factory=dict)
-    """Outstanding requests: chunk or WHOLE_ITEM -> (neighbour, request time)."""
-    waiting: dict[int, dict[str, None]] = field(default_factory=dict)
+    asked: dict[int, Request] = field(default_factory=dict)
+    """Outstanding requests, by chunk or WHOLE_ITEM."""
+    waiting: dict[int, dict[str, Request]] = field(default_factory=dict)
     """Chunk -> neighbours to forward it to when it arrives."""
     late: set[int] = field(default_factory=set)
     """Chunks for which a request has timed out."""
     tries: int = 0
+    """Timeouts since the last answer. Requests that were outstanding together count once."""
+    tried_s: float = -inf
+    """When `tries` last grew."""
+
+    def on_timeout(self, chunk: int, now: float) -> None:
+        request = self.asked.pop(chunk)
+        self.late.add(chunk)
+        if request.asked_s >= self.tried_s:
+            self.tries += 1
+            self.tried_s = now
+        if chunk == WHOLE_ITEM or self.tries >= TRIES_PER_SOURCE:  # Try the other sources first.
+            self.sources[request.peer] = self.sources.pop(request.peer)
 
 
 class FetchScheduler:
@@ -132,6 +97,7 @@ class FetchScheduler:
         """Neighbours that announced items beyond `MISSING_MAX`."""
         self.blocked = False
         """Whether a due request waits for room in a window."""
+        self._on_demand = config.copy_after_s is not None
         self._asked_s = -inf
         self._serial = 0
         self._agenda = Agenda()
@@ -160,12 +126,13 @@ class FetchScheduler:
         self._set_due(key, missing, now + hold_s)
         return missing
 
-    def on_chunk(self, key: ItemId, chunk: int, peer: str, now: float, hold_s: float = 0.0) -> None:
+    def on_chunk(self, part: Gossip, peer: str, now: float, hold_s: float = 0.0) -> None:
         """Record the arrival of a chunk, requested or not."""
+        key, chunk = part.item, part.chunk
         missing = self.missing.get(key)
         if missing is None:
             return
-        if self._release(missing, chunk if chunk in missing.asked else WHOLE_ITEM, peer, now):
+        if self._release(missing, chunk if chunk in missing.asked else WHOLE_ITEM, peer, now, part):
             missing.tries = 0
             self._set_due(key, missing, now)
         else:
@@ -177,8 +144,22 @@ class FetchScheduler:
         self.repair_share -= _REPAIR_WEIGHT * self.repair_share
         missing = self.missing.get(key)
         if missing is not None:
-            self.groups.of(next(iter(missing.sources))).lateness.add(now - missing.announced_s)
+            self.groups.of(next(iter(missing.sources))).lateness.on_answer(now - missing.announced_s)
             self.done(key)
+
+    def defer(self, key: ItemId, until_s: float) -> None:
+        """Postpone the requests for a tracked item."""
+        missing = self.missing[key]
+        missing.deferred_until_s = until_s
+        self._set_due(key, missing, until_s)
+
+    def demand(self, key: ItemId, now: float) -> bool:
+        """Make a deferred item due. Returns whether it was deferred."""
+        missing = self.missing.get(key)
+        if missing is None or missing.deferred_until_s <= now:
+            return False
+        self.defer(key, until_s=now)
+        return True
 
     def done(self, key: ItemId) -> None:
         """Stop tracking an item that is complete or abandoned."""
@@ -186,12 +167,12 @@ class FetchScheduler:
         if missing is not None:
             self._agenda.remove(key)
             self._asking.pop(key, None)
-            for whom, _ in missing.asked.values():
-                self.sources[whom].asked -= 1
+            for request in missing.asked.values():
+                self.sources[request.peer].asked -= 1
 
-    def due(self, now: float, item_store: ItemStore) -> dict[str, list[Want]]:
+    def due(self, now: float, item_store: ItemStore, rng: Random) -> dict[str, list[Want]]:
         """Return the due requests by neighbour. Small items go first; each item uses one source at a time."""
-        self._expire(now)
+        self._expire(now, rng)
         self._advance(now)
         wants: dict[str, list[Want]] = {}
         free = {peer for peer in self._awaited if self._room(peer, wants)}
@@ -200,10 +181,11 @@ class FetchScheduler:
             if not free:
                 break
             missing = self.missing[key]
-            busy = {whom for whom, _ in missing.asked.values()}
-            for peer in missing.sources:
-                if peer in free and (not busy or peer in busy):
+            for peer in self._candidates(missing):
+                if peer in free:
                     asked.append(key)
+                    if peer not in wants:
+                        self.sources[peer].begin_graft()
                     if want := self._ask(key, missing, peer, self._room(peer, wants), now, item_store):
                         wants.setdefault(peer, []).append(want)
                     if not self._room(peer, wants):
@@ -223,12 +205,20 @@ class FetchScheduler:
             self._advance(self._asked_s)
         due_s = self._agenda.next_s
         for missing in self._asking.values():
-            for whom, asked_s in missing.asked.values():
-                due_s = min(due_s, asked_s + self.sources[whom].timeout_s(missing.count))
+            for request in missing.asked.values():
+                due_s = min(due_s, self._expiry_s(missing, request))
         return due_s
 
+    def _candidates(self, missing: MissingItem) -> Iterable[str]:
+        """The neighbours that may be asked for the item now, the best first."""
+        if missing.asked:
+            return [next(iter(missing.asked.values())).peer]
+        if self._on_demand and missing.count > 1:  # Each neighbour that is asked fetches a copy.
+            return islice(missing.sources, 1)
+        return missing.sources
+
     def _set_due(self, key: ItemId, missing: MissingItem, due_s: float) -> None:
-        missing.due_s = due_s
+        missing.due_s = due_s = max(due_s, missing.deferred_until_s)
         if due_s < inf:
             self._agenda.put(key, due_s, (missing.count > 1, missing.serial))
         else:
@@ -242,7 +232,8 @@ class FetchScheduler:
         """The number of further chunks or small items that `peer` may be asked for."""
         source = self.sources.get(peer)
         if source is None:
-            source = self.sources[peer] = Source(self.groups.of(peer).config)
+            config = self.groups.of(peer).config
+            source = self.sources[peer] = Source(config, on_channel=peer in config.on_channel)
         return max(0, int(source.window) - source.asked) if len(wants.get(peer, ())) < WANTS_MAX else 0
 
     def _track(self, key: ItemId, peer: str, now: float, hold_s: float) -> MissingItem | None:
@@ -271,7 +262,7 @@ class FetchScheduler:
             absent = range(missing.count) if begun is None else begun.missing()
             chunks = list(islice((chunk for chunk in absent if chunk not in missing.asked), room))
         for chunk in chunks:
-            missing.asked[chunk] = (peer, now)
+            missing.asked[chunk] = Request(peer, now, self.sources[peer].serial)
         self.sources[peer].asked += len(chunks)
         self._asking[key] = missing
         if not chunks:
@@ -279,40 +270,41 @@ class FetchScheduler:
         bits = 0 if chunks == [WHOLE_ITEM] else sum(1 << chunk for chunk in chunks)
         return Want(key, bits.to_bytes((bits.bit_length() + 7) // 8, "little"))
 
-    def _release(self, missing: MissingItem, place: int, peer: str, now: float) -> bool:
-        """Complete the request for a chunk that `peer` sent. Returns whether there was one."""
-        asked = missing.asked.pop(place, None)
-        if asked is not None:
-            whom, asked_s = asked
-            self.sources[whom].asked -= 1
-            if whom == peer:
-                self.sources[whom].on_response(now - asked_s, self.groups.of(whom).config.window_parts)
-                if place not in missing.late:
-                    self.sources[whom].on_round_trip(now - asked_s)
-        return asked is not None
+    def _release(
+        self, missing: MissingItem, place: int, peer: str, now: float, part: Gossip | None = None
+    ) -> bool:
+        """Complete the request for what `peer` sent. Returns whether there was one."""
+        request = missing.asked.pop(place, None)
+        if request is None:
+            return False
+        source = self.sources[request.peer]
+        source.asked -= 1
+        after_s = now - request.asked_s
+        unambiguous = place not in missing.late  # Karn's algorithm
+        if isinstance(part, Part):
+            after_s -= 1e-3 * part.waited_ms
+            if part.serial:
+                unambiguous = part.serial == request.serial
+        if request.peer == peer and unambiguous and after_s >= 0:
+            source.on_round_trip(after_s, now)
+        return True
 
-    def _expire(self, now: float) -> None:
-        failed: dict[str, None] = {}
+    def _expiry_s(self, missing: MissingItem, request: Request) -> float:
+        return request.asked_s + self.sources[request.peer].timeout_s(chunk=missing.count > 1)
+
+    def _expire(self, now: float, rng: Random) -> None:
+        failed: list[Request] = []
         for key, missing in list(self._asking.items()):
             if not missing.asked:
                 del self._asking[key]
                 continue
-            late = [
-                (chunk, whom)
-                for chunk, (whom, asked_s) in missing.asked.items()
-                if now >= asked_s + self.sources[whom].timeout_s(missing.count)
-            ]
-            for chunk, whom in late:
-                del missing.asked[chunk]
-                missing.late.add(chunk)
-                self.sources[whom].asked -= 1
-                failed[whom] = None
-                # Try the other sources first.
-                missing.sources.pop(whom, None)
-                missing.sources[whom] = None
-                self._set_due(key, missing, now)
-            missing.tries += bool(late)
-            if missing.tries > (_LONG_TRIES_MAX if missing.count > LONG_CHUNKS else TRIES_MAX):
+            for chunk, request in list(missing.asked.items()):
+                if now >= self._expiry_s(missing, request):
+                    failed.append(request)
+                    self.sources[request.peer].asked -= 1
+                    missing.on_timeout(chunk, now)
+                    self._set_due(key, missing, now)
+            if missing.tries > TRIES_MAX:
                 self.done(key)
-        for whom in failed:
-            self.sources[whom].on_timeout()
+        for request in failed:
+            self.sources[request.peer].on_timeout(request.asked_s, now, rng)

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from edge.gossip.messages import Batch, Gossip, Handover, HandoverChunk
+from edge.gossip.messages import Batch, Gossip, Handover, HandoverChunk, Part
 
 _IPV4, _UDP = 4, 17
-_SECOND_BYTES = tuple(kind.__struct_config__.tag for kind in (Gossip, Batch, Handover, HandoverChunk))
+_SECOND_BYTES = tuple(kind.__struct_config__.tag for kind in (Gossip, Batch, Handover, HandoverChunk, Part))
 _FRAGMENT_OFFSET = 0x1FFF
 
 

@@ -24,6 +24,8 @@ from edge.observation import ENCODED_BYTES_MAX
 
 STREAMS_KNOWN_MAX = 65_536
 """Above this number of streams, the least recently changed one is forgotten."""
+TOMBSTONE = b""
+"""The data that replaces a large item which a sink has kept (`on_demand`)."""
 _RECENT_MAX = 256
 _ITEM_BYTES = 300
 """What an item counts against the budget, apart from its chunks."""
@@ -77,7 +79,17 @@ class SmallItem:
 class ChunkedItem:
     """A complete or partial large item."""
 
-    __slots__ = ("_absent", "_first_absent", "chunks", "eager", "hops", "since_s", "size_bytes", "whole")
+    __slots__ = (
+        "_absent",
+        "_first_absent",
+        "chunks",
+        "eager",
+        "hops",
+        "pinned",
+        "since_s",
+        "size_bytes",
+        "whole",
+    )
 
     def __init__(self, count: int, since_s: float) -> None:
         self.chunks: list[bytes | None] = [None] * count
@@ -89,6 +101,7 @@ class ChunkedItem:
         self.eager = True
         """Whether it came along the tree."""
         self.whole = False
+        self.pinned = False
         self._absent = count
         self._first_absent = 0
 
@@ -127,7 +140,7 @@ class ItemStore:
         """Hash of all item ids ever completed."""
         self.items: dict[ItemId, Item] = {}
         self._order: deque[ItemId] = deque()
-        """The keys of `items`, oldest first. An `OrderedDict` would need twice the memory."""
+        """The keys of unpinned `items`, oldest first. An `OrderedDict` would need twice the memory."""
         self._bytes_max = bytes_max
         self._held: dict[StreamId, Intervals] = {}
         """The item numbers received from each stream."""
@@ -179,6 +192,46 @@ class ItemStore:
         for index, chunk in enumerate(chunks):
             self.add(key, index, len(chunks), chunk, now)
         return self.items[key]
+
+    def has_tombstone(self, key: ItemId) -> bool:
+        item = self.items.get(key)
+        return item is not None and item.chunks[0] == TOMBSTONE
+
+    def add_tombstone(self, key: ItemId, now: float) -> bool:
+        """Store a tombstone in place of a large item or its chunks. Returns whether anything changed."""
+        if not self.whole(key):
+            self.add_whole(key, [TOMBSTONE], now)
+            return True
+        item = self.items.get(key)
+        if not isinstance(item, ChunkedItem):
+            return False
+        self.items[key] = SmallItem(TOMBSTONE, now)
+        if not item.pinned:
+            self.bytes += self.items[key].size_bytes - item.size_bytes
+        return True
+
+    def pin(self, key: ItemId, chunks: list[bytes], now: float) -> Item:
+        """Store a new, complete item outside the budget. It stays until the caller calls `remove`."""
+        item: Item
+        if len(chunks) == 1:
+            item = SmallItem(chunks[0], now)
+        else:
+            item = ChunkedItem(len(chunks), now)
+            item.pinned = True
+            for index, chunk in enumerate(chunks):
+                item.put(index, chunk, now)
+        self.items[key] = item
+        self._complete(key, now)
+        return item
+
+    def remove(self, key: ItemId) -> Item:
+        """Remove an item that is pinned or has left the eviction order."""
+        item = self.items.pop(key)
+        before = self._summaries.get(key.stream)
+        if before is not None and item.whole:  # stop offering this number and all lower ones
+            floor = max(before.digest.floor, key.number + 1)
+            self._summaries[key.stream] = _summary(key.stream, floor, before.digest.bounds, before.hash)
+        return item
 
     def streams(self) -> list[StreamId]:
         """Return all streams, least recently changed first."""
@@ -274,17 +327,13 @@ class ItemStore:
             self.hash ^= self._summaries.pop(oldest).hash
 
     def _evict(self) -> None:
-        while self.bytes > self._bytes_max and len(self.items) > 1:
+        while self.bytes > self._bytes_max and len(self._order) > 1:
             key = self._order.popleft()
-            item = self.items.pop(key)
+            item = self.remove(key)
             if self.needs_record and self.needs_record(item.chunks[0] or b""):
                 self.dropped[key] = item
             self.bytes -= item.size_bytes
             self.evicted += 1
-            before = self._summaries.get(key.stream)
-            if before is not None and item.whole:  # stop offering this number and all lower ones
-                floor = max(before.digest.floor, key.number + 1)
-                self._summaries[key.stream] = _summary(key.stream, floor, before.digest.bounds, before.hash)
 
 
 @lru_cache(_SHARED_MAX)

@@ -78,7 +78,7 @@ class Copy(NamedTuple):
 
 
 class Gossip(Message, frozen=True, array_like=True, tag=1):
-    """An item or a chunk of one."""
+    """A small item, which is its own only chunk."""
 
     carries_payload = True
     item: ItemId
@@ -90,6 +90,15 @@ class Gossip(Message, frozen=True, array_like=True, tag=1):
     eager: bool
     """True if pushed along the tree, False for a repair."""
     data: bytes
+
+
+class Part(Gossip, frozen=True, array_like=True, tag=13):
+    """A requested chunk of a large item."""
+
+    serial: Serial = 0
+    """That of the Graft that it answers. A broadcast has none."""
+    waited_ms: Number = 0
+    """For how long the sender held the request, because it lacked this chunk itself."""
 
 
 class Offer(Message, frozen=True, array_like=True, tag=2):
@@ -119,6 +128,8 @@ class Graft(Message, frozen=True, array_like=True, tag=4):
 
     wants: Annotated[tuple[Want, ...], Meta(max_length=WANTS_MAX)]
     eager: bool
+    serial: Serial = 0
+    """Chunks repeat it, so that the answer to a repeated request measures a round trip too."""
 
 
 class Prune(Message, frozen=True, array_like=True, tag=5):
@@ -214,4 +225,5 @@ GOSSIP_PROTOCOL = Protocol(
     Check,
     Checked,
     Alarm,
+    Part,
 )

@@ -48,8 +48,8 @@ class Overlay(Node):
         self._replacements: dict[str, int] = {}
         """Lazy neighbour -> items that it delivered first while an eager neighbour was suspected."""
         self._watch_s = self._fetch_s = inf
-        self._replies: dict[str, tuple[float, float]] = {}
-        """Neighbour -> earliest time of the next reply to a differing digest, and the backoff after that."""
+        self._replies: dict[str, tuple[float, int]] = {}
+        """Neighbour -> earliest time of the next reply to a differing digest, and the replies so far."""
         self._name = ""
         self._alert_until_s = inf
         """From this time on the node is calm (`checking`): it announces rarely, and watches no edges."""
@@ -92,7 +92,7 @@ class Overlay(Node):
         """Probe silent neighbours, and replace those that have not replied."""
         now, tree = ctx.now, self.tree
         self._watch_s = inf
-        dead = tree.take_dead(now, self._answer_s)
+        dead = tree.take_dead(now, self._answer_s, ctx.rng)
         suspects = tree.suspects(now)
         for peer in suspects:
             # Graft again, because a restarted neighbour has forgotten the edge.
@@ -129,13 +129,13 @@ class Overlay(Node):
         return self.tree.next_check_s(self._answer_s)
 
     def _answer_s(self, peer: str) -> float:
-        return self.groups.of(peer).probe_timeout.limit_s
+        return self.groups.of(peer).probe_timeout.timeout_s
 
     def _heard(self, peer: str, now: float) -> None:
         """Record a message from the peer, and the response time if it answers a probe."""
         answer_s = self.tree.on_heard(peer, now) if peer in self.tree.edges else None
         if answer_s is not None:
-            self.groups.of(peer).probe_timeout.add(answer_s)
+            self.groups.of(peer).probe_timeout.on_answer(answer_s)
 
     def _probe(self, ctx: Context, peer: str) -> None:
         """Send a digest that demands a reply, to check liveness and get missing items."""
@@ -144,7 +144,7 @@ class Overlay(Node):
         ctx.send(self._address_of(peer), self._digest(self.groups.of(peer), newest, answer=True))
 
     def _digest(self, group: SpeedGroup, listed: Collection[StreamId], *, answer: bool = False) -> IHave:
-        late_ms = round(1e3 * group.lateness.limit_s)
+        late_ms = round(1e3 * group.lateness.timeout_s)
         return IHave(self.item_store.digest(listed), self.item_store.rest(listed), late_ms, answer)
 
     def _address_of(self, peer: str) -> Address:

@@ -2,7 +2,7 @@
 
 `tree` and `overlay` maintain the edges, `fetch` and `anti_entropy` repair losses, `item_store` holds the
 items, and `channel` handles shared channels. `checking` watches over quiet networks, and `custody` keeps what
-sleeping neighbours hand over.
+sleeping neighbours hand over. `on_demand` limits the copies of large items.
 
 Source: Plumtree (Leitao, Pereira, Rodrigues: Epidemic Broadcast Trees, SRDS 2007).
 """
@@ -15,12 +15,13 @@ from collections.abc import Iterator
 import msgspec
 
 from edge.delivery_queue import RETRY_TIMER, DeliveryQueue
+from edge.device_queue import DeviceQueue
 from edge.events import Copied, Delivered, Discarded, Evicted
 from edge.gossip.channel import BROADCAST, ROUND
-from edge.gossip.checking import ALARM, Checking
+from edge.gossip.checking import ALARM
 from edge.gossip.config import GossipConfig
 from edge.gossip.custody import Custody, Held
-from edge.gossip.item_store import Item, split
+from edge.gossip.item_store import TOMBSTONE, ChunkedItem, Item, split
 from edge.gossip.messages import (
     Alarm,
     Batch,
@@ -34,27 +35,36 @@ from edge.gossip.messages import (
     IHave,
     ItemId,
     Offer,
+    Part,
     Prune,
     Receipt,
 )
+from edge.gossip.on_demand import OnDemand
 from edge.observation import Observation, Observed
 from edge.sink import Busy, Kept
 from underlay.holdings import Holder, Holding, record_drop, undelivered_test
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer, device_of
+from underlay.support.bounded import BoundedMap
 from underlay.trace import Malformed
 
 __all__ = ["GossipConfig", "GossipPeer"]
 
 
-class GossipPeer(Checking, Holder):
+class GossipPeer(OnDemand, Holder):
     """One gossiping device. Neighbours run a node of the same name."""
 
     def __init__(self, config: GossipConfig) -> None:
         super().__init__(config)
         self._published: deque[tuple[ItemId, str]] = deque()
-        """The device's own and its sleepers' items in memory, oldest first, with their observations' ids."""
+        """The unpinned items that entered the overlay here, oldest first, with their observations' ids."""
+        self._queue: DeviceQueue[ItemId] | None = None
+        """The device's own items. They are pinned, so that copies of other devices' cannot evict them."""
+        if config.queue_bytes:
+            self._queue = DeviceQueue(config.queue_bytes, prefer_readings=False)
         self._custody = Custody()
+        self._awaiting_tombstone = BoundedMap[str, ItemId](config.pending_max)
+        """By observation id, the large items that the local sink has yet to keep."""
         self._deliveries = (
             DeliveryQueue(config.deliver_to, self._load, may_drop_surplus=True) if config.deliver_to else None
         )
@@ -133,8 +143,19 @@ class GossipPeer(Checking, Holder):
             return
         key = ItemId(self._stream, self._next_number)
         self._next_number += 1
-        self._spread(ctx, key, self._introduce(ctx, key, str(observation.id), chunks, hops=0))
+        self._spread(ctx, key, self._keep_own(ctx, key, observation, chunks))
         self._send_to_sink(ctx, observation, key)
+
+    def _keep_own(self, ctx: Context, key: ItemId, observation: Observation, chunks: list[bytes]) -> Item:
+        if self._queue is None:
+            return self._introduce(ctx, key, str(observation.id), chunks, hops=0)
+        item = self.item_store.pin(key, chunks, ctx.now)
+        self._queue.add(observation, key)
+        for oldest in self._queue.trim():
+            self.item_store.remove(oldest.item)
+            ctx.emit(Evicted(oldest.id))
+        self._confirm(ctx, (key,))
+        return item
 
     def _introduce(self, ctx: Context, key: ItemId, id_: str, chunks: list[bytes], *, hops: int) -> Item:
         """Store an item that enters the overlay at this node."""
@@ -166,13 +187,13 @@ class GossipPeer(Checking, Holder):
         """The first chunk of each complete item that this node would pass on."""
         if self._stream.device in self.config.leaves:
             items = {key: item for key, item in items.items() if key.stream.device == self._stream.device}
-        return [item.chunks[0] or b"" for item in items.values() if item.whole]
+        return [item.chunks[0] for item in items.values() if item.whole and item.chunks[0]]
 
     def _on_batch(self, ctx: Context, peer: str, batch: Batch) -> None:
         """A broadcast also goes over the sender's links. There it is no part of the tree."""
         on_channel = peer in self.config.on_channel
         for key, hops, data in batch.copies:
-            if not self.item_store.whole(key):
+            if data == TOMBSTONE or not self.item_store.whole(key):
                 eager = on_channel and key not in self.requests.gaps
                 self._on_gossip(ctx, peer, Gossip(key, 0, 1, hops, eager, data))
             self._on_overheard(ctx, peer, key)
@@ -182,6 +203,10 @@ class GossipPeer(Checking, Holder):
     def _on_gossip(self, ctx: Context, peer: str, gossip: Gossip) -> None:
         now, key = ctx.now, gossip.item
         self._heard(peer, now)
+        if gossip.data == TOMBSTONE and self.config.copy_after_s is not None:
+            if key not in self._awaiting_tombstone.values():
+                self._spread_tombstone(ctx, key, gossip.hops, source=peer)
+            return
         if gossip.count == 1:  # chunks are sent on request, so they say nothing about the tree
             self._schedule_watch(ctx, self.tree.on_item(peer, now))
         if self.item_store.has(key, gossip.chunk):
@@ -196,7 +221,7 @@ class GossipPeer(Checking, Holder):
             if gossip.eager and peer in self.tree.edges:
                 self.fetch.on_tree_delivery(key, now)
             else:
-                self.fetch.on_chunk(key, 0, peer, now)
+                self.fetch.on_chunk(gossip, peer, now)
             # A repair is forwarded as non-eager, so that it does not reshape the tree.
             self._push(ctx, Gossip(key, 0, 1, gossip.hops + 1, gossip.eager, gossip.data), peer)
         else:
@@ -213,24 +238,35 @@ class GossipPeer(Checking, Holder):
 
     def _on_chunk(self, ctx: Context, peer: str, gossip: Gossip) -> None:
         key = gossip.item
+        if begun := self.item_store.items.get(key):
+            begun.hops = gossip.hops
         missing = self.fetch.missing.get(key)
         if missing is not None:
-            for waiting in missing.waiting.pop(gossip.chunk, ()):
-                self._send_part(ctx, waiting, key, gossip.chunk, gossip.count, gossip.hops + 1, gossip.data)
-        hold_s = max(0.3, self.groups.of(peer).config.turn_s)
-        self.fetch.on_chunk(key, gossip.chunk, peer, ctx.now, self._hold_s(ctx, peer, hold_s))
+            for asker, asked_s, serial in missing.waiting.pop(gossip.chunk, {}).values():
+                waited_ms = int(1e3 * (ctx.now - asked_s))
+                part = Part(
+                    key, gossip.chunk, gossip.count, gossip.hops + 1, False, gossip.data, serial, waited_ms
+                )
+                self._send_part(ctx, asker, part)
+        hold_s = self._hold_s(ctx, peer, max(0.3, self.groups.of(peer).config.turn_s))
+        self.fetch.on_chunk(gossip, peer, ctx.now, hold_s)
         self._fetch(ctx)
 
     def _on_offer(self, ctx: Context, peer: str, offer: Offer) -> None:
         key = offer.item
         self._schedule_watch(ctx, self.tree.on_item(peer, ctx.now))
         known = self.fetch.missing.get(key)
-        # On a channel, a device also hears the offer of a neighbour that will fetch the item from it.
-        echo = peer in self.config.on_channel and known is not None and 0 < known.hops < offer.hops
+        if not offer.eager and self.item_store.has_tombstone(key):
+            self._send_item(ctx, peer, key, self.item_store.items[key])
+            return
+        # Broadcast and repeated offers also come from neighbours that will fetch the item from this device.
+        may_echo = peer in self.config.on_channel or self.config.copy_after_s is not None
+        echo = may_echo and known is not None and 0 < known.hops < offer.hops
         if not self.item_store.whole(key) and not echo:
             hold_s = self._hold_s(ctx, peer, max(0.1, self.config.relay_wait_s))
             if missing := self.fetch.on_offered(key, peer, offer.count, offer.hops, ctx.now, hold_s):
                 missing.eager = offer.eager
+                self._defer(ctx, key)
                 self._found(ctx, key)
                 self._on_first_copy(ctx, peer, offer.eager)
                 self._push(ctx, Offer(key, offer.count, offer.hops + 1, offer.eager), peer)
@@ -242,6 +278,23 @@ class GossipPeer(Checking, Holder):
             if peer in self.config.on_channel:
                 self._on_overheard(ctx, peer, key)
             self._on_redundant(ctx, peer, key)
+
+    def _spread_tombstone(self, ctx: Context, key: ItemId, hops: int, source: str | None) -> None:
+        """Drop a large item that a sink has kept, and tell the neighbours (`on_demand`)."""
+        if not self.item_store.add_tombstone(key, ctx.now):
+            return
+        self._trace_evictions(ctx)
+        if key.stream.device in self.config.sleepers:
+            for published, id_ in reversed(self._published):
+                if published == key:
+                    self._custody.release(ctx.store, id_)
+                    break
+        self.fetch.done(key)
+        self._found(ctx, key)
+        if self.fetch.blocked:
+            self._schedule_fetch(ctx, ctx.now)
+        self._push(ctx, Gossip(key, 0, 1, hops + 1, False, TOMBSTONE), source)
+        self._on_complete(ctx, key)
 
     def _push(self, ctx: Context, message: Gossip | Offer, source: str | None) -> None:
         """Send to the eager neighbours, and broadcast on the channel if needed."""
@@ -349,6 +402,10 @@ class GossipPeer(Checking, Holder):
             ctx.emit(Discarded(str(observation.id), "queue-full"))
         else:
             self._deliveries.offer(ctx, observation, key)
+            if self.config.copy_after_s is not None and isinstance(
+                self.item_store.items.get(key), ChunkedItem
+            ):
+                self._awaiting_tombstone.put(str(observation.id), key)
 
     def _sink_is_full(self) -> bool:
         return self._deliveries is not None and self._deliveries.pending >= self.config.pending_max
@@ -359,6 +416,8 @@ class GossipPeer(Checking, Holder):
         if isinstance(message, Kept):
             self._deliveries.on_kept(ctx, message.id)
             self._custody.release(ctx.store, message.id)
+            if key := self._awaiting_tombstone.pop(message.id, None):
+                self._spread_tombstone(ctx, key, hops=0, source=None)
         else:
             self._deliveries.on_busy(ctx, message)
 

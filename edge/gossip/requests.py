@@ -15,13 +15,15 @@ from collections import Counter
 from dataclasses import dataclass, field
 from itertools import islice
 from math import inf
+from typing import TYPE_CHECKING
 
 from edge.gossip.config import GossipConfig
 from edge.gossip.fetch import MISSING_MAX, TRIES_MAX
 from edge.gossip.messages import ItemId
+from underlay.retry import RetryPolicy
 
-BACKOFF_MAX = 8
-"""The factor by which unanswered rounds lengthen the pause, at most."""
+if TYPE_CHECKING:
+    from random import Random
 
 
 @dataclass(slots=True)
@@ -41,11 +43,11 @@ class Requests:
 
     def __init__(self, config: GossipConfig) -> None:
         self.gaps: dict[ItemId, Gap] = {}
-        self._pause_s = config.graft_timeout_s
+        self._policy = RetryPolicy(floor_s=config.graft_timeout_s, ceiling_s=config.timeout_max_s)
         self._wants_max = config.names_max
         self._round_s = -inf
         """The earliest time of the next round."""
-        self._backoff = 1
+        self._unanswered = 0
         self._asked = 0
         self._open: dict[ItemId, None] = {}
         """What has not arrived of the `_asked` items of the last round."""
@@ -73,17 +75,19 @@ class Requests:
         """The next time to call `round`, or infinity."""
         return max(self._round_s, min((gap.due_s for gap in self.gaps.values()), default=inf))
 
-    def round(self, now: float, chance: float) -> tuple[str, list[ItemId]] | None:
-        """The neighbour to ask now, and for what. `chance`, from 0 to 1, varies the next pause."""
+    def round(self, now: float, rng: Random) -> tuple[str, list[ItemId]] | None:
+        """The neighbour to ask now, and for what."""
         due = [(key, gap) for key, gap in self.gaps.items() if gap.due_s <= now]
         if not due or now < self._round_s:
             return None
         peer = next((gap.holder for _, gap in due if gap.holder and gap.tries), None)
         if peer is None:
             ((peer, _),) = Counter(source for _, gap in due for source in gap.sources).most_common(1)
-        unanswered = len(self._open) == self._asked > 0
-        self._backoff = min(BACKOFF_MAX, 2 * self._backoff) if unanswered else 1
-        self._round_s = now + self._backoff * self._pause_s * (1.0 + chance)
+        if len(self._open) == self._asked > 0:
+            self._unanswered += 1
+        else:
+            self._unanswered = 0
+        self._round_s = now + self._policy.pause_s(self._unanswered, rng)
         asked = list(islice((entry for entry in due if peer in entry[1].sources), self._wants_max))
         for key, gap in asked:
             gap.tries += 1

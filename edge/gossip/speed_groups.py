@@ -10,7 +10,7 @@ from __future__ import annotations
 import msgspec
 
 from edge.gossip.config import GossipConfig
-from edge.gossip.timeouts import TimeoutEstimator
+from underlay.retry import RetryPolicy, RetryTimer
 
 TIMEOUT_S_MIN = 0.15
 
@@ -22,10 +22,14 @@ class SpeedGroup:
         self.number = number
         self.config = config
         """The node's settings with this group's intervals."""
-        bounds = config.graft_timeout_s, max(TIMEOUT_S_MIN, config.exchange_s), config.timeout_max_s
-        self.lateness = TimeoutEstimator(*bounds)
+        policy = RetryPolicy(
+            floor_s=max(TIMEOUT_S_MIN, config.exchange_s),
+            first_s=config.graft_timeout_s,
+            ceiling_s=config.timeout_max_s,
+        )
+        self.lateness = RetryTimer(policy)
         """Delay between an item's announcement and its arrival through the tree."""
-        self.probe_timeout = TimeoutEstimator(*bounds, deviations=2.0)
+        self.probe_timeout = RetryTimer(policy, deviations=2.0)
         self.interval_s = config.announce_interval_s
         """The present time between announcements."""
         self.announced_hash = 0

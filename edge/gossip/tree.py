@@ -21,6 +21,7 @@ from zlib import crc32
 
 from edge.gossip.config import GossipConfig
 from edge.gossip.messages import ItemId
+from underlay.retry import RetryPolicy
 
 if TYPE_CHECKING:
     from random import Random
@@ -34,8 +35,6 @@ PRUNING_ONE_IN_MAX = 1024
 PRUNING_S = 2.0
 """Mean time between items that may prune. It must far exceed the time that an item needs to spread."""
 _GAP_WEIGHT = 1 / 32
-_DOUBLINGS_MAX = 64
-"""Keeps a backoff within the range of a float, however long it lasts."""
 
 
 @dataclass(slots=True)
@@ -46,8 +45,7 @@ class Edge:
     """Time of the last message of any kind."""
     exchange_s: float
     """Time for a small request and its answer. The timers above are stretched to fit it."""
-    silence_min_s: float
-    silence_max_s: float
+    silence: RetryPolicy
     """The bounds of the silence that raises no suspicion."""
     eager: bool = False
     item_s: float = 0.0
@@ -134,7 +132,7 @@ class Tree:
                 return False
             edge.eager = True
             edge.item_s = now
-            edge.gap_s = edge.silence_max_s / SUSPECT_AFTER_GAPS
+            edge.gap_s = edge.silence.ceiling_s / SUSPECT_AFTER_GAPS
             edge.feeds = edge.quiet = 0
             edge.due_s = now + self._tolerated_s(edge)
             self._probed_s.pop(peer, None)
@@ -183,7 +181,7 @@ class Tree:
         """Whether an eager neighbour is suspected."""
         return not self._probed_s.keys().isdisjoint(self.eager)
 
-    def take_dead(self, now: float, answer_s: Callable[[str], float]) -> list[str]:
+    def take_dead(self, now: float, answer_s: Callable[[str], float], rng: Random) -> list[str]:
         """Detach and back off from neighbours whose probe has timed out. Returns those that were eager."""
         dead = []
         for peer, probed_s in list(self._probed_s.items()):
@@ -193,8 +191,7 @@ class Tree:
                     dead.append(peer)
                     self.detach(peer)
                 del self._probed_s[peer]
-                pause_s = max(RETRY_MIN_S, 2 * edge.exchange_s) * 2 ** min(edge.failures, _DOUBLINGS_MAX)
-                edge.retry_s = now + min(self.retry_max_s(peer), pause_s)
+                edge.retry_s = now + self.retry_policy(peer).pause_s(edge.failures, rng)
                 edge.failures += 1
         return dead
 
@@ -216,18 +213,17 @@ class Tree:
     def is_long_silent(self, peer: str, now: float, turn_s: float) -> bool:
         """Whether the peer has been silent for three rounds, at `turn_s` per neighbour."""
         edge = self.edges[peer]
-        return now - edge.heard_s > max(edge.silence_max_s, 3 * turn_s * len(self.edges))
+        return now - edge.heard_s > max(edge.silence.ceiling_s, 3 * turn_s * len(self.edges))
 
-    def retry_max_s(self, peer: str) -> float:
-        """The longest pause between attempts to reach the peer."""
-        return max(self._config.retry_max_s, SLOW_EXCHANGES * self.edges[peer].exchange_s)
+    def retry_policy(self, peer: str) -> RetryPolicy:
+        """The pauses between attempts to reach the peer."""
+        exchange_s = self.edges[peer].exchange_s
+        ceiling_s = max(self._config.retry_max_s, SLOW_EXCHANGES * exchange_s)
+        return RetryPolicy(floor_s=2 * exchange_s, first_s=min(RETRY_MIN_S, ceiling_s), ceiling_s=ceiling_s)
 
     def _tolerated_s(self, edge: Edge) -> float:
         """The longest silence that raises no suspicion."""
-        silence_s = max(edge.silence_min_s, SUSPECT_AFTER_GAPS * edge.gap_s)
-        if edge.quiet:
-            silence_s *= 1 << min(edge.quiet, _DOUBLINGS_MAX)
-        return min(edge.silence_max_s, silence_s)
+        return edge.silence.backed_off_s(SUSPECT_AFTER_GAPS * edge.gap_s, edge.quiet)
 
     def _candidates(self, now: float, lazy_only: bool) -> Iterator[str]:
         for peer in self._turns:
@@ -239,7 +235,9 @@ class Tree:
 def _new_edge(config: GossipConfig, peer: str, now: float) -> Edge:
     exchange_s = config.exchanges_s.get(peer, config.exchange_s)
     silence_max_s = max(config.timeout_max_s, SLOW_EXCHANGES * exchange_s)
-    return Edge(now, exchange_s, max(SILENCE_MIN_S, 2 * exchange_s), silence_max_s)
+    return Edge(
+        now, exchange_s, RetryPolicy(floor_s=max(SILENCE_MIN_S, 2 * exchange_s), ceiling_s=silence_max_s)
+    )
 
 
 def _parent(position: int, arity: int) -> int:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from itertools import combinations, pairwise
 from math import dist
+from unittest.mock import Mock
 
 import pytest
 
@@ -93,5 +94,5 @@ def test_gaps_share_one_request_and_unanswered_rounds_become_rarer() -> None:
     times_s = []
     while requests.gaps:
         times_s.append(requests.next_round_s())
-        assert requests.round(times_s[-1], chance=0.0) == ("a", items)
-    assert times_s == [0, 1, 3, 7, 15, 23]
+        assert requests.round(times_s[-1], Mock(random=lambda: 0.0)) == ("a", items)
+    assert times_s == [0, 1, 3, 7, 15, 25]

@@ -21,7 +21,7 @@ def catch_up(count: int) -> None:
     fetch.on_announced([ItemId(CAM, number) for number in range(count)], "a", now, 0.0)
     fetch.on_announced([ItemId(CAM, count)], "b", now, 1000.0)
     while len(asked) < count:
-        for want in fetch.due(now, store)["a"]:
+        for want in fetch.due(now, store, Random(0))["a"]:
             asked.append(want.item.number)
             fetch.done(want.item)
             assert fetch.next_due_s() > now
@@ -38,10 +38,10 @@ def test_a_blocked_item_is_requested_from_a_new_source_that_has_room():
     fetch, store = FetchScheduler(GossipConfig(())), ItemStore(1)
     items = [ItemId(CAM, number) for number in range(5)]
     fetch.on_announced(items, "a", 0.0, 0.0)
-    assert [want.item for want in fetch.due(0.0, store)["a"]] == items[:2]
+    assert [want.item for want in fetch.due(0.0, store, Random(0))["a"]] == items[:2]
     assert fetch.blocked
     fetch.on_announced(items[4:], "b", 0.1, 0.0)
-    assert [want.item for want in fetch.due(0.1, store)["b"]] == items[4:]
+    assert [want.item for want in fetch.due(0.1, store, Random(0))["b"]] == items[4:]
 
 
 def test_watching_edges_does_not_visit_the_lazy_ones():
@@ -50,7 +50,7 @@ def test_watching_edges_does_not_visit_the_lazy_ones():
         tree.attach("1", 0.0)
         tree.on_probe_sent("2", 0.0)
         return steps(
-            lambda: (tree.next_check_s(float), tree.take_dead(9.0, float), tree.next_turn(0.0, 3)),
+            lambda: (tree.next_check_s(float), tree.take_dead(9.0, float, Random(0)), tree.next_turn(0.0, 3)),
             "edge/gossip",
         )
 

@@ -25,6 +25,7 @@ from edge.gossip.messages import (
     Graft,
     IHave,
     ItemId,
+    Part,
     Prune,
     StreamDigest,
     StreamId,
@@ -174,8 +175,8 @@ def test_silence_is_suspicious_after_six_gaps_then_fatal() -> None:
     assert tree.suspects(10.55) == []
     assert tree.suspects(10.65) == ["a"]
     tree.on_probe_sent("a", 10.65)
-    assert tree.take_dead(10.8, lambda _: 0.3) == []
-    assert tree.take_dead(10.96, lambda _: 0.3) == ["a"]
+    assert tree.take_dead(10.8, lambda _: 0.3, Random(0)) == []
+    assert tree.take_dead(10.96, lambda _: 0.3, Random(0)) == ["a"]
     assert tree.eager == {}
     assert tree.next_turn(11.0, 5) == ["b"]
     tree.on_heard("a", 11.1)
@@ -191,14 +192,14 @@ def test_the_window_shrinks_when_answers_queue_and_grows_when_they_do_not() -> N
         fetch.on_offered(item, "a", 2000, 1, 0.0)
         now, asked = 0.0, 0
         for _ in range(30):
-            wants = fetch.due(now, item_store)
+            wants = fetch.due(now, item_store, Random(0))
             chunks = [i for want in wants.get("a", ()) for i in range(2000) if _bit(want.chunks, i)]
             asked = len(chunks)
             for n, chunk in enumerate(chunks):
                 # On the slow way each part waits for those before it.
                 at_s = now + 0.02 + delay_s * (n if expected == 2 else 0)
                 item_store.add(item, chunk, 2000, b"x", at_s)
-                fetch.on_chunk(item, chunk, "a", at_s)
+                fetch.on_chunk(Part(item, chunk, 2000, 1, False, b"x"), "a", at_s)
             now += 2.0
         assert expected <= asked <= expected + 1
 
@@ -240,12 +241,13 @@ def test_a_full_digest_fits_one_datagram() -> None:
     ("message", "port", "expected"),
     [
         (GOOD, 7000, True),
+        (Part(ItemId(CAM, 0), 0, 2, 1, False, b"x"), 7000, True),
         (BATCH, 7000, True),
         (GOOD, 7001, False),
         (Prune(), 7000, False),
         (IHave((), 0, 500), 7000, False),
     ],
-    ids=["a payload", "a batch", "another port", "a prune", "an announcement"],
+    ids=["a payload", "a chunk", "a batch", "another port", "a prune", "an announcement"],
 )
 def test_payload_frames_are_recognised(message: Gossip | Prune | IHave, port: int, expected: bool) -> None:
     """As the ether sees them: IPv4, UDP, msgpack."""

@@ -55,7 +55,8 @@ def told(message: Message) -> str:
     match message:
         case Gossip(item, chunk, count, hops, eager, _):
             part = f" chunk {chunk + 1}/{count}" if count > 1 else ""
-            return f"Gossip {name(item)}{part} hops={hops}{'' if eager or part else ' repair'}"
+            repair = "" if eager or part else " repair"
+            return f"{type(message).__name__} {name(item)}{part} hops={hops}{repair}"
         case Offer(item, count, hops, eager):
             return f"Offer {name(item)} of {count} chunks hops={hops}{'' if eager else ' repair'}"
         case IHave(streams, _, _, answer):

@@ -64,7 +64,6 @@ def deploy(experiment: Experiment) -> Deployment:
     options = experiment.options
     sizes = part_sizes(options, experiment)
     largest_part_bytes = max(sizes.values(), default=PART_SIZES[0])
-    memory_bytes = options.memory_bytes or experiment.default_capacity(GossipConfig(()).memory_bytes)
     media = _media(network)
     neighbours, heard = peers_of(experiment)
     leaves = network.leaves.difference(experiment.sleep)
@@ -83,12 +82,16 @@ def deploy(experiment: Experiment) -> Deployment:
     uplinks = _uplinks(experiment, options, sizes)
     devices = {}
     for device, peers in neighbours.items():
+        queue_bytes = experiment.queue_bytes(device)
         if device in uplinks:
-            own = SleeperConfig(uplinks[device], sizes.get(device, largest_part_bytes), memory_bytes)
+            own = SleeperConfig(uplinks[device], sizes.get(device, largest_part_bytes), queue_bytes)
             devices[device] = DevicePlan((experiment.sleeping_node(device, partial(GossipSleeper, own)),))
             continue
+        sleepers = frozenset(name for name, hops in uplinks.items() for hop in hops if hop.peer == device)
+        memory_bytes = options.memory_bytes or _memory_bytes(experiment, device, has_sleepers=bool(sleepers))
         main, *others = speeds[device]
         knobs = msgspec.structs.asdict(options.with_base_values())
+        del knobs["pictures"]
         knobs |= msgspec.structs.asdict(main) | {"neighbours": peers}
         knobs |= {"part_bytes": sizes.get(device, largest_part_bytes), "memory_bytes": memory_bytes}
         knobs["eager_max"] = 1 if device in leaves else options.eager_max or _eager_max(peers, neighbours)
@@ -96,7 +99,9 @@ def deploy(experiment: Experiment) -> Deployment:
             knobs |= channel_knobs(options, slowest[device], len(heard[device]))
         config = GossipConfig(
             leaves=leaves,
-            sleepers=frozenset(name for name, hops in uplinks.items() for hop in hops if hop.peer == device),
+            sleepers=sleepers,
+            queue_bytes=None if options.memory_bytes else queue_bytes,
+            copy_after_s=copy_after_s(experiment, options),
             quiet=quiet.get(device),
             on_channel=heard[device],
             reach={peer: reach[peer] for peer in peers if peer in reach and device in reach},
@@ -110,6 +115,13 @@ def deploy(experiment: Experiment) -> Deployment:
     return Deployment(devices, partial(carries_payload, port=PORTS[experiment.architecture]))
 
 
+def copy_after_s(experiment: Experiment, options: GossipOptions) -> float | None:
+    """How long pictures travel only on demand, or None. Half of the deadline is left for copying them."""
+    if options.pictures == "everywhere" or experiment.spec.subscribers == "all":
+        return None
+    return experiment.spec.deadline_s / 2
+
+
 def overlay_of(network: Network) -> Network:
     """The network without the hops of sleeping devices."""
     asleep = frozenset(network.sleepers)
@@ -120,6 +132,14 @@ def overlay_of(network: Network) -> Network:
         replace(each, pairs=tuple(filter(asleep.isdisjoint, each.pairs))) for each in network.channels
     )
     return replace(network, links=links, channels=tuple(each for each in channels if each.pairs))
+
+
+def _memory_bytes(experiment: Experiment, device: str, *, has_sleepers: bool) -> int:
+    """The default memory for copies. Like a broker or a mirror, infrastructure has room for every queue."""
+    usual_bytes = experiment.default_capacity(GossipConfig(()).memory_bytes)
+    if experiment.topology.roles[device] == "birdhouse" and not has_sleepers:
+        return usual_bytes
+    return max(usual_bytes, experiment.all_queues_bytes)
 
 
 def _uplinks(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Self
+from typing import Annotated, Literal, Self
 
 import msgspec
 
@@ -34,11 +34,11 @@ class GossipOptions(Options, frozen=True):
     window_parts: PositiveInt | None = None
     """Maximum parts requested from one neighbour at a time. Default: the bandwidth-delay product."""
     memory_bytes: PositiveInt | None = None
-    """Memory for items that neighbours may still request. The oldest are evicted first. It also limits a
-    sleeping device's queue.
-    Default: 8 MB, or 32 MB with `large` and 64 MB with `huge` pictures."""
+    """Memory for items that neighbours may still request. The oldest are evicted first. If set, it includes
+    the device's own items, and overrides `device.queue_bytes`. Default: 8 MB, or 32 MB with `large` and 64 MB
+    with `huge` pictures. Relays, hub, sinks and sleepers' neighbours have at least the sum of all queues."""
     retry_max_s: Positive = _GOSSIP.retry_max_s
-    """Longest pause between attempts to reach a silent neighbour. A slow link lengthens it."""
+    """Longest pause between attempts to reach a silent neighbour, before jitter. A slow link lengthens it."""
     timeout_max_s: Positive | None = None
     """Longest wait for an answer, and before a silent edge is probed. A slow link lengthens it.
     Default: 10 s, and a quiet network probes only while a failure is suspected."""
@@ -57,6 +57,11 @@ class GossipOptions(Options, frozen=True):
     load_ratio: Annotated[float, msgspec.Meta(ge=0.001, le=100)] = _GOSSIP.load_ratio
     """Share of a shared channel's time that a device and the relays around it may fill with readings.
     Higher values cause more collisions. 100 turns the limit off.
+    """
+    pictures: Literal["everywhere", "on-demand"] = "everywhere"
+    """Which devices fetch an observation that is larger than `part_bytes`. With `on-demand`, only those on
+    its way to the sink do, unless it is not stored within half of `deadline_s`. With `subscribers = "all"`,
+    every device always does.
     """
 
     def with_base_values(self) -> Self:

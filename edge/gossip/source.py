@@ -1,0 +1,95 @@
+"""Decides how many requests one neighbour may have outstanding, and for how long. It does no I/O.
+
+As in LEDBAT (RFC 6817), the window shrinks when the queueing delay exceeds `QUEUEING_S`, so photographs do
+not starve readings. The timeout is that of `underlay.retry`.
+
+Both must describe this hop alone. A neighbour that is still fetching a chunk answers only when it has it. If
+that wait counted as a round trip, one timeout near the camera would lengthen the timeouts of the next hop,
+those the timeouts of the hop after it, and so on. So a chunk states how long its request was held, and that
+time is subtracted.
+"""
+
+from __future__ import annotations
+
+from math import inf
+from typing import TYPE_CHECKING
+
+from edge.gossip.config import CONTROL_BYTES, GossipConfig
+from underlay.retry import RetryPolicy, RetryTimer, jittered
+
+if TYPE_CHECKING:
+    from random import Random
+
+QUEUEING_S = 0.1
+"""Target queueing delay, measured above the neighbour's shortest response time. At least one turn."""
+WINDOW_MIN = 2.0
+TIMEOUT_S_MIN = 0.2
+INTERFERING_HOPS = 3
+"""On a channel, a hop takes turns with the one before it and the one after it."""
+_SERIAL_MAX = 127
+"""It fits one byte."""
+
+
+class Source:
+    """The request window and timeout for one neighbour."""
+
+    def __init__(self, config: GossipConfig, *, on_channel: bool) -> None:
+        self.asked = 0
+        """Number of outstanding requests."""
+        self.serial = 0
+        """That of the latest Graft."""
+        packets_per_part = config.part_bytes / CONTROL_BYTES
+        part_s = idle_part_s = config.turn_s * packets_per_part
+        if on_channel:  # There a turn assumes that all devices send.
+            slowdown = max(INTERFERING_HOPS, 1 / config.duty_cycle_ratio)
+            idle_part_s = min(part_s, slowdown * config.airtime_s * packets_per_part)
+        # Chunks that fit a long path do not queue.
+        on_path = (config.round_trip_s - QUEUEING_S) / max(part_s, 1e-9)
+        self.window = self._window_min = max(WINDOW_MIN, min(config.window_parts, on_path))
+        self._window_max = float(config.window_parts)
+        self._queueing_s = max(QUEUEING_S, config.turn_s)
+        self._least_s = inf
+        policy = RetryPolicy(
+            floor_s=max(TIMEOUT_S_MIN, config.exchange_s),
+            first_s=config.graft_timeout_s,
+            ceiling_s=max(config.timeout_max_s, 2 * WINDOW_MIN * part_s),
+        )
+        self._timer = RetryTimer(policy)
+        self._chunk_floor_s = config.round_trip_s + WINDOW_MIN * idle_part_s
+        self._jitter_factor = 1.0
+        self._adapted_s = -inf
+        """The time of the last round trip or backoff."""
+
+    def begin_graft(self) -> None:
+        self.serial = self.serial % _SERIAL_MAX + 1
+
+    def timeout_s(self, *, chunk: bool) -> float:
+        """The present timeout of all outstanding requests for chunks, or for small items."""
+        if chunk:
+            return self._jitter_factor * max(self._chunk_floor_s, self._timer.timeout_s)
+        return self._jitter_factor * self._timer.timeout_s
+
+    def on_round_trip(self, after_s: float, now: float) -> None:
+        """Adapt the window and the timeout to an answer whose request is known."""
+        self._adapted_s = now
+        self._timer.on_answer(after_s)
+        self._least_s = min(self._least_s, after_s)
+        if after_s <= self._least_s + self._queueing_s:
+            self._resize(self.window + 1.0)
+        else:
+            self._resize(self.window - 0.5)
+
+    def on_timeout(self, asked_s: float, now: float, rng: Random) -> None:
+        """Back off if the neighbour has been silent since the request, once for all that were outstanding.
+
+        While other answers arrive, they keep the timeout right, and the radio has merely lost a frame.
+        """
+        if asked_s < self._adapted_s:
+            return
+        self._adapted_s = now
+        self._timer.on_timeout()
+        self._jitter_factor = jittered(1.0, rng)
+        self._resize(self.window / 2)
+
+    def _resize(self, window: float) -> None:
+        self.window = max(self._window_min, min(self._window_max, window))

@@ -1,0 +1,76 @@
+"""Gossip's pictures: losses do not stall them, and on demand only the devices on their way fetch them."""
+
+import pytest
+
+from tests.topologies.planning.gossip_runs import GossipRun
+
+CHUNKS = 10
+ON_DEMAND = {"pictures": "on-demand"}
+CLEAN = {"profile": "wifi-good", "loss_ratio": 0}
+
+
+def camera(shape, birdhouses, radio, size_bytes=10_000, period_s=10, **keys):
+    """The last birdhouse takes about three pictures."""
+    sensor = {"kind": "photograph", "payload_bytes": size_bytes, "period_s": period_s}
+    return {
+        "duration_s": 4 * period_s,
+        "warmup_s": 0,
+        "deadline_s": period_s,
+        "network": {"shape": shape, "birdhouses": birdhouses, "relays": 0},
+        "links": {"radio": radio},
+        "sensor": [sensor | {"devices": f"cam{birdhouses}"}],
+        **keys,
+    }
+
+
+def stores(run, birdhouses):
+    devices = ["sink", "hub", *(f"cam{n + 1}" for n in range(birdhouses))]
+    return [run.world.node(f"{device}/gossip").item_store for device in devices]
+
+
+@pytest.mark.parametrize(
+    ("profile", "size_bytes", "deadline_s"),
+    [("wifi-edge", 60_000, 6), ("wifi-edge", 70_000, 6), ("802.15.4-edge", 10_000, 20)],
+)
+def test_losses_do_not_stall_a_picture_over_five_hops(profile, size_bytes, deadline_s):
+    run = GossipRun(camera("line", 5, {"profile": profile}, size_bytes, deadline_s))
+    assert len(run.on_time) == len(run.made_s)
+    assert {each["hops"] for each in run.records("delivered")} == {6}
+
+
+@pytest.mark.parametrize(
+    ("keys", "copies"),
+    [({}, 6), ({"gossip": ON_DEMAND}, 2), ({"gossip": ON_DEMAND, "subscribers": "all"}, 6)],
+    ids=["everywhere", "only hub and sink", "all subscribe"],
+)
+def test_the_copies_of_a_picture_in_a_star(keys, copies):
+    run = GossipRun(camera("star", 5, CLEAN, **keys))
+    assert run.delivered.keys() == run.made_s.keys()
+    assert run.sent["Part"] == copies * CHUNKS * len(run.made_s)
+
+
+@pytest.mark.parametrize("shared", [False, True], ids=["links", "channel"])
+def test_tombstones_free_the_copies_and_make_the_digests_agree(shared):
+    run = GossipRun(camera("line", 3, CLEAN | {"shared": shared}, gossip=ON_DEMAND))
+    assert len(run.on_time) == len(run.made_s)
+    assert len({store.hash for store in stores(run, 3)}) == 1
+    assert all(0 <= store.bytes < 10_000 for store in stores(run, 3))
+
+
+def test_a_picture_that_no_sink_fetches_is_copied_and_outlives_its_camera():
+    faults = [
+        {"kind": "crash", "device": "sink", "at_s": 0, "for_s": 20},
+        {"kind": "crash", "device": "cam3", "at_s": 19},
+    ]
+    run = GossipRun(camera("line", 3, CLEAN, gossip=ON_DEMAND, fault=faults))
+    assert run.delivered[next(iter(run.made_s))] == 1
+
+
+@pytest.mark.sweep(2)
+@pytest.mark.parametrize("shared", [False, True], ids=["links", "channel"])
+def test_on_demand_survives_losses_and_a_crash_on_the_way(seed, shared):
+    radio = {"profile": "wifi-edge", "shared": shared}
+    crash = {"kind": "crash", "device": "hub", "at_s": 8, "for_s": 12}
+    times = {"deadline_s": 120, "duration_s": 150}
+    run = GossipRun(camera("grid", 5, radio, gossip=ON_DEMAND, fault=[crash], seed=seed, **times))
+    assert run.delivered == dict.fromkeys(run.made_s, 1)
