@@ -43,7 +43,7 @@ from edge.gossip.messages import (
 )
 from edge.gossip.overlay import ANNOUNCE, FETCH
 from edge.gossip.speed_groups import SpeedGroup
-from underlay.node import Address, Context, in_range
+from underlay.node import Context
 
 LISTED_S = 3.0
 """Announcements list streams changed within this time (at least one interval) and hash the rest."""
@@ -69,14 +69,12 @@ class AntiEntropy(OnChannel):
         calm = self.config.quiet if now >= self._alert_until_s else None
         if group is self.groups.main and self.config.on_channel:
             self._broadcast_digest(ctx, self._listed(group, now))
-            self._repeat_offers(ctx, in_range(self._name))
         for peer in self.tree.next_turn(now, 1, among=lambda peer: self.groups.of(peer) is group):
             if not calm and self.tree.is_long_silent(peer, now, group.interval_s):
                 self._probe(ctx, peer)
                 self._schedule_watch(ctx, self._next_check_s())
             else:
                 ctx.send(self._address_of(peer), self._digest(group, self._listed(group, now)))
-                self._repeat_offers(ctx, self._address_of(peer))
         if not self.tree.eager:
             self._replace(ctx)
         changed = self.item_store.hash != group.announced_hash
@@ -85,9 +83,6 @@ class AntiEntropy(OnChannel):
         longest_s = max(ANNOUNCE_SLOWEST * shortest_s, calm.announce_interval_s if calm else 0.0)
         group.interval_s = shortest_s if changed and not calm else min(longest_s, 2 * group.interval_s)
         ctx.set_timer((ANNOUNCE, group.number), group.interval_s * (0.75 + 0.5 * ctx.rng.random()))
-
-    def _repeat_offers(self, ctx: Context, to: Address) -> None:
-        """Called with each announcement, for `on_demand`."""
 
     def _reset_interval(self, ctx: Context) -> None:
         """Return to the shortest announcement intervals after a change or an inconsistency."""

@@ -97,7 +97,6 @@ class FetchScheduler:
         """Neighbours that announced items beyond `MISSING_MAX`."""
         self.blocked = False
         """Whether a due request waits for room in a window."""
-        self._on_demand = config.copy_after_s is not None
         self._asked_s = -inf
         self._serial = 0
         self._agenda = Agenda()
@@ -213,8 +212,6 @@ class FetchScheduler:
         """The neighbours that may be asked for the item now, the best first."""
         if missing.asked:
             return [next(iter(missing.asked.values())).peer]
-        if self._on_demand and missing.count > 1:  # Each neighbour that is asked fetches a copy.
-            return islice(missing.sources, 1)
         return missing.sources
 
     def _set_due(self, key: ItemId, missing: MissingItem, due_s: float) -> None:

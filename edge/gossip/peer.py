@@ -2,7 +2,7 @@
 
 `tree` and `overlay` maintain the edges, `fetch` and `anti_entropy` repair losses, `item_store` holds the
 items, and `channel` handles shared channels. `checking` watches over quiet networks, and `custody` keeps what
-sleeping neighbours hand over. `on_demand` limits the copies of large items.
+sleeping neighbours hand over. `offers` repeats lost offers, and `on_demand` limits the copies of pictures.
 
 Source: Plumtree (Leitao, Pereira, Rodrigues: Epidemic Broadcast Trees, SRDS 2007).
 """
@@ -39,6 +39,7 @@ from edge.gossip.messages import (
     Prune,
     Receipt,
 )
+from edge.gossip.offers import OFFER
 from edge.gossip.on_demand import OnDemand
 from edge.observation import Observation, Observed
 from edge.sink import Busy, Kept
@@ -108,6 +109,8 @@ class GossipPeer(OnDemand, Holder):
             case IHave():
                 self._on_ihave(ctx, peer, message)
             case Graft():
+                for want in message.wants:
+                    self._on_aware(peer, want.item)
                 self._on_graft(ctx, peer, message)
             case Prune():
                 self._on_prune(ctx, peer)
@@ -120,6 +123,8 @@ class GossipPeer(OnDemand, Holder):
                 self._announce(ctx, self.groups.all[number])
             case ("check", str(peer)):
                 self._check(ctx, peer)
+            case (name, ItemId() as key) if name == OFFER:
+                self._repeat_offer(ctx, key)
             case "fetch":
                 self._fetch(ctx)
             case "watch":
@@ -256,12 +261,9 @@ class GossipPeer(OnDemand, Holder):
         key = offer.item
         self._schedule_watch(ctx, self.tree.on_item(peer, ctx.now))
         known = self.fetch.missing.get(key)
-        if not offer.eager and self.item_store.has_tombstone(key):
-            self._send_item(ctx, peer, key, self.item_store.items[key])
-            return
-        # Broadcast and repeated offers also come from neighbours that will fetch the item from this device.
-        may_echo = peer in self.config.on_channel or self.config.copy_after_s is not None
-        echo = may_echo and known is not None and 0 < known.hops < offer.hops
+        self._on_aware(peer, key)
+        # On a channel, a device also hears the offer of a neighbour that will fetch the item from it.
+        echo = peer in self.config.on_channel and known is not None and 0 < known.hops < offer.hops
         if not self.item_store.whole(key) and not echo:
             hold_s = self._hold_s(ctx, peer, max(0.1, self.config.relay_wait_s))
             if missing := self.fetch.on_offered(key, peer, offer.count, offer.hops, ctx.now, hold_s):
@@ -300,6 +302,8 @@ class GossipPeer(OnDemand, Holder):
         """Send to the eager neighbours, and broadcast on the channel if needed."""
         if source is not None and ctx.device in self.config.leaves:
             return
+        if isinstance(message, Offer):
+            self._on_offer_pushed(ctx, message, source)
         name = self._name
         for peer in self.tree.eager:
             if peer != source:

@@ -53,6 +53,8 @@ PART_SIZES = (1024, 512, 256, 128)
 """The largest is one datagram on the usual MTU; a reading fits the smallest."""
 PART_COST_TOLERANCE = 1.1
 """A larger part may cost this factor more airtime, because fewer parts need fewer requests."""
+QUEUED_PARTS_MIN = 3
+"""A send queue must hold the smallest window of two parts, and small messages beside them."""
 BURST_S, BURST_PARTS_MIN = 2.0, 4
 """A sleeper asks for a receipt after sending chunks for this long, but not for fewer than these."""
 
@@ -282,7 +284,13 @@ def _slowest(media: Iterable[_Medium]) -> _Medium:
 
 def _window_parts(round_trip_s: float, spec: LinkSpec) -> int:
     size_bytes = PART_SIZES[0] + PART_HEADER_BYTES
-    return window_parts_for(round_trip_s, spec.airtime_s(size_bytes), spec.queue_bytes / size_bytes)
+    window = window_parts_for(round_trip_s, spec.airtime_s(size_bytes), spec.queue_bytes / size_bytes)
+    # A neighbour sends all requested parts at once, and would drop those that its queue cannot hold.
+    return min(window, max(1, _queued_parts(spec, _best_part_bytes(spec))))
+
+
+def _queued_parts(spec: LinkSpec, part_bytes: int) -> int:
+    return spec.queue_bytes // (part_bytes + PART_HEADER_BYTES)
 
 
 def _speeds(options: GossipOptions, media: Iterable[_Medium]) -> list[Speed]:
@@ -375,5 +383,6 @@ def _best_part_bytes(spec: LinkSpec) -> int:
         size_bytes = part_bytes + PART_HEADER_BYTES
         return spec.bytes_on_air(size_bytes) / (part_bytes * max(spec.arrival_ratio(size_bytes), 1e-9))
 
-    least = min(map(cost, PART_SIZES))
-    return next(size for size in PART_SIZES if cost(size) <= PART_COST_TOLERANCE * least)
+    sizes = [size for size in PART_SIZES if _queued_parts(spec, size) >= QUEUED_PARTS_MIN] or [PART_SIZES[-1]]
+    least = min(map(cost, sizes))
+    return next(size for size in sizes if cost(size) <= PART_COST_TOLERANCE * least)
