@@ -17,7 +17,7 @@ from topologies.spec.files.graph import counted, listed
 from topologies.spec.files.links import AsymmetricEdge
 from topologies.spec.layout import SINK, Edge, Provenance
 from topologies.spec.model import DeviceSettings, DownSettings, LinkClass, Links, LinkSettings, Spec
-from topologies.spec.profiles import AUTO, link_profile
+from topologies.spec.profiles import AUTO, link_profile, link_profile_with_loss
 from topologies.spec.shapes import NetworkFile
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
@@ -33,13 +33,13 @@ _QUANTITIES = {
 _Settings = TypeVar("_Settings", LinkSettings, DownSettings, DeviceSettings)
 
 
-def edge_settings(edge: Edge, settings: LinkClass) -> LinkSettings:
+def edge_settings(edge: Edge, settings: LinkClass, profile_loss: dict[str, float]) -> LinkSettings:
     """The settings of an edge in that class."""
     up = _direction(edge, settings)
     if not isinstance(edge, AsymmetricEdge) or settings.shared:
         return up
     ups, downs = (_direction(each, settings).given() | _own(each) for each in (edge, edge.back))
-    profile = link_profile(up.profile or "ideal").backward
+    profile = link_profile_with_loss(up.profile or "ideal", profile_loss).backward
     down = {
         key: downs.get(key, getattr(profile, key))
         for key in DownSettings.__struct_fields__

@@ -29,7 +29,7 @@ from topologies.spec.model import (
     Spec,
 )
 from topologies.spec.order import ordered
-from topologies.spec.profiles import link_profile
+from topologies.spec.profiles import link_profile_with_loss
 from topologies.spec.text_files import decode
 from underlay.errors import InputError
 from underlay.link import LOSS_KEYS, LinkSpec, without_replaced
@@ -71,9 +71,9 @@ def build_links(
     return links, with_radio_backhaul(channels, links, spec.channel)
 
 
-def link_specs(settings: LinkSettings, key: str, folder: Path = Path()) -> tuple[LinkSpec, LinkSpec]:
+def link_specs(settings: LinkSettings, key: str, folder: Path, spec: Spec) -> tuple[LinkSpec, LinkSpec]:
     """The forward and backward parameters of a link. Raises InputError."""
-    profile = link_profile(settings.profile or "ideal", f"{key}.profile")
+    profile = link_profile_with_loss(settings.profile or "ideal", spec.profile_loss, f"{key}.profile")
     given = settings.given()
     if settings.opportunities_file is not None:
         given["opportunities_ms"] = _opportunities(folder / settings.opportunities_file, key)
@@ -119,7 +119,9 @@ def _edges(
 
     def add(pair: frozenset[str], edge: Edge) -> None:
         kind = class_of(edge, names)
-        found[pair] = _ConfiguredEdge(edge, edge_settings(edge, classes[kind]), f"links.{kind}")
+        found[pair] = _ConfiguredEdge(
+            edge, edge_settings(edge, classes[kind], spec.profile_loss), f"links.{kind}"
+        )
         origins.apply(pair, class_keys[kind])
 
     def override(pair: frozenset[str], over: LinkSettings, table: str, *, symmetric: bool = False) -> None:
@@ -216,7 +218,7 @@ def _links(
             _drop_link_only(origins, frozenset((edge.a, edge.b)))
             continue
         if settings not in specs:  # large networks have few kinds of links
-            specs[settings] = link_specs(settings, key, folder)
+            specs[settings] = link_specs(settings, key, folder, spec)
         links.append(Link(edge.a, edge.b, *specs[settings], settings.profile or "custom"))
         if edge.samples:
             retries = getattr(spec.links, class_of(edge, names)).retries
@@ -227,7 +229,8 @@ def _links(
     for key, members in shared.items():
         name = key.removeprefix("links.")
         own, pairs = with_profile(getattr(spec.links, name)), [(edge.a, edge.b) for edge in members]
-        channel = measured_channel(_channel(name, own, pairs, key, names, folder), members, own, key, spec)
+        channel = _channel(name, own, pairs, key, names, folder, spec)
+        channel = measured_channel(channel, members, own, key, spec)
         channels.append(channel)
         _drop_region(origins, map(frozenset, pairs), channel, own)
         if channel.measured and not channel.spec.loss_ratio:
@@ -270,7 +273,7 @@ def _explicit_channel(spec: Spec, n: int, names: Roles, folder: Path) -> Channel
         pairs = tuple(combinations(members, 2))
     if not pairs:
         raise InputError("a channel needs two members", key=f"{key}.members")
-    return _channel(channel.name, channel, pairs, key, names, folder)
+    return _channel(channel.name, channel, pairs, key, names, folder, spec)
 
 
 def _channel(
@@ -280,10 +283,11 @@ def _channel(
     key: str,
     names: Roles,
     folder: Path,
+    spec: Spec,
 ) -> Channel:
     if settings.down is not None:
         raise InputError("a shared channel has no directions", key=f"{key}.down", hint="use separate links")
-    forward = regional_spec(link_specs(settings, key, folder)[0], settings, key)
+    forward = regional_spec(link_specs(settings, key, folder, spec)[0], settings, key)
     profile = settings.profile
     signal = None
     if settings.signal:

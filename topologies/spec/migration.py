@@ -1,4 +1,4 @@
-"""Keeps a spec that 0.2.0 or earlier stored the same experiment, although defaults have changed since.
+"""Keeps a spec that an earlier release stored the same experiment, although defaults have changed since.
 
 A stored spec names its profiles, but not their values. Without the old values, `replay` could not repeat its
 run, and a resumed campaign would average two link models. A user's own specs always get today's defaults.
@@ -16,6 +16,13 @@ from topologies.spec.model import ChannelSettings, LinkClass, LinkSettings, Spec
 
 _Table = TypeVar("_Table", bound=LinkSettings)
 _BURST_FRAMES = {"wifi-edge": 6.0, "wifi-good": 2.0, "802.15.4-edge": 3.0, "leo": 20.0}
+_PROFILE_LOSS = {
+    "802.15.4": 0.01,
+    "802.15.4-6lowpan": 0.01,
+    "802.15.4-8hz": 0.02,
+    "ble": 0.01,
+    "802.11ah": 0.02,
+}
 _LORA_EXPONENT = 2.08
 _LORAWAN_ELIDED_BYTES = 71
 _NEVER_LISTENING = 1e-12
@@ -33,14 +40,28 @@ def is_stored(file: Path) -> bool:
 
 
 def has_old_format(raw: Mapping[str, Any]) -> bool:
-    """A stored spec lists every top-level key, and `ignore` is newer than 0.2.0."""
-    return "ignore" not in raw
+    """A stored spec lists every top-level key, so a missing key shows its age."""
+    return "ignore" not in raw or "profile_loss" not in raw
+
+
+def migrated(spec: Spec, stored: Mapping[str, Any]) -> Spec:
+    """The spec with the defaults of the release that wrote the TOML `stored`."""
+    if "ignore" not in stored:
+        return with_old_defaults(spec)
+    return with_old_loss_and_tcp(spec)
+
+
+def with_old_loss_and_tcp(spec: Spec) -> Spec:
+    """Write the defaults of 0.3.0 into the spec."""
+    return replace(
+        spec, profile_loss=_PROFILE_LOSS | spec.profile_loss, tcp=replace(spec.tcp, embedded=False)
+    )
 
 
 def with_old_defaults(spec: Spec) -> Spec:
-    """Write the old defaults into the spec, including link tables that no link uses."""
+    """Write the defaults of 0.2.0 into the spec, including link tables that no link uses."""
     return replace(
-        spec,
+        with_old_loss_and_tcp(spec),
         links=replace(spec.links, **{name: _old(table) for name, table in asdict(spec.links).items()}),
         link=tuple(map(_old, spec.link)),
         channel=tuple(map(_old, spec.channel)),

@@ -422,6 +422,9 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     """With `written`, random draws depend on the order of sensors, links, channels, faults and survey rows.
     In both modes, later tables override earlier ones, and simultaneous faults apply as written."""
     tcp: TcpSettings = TcpSettings()
+    profile_loss: dict[str, Annotated[float, msgspec.Meta(ge=0, le=1)]] = msgspec.field(default_factory=dict)
+    """Replaces the `loss_ratio` that link profiles assume, such as `{ "802.15.4" = 0.01 }`.
+    Links whose loss is set or measured keep it."""
 
     def __post_init__(self) -> None:
         check_codes(self.ignore, "ignore")

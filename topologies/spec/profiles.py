@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import tomllib
+from collections.abc import Mapping
 from functools import cache
 from importlib import resources
 from typing import Literal, TypeVar
@@ -175,6 +176,14 @@ def disk_profile(name: str, key: str = "disk") -> DiskProfile:
 def link_profile(name: str, key: str = "profile") -> LinkProfile:
     """Look up a link profile. Raises InputError for `key` if the name is unknown."""
     return _find(name, link_profiles(), "link profile", key)
+
+
+def link_profile_with_loss(name: str, profile_loss: Mapping[str, float], key: str = "profile") -> LinkProfile:
+    """Like `link_profile`, with a spec's `profile_loss` applied."""
+    profile = link_profile(name, key)
+    if name in profile_loss:
+        return msgspec.structs.replace(profile, loss_ratio=profile_loss[name])
+    return profile
 
 
 def device_profile(name: str, key: str = "profile") -> DeviceProfile:

@@ -26,7 +26,7 @@ from topologies.spec.changes import TIER_HINT, check_clients
 from topologies.spec.expectations import parse_expectations
 from topologies.spec.fault_rules import check_faults
 from topologies.spec.limits import SPEC_BYTES_MAX
-from topologies.spec.migration import has_old_format, is_stored, with_old_defaults
+from topologies.spec.migration import has_old_format, is_stored, migrated
 from topologies.spec.model import ObservationKind, Spec
 from topologies.spec.options import ARCHITECTURES, VARIANTS
 from topologies.spec.profiles import AUTO, link_profile
@@ -113,7 +113,7 @@ def parse_spec(
         _check_rules(spec)
         if not unending:
             _check_duration(spec)
-        return with_old_defaults(spec) if is_old else spec
+        return migrated(spec, parse_toml(text)) if is_old else spec
 
 
 @contextmanager
@@ -446,6 +446,8 @@ def unknown_architecture(spec: Spec, name: str, key: str) -> InputError:
 
 
 def _check_links(spec: Spec) -> None:
+    for name in spec.profile_loss:
+        link_profile(name, "profile_loss")
     for key, settings in {"links.radio": spec.links.radio, "links.backhaul": spec.links.backhaul}.items():
         if settings.profile is not None and settings.profile != AUTO:
             link_profile(settings.profile, f"{key}.profile")

@@ -1,5 +1,7 @@
 """`compare --robust` varies only open assumptions, and tells a new winner from noise."""
 
+import shlex
+
 import pytest
 
 import birdhouse
@@ -14,6 +16,7 @@ from topologies.studies.robustness.assumptions import open_assumptions
 from topologies.studies.robustness.judging import effect, outcome
 
 FADE, REPAIR, SHARED = "links.radio.fade_s", "route_convergence_s", "links.radio.shared"
+LOSS = "profile_loss"
 YARD = {
     "duration_s": 24,
     "warmup_s": 3,
@@ -29,13 +32,19 @@ YARD = {
 @pytest.mark.parametrize(
     ("spec", "variants", "keys"),
     [
-        pytest.param(YARD, [{}], {FADE, REPAIR, SHARED}, id="nothing is set"),
-        pytest.param(given(YARD).read(), [{}], {FADE, REPAIR, SHARED}, id="a Spec lists its defaults"),
-        pytest.param(YARD | {REPAIR: 5}, [{}], {FADE, SHARED}, id="the file sets the default"),
-        pytest.param(YARD, [{REPAIR: 5, SHARED: False}], {FADE}, id="overrides set the defaults"),
-        pytest.param(YARD, [{}, {"links.radio.burst_frames": 2}], {REPAIR, SHARED}, id="one variant sets it"),
+        pytest.param(YARD, [{}], {LOSS, FADE, REPAIR, SHARED}, id="nothing is set"),
+        pytest.param(given(YARD).read(), [{}], {LOSS, FADE, REPAIR, SHARED}, id="a Spec lists its defaults"),
+        pytest.param(YARD | {REPAIR: 5}, [{}], {LOSS, FADE, SHARED}, id="the file sets the default"),
+        pytest.param(YARD, [{REPAIR: 5, SHARED: False}], {LOSS, FADE}, id="overrides set the defaults"),
+        pytest.param(
+            YARD, [{}, {"links.radio.burst_frames": 2}], {LOSS, REPAIR, SHARED}, id="one variant sets it"
+        ),
         pytest.param(YARD, [{"links.radio.loss_ratio": 0}], {REPAIR, SHARED}, id="no loss"),
-        pytest.param(YARD, [{"fault": [], "links.radio.profile": "lte"}], {FADE}, id="cellular, no fault"),
+        pytest.param(YARD, [{"links.radio.loss_ratio": 0.002}], {FADE, REPAIR, SHARED}, id="the loss is set"),
+        pytest.param(YARD, [{}, {LOSS: {"wifi-good": 0.1}}], {FADE, REPAIR, SHARED}, id="the loss is swept"),
+        pytest.param(
+            YARD, [{"fault": [], "links.radio.profile": "lte"}], {LOSS, FADE}, id="cellular, no fault"
+        ),
     ],
 )
 def test_only_open_assumptions_with_an_effect_are_varied(spec, variants, keys):
@@ -88,7 +97,7 @@ def compare(out, settings, **options):
 
 
 def test_a_change_is_named_stored_and_repeatable(tmp_path):
-    fixed = {FADE: 0, SHARED: False}
+    fixed = {"links.radio.loss_ratio": 0.002, FADE: 0, SHARED: False}
     compare(tmp_path / "a", fixed, seeds=3, robust=True)
     found = birdhouse.load(tmp_path / "a").robustness
     (check,) = found.checks
@@ -99,6 +108,17 @@ def test_a_change_is_named_stored_and_repeatable(tmp_path):
         tmp_path / "b", fixed | parse_settings(trial.arguments.split()[1::2]), seeds=3, report=False
     )
     assert outcome([each.row for each in shown_runs([run.folder for run in again.runs])]) == trial.outcome
+
+
+def test_each_profile_gets_less_and_more_of_its_own_loss(tmp_path):
+    settings = {"links.radio.profile": ["802.15.4", "wifi-edge"], FADE: 0, SHARED: False, REPAIR: 5}
+    comparison = compare(
+        tmp_path / "a", settings, architectures="unconfirmed", seeds=2, robust=True, report=False
+    )
+    less, more = comparison.robustness.checks[0].trials
+    assert less.overrides == {LOSS: {"802.15.4": 0.00001, "wifi-edge": 0.01}}
+    assert more.overrides == {LOSS: {"802.15.4": 0.01, "wifi-edge": 0.3}}
+    assert parse_settings(shlex.split(less.arguments)[1::2]) == {LOSS: [less.overrides[LOSS]]}
 
 
 def test_a_swept_assumption_leaves_nothing_to_vary(tmp_path):

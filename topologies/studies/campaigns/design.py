@@ -28,7 +28,7 @@ from topologies.rules.specs import OLD_LINK_MODEL
 from topologies.running.fabrics import choose_fabric
 from topologies.running.grid import Condition, Grid, Point
 from topologies.spec.inputs import digests, located, with_files
-from topologies.spec.migration import with_old_defaults
+from topologies.spec.migration import with_old_defaults, with_old_loss_and_tcp
 from topologies.spec.model import Spec
 from topologies.spec.reader import Override, errors_in_file, parse_spec
 from topologies.studies.campaigns.trial import Trial
@@ -54,6 +54,8 @@ class Design(msgspec.Struct, frozen=True, kw_only=True):
     """The SHA-256 of each file that the spec names."""
     old_links: bool = True
     """Whether 0.2.0 or earlier began the campaign. All its runs then use the link defaults of that time."""
+    old_loss_and_tcp: bool = True
+    """The same for 0.3.0 or earlier."""
 
     @property
     def swept(self) -> dict[str, tuple[Any, ...]]:
@@ -119,7 +121,7 @@ class NumberedGrid(Grid):
 
         `here` says that the runs are made on this machine, which must then have their fabric.
         """
-        if self.design.old_links:
+        if self.design.old_links or self.design.old_loss_and_tcp:
             message = "the campaign keeps the link defaults of the release that began it"
             yield OLD_LINK_MODEL(message, "Start a new campaign to use today's.")
         for point in self.points:
@@ -143,6 +145,8 @@ class NumberedGrid(Grid):
         spec = parse_spec(self.design.text, [*overrides, *fixed], file=self.design.file)
         if self.design.old_links:
             spec = with_old_defaults(spec)
+        elif self.design.old_loss_and_tcp:
+            spec = with_old_loss_and_tcp(spec)
         protocols = {name: with_files(each, self._anchored) for name, each in spec.protocol.items()}
         spec = replace(with_files(spec, self._anchored), protocol=protocols)
         return with_spec_dir(spec, Path(self.design.file).parent)

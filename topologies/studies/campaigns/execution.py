@@ -89,7 +89,8 @@ def campaign(
         design = _design(given(spec, architectures), values, fabric, seeds)
         design = replace(design, seed=seed, kill=kill)
         if out is not None and is_campaign(Path(out)):
-            design = replace(design, old_links=read_design(Path(out)).old_links)
+            begun = read_design(Path(out))
+            design = replace(design, old_links=begun.old_links, old_loss_and_tcp=begun.old_loss_and_tcp)
     elif architectures or settings or any(each is not None for each in (fabric, seed, kill, out)):
         hint = "only --seeds can change; name a spec to start a new campaign"
         raise InputError("a resumed campaign cannot change its runs", file=spec, hint=hint)
@@ -151,6 +152,7 @@ def _design(source: Given, settings: Mapping[str, list[Any]], fabric: str | None
     fabric = str(fabric or first.fabric.default)
     return Design(
         old_links=False,
+        old_loss_and_tcp=False,
         file=str(source.file.absolute()),
         text=source.text,
         architectures=source.architectures,

@@ -16,6 +16,7 @@ from topologies.network.assumptions import shareable_profile
 from topologies.network.links import class_of
 from topologies.network.topology import build_topology
 from topologies.spec.model import LinkSettings
+from topologies.spec.profiles import link_profile
 from topologies.spec.reader import errors_in_file, parse_toml, to_toml
 from topologies.spec.route_repair import DEFAULT_REPAIR_S, repair_s
 from underlay.faults import Crash, LinkDown, OneWayCut, Partition
@@ -25,6 +26,9 @@ from underlay.transmissions import measured_changes
 
 ASSUMED = "assumed"
 _FADES_S = {0: "independent losses", 2: "fades of 2 s"}
+_LOSS_KEY = "profile_loss"
+_HIGH_LOSS_MIN = 0.01
+"""Three times a loss of 0.01 % would test nothing."""
 _REPAIR_KEY = "route_convergence_s"
 _CHANGE_ROUTES = (Crash, LinkDown, OneWayCut, Partition)
 
@@ -67,14 +71,34 @@ def open_assumptions(
             Alternative(label, {key: fade_s for each in specs for key in each.fade_keys(fade_s, taken)})
             for fade_s, label in _FADES_S.items()
         ]
+        losses = _loss_cases(specs)
         reroutes = _REPAIR_KEY not in taken and (crashes or any(each.reroutes() for each in specs))
     shared = {key: True for each in specs for key in each.sharing_keys() if key not in taken}
     found = [
+        Assumption("frame loss", losses),
         Assumption("fade length", [case for case in fades if case.overrides]),
         Assumption("route repair time", _REPAIRS if reroutes else []),
         Assumption("channel sharing", [Alternative("a shared radio channel", shared)] if shared else []),
     ]
     return [each for each in found if each.cases]
+
+
+def _loss_cases(variants: Sequence[_Variant]) -> list[Alternative]:
+    """Less and more loss for each profile whose own figure is in use."""
+    decided = variants[0].profile_loss
+    if any(variant.profile_loss != decided for variant in variants):
+        return []  # The user sweeps the key.
+    assumed = {
+        name: link_profile(name).loss_ratio for variant in variants for name in variant.lossy_profiles()
+    }
+    if not assumed:
+        return []
+    less = {name: round(ratio / 10, 9) for name, ratio in assumed.items()}
+    more = {name: max(round(3 * ratio, 9), _HIGH_LOSS_MIN) for name, ratio in assumed.items()}
+    return [
+        Alternative("less frame loss", {_LOSS_KEY: decided | less}),
+        Alternative("more frame loss", {_LOSS_KEY: decided | more}),
+    ]
 
 
 class _Variant:
@@ -84,6 +108,7 @@ class _Variant:
         self._source, self._overrides = source, overrides
         self._spec = spec = source.read(overrides.items())
         self._topology = build_topology(spec, source.file.parent)
+        self.profile_loss = spec.profile_loss
         self._classes = msgspec.structs.asdict(spec.links)
         self._tables: dict[str, LinkSettings] = {
             **{f"links.{kind}": table for kind, table in self._classes.items()},
@@ -106,12 +131,24 @@ class _Variant:
 
     def fade_keys(self, fade_s: float, taken: set[str]) -> Iterator[str]:
         """The keys at which this fade length would change a lossy hop."""
-        before = _lossy(self._topology.network)
         for key in (f"{name}.fade_s" for name in self._tables):
-            if before and key not in taken:
-                changed = self._source.read([*self._overrides.items(), (key, fade_s)])
-                if _lossy(build_topology(changed, self._source.file.parent).network) != before:
-                    yield key
+            if key not in taken and self._changes_loss(key, fade_s):
+                yield key
+
+    def lossy_profiles(self) -> Iterator[str]:
+        """The profiles whose assumed loss applies to some hop."""
+        network = self._topology.network
+        used = {link.profile for link in network.links} | {channel.profile for channel in network.channels}
+        for name in sorted(used - {"custom", *self.profile_loss}):
+            if link_profile(name).loss_ratio and self._changes_loss(_LOSS_KEY, self.profile_loss | {name: 1}):
+                yield name
+
+    def _changes_loss(self, key: str, value: object) -> bool:
+        before = _lossy(self._topology.network)
+        if not before:
+            return False
+        changed = self._source.read([*self._overrides.items(), (key, value)])
+        return _lossy(build_topology(changed, self._source.file.parent).network) != before
 
     def sharing_keys(self) -> Iterator[str]:
         """The classes whose radios could share a channel. Links with their own values would stay private."""

@@ -115,12 +115,20 @@ class RobustnessStudy:
         trials = []
         for name, (label, overrides, basis), _ in point.trials:
             found = rows[point.batch(label)]
-            sets = [f"--set {key}={str(value).lower()}" for key, value in overrides.items()]
+            sets = [_set_argument(key, value) for key, value in overrides.items()]
             arguments = " ".join([*sets, *self._arguments])
             trials.append(
                 Trial(name, label, basis, overrides, arguments, outcome(found), effect(baseline, found))
             )
         return Check(point.settings, outcome(baseline), tuple(trials), point.skipped)
+
+
+def _set_argument(key: str, value: object) -> str:
+    """The override as it is typed in a shell."""
+    if isinstance(value, dict):
+        entries = ",".join(f'"{name}"={number}' for name, number in value.items())
+        return f"--set '{key}={{{entries}}}'"
+    return f"--set {key}={str(value).lower()}"
 
 
 def _check_comparable(cases: Sequence[Case]) -> None:
