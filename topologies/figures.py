@@ -275,6 +275,8 @@ class Outages(Section, title="Outages"):
     """The lowest `delivery_ratio` during any outage."""
     recovery_max_s = Figure("recovery_max_s", SECONDS, "less")
     """The longest time until delivery was normal again. Empty if that of any outage is missing."""
+    routes_pending_until_s = Figure("routes_pending_until_s", SECONDS)
+    """When routes recover from a fault, if the measurement window ended before that. Otherwise empty."""
     recovered = Figure("effects.*.recovered", COUNT)
     """Pairs due in an outage that arrived after it. Overlapping outages count some twice."""
     lost_in_outages = Figure("effects.*.lost", COUNT, "less")
