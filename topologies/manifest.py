@@ -193,6 +193,8 @@ class Manifest(msgspec.Struct, frozen=True):
     """The sources that behave differently at night."""
     rare_events: dict[str, tuple[RareEvent, ...]] = {}
     """By source. `periods_s` leaves these sensors out."""
+    tcp_window_bytes: dict[str, int] = {}
+    """By source, the window of its connections to the hub, if the spec sets `tcp.window_segments`."""
 
     @property
     def sinks(self) -> frozenset[str]:

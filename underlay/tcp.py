@@ -8,7 +8,7 @@ The choice follows the route of the fault-free network and holds for the whole r
 
 Source: OpenThread's TCP (TCPlp: Kumar et al., 2020). Its segments fill five frames (`FRAMES_PER_SEG`), and
 its buffer for up to three hops holds five of them (`OT_TCP_RECEIVE_BUFFER_SIZE_FEW_HOPS`). The adjustments
-for long, lossy and slow routes are assumptions.
+for long, lossy and slow routes, and for ALOHA, are assumptions.
 """
 
 from __future__ import annotations
@@ -30,6 +30,8 @@ SEGMENT_BYTES_MIN = 64
 WINDOW_BYTES_MAX = 65_535
 """The largest window without scaling."""
 
+_WHOLE_WINDOW_BYTES_MAX = 536
+"""Linux puts at most half of a larger window into one segment."""
 _SEGMENT_FRAMES = 5
 _SEGMENT_LOSS_RATIO = 0.1
 """Above this loss, a small window often has too few ACKs for a fast retransmission."""
@@ -66,6 +68,12 @@ LINUX = TcpLimits()
 class _Hop(NamedTuple):
     medium: str
     spec: LinkSpec
+    aloha: bool = False
+
+    @property
+    def needs_stop_and_wait(self) -> bool:
+        """Without carrier sense or a duty cycle's pause, a segment collides with the previous ACK."""
+        return self.aloha and self.spec.duty_cycle_ratio == 1
 
 
 class TcpTuning:
@@ -116,6 +124,8 @@ class TcpTuning:
         segment_bytes = segment_bytes or SEGMENT_BYTES_MAX
         if window_segments is None:
             return TcpLimits(segment_bytes)
+        if window_segments == 1 and segment_bytes > _WHOLE_WINDOW_BYTES_MAX:
+            return TcpLimits(segment_bytes // 2, segment_bytes)
         return TcpLimits(segment_bytes, min(window_segments * segment_bytes, WINDOW_BYTES_MAX))
 
     @cached_property
@@ -130,9 +140,10 @@ class TcpTuning:
             choices[link.a, link.b].append(_Hop(link.name, link.forward))
             choices[link.b, link.a].append(_Hop(link.name, link.backward))
         for channel in self._network.channels:
+            aloha = channel.access is not None and channel.access.csma is None
             for a, b in channel.pairs:
-                choices[a, b].append(_Hop(channel.name, channel.spec_between(a, b)))
-                choices[b, a].append(_Hop(channel.name, channel.spec_between(b, a)))
+                choices[a, b].append(_Hop(channel.name, channel.spec_between(a, b), aloha))
+                choices[b, a].append(_Hop(channel.name, channel.spec_between(b, a), aloha))
         return {pair: min(hops, key=lambda hop: hop_weight(hop.spec)) for pair, hops in choices.items()}
 
 
@@ -165,11 +176,15 @@ def _segment_bytes(route: list[_Hop]) -> int:
         slowest_s = max(_busy_s(spec, size_bytes) for spec in specs)
         if loss_ratio <= _SEGMENT_LOSS_RATIO and slowest_s <= _SEGMENT_S_MAX:
             break
+    if any(hop.needs_stop_and_wait for hop in route):
+        return min(chosen_bytes, _WHOLE_WINDOW_BYTES_MAX)
     return chosen_bytes
 
 
 def _window_segments(there: list[_Hop], back: list[_Hop], segment_bytes: int) -> int:
     """Five segments, or more if the route can carry more in two round trips."""
+    if any(hop.needs_stop_and_wait for hop in there):
+        return 1
     round_trip_s = sum(hop.spec.delay_ms * 1e-3 for hop in there + back)
     round_trip_s += sum(hop.spec.airtime_s(HEADER_BYTES + segment_bytes) for hop in there)
     round_trip_s += sum(hop.spec.airtime_s(HEADER_BYTES) for hop in back)

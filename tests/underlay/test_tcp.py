@@ -25,6 +25,7 @@ RADIO = LinkSpec(rate_kbps=160, delay_ms=5, mtu_bytes=96, overhead_bytes=4)
         pytest.param({"mtu_bytes": 1358}, {}, LINUX, id="large frames"),
         pytest.param({}, {"embedded": False}, LINUX, id="not embedded"),
         pytest.param({}, {"window_segments": 2}, (428, 856), id="only the window is set"),
+        pytest.param({"mtu_bytes": 1500}, {"window_segments": 1}, (724, 1448), id="Linux halves it"),
         pytest.param({"mtu_bytes": 1500}, {"segment_bytes": 536}, (536, None), id="only the segment is set"),
     ],
 )

@@ -39,6 +39,7 @@ from topologies.spec.sun import sun_of
 from underlay.diagnostics import Collector, Diagnostic, collecting, grouped, log_warning
 from underlay.plan import Plan
 from underlay.simulation.collector import rare_collections
+from underlay.tcp import TcpTuning
 
 OnMessage = Callable[[str], None]
 """Receives progress messages and warnings."""
@@ -200,6 +201,7 @@ def manifest_of(experiment: Experiment, chosen: FabricChoice, validity: Emulatio
         expect=spec.expect,
         has_sensors=bool(spec.sensor),
         has_own_protocol=experiment.protocol is not None,
+        tcp_window_bytes=_tcp_window_bytes(experiment),
         ignore=spec.ignore,
         sun=sun_of(spec),
         periods_s=periods_s(experiment),
@@ -284,3 +286,13 @@ def write_page(
     from topologies import reporting  # imports matplotlib, which a run does not need
 
     reporting.write(folders, target, names, warnings)
+
+
+def _tcp_window_bytes(experiment: Experiment) -> dict[str, int]:
+    """A default window is chosen to fill its route, so `why` needs only those that the spec sets."""
+    topology, settings = experiment.topology, experiment.spec.tcp
+    if settings.window_segments is None:
+        return {}
+    tuning = TcpTuning(topology.network, settings.config())
+    windows = {source: tuning.between(source, topology.hub).window_bytes for source in experiment.sources}
+    return {source: size_bytes for source, size_bytes in windows.items() if size_bytes}

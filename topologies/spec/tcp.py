@@ -19,7 +19,7 @@ class TcpSettings(Table, frozen=True, kw_only=True):
     """Whether routes with small frames get the defaults of an embedded stack, instead of Linux's."""
     segment_bytes: Annotated[int, msgspec.Meta(ge=SEGMENT_BYTES_MIN, le=SEGMENT_BYTES_MAX)] | None = None
     """The payload of a full segment, on every route. Default: up to five frames if embedded, else 1,448."""
-    window_segments: Annotated[int, msgspec.Meta(ge=2, le=_WINDOW_SEGMENTS_MAX)] | None = None
+    window_segments: Annotated[int, msgspec.Meta(ge=1, le=_WINDOW_SEGMENTS_MAX)] | None = None
     """The receive window, on every route. Default: it follows the route if embedded, else no limit."""
 
     def config(self) -> TcpConfig:

@@ -187,6 +187,14 @@ def test_a_photograph_crosses_three_idle_hops_of_802_15_4(run):
     assert (summary.ledger.fates.scheduled, summary.ledger.fates.on_time, summary.disconnects) == (1, 1, 0)
 
 
+def test_segments_do_not_collide_with_their_acks_on_aloha(run):
+    """5 kB need 8.4 s of airtime at SF7, without TCP."""
+    radio = {"profile": "lora-sf7", "shared": True, "duty_cycle_ratio": 1}
+    camera = [{"kind": "photograph", "payload_bytes": 5000, "period_s": 100}]
+    fates = run(spec(100, 1, radio, sensor=camera, deadline_s=3 * 8.4, cooldown_s=600)).summary.ledger.fates
+    assert (fates.scheduled, fates.on_time) == (8, 8)
+
+
 def test_tcp_that_stalls_on_lost_fragments_is_warned_of_and_not_blamed_on_its_queue(tmp_path):
     """A packet has 16 fragments. Over four hops at 1 %, 1 - 0.99 ** 64 = 47 % lose one."""
     spec = {
