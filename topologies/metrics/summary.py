@@ -37,7 +37,7 @@ from topologies.metrics.losses import DiskLoss, disk_losses
 from topologies.metrics.outages import Outage
 from topologies.metrics.reception import GatewayReception
 from topologies.metrics.roaming import Roaming
-from topologies.metrics.route_repair import assumed_repair
+from topologies.metrics.route_repair import assumed_repair, pending_until_s
 from topologies.metrics.survivors import Survivors, survivors
 from topologies.metrics.tier import Tier, storage_outages, tier
 from topologies.metrics.tier_cost import TierCost, tier_cost
@@ -143,6 +143,8 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
     flows: Flows | None = None
     reception: tuple[GatewayReception, ...] = ()
     """The uplinks that each LoRaWAN gateway received."""
+    routes_pending_until_s: float | None = None
+    """When routes recover, if the measurement window ended before that."""
 
     @property
     def main_limit(self) -> str:
@@ -312,6 +314,7 @@ def summary_of(trace: TraceData) -> Summary:
         tier_cost=tier_cost(trace),
         ledger=books.ledger,
         job=trace.job,
+        routes_pending_until_s=pending_until_s(books),
     )
     if use.clients and not manifest.has_sensors:
         summary = replace(summary, tier=_as_clients_saw_it(summary.tier, use))

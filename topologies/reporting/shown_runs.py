@@ -95,6 +95,7 @@ def _facts(summary: Summary) -> Facts:
         ),
         battery_life_s=summary.energy.lifetime_s if is_about_batteries([summary]) else None,
         saturated=any(each.cause in _SATURATION for each in ledger.reasons[:1]),
+        scheduled_by_kind={kind: fates.scheduled for kind, fates in ledger.by_kind.items()},
     )
 
 

@@ -26,6 +26,7 @@ CHECK_TITLES = {
     "unanswered": "Clients answered",
     "unfinished": "Changes finished",
     "flow_loss": "Flows carried",
+    "job_incomplete": "Jobs complete",
 }
 
 

@@ -6,6 +6,8 @@ from pathlib import Path
 import pytest
 
 import topologies
+from topologies.reporting.answer.contenders import RunRow
+from topologies.reporting.answer.sentences import answer
 from topologies.spec.reader import parse_spec
 from underlay.errors import InputError
 
@@ -43,6 +45,26 @@ def test_a_preset_sets_the_gap(tmp_path, name, gap_s):
 )
 def test_the_default_is_reported_where_it_matters(tmp_path, faults, matters):
     assert is_assumed(summary_of(tmp_path, **SHORT, fault=faults)) == matters
+
+
+@pytest.mark.parametrize(
+    ("changes", "due_s"),
+    [
+        pytest.param({"fault": crash("relay1")}, None, id="repaired in time"),
+        pytest.param({"fault": crash("relay1", at_s=12)}, 17, id="repaired in the cool-down"),
+        pytest.param({"fault": crash("relay1"), "route_convergence_s": "rpl"}, 95, id="after the run"),
+        pytest.param({"fault": crash("relay1"), "route_convergence_s": "never"}, None, id="static routes"),
+        pytest.param({"fault": crash("relay1", at_s=12, for_s=1)}, None, id="too short to be noticed"),
+        pytest.param({"fault": crash("cam1", at_s=12)}, None, id="no detour"),
+        pytest.param({"fault": crash("cam1", for_s=9)}, 19, id="the only route has yet to return"),
+    ],
+)
+def test_the_answer_says_if_the_measurement_ended_before_routes_recovered(tmp_path, changes, due_s):
+    timing = {"duration_s": 20, "deadline_s": 5, "sensor": [{"kind": "temperature", "period_s": 1}]}
+    row = summary_of(tmp_path, **SHORT | timing | changes).row
+    assert row["routes_pending_until_s"] == due_s
+    text = " ".join(answer([RunRow("star", {}, 1, 1.0, row)]))
+    assert ("before routes recovered" in text) == (due_s is not None)
 
 
 def test_a_misspelled_preset_gets_a_suggestion():

@@ -26,6 +26,11 @@ def run(name, share, *, seed=1, settings=None, weight=1.0, killed=None, exact=Fa
     return RunRow(name, settings or {}, seed, weight, row | changes, killed, exact)
 
 
+def repeated(*runs):
+    """The same results in three seeds, so that every difference is certain."""
+    return [each._replace(seed=seed) for each in runs for seed in range(3)]
+
+
 @pytest.mark.parametrize("others", [[], [run("flooding", 0.1)]])
 @pytest.mark.parametrize(
     ("lost", "in_storage", "expected"),
@@ -38,7 +43,7 @@ def run(name, share, *, seed=1, settings=None, weight=1.0, killed=None, exact=Fa
 def test_clearly_more_data_loss_loses_a_tie(others, lost, in_storage, expected):
     star = run("star", 0.66, lost_on_the_way=0, tier_lost=in_storage, latency_p50_s=0.5)
     fast = run("unconfirmed", 0.66, lost_on_the_way=lost, tier_lost=0, latency_p50_s=0.001)
-    won = winner([fast, star, *others])
+    won = winner(repeated(fast, star, *others))
     assert (*(rank.name for rank in won.leaders), won.criterion.noun) == expected
 
 
@@ -87,7 +92,8 @@ def test_swapping_results_swaps_the_names_in_the_answer(seed):
     ],
 )
 def test_when_delivery_ties_the_figure_that_differs_is_the_answer(key, values, words):
-    first, *_ = answer([run(name, 1.0, **{key: value}) for name, value in zip(NAMES, values, strict=False)])
+    rows = [run(name, 1.0, **{key: value}) for name, value in zip(NAMES, values, strict=False)]
+    first, *_ = answer(repeated(*rows))
     assert first.startswith(f"Bravo wins: 100 % on time, with {words}")
 
 
@@ -95,7 +101,52 @@ def test_when_delivery_ties_the_figure_that_differs_is_the_answer(key, values, w
 def test_latency_decides_only_if_it_matters_for_the_deadline(deadline_s, leaders):
     tails_s = zip(NAMES, (0.035, 0.044, 20), strict=True)
     rows = [run(name, 1.0, latency_p99_s=tail_s, deadline_s=deadline_s) for name, tail_s in tails_s]
-    assert [rank.name for rank in winner(rows).leaders] == leaders
+    assert [rank.name for rank in winner(repeated(*rows)).leaders] == leaders
+
+
+@pytest.mark.parametrize(
+    ("key", "good", "close", "far"),
+    [
+        ("scheduled_ratio", 1.0, 0.96, 0.9),
+        ("scheduled_ratio_of_photograph", 1.0, 0.85, 0.5),
+        ("lost_on_the_way", 0, 8, 40),
+        ("link_silence_max_s", 3.0, 4.1, 9.0),
+    ],
+)
+def test_one_seed_supports_only_a_large_difference(key, good, close, far):
+    def leaders(other):
+        values = {"alpha": good, "bravo": other}
+        rows = [run(name, 1.0, scheduled_ratio_of_motion=1.0, **{key: values[name]}) for name in values]
+        return [rank.name for rank in winner(rows).leaders]
+
+    assert leaders(close) == ["alpha", "bravo"]
+    assert leaders(far) == ["alpha"]
+
+
+@pytest.mark.parametrize(("photographs", "leaders"), [(2, 2), (60, 1)])
+def test_a_rare_kind_decides_a_single_run_only_with_enough_observations(photographs, leaders):
+    facts = Facts(scheduled_by_kind={"photograph": photographs})
+    rows = [
+        run(name, share, scheduled_ratio_of_motion=1.0, scheduled_ratio_of_photograph=own)._replace(
+            facts=facts
+        )
+        for name, share, own in (("alpha", 1.0, 1.0), ("bravo", 1 - photographs / 2000, 0.5))
+    ]
+    assert len(winner(rows).leaders) == leaders
+
+
+def test_the_tail_latency_of_one_seed_names_no_winner():
+    rows = [run("alpha", 1.0, latency_p99_s=3.0), run("bravo", 1.0, latency_p99_s=4.1)]
+    assert answer(rows)[0] == "Alpha and bravo tie: 100 % on time."
+
+
+def test_a_tie_at_every_setting_names_the_cheapest():
+    rows = [
+        run(name, 1.0, settings={"links.loss": loss}, bytes_per_delivered=size)
+        for name, size in (("alpha", 900.0), ("bravo", 300.0))
+        for loss in (0, 0.1)
+    ]
+    assert answer(rows)[0].endswith("at any setting of links.loss, but bravo always leads in traffic.")
 
 
 def test_a_failing_kind_comes_before_the_overall_rate():
@@ -234,8 +285,9 @@ CHEAP = {"bytes_per_delivered": 200.0}
 UNSTORED = {"tier_kept": 0, "storage_availability": 0.0, "storage_reason": "no leader was elected"}
 CALLS = {"scheduled": 0, "expected": 0, "client_calls": 100, "client_throughput_per_s": 7.0}
 HEADLINES = {
-    "Caching wins: 100 % on time, with 80 % less traffic than gossip. Star: 74 % (hub outage).": (
-        ["caching"],
+    "Caching and gossip tie: 100 % on time, but caching had 80 % less traffic than gossip. "
+    "Star: 74 % (hub outage).": (
+        ["caching", "gossip"],
         [
             because(0.74, "star", "the hub was down", "hub outage"),
             run("caching", 1.0, **CHEAP),
@@ -251,7 +303,7 @@ HEADLINES = {
         [run("star", 0.6, lost_on_the_way=0), run("unconfirmed", 0.8, lost_on_the_way=200)],
     ),
     "Gossip and star tie: 100 % on time.": (["gossip", "star"], [run("star", 1.0), run("gossip", 1.0)]),
-    "No clear winner: star and gossip are within noise in on-time rate, with 80 % to 82 % on time.": (
+    "Gossip and star tie: 80 % to 82 % on time, but gossip had 80 % less traffic than star.": (
         ["star", "gossip"],
         [run("star", 0.82), run("gossip", 0.8, **CHEAP)],
     ),

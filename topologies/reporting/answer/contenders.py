@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from math import inf, isinf
+from math import inf, isinf, sqrt
 from statistics import fmean, mode
 from typing import Any, NamedTuple
 
@@ -22,6 +22,10 @@ SHARE_TIE = 0.01
 """Shares that differ by at most this much are called alike."""
 RELATIVE_TIE = 0.1
 """Times and costs that differ by at most this part of the larger one are called alike."""
+SHARE_NOISE, KIND_NOISE = 0.05, 0.2
+"""How far another seed may move a lead in an overall share, and in that of one kind of data."""
+COST_NOISE, TIME_NOISE = 0.2, 0.5
+"""The same for a cost and for a time, as a part of the larger value. All four are rules of thumb."""
 TRADE_OFF_FACTOR = 1.25
 """A loser's advantage in a cost or in battery life is reported from this factor on."""
 VARYING = "(details vary between runs)"
@@ -40,6 +44,7 @@ class Facts(NamedTuple):
     """Projected. None unless battery life is a key figure."""
     saturated: bool = False
     """Whether the main reason for misses is a saturated resource."""
+    scheduled_by_kind: Mapping[str, int] = {}
 
 
 class RunRow(NamedTuple):
@@ -83,6 +88,10 @@ class Criterion(NamedTuple):
     more_is_better: bool = False
     floor: float = 0.0
     """A difference up to this is a tie, however small the means are."""
+    noise: float = COST_NOISE
+    """The largest lead that a single seed does not support: absolute for a share, otherwise relative."""
+    kind: str = ""
+    """The kind of data, if the number covers only one."""
 
     def negligible(self, *means: float) -> float:
         """The largest difference between these means that still counts as a tie."""
@@ -147,7 +156,14 @@ def compared(column: figures.Figure, noun: str = "", kind: str = "") -> Criterio
         infinite = column.unit is figures.LATENCY and row.get(key, 0) is None and row.get("expected")
         return inf if infinite else row.get(key)
 
-    return Criterion(noun, value, column.unit.format, column.unit is figures.RATIO, column.better == "more")
+    share = column.unit is figures.RATIO
+    if share:
+        noise = KIND_NOISE if kind else SHARE_NOISE
+    elif column.unit in (figures.LATENCY, figures.SECONDS):
+        noise = TIME_NOISE
+    else:
+        noise = COST_NOISE
+    return Criterion(noun, value, column.unit.format, share, column.better == "more", noise=noise, kind=kind)
 
 
 def _lost_ratio(row: Row) -> float | None:
@@ -169,7 +185,7 @@ NEVER_MADE = Criterion(
     share=True,
 )
 STORAGE_AVAILABLE = compared(figures.Storage.storage_availability, "storage availability")
-DATA_LOST = Criterion("data loss", _lost_ratio, percent, share=True)
+DATA_LOST = Criterion("data loss", _lost_ratio, percent, share=True, noise=SHARE_TIE)
 STORAGE_LOST = Criterion("loss of stored observations", figures.lost_in_storage, count)
 HANDOVER = compared(figures.Roaming.link_silence_max_s, "handover gap")
 STORAGE_DOWN = compared(figures.Storage.tier_unavailable_s, "storage downtime")
@@ -274,11 +290,35 @@ def tied(ranks: Sequence[Rank], figure: Criterion) -> list[Rank]:
 
 def undecided(ranks: Sequence[Rank], figure: Criterion) -> list[Rank]:
     """Those with a worse mean than the best, of which the seeds do not show that they are worse."""
-    return [
-        rank
-        for rank in ranks[len(tied(ranks, figure)) :]
-        if (found := paired(ranks[0], rank, figure)) and found.pairs > 1 and found.conclusion != "better"
-    ]
+    return [rank for rank in ranks[len(tied(ranks, figure)) :] if may_be_chance(ranks[0], rank, figure)]
+
+
+def may_be_chance(a: Rank, b: Rank, figure: Criterion) -> bool:
+    """Whether other seeds might remove the lead of A over B."""
+    lead = paired(a, b, figure)
+    if lead is None:
+        return False
+    if lead.pairs > 1:
+        return lead.conclusion != "better"
+    return within_noise(a, b, figure)
+
+
+def within_noise(a: Rank, b: Rank, figure: Criterion) -> bool:
+    """Whether two single runs differ too little to be ranked.
+
+    One seed gives no interval. The binomial error of a share is only a lower bound, because misses come in
+    bursts: one unlucky reconnection delays all readings of a device. So a lead must exceed both two such
+    errors and the figure's own margin.
+    """
+    gap = round(abs(a.mean - b.mean), 9)
+    if not figure.share:
+        return gap < figure.noise * max(a.mean, b.mean)
+    share, variance = (a.mean + b.mean) / 2, 0.0
+    for run in (a.contender.runs[0], b.contender.runs[0]):
+        scheduled = run.facts.scheduled_by_kind.get(figure.kind) or run.row.get("scheduled")
+        if scheduled and share < 1:
+            variance += share * (1 - share) / scheduled
+    return gap <= max(figure.noise, 2 * sqrt(variance))
 
 
 def paired(a: Rank, b: Rank, figure: Criterion) -> Difference | None:

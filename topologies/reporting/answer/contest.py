@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from math import inf, isinf, sqrt
+from math import inf, isinf
 from typing import NamedTuple
 
 from topologies.reporting.answer import clients
@@ -27,26 +27,47 @@ class Winner(NamedTuple):
 def best_at(field: Sequence[Contender], criterion: Criterion) -> Winner:
     ranks = ranked(field, criterion)
     close = undecided(ranks, criterion)
-    if criterion is by.SCHEDULED:
-        close += [
-            rank for rank in ranks[len(tied(ranks, criterion)) :] if _within_counting_noise(ranks[0], rank)
-        ]
     leaders = [*tied(ranks, criterion), *close]
     return Winner(leaders, [rank for rank in ranks if rank not in leaders], criterion, not close)
 
 
 def contest(field: Sequence[Contender], rate: Criterion) -> Winner:
-    """Only data loss overrules a difference that may be noise. A lower cost does not."""
+    """Only clearly worse delivery overrules a difference that may be noise. A lower cost does not.
+
+    One seed cannot show that two rates are equal, so costs then name no winner. See `cheapest`.
+    """
     found = best_at(field, rate)
-    for criterion in _tie_breakers([rank.contender for rank in found.leaders], rate):
+    leaders = [rank.contender for rank in found.leaders]
+    single = is_single_run(leaders)
+    criteria = list(_tie_breakers(leaders, rate))
+    if not single and rate is not clients.SUCCESS:
+        criteria.append(max(_costs(leaders), key=lambda cost: _spread(leaders, cost)))
+    for criterion in criteria:
         left = [rank.contender for rank in found.leaders]
-        if _spread(left, criterion):
-            narrowed = best_at(left, criterion)
-            if found.significant or (criterion is by.DATA_LOST and narrowed.beaten):
-                found = narrowed._replace(
-                    significant=narrowed.significant and (found.significant or not narrowed.leaders[1:])
-                )
+        if not _spread(left, criterion):
+            continue
+        narrowed = best_at(left, criterion)
+        overrules = criterion is by.DATA_LOST or (single and criterion.share)
+        if found.significant or (overrules and narrowed.beaten):
+            found = narrowed._replace(
+                significant=narrowed.significant and (found.significant or not narrowed.leaders[1:])
+            )
     return found
+
+
+def is_single_run(field: Sequence[Contender]) -> bool:
+    return all(len(each.runs) == 1 for each in field)
+
+
+def cheapest(tie: Winner, rate: Criterion) -> Winner | None:
+    """The most important cost in which tied leaders clearly differ. None if there is none."""
+    field = [rank.contender for rank in tie.leaders]
+    # The 99th percentile rests on the fewest observations, so it comes last.
+    costs = sorted(_costs(field), key=lambda cost: (cost.noun == by.TAIL_LATENCY.noun, -_spread(field, cost)))
+    for cost in (*_tie_breakers(field, rate), *costs):
+        if _spread(field, cost) and (found := best_at(field, cost)).beaten:
+            return found
+    return None
 
 
 def main_costs(field: Sequence[Contender]) -> list[Criterion]:
@@ -67,14 +88,6 @@ def _against_deadline(latency: Criterion, field: Sequence[Contender]) -> Criteri
     return latency._replace(floor=DEADLINE_TIE * deadline_s)
 
 
-def _within_counting_noise(a: Rank, b: Rank) -> bool:
-    """Single runs have no interval, so two binomial standard errors serve as a lower bound of their noise."""
-    if len(a.contender.runs) > 1 or len(b.contender.runs) > 1:
-        return False
-    variance = sum(rank.mean * (1 - rank.mean) / rank.contender.runs[0].row["scheduled"] for rank in (a, b))
-    return a.mean - b.mean < 2 * sqrt(variance)
-
-
 def _tie_breakers(field: Sequence[Contender], rate: Criterion) -> Iterator[Criterion]:
     if rate is clients.SUCCESS:
         yield from (clients.AVAILABILITY, clients.THROUGHPUT, clients.MEAN_LATENCY)
@@ -83,11 +96,20 @@ def _tie_breakers(field: Sequence[Contender], rate: Criterion) -> Iterator[Crite
     if any(run.facts.battery_life_s or _sleeps(run) for each in field for run in each.runs):
         # Energy alone ignores capacity and panels, and counts a larger battery's self-discharge against it.
         yield from (by.BATTERY_LIFE, by.ENERGY)
-    costs = [*main_costs(field), _against_deadline(by.TAIL_LATENCY, field)]
-    if by.swept_keys([run for each in field for run in each.runs]):  # architectures share their storage tier
+    if _storage_may_differ(field):
         yield by.STORAGE_DOWN
+
+
+def _costs(field: Sequence[Contender]) -> list[Criterion]:
+    costs = [*main_costs(field), _against_deadline(by.TAIL_LATENCY, field)]
+    if _storage_may_differ(field):
         costs.append(_against_deadline(by.STORAGE_LATENCY, field))
-    yield max(costs, key=lambda cost: _spread(field, cost))
+    return costs
+
+
+def _storage_may_differ(field: Sequence[Contender]) -> bool:
+    """Only in a sweep: architectures share their storage tier."""
+    return bool(by.swept_keys([run for each in field for run in each.runs]))
 
 
 def _sleeps(run: by.RunRow) -> bool:

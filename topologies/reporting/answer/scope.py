@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from topologies.formats import run_time
 from topologies.reporting.answer.contenders import (
     Criterion,
     RunRow,
@@ -27,6 +28,18 @@ def objections(runs: Sequence[RunRow]) -> Iterator[str]:
     if shared < every and "seed" not in keys:
         some = f"only {shared}" if shared else "none"
         yield f"{some} of the {every} seeds ran in every case, so differences may be due to chance"
+
+
+def ended_early(runs: Sequence[RunRow]) -> Iterator[str]:
+    """A clause if routes were still adapting to a fault when the measurement ended."""
+    due_s = [run.row["routes_pending_until_s"] for run in runs if run.row.get("routes_pending_until_s")]
+    if not due_s:
+        return
+    which = f" in {len(due_s)} of {len(runs)} runs" if len(due_s) < len(runs) else ""
+    yield (
+        f"the measurement ended before routes recovered{which} (due at {run_time(max(due_s), 1)}); "
+        "raise duration_s"
+    )
 
 
 def limits(runs: Sequence[RunRow], rate: Criterion) -> Iterator[str]:

@@ -10,7 +10,14 @@ from topologies.formats import battery_life, percent
 from topologies.reporting.answer import clients, scope
 from topologies.reporting.answer import contenders as by
 from topologies.reporting.answer.contenders import Contender, Criterion, Rank, RunRow, ranked
-from topologies.reporting.answer.contest import Winner, best_at, main_costs, seeds_for_all_victims
+from topologies.reporting.answer.contest import (
+    Winner,
+    best_at,
+    cheapest,
+    is_single_run,
+    main_costs,
+    seeds_for_all_victims,
+)
 from topologies.reporting.answer.decision import (
     FAILING_RATE,
     GOOD_RATE,
@@ -80,6 +87,7 @@ def _news(found: Headline, rows: Sequence[RunRow]) -> list[str]:
         result.insert(
             found.winner is None, f"a battery was empty after {battery_life(at_s)}{_in(drained, found)}"
         )
+    result += scope.ended_early(_runs(found.field))
     if failing := _failing_kind(found):
         return [*news, failing, *unfair, f"overall, {result[0]}", *result[1:], *_weak_spots(found, rows)]
     return [*news, *unfair, *result, *_weak_spots(found, rows)]
@@ -126,9 +134,9 @@ def _result(found: Headline) -> Iterator[str]:
         yield from ([*gap, _everybody(found)] if rates[-1] >= GOOD_RATE else [_everybody(found), *gap])
     elif rates[0] < GOOD_RATE and not found.rate.differs(rates):
         yield _everybody(found)
-        if won.beaten:
-            best = won.leaders[0]
-            yield f"{best.name} had {_relative(best, won.beaten[0], won.criterion, found.rate)}"
+        lead = won if won.beaten else cheapest(won, found.rate)
+        if lead:
+            yield _advantage(lead, found.rate)
     else:
         yield _by_setting(found) if found.by_setting else _winner(won, found)
         leaders = [rank.contender for rank in won.leaders]
@@ -163,6 +171,8 @@ def _winner(won: Winner, found: Headline) -> str:
     rate = f"{means(leaders, found.rate)} {_unit(found.rate)}{_brief(leaders, found.rate)}"
     if seeds_for_all_victims(won):
         return f"the comparison of {names} is undecided: {rate}"
+    if len(leaders) > 1 and is_single_run(leaders):
+        return _tie(won, found, rate)
     if not won.significant:
         return f"no clear winner: {names} are within noise in {_noun(criterion, found.rate)}, with {rate}"
     text = f"{names} {'wins' if len(leaders) == 1 else 'tie'}: {rate}"
@@ -177,6 +187,23 @@ def _winner(won: Winner, found: Headline) -> str:
         return f"{text}, but it lost {percent(lost)} of the data"
     factor, cost = max((_factor(best, second, cost), cost.noun) for cost in main_costs(found.field))
     return f"{text}, but with {factor:.1f} times the {cost} of {second.name}" if factor > 1 else text
+
+
+def _tie(won: Winner, found: Headline, rate: str) -> str:
+    """A tie in a single run, with its costs. The order of the rates is noise, so the cheapest comes first."""
+    cost = cheapest(won, found.rate)
+    ranks = [*cost.leaders, *cost.beaten] if cost else won.leaders
+    text = f"{listed([rank.name for rank in ranks], 3)} tie: {rate}"
+    if cost:
+        return f"{text}, but {_advantage(cost, found.rate)}"
+    if won.beaten and won.criterion is not found.rate:
+        return f"{text}, with {_relative(won.leaders[0], won.beaten[0], won.criterion, found.rate)}"
+    return text
+
+
+def _advantage(lead: Winner, rate: Criterion) -> str:
+    best = lead.leaders[0]
+    return f"{best.name} had {_relative(best, lead.beaten[0], lead.criterion, rate)}"
 
 
 def _relative(best: Rank, second: Rank, criterion: Criterion, rate: Criterion) -> str:
@@ -206,7 +233,12 @@ def _by_setting(found: Headline) -> str:
         wins = [f"{' or '.join(who) or 'none'} at {listed(at, 2)}" for who, at in places.items()]
         return f"the winner changes with {keys}: {'; '.join(wins[:3])}{'; and others' if wins[3:] else ''}"
     if len(always) > 1:
-        return f"no clear winner between {listed(always, 3)} at any setting of {keys}"
+        text = f"no clear winner between {listed(always, 3)} at any setting of {keys}"
+        costs = [won and cheapest(won, found.rate) for won in found.by_setting.values()]
+        leads = {f"{cost.leaders[0].name} always leads in {cost.criterion.noun}" for cost in costs if cost}
+        if all(costs) and len(leads) == 1:
+            return f"{text}, but {leads.pop()}"
+        return text
     rate = means([each for each in found.field if each.runs[0].name in always], found.rate)
     verb = "wins" if len(places) == 1 else "wins or ties"
     return f"{always[0]} {verb} at every setting of {keys}: {rate} {_unit(found.rate)}"

@@ -8,6 +8,7 @@ from math import inf
 
 from topologies import figures
 from topologies.reporting.answer.contenders import SCHEDULED, Contender, Criterion, compared
+from topologies.reporting.answer.scope import ended_early
 from topologies.reporting.answer.sentences import BROKEN_PROMISES
 from topologies.results import Comparison
 from topologies.rules.runs import GROUP_NOT_STARTED
@@ -30,6 +31,8 @@ def cautions(
     tested = {name for conditions in settings.yes_if.values() for name in conditions}
     found = rankings(settings, cases)
     for case, choices in cases.items():
+        for clause in ended_early([run for each in choices for run in each.runs]):
+            yield f"In the case {case!r}, {clause}."
         deciding = {*tested, *list(settings.figures)[: len(found[case].steps)]}
         available, on_time = _means(choices, _AVAILABLE), _means(choices, SCHEDULED)
         if "client_availability" not in deciding and _AVAILABLE.differs([1.0, *available.values()]):

@@ -23,6 +23,7 @@ from topologies.reporting.answer.contenders import (
     paired,
     ranked,
     tied,
+    within_noise,
 )
 from topologies.spec.expectations import parse_expectations
 from topologies.spec.question import QuestionSettings
@@ -162,8 +163,9 @@ def moves(
             continue
         differs = figure.differs([old, new])
         if differs and significant:
-            lead = paired(Rank(earlier, old), Rank(later, new), figure)
-            differs = lead is not None and lead.conclusion != "undecided"
+            pair = Rank(earlier, old), Rank(later, new)
+            lead = paired(*pair, figure)
+            differs = lead is not None and not _is_unsure(lead, *pair, figure)
         if differs or isinf(old) != isinf(new):
             found.setdefault("falls" if new < old else "rises", []).append(later)
     return found
@@ -237,7 +239,7 @@ def _step(ranks: Sequence[Rank], figure: Criterion) -> Step:
     leads = {rank.name: paired(first, rank, figure) for rank in finite[1:]}
     for rank in finite[1:]:
         lead = leads[rank.name]
-        is_unsure = lead is not None and lead.conclusion == "undecided"
+        is_unsure = lead is not None and _is_unsure(lead, first, rank, figure)
         if rank not in alike:
             (open_ if is_unsure else worse).append(rank)
         elif lead and is_unsure and lead.bound > WIDE * figure.negligible(first.mean, rank.mean):
@@ -246,6 +248,12 @@ def _step(ranks: Sequence[Rank], figure: Criterion) -> Step:
             best.append(rank)
     step = Step(figure, best, open_, worse + [rank for rank in ranks if isinf(rank.mean)], None)
     return step._replace(lead=leads.get((step.rival or best[-1]).name))
+
+
+def _is_unsure(lead: Difference, a: Rank, b: Rank, figure: Criterion) -> bool:
+    if lead.conclusion == "one seed":
+        return within_noise(a, b, figure)
+    return lead.conclusion == "undecided"
 
 
 def tally(choice: Contender, conditions: Mapping[str, float | str]) -> Tally:

@@ -89,7 +89,7 @@ class _Choice:
         verdict = self.verdict(AS_WRITTEN)
         if others := [_trade_off(each, found.steps) for each in findings.trade_offs(found, self.figures)]:
             verdict += f", but {'; '.join(others)}"
-        parts = [verdict, *map(_evidence, found.steps)]
+        parts = [verdict, *(_evidence(step, self.base) for step in found.steps)]
         whose = joined(found.lacking or ["each choice"])
         parts += [f"{noun} is not measured in every run of {whose}" for noun in found.unmeasured]
         return " ".join(map(sentence, parts))
@@ -118,10 +118,14 @@ class _Choice:
         return f"the best is {names}" if len(self.base) > 1 else f"there is only {names}"
 
 
-def _evidence(step: Step) -> str:
+def _evidence(step: Step, choices: Sequence[Contender]) -> str:
     best = span([rank.mean for rank in step.best], step.figure)
     if not step.rival:
-        return f"{step.figure.noun}: {best}" + (" for each" if len(step.best) > 1 else "")
+        if len(step.best) < len(choices):  # an earlier figure excluded the others
+            best += f" for {joined([rank.name for rank in step.best])}"
+        elif len(choices) > 1:
+            best += " for each"
+        return f"{step.figure.noun}: {best}"
     rival = values([step.rival.contender], step.figure, [step.best[0].contender, step.rival.contender])
     return f"{step.figure.noun}: {best}, against {rival}"
 

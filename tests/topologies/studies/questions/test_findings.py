@@ -53,6 +53,21 @@ def test_cost_does_not_decide_while_delivery_is_in_doubt():
         assert said(RANKS, choices)["Answer"].startswith("No significant difference between cheap and dear.")
 
 
+def test_a_figure_is_not_claimed_for_choices_that_were_excluded():
+    figures = {"bytes_on_air": "bytes", "scheduled_ratio": "delivery"}
+    choices = [
+        choice(name, bytes_on_air=[size] * 4, scheduled_ratio=[share] * 4)
+        for name, size, share in (("a", 100, 1.0), ("b", 100, 1.0), ("c", 900, 0.93))
+    ]
+    assert said(replace(RANKS, figures=figures), choices)["Answer"].endswith("Delivery: 100 % for a and b.")
+
+
+@pytest.mark.parametrize(("share", "verdict"), [(0.97, "No significant difference"), (0.8, "The best is a")])
+def test_one_seed_supports_only_a_large_difference(share, verdict):
+    choices = [choice("a", scheduled_ratio=[1.0]), choice("b", scheduled_ratio=[share])]
+    assert said(RANKS, choices)["Answer"].startswith(verdict)
+
+
 def test_nobody_wins_by_cost_if_nothing_is_delivered():
     assert said(RANKS, cheap_and_dear([0.0] * 4, [0.0] * 4))["Answer"].startswith("No choice works")
 
