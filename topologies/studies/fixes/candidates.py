@@ -251,11 +251,13 @@ def _queues(experiment: Experiment, hints: Sequence[str]) -> Iterator[Change]:
         return
     tables = _device_tables(experiment)
     sized = {n: table["queue_bytes"] for n, table in enumerate(tables) if table.get("queue_bytes")}
+    unsized = {device.name for device in experiment.topology.network.devices if not device.queue_bytes}
     largest_bytes = max(map(experiment.queue_bytes, experiment.sources))
     for factor in (FACTOR, FACTOR**2):
-        if sized:
+        if unsized.isdisjoint(experiment.sources):
             yield {f"device.{n}.queue_bytes": size_bytes * factor for n, size_bytes in sized.items()}
-        yield {"device": [*tables, {"devices": "*", "queue_bytes": largest_bytes * factor}]}
+        else:
+            yield {"device": [*tables, {"devices": "*", "queue_bytes": largest_bytes * factor}]}
 
 
 def _devices(experiment: Experiment, hints: Sequence[str]) -> Iterator[Change]:
