@@ -172,6 +172,9 @@ class Star(Architecture):
             yield Claim(wait.seconds, Finding("window", client))
         if 2 * way.round_trip_s >= min(limits.connect_timeout_s, limits.keepalive_s):
             yield from (Claim(wait.seconds, each) for each in [self.clue(wait)] if each)
+        if window_bytes := self.trace.manifest.tcp_window_bytes.get(case.source):
+            finding = Finding("tcp-window", case.source, keys=("tcp.window_segments",))
+            yield Claim(case.size_bytes // window_bytes * way.round_trip_s, finding)
         doublings = ceil(log2(case.size_bytes / _TCP_FIRST_WINDOW_BYTES + 1)) - 1
         yield Claim(doublings * way.round_trip_s, Finding("slow-start", case.source))
 

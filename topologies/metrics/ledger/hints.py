@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from topologies.metrics.ledger.architectures import Architecture
 from topologies.metrics.ledger.causes import Finding
+from topologies.spec.options import QUEUE_OPTIONS
 
 _LOSS = "air", "collisions", "hidden-terminals"
 _CAUSES_OF_KEYS: dict[str, tuple[str, ...]] = {
     "star.in_flight_max": ("window",),
     "star.connect_timeout_s": ("no-connection", "degrade"),
     "star.keepalive_s": ("no-connection",),
-    "star.queue_bytes": ("queue-full",),
     "star.queue_messages": ("queue-full",),
     "star.broker_queue_bytes": ("broker-queue",),
     "star.broker_queue_messages": ("broker-queue",),
@@ -24,14 +24,13 @@ _CAUSES_OF_KEYS: dict[str, tuple[str, ...]] = {
     "caching.fetches_max": ("windows",),
     "caching.observe": ("polling",),
     "caching.max_age_s": ("polling", "duty-cycle"),
-    "caching.log_bytes": ("evicted",),
     "caching.durable_log": ("memory",),
     "gossip.graft_timeout_s": _LOSS,
     "gossip.announce_interval_s": _LOSS,
     "gossip.retry_max_s": ("fault", "not-back"),
     "gossip.window_parts": ("windows",),
     "gossip.load_ratio": ("paced",),
-    "gossip.memory_bytes": ("evicted", "queue-full"),
+    "gossip.memory_bytes": ("evicted",),
     "gossip.pending_max": ("queue-full",),
     "unconfirmed.spread_s": ("spread", "collisions"),
 }
@@ -42,6 +41,21 @@ def with_options(architecture: Architecture, finding: Finding) -> Finding:
     if finding.cause == "fault" and finding.place in architecture.brokers:
         return finding.with_keys("star.failover_after" if architecture.brokers[1:] else "star.standby")
     table = architecture.trace.schedule.architecture
+    if finding.cause in ("queue-full", "evicted"):
+        finding = finding.with_keys(*_queue_keys(architecture, finding))
     found = {finding.cause, *(each.kind for each in finding.faults)}
     related = (key for key, causes in _CAUSES_OF_KEYS.items() if found.intersection(causes))
     return finding.with_keys(*(key for key in related if key.startswith(f"{table}.")))
+
+
+def _queue_keys(architecture: Architecture, finding: Finding) -> tuple[str, ...]:
+    """The key that sizes the devices' queues in this run, if it bears on the overflow."""
+    schedule = architecture.trace.schedule
+    option = QUEUE_OPTIONS.get(schedule.architecture)
+    if option and schedule.options.get(option):
+        return (f"{schedule.architecture}.{option}",)
+    if finding.place in architecture.trace.manifest.sinks:
+        return ()
+    if option or finding.place in schedule.sleepers:
+        return ("device.queue_bytes",)
+    return ()

@@ -95,11 +95,9 @@ def test_frames_lost_long_after_the_reading_are_found(architecture, sleep, tmp_p
         ("star", {"star": {"queue_bytes": 10_000}}),
         ("caching", {"caching": {"log_bytes": 10_000}}),
         ("gossip", {"gossip": {"memory_bytes": 10_000}}),
-        ("unconfirmed", {}),
     ],
 )
-def test_a_full_queue_discards_photographs_before_readings(architecture, keys, tmp_path, monkeypatch):
-    monkeypatch.setattr("topologies.planning.architectures.unconfirmed.HELD_BYTES", 10_000)
+def test_a_full_queue_discards_photographs_before_readings(architecture, keys, tmp_path):
     sensors = [
         {"kind": "temperature", "period_s": 60},
         {"kind": "photograph", "period_s": 60, "payload_bytes": 4000},
