@@ -30,6 +30,7 @@ from edge.coap.messages import (
     Tuning,
     code_text,
 )
+from edge.device_queue import QUEUE_BYTES
 from edge.events import Evicted, OriginServed
 from edge.observation import Observation
 from underlay.messages import Message
@@ -45,7 +46,7 @@ class OriginConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     max_age_s: Mapping[str, int]
     """Freshness lifetime of the latest observation, by kind."""
-    log_bytes: int = 4_000_000
+    log_bytes: int = QUEUE_BYTES
     """Limit on payload bytes in the log. The oldest entries are evicted first."""
     tuning: Tuning = Tuning()
     durable_log: bool = False

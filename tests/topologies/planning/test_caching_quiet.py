@@ -98,7 +98,7 @@ def test_the_queue_survives_a_crash_only_on_disk(run, durable_log, lost):
 def test_a_full_queue_evicts_the_oldest(run):
     sensor = [READINGS | {"payload_bytes": 100}]
     result = run(sleep={"batch": 3}, sensor=sensor, caching={"log_bytes": 200}, deadline_s=100)
-    assert causes(result) == {("lost", "evicted", "cam1")}
+    assert causes(result) == {("lost", "queue-full", "cam1")}
     assert result.summary.ledger.fates.on_time == 4
 
 

@@ -89,7 +89,6 @@ class _Planner:
         }
         self._followed = _followed(topology, self._feeds, self.parents)
         self._budget_bytes = options.budget_bytes or experiment.default_capacity(ProxyConfig({}).budget_bytes)
-        self._log_bytes = options.log_bytes or experiment.default_capacity(OriginConfig({}).log_bytes)
 
     def plan(self, device: str) -> DevicePlan:
         timings = DeviceLegs(self._legs, device)
@@ -100,8 +99,9 @@ class _Planner:
 
     def _sleeper(self, device: str, timings: DeviceLegs) -> NodePlan:
         options, timeout_s = self._options, self._experiment.sleep[device].timeout_s
+        queue_bytes = self._experiment.queue_bytes(device)
         config = SleeperConfig(
-            self._mirrors[device], timings, self._log_bytes, options.durable_log, options.retry_s, timeout_s
+            self._mirrors[device], timings, queue_bytes, options.durable_log, options.retry_s, timeout_s
         )
         return self._experiment.sleeping_node(device, partial(Sleeper, config))
 
@@ -121,7 +121,7 @@ class _Planner:
         logs = {
             name: OriginConfig(
                 feed.max_age_s,
-                self._log_bytes,
+                self._experiment.queue_bytes(source_of(name)),
                 durable_log=options.durable_log or name != device,
                 timings=timings,
                 head_max_age_s=feed.head_max_age_s,

@@ -38,8 +38,7 @@ class CachingOptions(Options, frozen=True):
     """Whether a birdhouse writes its log to disk, so that a restart loses nothing. That costs a commit for
     each observation."""
     log_bytes: PositiveInt | None = None
-    """Payload bytes in a birdhouse's log; the oldest are evicted first. Default: 4 MB, or 16 MB with `large`
-    and 32 MB with `huge` pictures. It also limits a sleeper's queue, and its log on each mirror."""
+    """Overrides `device.queue_bytes` for caching: a birdhouse's log, or a sleeper's queue and mirrors."""
     ack_timeout_s: Positive | None = None
     """Initial retransmission timeout. The timeouts for failover are multiples of it.
     Default: from the slowest round trip to a parent, the window and the devices that share a channel."""
