@@ -10,6 +10,7 @@ shows. ``pytest --seeds 1000`` tries more (``make soak`` does), ``--first-seed 4
 and a failing seed prints the command that replays it. Hypothesis tests get the same number of examples.
 ``make test`` runs the first seed of each sweep, and ``make test-full`` the others too.
 A test that takes minutes has ``sweep(1, cost=50)``, and tries one seed for every 50 of ``--seeds``.
+With ``sweep(0)`` it runs only under ``--seeds``.
 
 A test that fails leaves no process, and no test depends on the signals that pytest inherited (`processes`).
 """
@@ -84,7 +85,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
         base = metafunc.config.stash[FRESH]
         seeds += range(base, base + sweep.kwargs.get("fresh", 0))
     extra = [pytest.param(seed, marks=pytest.mark.slow) for seed in seeds[1:]]
-    metafunc.parametrize("seed", [seeds[0], *extra], ids=lambda seed: f"seed {seed}")
+    metafunc.parametrize("seed", [*seeds[:1], *extra], ids=lambda seed: f"seed {seed}")
 
 
 @pytest.hookimpl(wrapper=True)

@@ -400,5 +400,5 @@ def main_limit(runs: Iterable[RunRow]) -> str:
 def _sampling(runs: Sequence[RunRow]) -> dict[str, Any]:
     return {
         "exact": all(run.exact for run in runs),
-        "victims": [tuple(sorted(run.killed or ())) for run in runs],
+        "victims": [tuple(run.killed or ()) for run in runs],
     }

@@ -5,9 +5,10 @@ A fault with `count` normally draws its victims from the seed, so a few seeds ma
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
-from itertools import islice
-from math import comb
+from itertools import cycle, islice, permutations
+from math import comb, perm
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -42,16 +43,30 @@ def with_victims(spec: Spec, topology: Topology, seeds: Sequence[int]) -> Iterat
     pool = candidates(topology) if patterns is None else topology.devices(patterns, "fault.devices")
     if count > len(pool):
         raise InputError(f"cannot pick {count} of {len(pool)} devices", key="fault", hint="lower `count`")
-    exact = len(picking) == 1 and comb(len(pool), count) <= len(seeds)
-    for seed, chosen in zip(seeds, failure_sets(topology, count, len(seeds), spec.seed, pool), strict=True):
-        order = iter(seeded(seed, "victim-order").sample(chosen.victims, count))
+    if len(picking) > 1 and perm(len(pool), count) <= len(seeds):
+        chosen = _every_order(pool, count, len(seeds))
+    else:
+        exact = len(picking) == 1 and comb(len(pool), count) <= len(seeds)
+        sets = failure_sets(topology, count, len(seeds), spec.seed, pool)
+        chosen = [Victims(each.victims, each.weight, exact) for each in sets]
+    for seed, victims in zip(seeds, chosen, strict=True):
+        order = iter(victims.devices)
+        if not victims.exact:
+            order = iter(seeded(seed, "victim-order").sample(victims.devices, count))
         faults = tuple(
             replace(fault, devices=tuple(islice(order, fault.count)), count=None)
             if fault in picking
             else fault
             for fault in spec.fault
         )
-        yield replace(spec, fault=faults), Victims(chosen.victims, chosen.weight, exact)
+        yield replace(spec, fault=faults), victims
+
+
+def _every_order(pool: Sequence[str], count: int, runs: int) -> list[Victims]:
+    """With several faults, it matters who fails first. Each order gets the same total weight."""
+    orders = list(islice(cycle(permutations(pool, count)), runs))
+    repeats = Counter(orders)
+    return [Victims(order, runs / len(repeats) / repeats[order], exact=True) for order in orders]
 
 
 def _picks_devices(fault: FaultSettings) -> bool:

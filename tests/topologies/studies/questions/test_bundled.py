@@ -7,6 +7,7 @@ import pytest
 from pytest import approx  # noqa: PT013
 
 import birdhouse
+from tests.topologies.studies.questions.lessons import assert_lesson
 from tools.make_course import PAGE, picture_of, with_answer
 from topologies.studies.questions import bundled
 from topologies.studies.questions.plan import AS_WRITTEN
@@ -105,8 +106,9 @@ def storage_media(means):
     """Two or three cards of three die within eight years. A write waits for one commit."""
     dead = 1 - exp(-8 / 10)
     stopped = comb(3, 2) * dead**2 * (1 - dead) + dead**3
-    assert column(means, "client_availability")["sd-card"] == approx(1 - stopped, abs=2 * (0.25 / 12) ** 0.5)
-    write_s = column(means, "client_write_p50_s", "new disks")
+    available = column(means, "client_availability", "eight years without a replacement")
+    assert available["sd-card"] == approx(1 - stopped, abs=2 * (0.25 / 24) ** 0.5)
+    write_s = column(means, "client_write_p50_s")
     assert write_s["hdd"] - write_s["ssd"] == approx(0.0083 - 0.0016, abs=0.0002)
 
 
@@ -135,13 +137,13 @@ def test_the_answer(name, tmp_path):
     assert with_answer(page, name, answer) == page, f"python -m tools.make_course {name}"
     assert texts(answer.picture) == texts(picture_of(name))
     assert len(answer.text(with_table=False).split()) <= 150  # with the question and its setting
-    assert "Broken" not in dict(answer.lines)
+    assert_lesson(name, answer)
     globals()[name.replace("-", "_")](answer.means)
 
 
 def test_a_cascade_counts_machines_that_come_back(tmp_path):
     settings = {"cascade.0.for_s": 10, "architectures": ["star"]}
-    answer = birdhouse.question("cascade", settings=settings, cases=[], out=tmp_path)
+    answer = birdhouse.question("cascade", settings=settings, seeds=3, cases=[], out=tmp_path)
     assert answer.lines[0][1].startswith("No")
 
 

@@ -1,7 +1,7 @@
 """A `[question]` table becomes the right runs, also on another network."""
 
 import shlex
-from itertools import combinations
+from itertools import combinations, permutations
 
 import pytest
 
@@ -162,10 +162,14 @@ def test_what_a_case_changes_is_said_with_the_values_of_this_network():
 def test_every_choice_meets_every_pair_of_hosts():
     cases = ["two crashes at once", "two crashes, 3 s apart"]
     plan = plan_question(questions.file_of("replication"), cases=cases)
-    pairs = list(combinations([f"store{n}" for n in range(1, 6)], 2))
-    for indexes in (each for case in cases for each in plan.cells[case].values()):
-        hit = [sorted(name for fault in plan.runs[n].spec.fault for name in fault.devices) for n in indexes]
-        assert list(map(tuple, hit)) == pairs
+    hosts = [f"store{n}" for n in range(1, 6)]
+    expected = [2 * list(combinations(hosts, 2)), list(permutations(hosts, 2))]
+    for case, pairs in zip(cases, expected, strict=True):
+        for indexes in plan.cells[case].values():
+            hit = [
+                tuple(name for fault in plan.runs[n].spec.fault for name in fault.devices) for n in indexes
+            ]
+            assert hit == pairs
 
 
 def test_the_hub_counts_as_one_machine_of_nine_even_with_two_seeds(tmp_path):

@@ -1,0 +1,80 @@
+"""What each bundled question teaches, without the numbers that depend on the seeds and the duration."""
+
+from fnmatch import fnmatchcase
+
+from topologies.studies.questions.plan import AS_WRITTEN
+
+HEADINGS = ("Answer", "Answer flips", "Changes", "Same answer", "Undecided", "Caution", "Broken")
+
+LESSONS = {
+    "connect": [
+        "Answer: The best is caching.",
+        "Answer flips: With half of the frames lost: the best is gossip.",
+    ],
+    "one-failure": [
+        "Answer: The on-time rate falls from 100 % to * for star, * for caching*gossip",
+        "Changes: With route repair in 1 s: the on-time rate rises to * for star",
+    ],
+    "many-failures": ["Answer: *14.5 s: the on-time rate among survivors falls to * for star"],
+    "cascade": [
+        "Answer: No.",
+        "Answer flips: With relays that bear ten times their load: yes.",
+        "Same answer: With route repair in 14.5 s.",
+    ],
+    "unpredictable": ["Answer: The on-time rate falls from 100 % to * for star"],
+    "long-after": ["Answer: The on-time rate falls from 100 % to * for star, * for caching*gossip"],
+    "order": [
+        "Answer: For each sensor? Yes for star; no for caching and gossip.*Across devices? No.",
+        "Answer flips: With links without loss or jitter: For each sensor? Yes for caching and gossip.",
+    ],
+    "correctness": [
+        "Answer: *unaltered? Yes.*ended? Yes for star, caching and gossip; no for unconfirmed.",
+        "Answer flips: With one disk instead of replicas: *unaltered? No for star and unconfirmed.",
+    ],
+    "propagation": ["Answer: *rate is 0 % for leader*ten writes a second: the stale read rate rises"],
+    "replication": [
+        "Answer: A draw between primary-backup, paxos and sharded.",
+        "Answer flips: With two crashes, 3 s apart: the best is primary-backup.",
+        "Same answer: With two crashes at once.",
+    ],
+    "elasticity": ["Answer: Yes.", "Answer flips: With all calls on one key: no."],
+    "bottleneck": [
+        "Answer: The processor of store? (leader of g1)",
+        "Answer flips: With all keys equally popular: for 6-hosts, 2 processors",
+        "Answer flips: *one slow machine: *for 12-hosts, the processor of the sink",
+    ],
+    "placement": [
+        "Answer: The best is shards.",
+        "Answer flips: With two hosts destroyed: the best is everywhere.",
+    ],
+    "storage-media": [
+        "Answer: The best is sd-card",
+        "Answer flips: With eight years without a replacement: *ssd",  # hdd may be too close to tell
+        "Answer flips: With new disks, and hosts 50 ms apart: the best is hdd.",
+    ],
+    "aggregation": [
+        "Answer: The best is on-the-way.",
+        "Answer flips: With one reading in each 5 s: the best is MapReduce.",
+        "Answer flips: *in each window of the job: the best is raw.",
+    ],
+    "roaming": ["Answer: Yes.", "Answer flips: With a radio that needs 6 s to be steered: no."],
+}
+"""How each concluding line of the answer starts, as a shell pattern."""
+STAR_SUFFERS_MOST = {
+    "one-failure": "scheduled_ratio",
+    "many-failures": "survivors_delivery_ratio",
+    "unpredictable": "scheduled_ratio",
+    "long-after": "scheduled_ratio",
+}
+"""The effects whose lesson lies in the order of the numbers, each with its figure."""
+
+
+def assert_lesson(name, answer):
+    lines = [f"{heading}: {text}" for heading, text in answer.lines if heading in HEADINGS]
+    assert len(lines) == len(LESSONS[name]), answer.text()
+    for line, pattern in zip(lines, LESSONS[name], strict=True):
+        assert fnmatchcase(line, f"{pattern}*"), answer.text()
+        assert "may be chance" not in line
+    if name in STAR_SUFFERS_MOST:
+        rates = {choice: means[STAR_SUFFERS_MOST[name]] for choice, means in answer.means[AS_WRITTEN].items()}
+        assert rates["star"] < min(rates["caching"], rates["gossip"])
