@@ -116,8 +116,8 @@ def compare(
         bool,
         typer.Option(
             "--robust",
-            help="Test whether the winner depends on an assumption that you did not set: fade length, "
-            "route repair time or channel sharing. Simulates 5 seeds per case unless --seeds is 2 or more.",
+            help="Test whether the winner depends on an assumption that you did not set, such as "
+            "frame loss or route repair time. Simulates 5 seeds per case unless --seeds is 2 or more.",
         ),
     ] = False,
 ) -> None:

@@ -21,6 +21,8 @@ from underlay.radio.access_rules import STANDARDS, Access, Spreading
 _APPLIES_TO = {
     "capture_db": ("aloha", "csma"),
     "retries": ("csma",),
+    "deaf_backoff": ("csma",),
+    "sends_all_fragments": ("csma",),
     "spreading_factors": ("aloha",),
     "class_a": ("aloha",),
     "frequencies": ("aloha",),
@@ -56,6 +58,8 @@ def with_access(channel: Channel, settings: ChannelSettings, names: Roles, key: 
         spreading_factor=profile.spreading_factor,
         spreading=_spreading(channel, settings, profile, names, f"{key}.spreading_factors"),
         class_a=class_a,
+        deaf_backoff=bool(settings.deaf_backoff),
+        sends_all_fragments=bool(settings.sends_all_fragments),
         frequencies=frequencies if isinstance(frequencies, int) else REGIONS[frequencies].frequencies,
     )
     spec = _without_access_delay(channel.spec, settings, profile) if csma else channel.spec

@@ -109,6 +109,10 @@ class ChannelSettings(LinkSettings, frozen=True, kw_only=True):
     retries: Annotated[int, msgspec.Meta(ge=0, le=255)] | None = None
     """How often `csma` resends an unacknowledged frame. With 0 there are no acknowledgements.
     It also applies to private links whose delivery ratio or signal was measured."""
+    deaf_backoff: bool | None = None
+    """Whether a `csma` radio receives nothing while it backs off, as an AT86RF2xx with hardware CSMA."""
+    sends_all_fragments: bool | None = None
+    """Whether `csma` sends the rest of a packet after it has given up on a fragment. By default it stops."""
     spreading_factors: dict[str, Annotated[int, msgspec.Meta(ge=7, le=12)]] | None = None
     """LoRa devices that use a lower spreading factor than the profile, such as `{ "cam1*" = 7 }`."""
     class_a: Globs | None = None

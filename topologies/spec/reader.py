@@ -100,7 +100,7 @@ def parse_spec(
         is_old = file is not None and has_old_format(raw) and is_stored(Path(file))
         file_seed = raw.get("seed", Spec().seed)
         for key, value in overrides:
-            put(raw, key, value)
+            put(raw, key, deepcopy(value))  # A later override must not change the caller's table.
         declare(raw)
         move_options(raw, Spec.__struct_fields__)
         try:

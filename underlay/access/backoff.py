@@ -56,7 +56,7 @@ class UnslottedCsma:
         return False
 
     def on_carrier(self, frame: Transmission) -> None:
-        """The radio does not listen during its back-off."""
+        """A carrier does not pause the back-off."""
 
     def _is_clear(self, device: str, now_s: float) -> bool:
         """An acknowledgement that the device is about to send also makes the medium busy."""

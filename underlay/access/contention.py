@@ -99,6 +99,8 @@ class ContendedChannel(ChannelBase):
         self._class_a = frozenset(channel.access.class_a)
         self._end_devices = frozenset(channel.end_devices)
         self._frequencies = channel.access.frequencies
+        self._deaf_backoff = channel.access.deaf_backoff
+        self._sends_all_fragments = channel.access.sends_all_fragments
         measured = channel.measured
         self._air = MeasuredAir(channel.access, measured) if measured else Air(channel.access, coverage)
         self._backoff = backoff_of(self._csma, self._air)
@@ -307,9 +309,11 @@ class ContendedChannel(ChannelBase):
         began_s, before_s, more = self._events.now, packet.airtime_s, False
         station.sending = True
         try:
-            if (yield from self._send_fragment(station, packet, packet.fragments_sent)):
+            sent = yield from self._send_fragment(station, packet, packet.fragments_sent)
+            is_last = packet.fragments_sent + 1 == packet.fragments
+            if sent or (self._sends_all_fragments and not is_last):
                 packet.fragments_sent += 1
-                more = packet.fragments_sent < packet.fragments
+                more = not is_last
             else:
                 self._tallies[station.name].abandoned += self._is_abandoned(station, packet)
                 packet.missed = dict.fromkeys(packet.hearers, LOST) | packet.missed
@@ -353,7 +357,8 @@ class ContendedChannel(ChannelBase):
             packet.airtime_s += frame.end_s - frame.start_s
             if target is not None and target in self._class_a:  # It does not send while it receives.
                 self._stations[target].ready_s = max(self._stations[target].ready_s, frame.end_s)
-            failed = deaf | (yield from self._transmit(frame, awake, random, self._sleepers.asleep))
+            failed = deaf | self._backing_off(awake)
+            failed |= yield from self._transmit(frame, awake, random, self._sleepers.asleep)
             if station.name in self._class_a and packet.factor:
                 self._open_windows(station, packet.factor, [each for each in awake if each not in failed])
             if COLLIDED in failed.values():
@@ -371,6 +376,12 @@ class ContendedChannel(ChannelBase):
                 yield max(self._events.now, frame.end_s + csma.ack_timeout_s)
         packet.missed |= missing
         return sent
+
+    def _backing_off(self, hearers: list[str]) -> dict[str, float]:
+        """The fates at the hearers that miss a frame which begins now, because they are trying to send."""
+        if not self._deaf_backoff:
+            return {}
+        return {hearer: COLLIDED for hearer in hearers if self._stations[hearer].sending}
 
     def _unheard(self, class_a_device: str) -> float:
         """The fate of a broadcast at that device."""

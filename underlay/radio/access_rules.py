@@ -113,6 +113,10 @@ class Access(msgspec.Struct, frozen=True, kw_only=True):
     """The LoRaWAN devices that receive only in the windows after they have sent."""
     frequencies: int = 1
     """Each frame uses one of them at random. Receivers listen on all."""
+    deaf_backoff: bool = False
+    """Whether a radio misses the frames that begin while it backs off or waits for an acknowledgement."""
+    sends_all_fragments: bool = False
+    """Whether a sender goes on with a packet after it has given up on one of its fragments."""
 
 
 def windows_closed_s(factor: int) -> float:

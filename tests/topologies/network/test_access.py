@@ -46,6 +46,10 @@ def run(path, *, report=False):
         (f'{LORA}, access = "queue"', None),
         ('shared = true, profile = "ble"', None),
         ('shared = true, profile = "802.15.4"', Access(csma=STANDARDS["802.15.4"], capture_db=3)),
+        (
+            'shared = true, profile = "802.15.4", deaf_backoff = true, sends_all_fragments = true',
+            Access(csma=STANDARDS["802.15.4"], capture_db=3, deaf_backoff=True, sends_all_fragments=True),
+        ),
         ('shared = true, profile = "wifi-good"', Access(csma=STANDARDS["802.11a"], capture_db=5)),
     ],
 )
@@ -59,6 +63,7 @@ def test_profiles_name_their_access(radio, access):
         ('access = "aloha"', "only to a channel"),
         (f'{LORA}, access = "tdma"', "tdma"),
         (f"{LORA}, retries = 2", "has no effect"),
+        (f"{LORA}, deaf_backoff = true", "deaf_backoff"),
         (f"{LORA}, capture_db = 0", "capture_db"),
         (f"{LORA}, spreading_factors = {{ cam1 = 12 }}", "highest spreading factor"),
         (f"{LORA}, spreading_factors = {{ sink = 7 }}", "no member"),

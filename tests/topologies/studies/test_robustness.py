@@ -40,6 +40,15 @@ YARD = {
             YARD, [{}, {"links.radio.burst_frames": 2}], {LOSS, REPAIR, SHARED}, id="one variant sets it"
         ),
         pytest.param(YARD, [{"links.radio.loss_ratio": 0}], {REPAIR, SHARED}, id="no loss"),
+        pytest.param(
+            YARD, [{SHARED: True, "links.radio.common.loss_ratio": 0.001}], {FADE, REPAIR}, id="common loss"
+        ),
+        pytest.param(
+            YARD,
+            [{"links.radio": {"profile": "802.15.4", "shared": True, "deaf_backoff": False}}],
+            {LOSS, FADE, REPAIR, "links.radio.sends_all_fragments"},
+            id="an 802.15.4 channel",
+        ),
         pytest.param(YARD, [{"links.radio.loss_ratio": 0.002}], {FADE, REPAIR, SHARED}, id="the loss is set"),
         pytest.param(YARD, [{}, {LOSS: {"wifi-good": 0.1}}], {FADE, REPAIR, SHARED}, id="the loss is swept"),
         pytest.param(

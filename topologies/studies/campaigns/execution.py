@@ -89,8 +89,8 @@ def campaign(
         design = _design(given(spec, architectures), values, fabric, seeds)
         design = replace(design, seed=seed, kill=kill)
         if out is not None and is_campaign(Path(out)):
-            begun = read_design(Path(out))
-            design = replace(design, old_links=begun.old_links, old_loss_and_tcp=begun.old_loss_and_tcp)
+            earlier = read_design(Path(out))
+            design = replace(design, old_links=earlier.old_links, old_loss_and_tcp=earlier.old_loss_and_tcp)
     elif architectures or settings or any(each is not None for each in (fabric, seed, kill, out)):
         hint = "only --seeds can change; name a spec to start a new campaign"
         raise InputError("a resumed campaign cannot change its runs", file=spec, hint=hint)

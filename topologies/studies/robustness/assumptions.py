@@ -30,6 +30,7 @@ _LOSS_KEY = "profile_loss"
 _HIGH_LOSS_MIN = 0.01
 """Three times a loss of 0.01 % would test nothing."""
 _REPAIR_KEY = "route_convergence_s"
+_STACK_KEYS = ("deaf_backoff", "sends_all_fragments")
 _CHANGE_ROUTES = (Crash, LinkDown, OneWayCut, Partition)
 
 
@@ -79,6 +80,7 @@ def open_assumptions(
         Assumption("fade length", [case for case in fades if case.overrides]),
         Assumption("route repair time", _REPAIRS if reroutes else []),
         Assumption("channel sharing", [Alternative("a shared radio channel", shared)] if shared else []),
+        Assumption("radio stack", _stack_cases(specs)),
     ]
     return [each for each in found if each.cases]
 
@@ -99,6 +101,14 @@ def _loss_cases(variants: Sequence[_Variant]) -> list[Alternative]:
         Alternative("less frame loss", {_LOSS_KEY: decided | less}),
         Alternative("more frame loss", {_LOSS_KEY: decided | more}),
     ]
+
+
+def _stack_cases(variants: Sequence[_Variant]) -> list[Alternative]:
+    """The keys are an error without CSMA, so they must be open in every variant."""
+    keys = set.intersection(*(set(variant.stack_keys()) for variant in variants))
+    if not keys:
+        return []
+    return [Alternative("IoT-LAB's radio stack", dict.fromkeys(sorted(keys), True), "RIOT, measured")]
 
 
 class _Variant:
@@ -139,6 +149,8 @@ class _Variant:
         """The profiles whose assumed loss applies to some hop."""
         network = self._topology.network
         used = {link.profile for link in network.links} | {channel.profile for channel in network.channels}
+        # A channel's loss may not fall below the common part that the user set.
+        used -= {channel.profile for channel in network.channels if channel.common}
         for name in sorted(used - {"custom", *self.profile_loss}):
             if link_profile(name).loss_ratio and self._changes_loss(_LOSS_KEY, self.profile_loss | {name: 1}):
                 yield name
@@ -157,6 +169,16 @@ class _Variant:
         for kind in self._classes:
             if shareable_profile([link for link in links if class_of(link, self._topology) == kind]):
                 yield f"links.{kind}.shared"
+
+    def stack_keys(self) -> Iterator[str]:
+        """The unset keys of the channels that use the CSMA of 802.15.4."""
+        explicit = {table.name: f"channel.{n}" for n, table in enumerate(self._spec.channel)}
+        for channel in self._topology.network.channels:
+            if channel.access and channel.access.csma and not channel.access.csma.freezes:
+                name = explicit.get(channel.name, f"links.{channel.name}")
+                yield from (
+                    f"{name}.{key}" for key in _STACK_KEYS if getattr(self._tables[name], key) is None
+                )
 
     def reroutes(self) -> bool:
         """Whether routes can change during a run."""
