@@ -74,3 +74,9 @@ def test_on_demand_survives_losses_and_a_crash_on_the_way(seed, shared):
     times = {"deadline_s": 120, "duration_s": 150}
     run = GossipRun(camera("grid", 5, radio, gossip=ON_DEMAND, fault=[crash], seed=seed, **times))
     assert run.delivered == dict.fromkeys(run.made_s, 1)
+
+
+def test_a_sleeper_stays_awake_while_a_duty_cycle_stretches_its_chunks():
+    radio = {"profile": "lorawan-sf7", "loss_ratio": 0.02}
+    run = GossipRun(camera("star", 1, radio, 4000, 4000, device=[{"devices": "cam1", "sleep": True}]))
+    assert len(run.on_time) == len(run.made_s)
