@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from math import inf
 
 from edge.sensor import SensorConfig
 from edge.sleep import SleepConfig
 from topologies.network.topology import Topology
+from topologies.planning.airtime import HEADER_BYTES, observation_bytes
 from topologies.planning.pace import PACKET_BYTES, Pace, paces
 from underlay.errors import unknown
-from underlay.network import Device
+from underlay.link import LinkSpec
+from underlay.network import Device, Network
 
 TIMEOUT_S = 10.0
 """An assumption. It leaves time for three retransmissions of TCP's SYN, or two of CoAP."""
 _TIMEOUT_ROUND_TRIPS = 8
+_TIMEOUT_PACKETS, _PACKET_BYTES_MAX = 3, 1100
 _BACKOFF_INTERVALS, _BACKOFF_TIMEOUTS = 4, 10
 
 
@@ -27,20 +31,26 @@ def sleep_configs(
         return {}
     kinds = sorted({sensor.kind for sensors in sources.values() for sensor in sensors})
     pace = paces(topology.network, sleepers, topology.sinks)
-    found = {name: _config(device, sources.get(name, ()), pace[name]) for name, device in sleepers.items()}
+    media = _media(topology.network)
+    found = {
+        name: _config(device, sources.get(name, ()), pace[name], media[name])
+        for name, device in sleepers.items()
+    }
     for kind in (kind for config in found.values() for kind in config.wake_on):
         if kind not in kinds:
             raise unknown("sensor kind", kind, kinds, "device.sleep.wake_on")
     return found
 
 
-def _config(device: Device, sensors: Sequence[SensorConfig], pace: Pace) -> SleepConfig:
+def _config(
+    device: Device, sensors: Sequence[SensorConfig], pace: Pace, media: Sequence[LinkSpec]
+) -> SleepConfig:
     sleep = device.sleep
     assert sleep is not None
     period_s = 1 / sum(1 / sensor.period_s for sensor in sensors) if sensors else inf
     batch = sleep.batch or (inf if sleep.interval_s else 1)
     usual_s = min(batch * period_s, sleep.interval_s or inf)
-    timeout_s = sleep.timeout_s or max(TIMEOUT_S, _TIMEOUT_ROUND_TRIPS * pace.round_trip_s)
+    timeout_s = sleep.timeout_s or _default_timeout_s(sensors, pace, media)
     return SleepConfig(
         batch=batch,
         interval_s=sleep.interval_s,
@@ -53,3 +63,27 @@ def _config(device: Device, sensors: Sequence[SensorConfig], pace: Pace) -> Slee
         period_s=period_s,
         stop_s=max((sensor.stop_s for sensor in sensors), default=inf),
     )
+
+
+def _default_timeout_s(sensors: Sequence[SensorConfig], pace: Pace, media: Sequence[LinkSpec]) -> float:
+    """Long enough for a few attempts at the first packet.
+
+    No peer can answer before it has a whole packet. A duty cycle puts minutes of silence between the
+    frames of a large one, so a device that only allowed for round trips would give up in every wake-up.
+    """
+    size_bytes = min(HEADER_BYTES + max(map(observation_bytes, sensors), default=0), _PACKET_BYTES_MAX)
+    fragmenting = [spec for spec in media if spec.fragments(size_bytes) > 1]
+    packet_s = max((spec.airtime_s(size_bytes) / spec.duty_cycle_ratio for spec in fragmenting), default=0.0)
+    return max(TIMEOUT_S, _TIMEOUT_ROUND_TRIPS * pace.round_trip_s, _TIMEOUT_PACKETS * packet_s)
+
+
+def _media(network: Network) -> dict[str, list[LinkSpec]]:
+    """The links and channels on which each device sends."""
+    media = defaultdict[str, list[LinkSpec]](list)
+    for link in network.links:
+        media[link.a].append(link.forward)
+        media[link.b].append(link.backward)
+    for channel in network.channels:
+        for member in channel.members:
+            media[member].append(channel.spec)
+    return media
