@@ -19,6 +19,7 @@ from edge.caching.log import Entry
 from edge.caching.timing import Timings
 from edge.coap.messages import CHANGED, ENDPOINT, Acknowledged, Answered, Cancel, Failed, Post
 from underlay.node import Context
+from underlay.retry import RetryPolicy, jittered
 
 ANNOUNCE = ".new"
 """An announcement is a POST to `/.new/<feed>`, with an `Entry` that has no observation."""
@@ -35,13 +36,12 @@ class AnnouncerConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     deadline_s: float
 
 
-def retry_pause_s(overdue_s: float, shortest_s: float, longest_s: float) -> float:
-    """Retries are frequent while the newest entry can meet its deadline. After that, the pauses double.
+def retry_pause_s(ctx: Context, policy: RetryPolicy, overdue_s: float) -> float:
+    """Retries are frequent while the newest entry can meet its deadline.
 
-    >>> [retry_pause_s(overdue_s, 2, 30) for overdue_s in (-20, 8, 500)]
-    [2, 8, 30]
+    After that, each pause is as long as the entry is overdue, so the pauses double.
     """
-    return max(shortest_s, min(overdue_s, longest_s))
+    return jittered(policy.backed_off_s(overdue_s, failures=0), ctx.rng)
 
 
 @dataclass(slots=True)
@@ -96,8 +96,9 @@ class Announcer:
         state.token = 0
         if isinstance(message, Failed) or message.representation.code != CHANGED:
             overdue_s = ctx.now - state.logged_s - config.deadline_s
-            shortest_s = config.retry_s if isinstance(message, Failed) else max(config.retry_s, leg.probe_s)
-            ctx.set_timer(("announce", *key), retry_pause_s(overdue_s, shortest_s, config.deadline_s))
+            leg_s = leg.tuning.ack_timeout_s if isinstance(message, Failed) else leg.probe_s
+            policy = RetryPolicy(floor_s=max(config.retry_s, leg_s), ceiling_s=config.deadline_s)
+            ctx.set_timer(("announce", *key), retry_pause_s(ctx, policy, overdue_s))
         elif state.head.position != state.sent_position:
             ctx.set_timer(("announce", *key), config.delays_s[feed])
         else:

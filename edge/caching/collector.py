@@ -37,6 +37,7 @@ from edge.intervals import GAPS_MAX, Intervals
 from edge.observation import Observation
 from edge.sink import UNREADABLE, Busy
 from underlay.node import Context
+from underlay.retry import RetryPolicy
 from underlay.trace import Malformed
 
 PENDING_MAX, PENDING_BYTES_MAX = 64, 100_000
@@ -275,9 +276,12 @@ class Collector:
     def _retry_later(self, ctx: Context, source: str) -> None:
         config, progress = self._config, self._progress[source]
         progress.retrying = True
-        overdue_s = ctx.now - progress.news_s - config.deadline_s
-        pause_s = retry_pause_s(overdue_s, config.retry_s, config.announced.get(source, 0.0))
-        ctx.set_timer(("follow", source), pause_s)
+        floor_s = max(config.retry_s, self._timings.of_source(source).tuning.ack_timeout_s)
+        policy = RetryPolicy(floor_s=floor_s, ceiling_s=config.announced.get(source, floor_s))
+        overdue_s = 0.0  # Without announcements, there may always be an entry that can still be on time.
+        if source in config.announced:
+            overdue_s = ctx.now - progress.news_s - config.deadline_s
+        ctx.set_timer(("follow", source), retry_pause_s(ctx, policy, overdue_s))
 
     def _on_entry(self, ctx: Context, source: str, entry: Entry, position: int | None = None) -> None:
         """Process an entry (the head if `position` is None). Raises msgspec.DecodeError."""

@@ -30,6 +30,7 @@ from edge.coap.messages import (
     Tuning,
     code_text,
 )
+from edge.coap.packets import BLOCK_BYTES
 from edge.device_queue import QUEUE_BYTES
 from edge.events import Evicted, OriginServed
 from edge.observation import Observation
@@ -55,6 +56,7 @@ class OriginConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Replaces `tuning` with that of each client's leg."""
     head_max_age_s: int | None = None
     """Freshness lifetime of `/log`. Default: the shortest of `max_age_s`."""
+    part_bytes: int = BLOCK_BYTES
 
 
 class Committed(Message, frozen=True, array_like=True, tag=2):
@@ -142,7 +144,8 @@ class Origin:
                     return Representation(CONTENT, entry.encode(), etag, ENTRY_MAX_AGE_S, OCTET_STREAM)
             case ("log", text, number) if all(each.isascii() and each.isdecimal() for each in (text, number)):
                 entry = self._log.at(int(text))
-                if entry and entry.observation and (part := part_of(entry, int(number))):
+                part_bytes = self._config.part_bytes
+                if entry and entry.observation and (part := part_of(entry, int(number), part_bytes)):
                     # Not the position, so that parts of two entries are never joined even if one is reused.
                     etag = _etag(entry.observation.id.sequence + 1)
                     return Representation(CONTENT, part, etag, ENTRY_MAX_AGE_S, OCTET_STREAM)

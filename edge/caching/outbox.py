@@ -36,9 +36,10 @@ class Transfer:
 class Outbox:
     """A `DeviceQueue` of transfers. A crash loses them, unless `durable`."""
 
-    def __init__(self, bytes_max: int, durable: bool) -> None:
+    def __init__(self, bytes_max: int, durable: bool, part_bytes: int) -> None:
         self._queue = DeviceQueue[Transfer](bytes_max)
         self._durable = durable
+        self._part_bytes = part_bytes
 
     def __len__(self) -> int:
         return len(self._queue)
@@ -83,7 +84,7 @@ class Outbox:
         self._queue.put_back(list(self._queue.in_flight))
 
     def _insert(self, observation: Observation, data: bytes) -> Queued[Transfer]:
-        push = Push(data)
+        push = Push(data, self._part_bytes)
         return self._queue.add(observation, Transfer(push), parts=push.blocks)
 
 

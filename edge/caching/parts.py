@@ -22,7 +22,8 @@ from edge.coap.messages import Path
 from edge.coap.packets import BLOCK_BYTES
 from edge.observation import PAYLOAD_BYTES_MAX, Observation
 
-PARTS_MAX = PAYLOAD_BYTES_MAX // BLOCK_BYTES
+PART_BYTES_MIN = 64
+PARTS_MAX = PAYLOAD_BYTES_MAX // PART_BYTES_MIN
 
 
 class _FirstPart(msgspec.Struct, frozen=True, array_like=True):
@@ -32,15 +33,15 @@ class _FirstPart(msgspec.Struct, frozen=True, array_like=True):
     parts: int
 
 
-def part_of(entry: Entry, number: int) -> bytes | None:
+def part_of(entry: Entry, number: int, part_bytes: int = BLOCK_BYTES) -> bytes | None:
     """The payload of a part, or None if the entry has fewer."""
     assert entry.observation is not None
     whole = entry.observation.payload
-    piece = whole[number * BLOCK_BYTES : (number + 1) * BLOCK_BYTES]
+    piece = whole[number * part_bytes : (number + 1) * part_bytes]
     if number:
         return piece or None
     beginning = msgspec.structs.replace(entry.observation, payload=piece)
-    parts = max(1, ceil(len(whole) / BLOCK_BYTES))
+    parts = max(1, ceil(len(whole) / part_bytes))
     return msgspec.msgpack.encode(_FirstPart(entry.position, entry.oldest, beginning, parts))
 
 

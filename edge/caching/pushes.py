@@ -13,13 +13,14 @@ from __future__ import annotations
 from hashlib import blake2b
 from math import ceil
 
+from edge.caching.parts import PART_BYTES_MIN
 from edge.coap.messages import Path
 from edge.coap.packets import BLOCK_BYTES
 from edge.observation import ENCODED_BYTES_MAX
 from underlay.support.bounded import BoundedMap
 
 PUSH = ".push"
-BLOCKS_MAX = ceil(ENCODED_BYTES_MAX / BLOCK_BYTES)
+BLOCKS_MAX = ceil(ENCODED_BYTES_MAX / PART_BYTES_MIN)
 _INCOMPLETE_MAX = 2
 """A device sends one large observation at a time, but a block of the one before may arrive late."""
 
@@ -31,15 +32,16 @@ def tag_of(body: bytes) -> str:
 class Push:
     """An encoded observation, divided into requests."""
 
-    def __init__(self, body: bytes) -> None:
-        self.blocks = ceil(len(body) / BLOCK_BYTES)
+    def __init__(self, body: bytes, part_bytes: int = BLOCK_BYTES) -> None:
+        self.blocks = ceil(len(body) / part_bytes)
+        self._part_bytes = part_bytes
         self._body = body
         self._tag = tag_of(body)
 
     def request(self, number: int) -> tuple[Path, bytes]:
         """The path and payload of a block."""
         path = (PUSH,) if self.blocks == 1 else (PUSH, self._tag, str(self.blocks), str(number))
-        return path, self._body[number * BLOCK_BYTES : (number + 1) * BLOCK_BYTES]
+        return path, self._body[number * self._part_bytes : (number + 1) * self._part_bytes]
 
 
 class Reassembly:
@@ -55,7 +57,7 @@ class Reassembly:
         if len(path) == 1:
             return payload
         tag, count, number = path[1], int(path[2]), int(path[3])
-        if not 0 <= number < count <= BLOCKS_MAX:
+        if not 0 <= number < count <= BLOCKS_MAX or (count - 1) * len(payload) > ENCODED_BYTES_MAX:
             raise ValueError(f"block {number} of {count} is out of range")
         blocks = self._incomplete.get((tag, count), {})
         self._incomplete.put((tag, count), blocks)

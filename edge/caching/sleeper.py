@@ -57,6 +57,7 @@ class SleeperConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The first pause after all mirrors have failed."""
     timeout_s: float = 10.0
     """When the duty cycle gives up. A second mirror should have its turn before that."""
+    part_bytes: int = BLOCK_BYTES
 
 
 class Sleeper(SleepingNode):
@@ -66,7 +67,7 @@ class Sleeper(SleepingNode):
 
     def __init__(self, config: SleeperConfig) -> None:
         self._config = config
-        self._outbox = Outbox(config.queue_bytes, config.durable_log)
+        self._outbox = Outbox(config.queue_bytes, config.durable_log, config.part_bytes)
         self._in_flight: dict[int, tuple[Queued[Transfer], int]] = {}
         """By token: the observation and the number of its block."""
         self._sending = self._answered = False
@@ -85,7 +86,7 @@ class Sleeper(SleepingNode):
         yield Holding(self._outbox.ids())
 
     def backlog(self) -> Backlog:
-        in_flight_bytes = len(self._in_flight) * BLOCK_BYTES if self._answered else 0
+        in_flight_bytes = len(self._in_flight) * self._config.part_bytes if self._answered else 0
         return Backlog(len(self._outbox), self._progress, in_flight_bytes)
 
     def on_wake(self, ctx: Context) -> None:

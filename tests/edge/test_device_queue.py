@@ -148,7 +148,7 @@ def test_the_star_continues_a_released_durable_queue():
 def test_caching_continues_a_released_durable_queue():
     ctx = SimpleNamespace(store=OrderedMap(), when_durable=lambda _: None)
     ctx.store.put(b"queued:\0\0\0\0\0\0\0\x07", observation(0).encode())
-    outbox = caching.Outbox(100, durable=True)
+    outbox = caching.Outbox(100, durable=True, part_bytes=1024)
     outbox.open(ctx)
     outbox.add(ctx, observation(1))
     assert list(outbox.ids()) == ["cam:0", "cam:1"]

@@ -101,7 +101,13 @@ class _Planner:
         options, timeout_s = self._options, self._experiment.sleep[device].timeout_s
         queue_bytes = self._experiment.queue_bytes(device)
         config = SleeperConfig(
-            self._mirrors[device], timings, queue_bytes, options.durable_log, options.retry_s, timeout_s
+            self._mirrors[device],
+            timings,
+            queue_bytes,
+            options.durable_log,
+            options.retry_s,
+            timeout_s,
+            self._legs.part_bytes(device),
         )
         return self._experiment.sleeping_node(device, partial(Sleeper, config))
 
@@ -125,6 +131,7 @@ class _Planner:
                 durable_log=options.durable_log or name != device,
                 timings=timings,
                 head_max_age_s=feed.head_max_age_s,
+                part_bytes=self._legs.part_bytes(server_of(name)),
             )
             for name, feed in self._held[device].items()
         }

@@ -20,6 +20,10 @@ FRESH_RENEWALS = 20
 """Max-Age may span this many off periods or round trips. Otherwise renewals would use all of a duty cycle, or
 be open most of the time, during which a notification for the replaced registration is dropped.
 """
+RENEWAL_LOAD_RATIO = 0.25
+"""The share of a duty cycle that the renewals of all observers may use together. If they overload it, they
+time out and are repeated, and the network never recovers.
+"""
 FRESH_DEADLINE_RATIO = 0.25
 """On a quiet workload the cap may be this share of the deadline. The rest is for failover and the fetch."""
 SAVED_RENEWALS_MIN = 2
@@ -36,7 +40,7 @@ class Feed(NamedTuple):
     max_age_s: dict[str, int]
     """By kind of observation."""
     head_max_age_s: int | None = None
-    """Set if announcements let the head of the log stay fresh for longer."""
+    """Set if announcements or a duty cycle make the head of the log stay fresh for longer."""
     announce_after_s: float | None = None
     standby: bool = False
     """It is on a fallback mirror and usually empty, so the sinks wait for an announcement."""
@@ -65,8 +69,12 @@ def _feed(experiment: Experiment, options: CachingOptions, legs: Legs, name: str
     for sensor in sensors:
         age_s = options.max_age_s or ceil(min(fresh_s_max, FRESH_PERIODS * sensor.period_s))
         max_age_s[sensor.kind] = min(age_s, max_age_s.get(sensor.kind, age_s))
+    affordable_s = ceil(legs.renewal_round_s(server) / RENEWAL_LOAD_RATIO)
     may_announce = options.observe and not options.max_age_s and len(experiment.subscribers) == len(sinks)
     if not (scale and may_announce and scale.period_s > SAVED_RENEWALS_MIN * fresh_s_max):
-        return Feed(max_age_s)
+        if options.max_age_s or affordable_s <= min(max_age_s.values()):
+            return Feed(max_age_s)
+        return Feed(max_age_s, affordable_s)
     after_s = min(legs.between(sinks[0], server).probe_s, ANNOUNCE_DEADLINE_RATIO * scale.deadline_s)
-    return Feed(max_age_s, min(ceil(FRESH_PERIODS * scale.period_s), _MAX_AGE_S_MAX), after_s)
+    head_max_age_s = max(ceil(FRESH_PERIODS * scale.period_s), affordable_s)
+    return Feed(max_age_s, min(head_max_age_s, _MAX_AGE_S_MAX), after_s)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Container, Iterable, Sequence
-from functools import cached_property
+from functools import cached_property, lru_cache
 from itertools import pairwise
 from math import ceil
 from typing import NamedTuple
@@ -16,10 +16,11 @@ from edge.caching.feeds import server_of
 from edge.caching.timing import Timing
 from edge.coap.messages import Tuning
 from edge.coap.model import EMPTY_ACK_DELAY_S
+from edge.coap.packets import BLOCK_BYTES
 from edge.sensor import SensorConfig
 from topologies.planning.airtime import typical_bytes
 from topologies.planning.experiment import Experiment
-from topologies.planning.pace import receive_waits_s
+from topologies.planning.pace import paces, receive_waits_s
 from topologies.spec.architectures.caching import CachingOptions
 from underlay.link import LinkSpec
 from underlay.network import Channel
@@ -38,6 +39,9 @@ WINDOW_MAX = 32
 """A larger burst can overflow a socket's receive buffer."""
 FETCHED_WINDOWS = 4
 """A subscriber asks for this many windows of a birdhouse's parts at once, so that as many hops are busy."""
+PART_SIZES = (BLOCK_BYTES, 512, 256, 128)
+PART_COST_TOLERANCE = 1.1
+"""A larger part may cost this factor more airtime, because it needs fewer round trips."""
 _REQUEST_BYTES, _BLOCK_BYTES, _HEADER_BYTES = 100, 1150, 60
 _LOOPBACK = Timing(Tuning(ACK_TIMEOUT_S_MIN, nstart=WINDOW_MAX), fetches_max=WINDOW_MAX, in_parts=True)
 """For a subscriber that fetches from a mirror on its own device."""
@@ -52,6 +56,8 @@ class _Hop(NamedTuple):
     """On a channel, the time in which every other device in range sends one packet."""
     wait_s: float = 0.0
     """How long a request and its answer can wait for idle radios to listen."""
+    backlog_s: float = 0.0
+    """Under a duty cycle, how long a packet can wait behind those for the sender's other neighbours."""
 
 
 class Legs:
@@ -79,6 +85,12 @@ class Legs:
             wait_s = waits_s.get((link.a, link.name), 0.0) + waits_s.get((link.b, link.name), 0.0)
             self._hops[link.a, link.b] = _Hop(link.forward, link.backward, size_bytes, wait_s=wait_s)
             self._hops[link.b, link.a] = _Hop(link.backward, link.forward, size_bytes, wait_s=wait_s)
+        self._neighbours = Counter(a for (a, _), hop in self._hops.items() if hop.there.duty_cycle_ratio < 1)
+        """By device: the neighbours among which it divides its duty cycle."""
+        self._rounds_s: dict[str, float] = {}
+        if self._neighbours:
+            self._add_backlogs()
+            self._rounds_s = self._renewal_rounds_s(experiment)
         self._renewals_s = {self._subscribers[0]: 0.0}
         """By device, so that each hop towards the subscriber is looked at once."""
         self._by_hops: dict[tuple[_Hop, ...], Timing] = {}
@@ -122,6 +134,21 @@ class Legs:
                 slowest = known[path[a]] = _slowest((leg, slowest or leg))
         return known[device]
 
+    def part_bytes(self, source: str) -> int:
+        """The part size that suits the worst hop between `source` and any subscriber."""
+        if len(self._subscribers) > 1 or self._smallest_part_bytes == BLOCK_BYTES:
+            return self._smallest_part_bytes
+        route = pairwise(self._path(self._subscribers[0], source))
+        return self._part_bytes(self._hops[pair] for pair in route)
+
+    @cached_property
+    def _smallest_part_bytes(self) -> int:
+        return self._part_bytes(self._kinds)
+
+    def _part_bytes(self, hops: Iterable[_Hop]) -> int:
+        sizes = (hop_part_bytes(self._options, hop.there, hop.back) for hop in hops)
+        return min(sizes, default=BLOCK_BYTES)
+
     def renewal_s(self, source: str) -> float:
         """The longest off period or round trip of a hop between `source` and any subscriber."""
         if len(self._subscribers) > 1:
@@ -134,6 +161,28 @@ class Legs:
         for a, b in reversed(list(pairwise(route))):
             known[a] = max(known[b], _renewal_s(self._hops[a, b]))
         return known[source]
+
+    def renewal_round_s(self, source: str) -> float:
+        """How long a duty cycle on the routes from `source` needs to renew all observations once."""
+        return self._rounds_s.get(source, 0.0)
+
+    def _renewal_rounds_s(self, experiment: Experiment) -> dict[str, float]:
+        topology = experiment.topology
+        awake = [source for source in experiment.sources if source not in experiment.sleep]
+        turns_s = {name: pace.turn_s for name, pace in paces(topology.network, awake, topology.sinks).items()}
+        if len(self._subscribers) == len(topology.sinks):
+            return turns_s
+        # Every neighbour of a cache observes every log, and gets an empty ACK and a separate response.
+        packets = 2 * max(self._neighbours.values()) * len(awake)
+        return dict.fromkeys(awake, packets * max(_off_period_s(hop.there) for hop in self._kinds))
+
+    def _add_backlogs(self) -> None:
+        """Each neighbour can have a message and an ACK waiting, as far as the send queue holds them."""
+        for (a, b), hop in self._hops.items():
+            others = max(self._neighbours[a], self._neighbours[b], 1) - 1
+            packets = min(2 * others, hop.there.queue_bytes // _REQUEST_BYTES)
+            off_period_s = max(_off_period_s(hop.there), _off_period_s(hop.back))
+            self._hops[a, b] = hop._replace(backlog_s=packets * off_period_s)
 
     @cached_property
     def _kinds(self) -> Collection[_Hop]:
@@ -158,6 +207,7 @@ class Legs:
             avoid_s = max(AVOID_S_MIN, probe_s)
             # A request gets the time for all its repetitions.
             wait_s = WAIT_ACK_TIMEOUTS * tuning.ack_timeout_s * 2 ** max(0, tuning.max_retransmit - 3)
+            small_parts = self._smallest_part_bytes < BLOCK_BYTES
             self._by_hops[hops] = Timing(
                 tuning,
                 probe_s=probe_s,
@@ -165,7 +215,7 @@ class Legs:
                 return_s=2 * avoid_s,
                 patience_s=max(WAIT_S_MIN, wait_s),
                 fetches_max=self._options.fetches_max or FETCHED_WINDOWS * tuning.nstart,
-                in_parts=tuning.nstart > 1,
+                in_parts=tuning.nstart > 1 or small_parts or bool(self._options.part_bytes),
             )
         return self._by_hops[hops]
 
@@ -174,17 +224,20 @@ class Legs:
 
         A timeout that fires while a message still waits in a queue adds load where there is too much already.
         So it covers the round trip, the wait for a piggybacked response, the rest of the sender's window, and
-        on a shared channel the windows of the other devices in range.
+        on a shared channel the windows of the other devices in range. Under a duty cycle it also covers the
+        packets for the sender's other neighbours.
         """
         options, media = self._options, [spec for hop in hops for spec in (hop.there, hop.back)]
-        round_trip_s = sum(map(self._round_trip_s, hops))
-        block_s = _spacing_s(media, _BLOCK_BYTES)
+        block_bytes = _BLOCK_BYTES - BLOCK_BYTES + self._part_bytes(hops)
+        hops = [hop._replace(answer_bytes=min(hop.answer_bytes, block_bytes)) for hop in hops]
+        round_trip_s = sum(self._round_trip_s(hop, block_bytes) for hop in hops)
+        block_s = _spacing_s(media, block_bytes)
         in_flight = ceil(round_trip_s / block_s) if block_s else WINDOW_MAX
-        queued = min(each.queue_bytes for each in media) // (2 * _BLOCK_BYTES)
+        queued = min(each.queue_bytes for each in media) // (2 * block_bytes)
         window = options.window or max(1, min(in_flight, queued, WINDOW_MAX))
         contention_s = min(window * max(hop.turn_s for hop in hops), CONTENTION_S_MAX)
         queue_s = (window - 1) * _spacing_s(media, min(hop.answer_bytes for hop in hops)) + contention_s
-        queue_s += sum(hop.wait_s for hop in hops)
+        queue_s += sum(hop.wait_s + hop.backlog_s for hop in hops)
         return Tuning(
             options.ack_timeout_s or max(ACK_TIMEOUT_S_MIN, EMPTY_ACK_DELAY_S + 1.5 * round_trip_s + queue_s),
             max_retransmit=options.max_retransmit,
@@ -192,13 +245,13 @@ class Legs:
             nstart=window,
         )
 
-    def _round_trip_s(self, hop: _Hop) -> float:
+    def _round_trip_s(self, hop: _Hop, block_bytes: int) -> float:
         """The time for a request and a full block, without queueing."""
         there, back, answer_bytes, *_ = hop
         flights_s = (there.delay_ms + there.jitter_ms + back.delay_ms + back.jitter_ms) * 1e-3
         silences_s = _off_period_s(there) + _off_period_s(back)
         silences_s += there.silence_s(_REQUEST_BYTES) + back.silence_s(answer_bytes)
-        return flights_s + silences_s + there.airtime_s(_REQUEST_BYTES) + back.airtime_s(_BLOCK_BYTES)
+        return flights_s + silences_s + there.airtime_s(_REQUEST_BYTES) + back.airtime_s(block_bytes)
 
 
 class DeviceLegs(NamedTuple):
@@ -215,6 +268,15 @@ class DeviceLegs(NamedTuple):
 
     def of_source(self, source: str) -> Timing:
         return self.legs.towards(self.device, server_of(source))
+
+
+def hop_part_bytes(options: CachingOptions, there: LinkSpec, back: LinkSpec) -> int:
+    """The part size for one hop, on which requests go `there`."""
+    if options.part_bytes:
+        return options.part_bytes
+    if options.window == 1:  # plain CoAP
+        return BLOCK_BYTES
+    return _best_part_bytes(there, back)
 
 
 def _waits_s(experiment: Experiment) -> dict[tuple[str, str], float]:
@@ -247,6 +309,23 @@ def _answer_bytes(experiment: Experiment, router: Router) -> dict[tuple[str, str
 def _answer_bytes_of(sensors: Iterable[SensorConfig]) -> int:
     sizes = (typical_bytes(each.kind, each.pictures, each.payload_bytes) for each in sensors)
     return min(_HEADER_BYTES + max(sizes, default=0), _BLOCK_BYTES)
+
+
+@lru_cache(1024)
+def _best_part_bytes(there: LinkSpec, back: LinkSpec) -> int:
+    """The largest part size with nearly the least airtime per delivered byte, including its request.
+
+    Small parts are mostly headers. A large part is lost with any one of its fragments. A loss counts twice,
+    because it costs a timeout as well as the repetition.
+    """
+
+    def cost(part_bytes: int) -> float:
+        answer_bytes = part_bytes + _HEADER_BYTES
+        on_air_bytes = there.bytes_on_air(_HEADER_BYTES) + back.bytes_on_air(answer_bytes)
+        return on_air_bytes / (part_bytes * max(back.arrival_ratio(answer_bytes), 1e-9) ** 2)
+
+    least = min(map(cost, PART_SIZES))
+    return next(size for size in PART_SIZES if cost(size) <= PART_COST_TOLERANCE * least)
 
 
 def _slowest(timings: Sequence[Timing]) -> Timing:

@@ -34,6 +34,9 @@ class CachingOptions(Options, frozen=True):
     """Unacknowledged messages to one peer (NSTART). Above 1, large entries travel in parts, which caches pass
     on as they come. 1 is plain CoAP: a round trip for each block, and a whole transfer for each cache.
     Default: the blocks that fit into a round trip and into half of the smallest send queue, at most 32."""
+    part_bytes: Annotated[int, msgspec.Meta(ge=64, le=1024)] | None = None
+    """Size of the parts of a large observation. A larger part needs fewer requests, but is lost with any one
+    of its frames. Default: 1024, or less where that saves airtime on the birdhouse's route."""
     durable_log: bool = False
     """Whether a birdhouse writes its log to disk, so that a restart loses nothing. That costs a commit for
     each observation."""
@@ -47,7 +50,7 @@ class CachingOptions(Options, frozen=True):
     confirm_interval_s: Annotated[float, msgspec.Meta(ge=0)] = 5.0
     """Minimum time between confirmable notifications. 0 confirms all, which costs an ACK for each."""
     retry_s: Positive = 2.0
-    """How long a subscriber waits after all its parents have failed."""
+    """A subscriber's shortest pause after all its parents have failed. A slow route lengthens it."""
     fallbacks: Annotated[int, msgspec.Meta(ge=0)] = 2
     """Fallback caches that a device tries after its first parent and before the birdhouse. A sleeping
     birdhouse has as many after its first mirror and before the sink."""
