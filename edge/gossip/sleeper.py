@@ -13,7 +13,6 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from math import inf
 from typing import NamedTuple
 
 import msgspec
@@ -60,8 +59,6 @@ class Uplink(msgspec.Struct, frozen=True):
     """Time for which a byte blocks the sender, duty cycle included."""
     window_parts: int = 16
     """Limit on the chunks of a burst."""
-    unpaused_bytes: float = inf
-    """A larger packet pauses between its frames, because of a duty cycle."""
 
 
 class SleeperConfig(msgspec.Struct, frozen=True):
@@ -136,7 +133,7 @@ class GossipSleeper(SleepingNode):
         self._wakes_away += 1
         if self._wakes_away >= RETURN_WAKES and not (self._batch or self._chunked):
             self._uplinks, self._wakes_away = deque(self._config.uplinks), 0
-        self._allow_for_pauses(self._send(ctx))
+        self._send(ctx)
 
     def on_sleep(self, ctx: Context) -> None:
         if self._tries:
@@ -156,20 +153,7 @@ class GossipSleeper(SleepingNode):
     def on_timer(self, ctx: Context, timer: Timer) -> None:
         self._timers[self._uplinks[0].peer].on_timeout()
         self._on_silence()
-        self._allow_for_pauses(self._send(ctx))
-
-    def _allow_for_pauses(self, size_bytes: int) -> None:
-        """Extend the wake-up for the first tries of a request that a duty cycle stretches over minutes.
-
-        Otherwise the device would give up before an answer is possible, or after a single lost frame.
-        """
-        if size_bytes and size_bytes > self._uplinks[0].unpaused_bytes and self._tries <= self._tries_max():
-            self._in_flight_bytes += size_bytes
-
-    def _tries_max(self) -> int:
-        if self._chunked is not None and self._uplinks[0].peer in self._chunked.lacking:
-            return TRIES_IN_TRANSFER
-        return TRIES
+        self._send(ctx)
 
     def _enqueue(self, ctx: Context, observation: Observation) -> None:
         chunks = split(observation.encode(), self._config.part_bytes)
@@ -183,7 +167,8 @@ class GossipSleeper(SleepingNode):
     def _on_silence(self) -> None:
         self._window = 1
         self._unanswered += 1
-        if self._unanswered >= self._tries_max():
+        begun = self._chunked is not None and self._uplinks[0].peer in self._chunked.lacking
+        if self._unanswered >= (TRIES_IN_TRANSFER if begun else TRIES):
             self._change_neighbour()
 
     def _change_neighbour(self) -> None:

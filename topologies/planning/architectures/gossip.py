@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from functools import partial
 from itertools import pairwise
-from math import ceil, inf
+from math import ceil
 from typing import NamedTuple
 
 import msgspec
@@ -185,13 +185,7 @@ def _uplink(peer: str, up: LinkSpec, down: LinkSpec, part_bytes: int, options: G
     part_s = max(1e-9, up.airtime_s(size_bytes) / up.duty_cycle_ratio)
     round_trip_s = sum(_delay_s(spec) + spec.airtime_s(CONTROL_BYTES) for spec in (up, down))
     fitting = min(max(BURST_PARTS_MIN, BURST_S / part_s), up.queue_bytes / size_bytes / 2, WINDOW_PARTS_MAX)
-    return Uplink(
-        peer,
-        round_trip_s,
-        byte_s=part_s / size_bytes,
-        window_parts=options.window_parts or max(1, int(fitting)),
-        unpaused_bytes=up.mtu_bytes + up.elided_bytes if up.duty_cycle_ratio < 1 else inf,
-    )
+    return Uplink(peer, round_trip_s, part_s / size_bytes, options.window_parts or max(1, int(fitting)))
 
 
 def _eager_max(peers: Iterable[str], neighbours: Mapping[str, tuple[str, ...]]) -> int:
