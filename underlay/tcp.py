@@ -30,6 +30,9 @@ SEGMENT_BYTES_MIN = 64
 WINDOW_BYTES_MAX = 65_535
 """The largest window without scaling."""
 
+PATIENT_RETRIES, PATIENT_HANDSHAKE_S = 13, 967.0
+"""The retries of a SYN or SYN-ACK with `patient_handshakes`, and when they end: about as late as for data."""
+
 _WHOLE_WINDOW_BYTES_MAX = 536
 """Linux puts at most half of a larger window into one segment."""
 _SEGMENT_FRAMES = 5
@@ -84,6 +87,9 @@ class TcpTuning:
         self._config = config
         specs = [link.forward for link in network.links] + [channel.spec for channel in network.channels]
         self._embedded = config.embedded and any(map(_has_small_frames, specs))
+        self.patient_handshakes = config.embedded and any(spec.duty_cycle_ratio < 1 for spec in specs)
+        """Whether all devices retry a handshake for longer. Under a duty cycle, its last ACK waits behind the
+        repeated SYNs for minutes. Linux's server gives up after 63 s, so every attempt would fail."""
         self._known: dict[tuple[str, str], TcpLimits] = {}
 
     @property

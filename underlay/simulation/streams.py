@@ -26,11 +26,12 @@ from underlay.drops import DropReason
 from underlay.event_queue import Call, EventQueue
 from underlay.messages import Message
 from underlay.node import Address, device_of
+from underlay.simulation.congestion import RTO_MAX_S
 from underlay.simulation.drops import DropRecorder
 from underlay.simulation.forwarding import Machine
 from underlay.simulation.tcp_receiver import MSS_GUESS_BYTES, Ranges, Receiver
 from underlay.simulation.tcp_sender import USER_TIMEOUT_S, Sender
-from underlay.tcp import HEADER_BYTES, TcpTuning
+from underlay.tcp import HEADER_BYTES, PATIENT_HANDSHAKE_S, TcpTuning
 
 HANDSHAKE_BYTES = 60
 """A SYN announces MSS, SACK and window scale as well."""
@@ -232,6 +233,8 @@ class Stream:
         if self.state not in (OPENING, ACCEPTING):
             return
         linux_s = _LINUX_SYN_ACK_S if self.accepted else _LINUX_SYN_S
+        if self.owner.listeners.tuning.patient_handshakes:
+            linux_s = PATIENT_HANDSHAKE_S
         left_s = self._opened_s + (USER_TIMEOUT_S if self.ours else linux_s) - self.events.now
         if left_s <= 0.0:
             self.close()
@@ -243,7 +246,7 @@ class Stream:
         ):
             self.events.soon(self.on_rst)
             return
-        self.events.at(self.events.now + min(wait_s, left_s), self.send_syn, 2.0 * wait_s)
+        self.events.at(self.events.now + min(wait_s, left_s), self.send_syn, min(2.0 * wait_s, RTO_MAX_S))
 
     def send_syn_ack(self) -> None:
         assert self.remote is not None, "only an accepted stream answers"

@@ -195,6 +195,28 @@ def test_segments_do_not_collide_with_their_acks_on_aloha(run):
     assert (fates.scheduled, fates.on_time) == (8, 8)
 
 
+@pytest.mark.parametrize("sleep", [False, True])
+def test_a_handshake_outlasts_the_duty_cycles_of_three_hops(run, sleep):
+    keys = {
+        "network": {"shape": "line", "birdhouses": 3, "relays": 0},
+        "sensor": [{"kind": "temperature", "period_s": 3600, "devices": "cam3"}],
+        "device": [{"devices": "cam3", "sleep": sleep}],
+    }
+    assert run(spec(3600, radio={"profile": "lora-sf7"}, **keys)).summary.ledger.fates.on_time == 8
+
+
+def test_a_radio_that_is_too_slow_for_a_handshake_is_named(run):
+    """At SF12 and 1 %, a SYN takes seven minutes, and TCP repeats it at least every two."""
+    ledger = run(spec(3600, 1, radio={"profile": "lora-sf12"})).summary.ledger
+    assert ledger.reasons[0].cause == "tcp-handshake"
+
+
+def test_a_small_tcp_window_is_named(run):
+    keys = {"sensor": [{"kind": "photograph", "period_s": 10, "payload_bytes": 60_000}], "deadline_s": 2}
+    (reason,) = run(spec(10, 1, {"delay_ms": 100}, tcp={"window_segments": 2}, **keys)).summary.ledger.reasons
+    assert (reason.cause, reason.keys) == ("tcp-window", ("tcp.window_segments",))
+
+
 def test_tcp_that_stalls_on_lost_fragments_is_warned_of_and_not_blamed_on_its_queue(tmp_path):
     """A packet has 16 fragments. Over four hops at 1 %, 1 - 0.99 ** 64 = 47 % lose one."""
     spec = {

@@ -25,10 +25,13 @@ from topologies.metrics.ledger.ways import Host, Leg, Way, Ways
 from topologies.metrics.trace_data import TraceData
 from topologies.spec.architectures.program import RELAY, SINK, SOURCE
 from underlay.link import LinkSpec
+from underlay.tcp import HEADER_BYTES
 from underlay.trace import NODES
 
 _FULL_RATIO = 0.8
 _TCP_FIRST_WINDOW_BYTES = 10 * 1448
+_TCP_FIRST_TIMEOUT_S = 1.0
+_FULL_RADIO = "duty-cycle", "link", "channel", "collisions", "hidden-terminals"
 _COAP_BLOCK_BYTES = 1024
 _GOSSIP = GossipConfig(neighbours=())
 
@@ -89,6 +92,10 @@ class Architecture:
     def clue(self, wait: Wait) -> Finding | None:
         """A state of the protocol that usually has a cause in the network."""
         return None
+
+    def root_cause(self, wait: Wait, finding: Finding) -> Finding:
+        """The finding, or the protocol's behaviour that brought it about."""
+        return finding
 
     def unexplained(self, case: Case) -> Finding:
         return Finding("machine") if self.trace.manifest.verdict.validity == "invalid" else UNKNOWN
@@ -189,6 +196,22 @@ class Star(Architecture):
         option = "qos" if resource.device in self._sinks else option
         return resource.kind != "disk" or bool(self.options.get(option))
 
+    def root_cause(self, wait: Wait, finding: Finding) -> Finding:
+        """Blame TCP for a full radio that could carry the readings, while their source cannot connect."""
+        case = wait.case
+        if finding.cause not in _FULL_RADIO or finding.faults:
+            return finding
+        specs = [spec_of(medium) for medium in wait.way.hops.values()]
+
+        def sending_s(size_bytes: int) -> float:
+            return max((spec.airtime_s(size_bytes) / spec.duty_cycle_ratio for spec in specs), default=0.0)
+
+        load_ratio = self._per_s(len(case.flow.made_s)) * sending_s(HEADER_BYTES + case.size_bytes)
+        repeats = sending_s(HEADER_BYTES) > _TCP_FIRST_TIMEOUT_S
+        if repeats and load_ratio < 1 and self._offline(case.source, case.made_s + wait.seconds / 4):
+            return Finding("tcp-handshake", case.source, keys=finding.keys)
+        return finding
+
     def _offline(self, device: str, t_s: float) -> bool:
         changes = self.trace.sightings.sessions[device]
         index = bisect(changes, (t_s,))
@@ -207,8 +230,11 @@ class Caching(Architecture):
     def claims(self, wait: Wait) -> Iterator[Claim]:
         (case, way, _), sightings = wait, self.trace.sightings
         round_trips_s = {hop: 2e-3 * link.delay_ms for hop, link in way.forward.items()}
+        timeout_s = sightings.coap_timeout_s
+        if case.source in self.trace.schedule.sleepers:  # The trace has only the timeouts of awake devices.
+            timeout_s = self.options.get("ack_timeout_s") or 0.0
         for hop, round_trip_s in round_trips_s.items():
-            if 0 < sightings.coap_timeout_s < round_trip_s:
+            if 0 < timeout_s < round_trip_s:
                 yield Claim(wait.seconds, on_hop("short-timeout", hop))
         if not self.options.get("observe", True):
             yield Claim(self.options.get("max_age_s") or wait.seconds / 2, Finding("polling", case.receiver))

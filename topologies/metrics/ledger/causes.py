@@ -62,6 +62,9 @@ CAUSES: dict[str, Wording] = {
         "large observations from {} need several round trips in TCP slow start", "TCP slow start"
     ),
     "tcp-window": Wording("large observations from {} waited for TCP's window", "small TCP window"),
+    "tcp-handshake": Wording(
+        "TCP repeated the handshake of {} faster than the radio could send it", "repeated TCP handshakes"
+    ),
     "polling": Wording("{} had to wait for Max-Age before the next poll", "polling interval"),
     "spread": Wording("{} had to wait a random time before sending", "random send delay"),
     "no-connection": Wording("{} had no connection to the broker", "no broker connection"),

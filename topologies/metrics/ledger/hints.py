@@ -20,6 +20,7 @@ _CAUSES_OF_KEYS: dict[str, tuple[str, ...]] = {
     "star.session_expiry_s": ("no-session",),
     "star.qos": ("connection-lost", "no-session"),
     "caching.ack_timeout_s": (*_LOSS, "short-timeout"),
+    "caching.part_bytes": _LOSS,
     "caching.window": ("round-trips", "windows", "link-queue", "receive-buffer"),
     "caching.fetches_max": ("windows",),
     "caching.observe": ("polling",),

@@ -50,6 +50,7 @@ class Journeys:
             finding, expires_s = inherited
         else:
             finding, expires_s = next(filter(None, self._distant_clues(wait)), finding), case.made_s
+        finding = self.architecture.root_cause(wait, finding)
         self._previous[case.source, case.receiver] = case, finding, inf if finding.faults else expires_s
         return self.architecture.unexplained(case) if finding is UNKNOWN else finding
 

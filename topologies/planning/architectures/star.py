@@ -20,6 +20,7 @@ from edge.mqtt.model_client import SILENCE_KEEPALIVES, ModelClient
 from edge.mqtt.mosquitto import NEVER_EXPIRES, SinkSession, durable_mosquitto, mosquitto
 from edge.mqtt.packets import PORT
 from edge.mqtt.session import SessionConfig
+from edge.sleep import DutyCycle, SleepConfig
 from edge.sleeping_star import SleepingStar
 from edge.star import FILTER, PublishConfig, Star, StarConfig, SubscribeConfig
 from gateway.delivery.destinations.topics import paho_client
@@ -36,6 +37,7 @@ from topologies.planning.pace import Pace, paces
 from topologies.spec.architectures.star import SESSION_EXPIRY_S, StarOptions
 from underlay.errors import InputError
 from underlay.plan import BindingPlan, DevicePlan, ProgramPlan, merge_plans
+from underlay.tcp import SEGMENT_BYTES_MAX
 
 PATIENCE_S_MIN = 5.0
 PATIENCE_ROUND_TRIPS = 4
@@ -57,6 +59,10 @@ EXPIRY_SLEEPS = 4
 """A session outlasts this many of a device's longest sleeps."""
 LINGER_ROUND_TRIPS = 1.5
 """For DISCONNECT and TCP's close."""
+HANDSHAKE_PAUSES = 40
+"""Under a duty cycle, TCP repeats each packet of the handshakes several times while the first copy waits."""
+TRANSFER_SLOWDOWN = 3
+"""Allows for TCP's headers and retransmissions."""
 _PLACEHOLDER = "(?!^birdhouse(/|$))[^/]+"
 """A topic that starts with `{device}` must not claim the messages under our prefix."""
 _EXPIRY_S_MAX = 10**9
@@ -86,9 +92,9 @@ def deploy(experiment: Experiment) -> Deployment:
             # Users publish numbers and JSON to a live network, whether or not it has a gateway.
             make = partial(_sink_client, config)
         takes_part = config.publish is not None or config.subscribe is not None
-        if device in experiment.sleep:
+        if takes_part and device in experiment.sleep:
             sleeper = partial(SleepingStar, config)
-            node = experiment.sleeping_node(device, sleeper, linger_round_trips=LINGER_ROUND_TRIPS)
+            node = experiment.node(partial(DutyCycle, sleeper, clients.sleep(device)))
         else:
             node = experiment.node(make)
         devices[device] = DevicePlan(
@@ -170,7 +176,10 @@ class _Clients:
         self._brokers = brokers
         self.durable = experiment.unending and options.persistent and options.qos > 0
         clients = dict.fromkeys((*experiment.sources, *experiment.subscribers))
-        self._paces = paces(experiment.topology.network, clients, brokers, _largest_bytes(experiment))
+        network = experiment.topology.network
+        self._largest_bytes = _largest_bytes(experiment)
+        self._paces = paces(network, clients, brokers, self._largest_bytes)
+        self._fixed_timeouts = {each.name for each in network.devices if each.sleep and each.sleep.timeout_s}
         rates = {
             device: sum(1 / sensor.period_s for sensor in sensors)
             for device, sensors in experiment.sources.items()
@@ -209,7 +218,8 @@ class _Clients:
         return StarConfig(self._brokers, publish=publish, subscribe=subscribe, session=self.session(device))
 
     def session(self, device: str) -> SessionConfig:
-        options, patience_s = self._options, _patience_s(self._paces[device])
+        options = self._options
+        patience_s = max(_patience_s(self._paces[device]), self._handshake_s(device))
         backoff_s = options.backoff_s or BACKOFF_PATIENCE_RATIO * patience_s
         window = self._receive_windows.get(device, 0)
         # A durable broker has no window of its own, and keeps a sink's queue however long the sink is away.
@@ -227,6 +237,27 @@ class _Clients:
             spread_pings=options.start_spread_s != 0,
         )
         return self._with_idle_timers(device, session)
+
+    def sleep(self, device: str) -> SleepConfig:
+        """The device's sleep settings, with time for TCP.
+
+        MQTT confirms only whole messages, so a photograph that is given up starts again. It therefore gets
+        enough time for one segment in each round trip. The keep-alive notices a dead connection earlier.
+        """
+        config, pace = self._experiment.sleep[device], self._paces[device]
+        timeout_s, byte_s = config.timeout_s, config.byte_s
+        if device not in self._fixed_timeouts:
+            timeout_s = max(timeout_s, self._handshake_s(device))
+        if self._largest_bytes[device] > SEGMENT_BYTES_MAX:
+            byte_s = TRANSFER_SLOWDOWN * byte_s + pace.round_trip_s / SEGMENT_BYTES_MAX
+        linger_s = LINGER_ROUND_TRIPS * config.linger_s
+        return msgspec.structs.replace(config, timeout_s=timeout_s, byte_s=byte_s, linger_s=linger_s)
+
+    def _handshake_s(self, device: str) -> float:
+        """How long duty cycles can delay connecting. With Linux's defaults, TCP would give up earlier."""
+        if not self._experiment.spec.tcp.embedded:
+            return 0.0
+        return HANDSHAKE_PAUSES * (self._paces[device].turn_s - self._paces[device].airtime_s)
 
     def _with_idle_timers(self, device: str, session: SessionConfig) -> SessionConfig:
         """Lengthen the default timers as far as the workload allows."""

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from underlay.kernel import cgroups, dilation
 from underlay.kernel.syn_timeout import TIMEOUT_S_MAX, set_syn_timeout
+from underlay.tcp import PATIENT_HANDSHAKE_S, PATIENT_RETRIES
 
 RTO_MIN_S = 0.2
 SYN_TIMEOUT_S = 1.0
@@ -33,12 +34,15 @@ def rto_min_s() -> float | None:
     return dilation.real_s(RTO_MIN_S) if dilation.factor() > 1 else None
 
 
-def sysctls() -> dict[str, int]:
+def sysctls(*, patient_handshakes: bool = False) -> dict[str, int]:
     """The settings for each device's namespace. Further retries come at the kernel's longest timeout."""
-    if dilation.factor() == 1:
+    if dilation.factor() == 1 and not patient_handshakes:
         return {}
     settings = {name: round(dilation.real_s(usual)) for name, usual in _DURATIONS.items()}
-    for name, (usual, total_s) in _RETRIES.items():
+    retries = dict(_RETRIES)
+    if patient_handshakes:
+        retries["tcp_syn_retries"] = retries["tcp_synack_retries"] = PATIENT_RETRIES, PATIENT_HANDSHAKE_S
+    for name, (usual, total_s) in retries.items():
         settings[name] = min(_RETRIES_MAX, usual + ceil((dilation.real_s(total_s) - total_s) / TIMEOUT_S_MAX))
     return {f"ipv4/{name}": value for name, value in settings.items()}
 

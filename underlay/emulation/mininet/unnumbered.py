@@ -38,7 +38,12 @@ Media = Mapping[str, Mapping[str, str]]
 
 
 def configure_unnumbered(
-    network: upstream.Mininet, addresses: Mapping[str, str], routes: RouteTable, leaves: Collection[str] = ()
+    network: upstream.Mininet,
+    addresses: Mapping[str, str],
+    routes: RouteTable,
+    leaves: Collection[str] = (),
+    *,
+    patient_handshakes: bool = False,
 ) -> None:
     """Give every device its IPv4 address, permanent neighbours and routes, in one batch per device."""
     # The kernel combines this with the interface's setting, and a namespace may inherit it from the host.
@@ -50,7 +55,7 @@ def configure_unnumbered(
         for interface in host.interfaces:
             interface.ip, interface.prefixLen, interface.borrowed = address, 32, True
             requests.append(set_link(interface.index, ipv4=settings))
-        if timers := tcp_timers.sysctls():
+        if timers := tcp_timers.sysctls(patient_handshakes=patient_handshakes):
             host.namespace.configure(timers)
         if strict:
             host.namespace.configure({"ipv4/conf/all/rp_filter": 0})

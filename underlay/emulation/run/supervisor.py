@@ -60,6 +60,7 @@ from underlay.kernel.reactor import Reactor
 from underlay.plan import Plan
 from underlay.routes import Routes, shortest_paths
 from underlay.routing import RoutedRun, Routing
+from underlay.tcp import TcpTuning
 from underlay.trace import NODES, Event, ProcessEnded, RunStarted, TraceWriter
 
 FABRIC = "mininet"
@@ -162,7 +163,8 @@ class Supervisor:
         network = build_network(graph, self._options.emulator.link_class)
         try:
             table = route_table(network, routes, best_media(graph))
-            configure_unnumbered(network, self._addresses, table, graph.leaves)
+            patient = TcpTuning(graph, self._plan.tcp).patient_handshakes
+            configure_unnumbered(network, self._addresses, table, graph.leaves, patient_handshakes=patient)
             if self._plan.duration_s < inf:
                 silence_routers(network)
             assembly = Assembly(self._plan, self._layout, self._journal, self._addresses, lambda: self._hops)
