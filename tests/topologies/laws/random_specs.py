@@ -35,9 +35,17 @@ OPTIONS = {
         {"queue_bytes": 300},
     ),
     "caching": ({}, {}, {"caches": "relays"}, {"observe": False}),
-    "gossip": ({}, {}, {"memory_bytes": 8000}),
+    "gossip": ({}, {"pictures": "on-demand"}, {"memory_bytes": 8000}),
     "unconfirmed": ({}, {"spread_s": 0.4}),
 }
+SETTINGS = (
+    {},
+    {},
+    {},
+    {"tcp": {"segment_bytes": 200, "window_segments": 2}},
+    {"device": [{"devices": "cam2", "queue_bytes": 100}]},
+    {"profile_loss": {"802.15.4": 0.01, "wifi-good": 0.02}},
+)
 WARMUP_S, STOP_S = 4, 24
 
 
@@ -65,6 +73,11 @@ def random_spec(seed, architecture=None, faults_max=3):
     if rng.random() < 0.25:
         spec["storage"] = {"kind": rng.choice(("paxos", "primary-backup", "sharded")), "hosts": 3}
     spec["fault"] = [_fault(rng, "storage" in spec) for _ in range(rng.randint(0, faults_max))]
+    spec |= rng.choice(SETTINGS)
+    if spec["links"]["radio"].get("shared") and rng.random() < 0.5:
+        spec["links"] = {
+            "radio": spec["links"]["radio"] | {"deaf_backoff": True, "sends_all_fragments": True}
+        }
     return spec
 
 

@@ -252,7 +252,7 @@ def test_adding_up_distant_senders_looks_saturated(monkeypatch, tmp_path):
     spec = random_spec(3, faults_max=0) | {
         "subscribers": "storage",
         "network": {"shape": "grid", "birdhouses": 144, "relays": 0},
-        "links": {"radio": {"profile": "802.15.4", "shared": True}},
+        "links": {"radio": {"profile": "802.15.4", "shared": True, "loss_ratio": 0.01}},
         "sensor": [{"kind": "temperature", "period_s": 3}],
     }
     with pytest.raises(AssertionError):
