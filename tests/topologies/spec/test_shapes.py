@@ -252,7 +252,7 @@ def test_a_link_of_its_own_overrides_single_figures_or_all_of_them() -> None:
     assert second is not None
     assert third is not None
     assert (first.forward.delay_ms, first.forward.loss_ratio) == (40, 0.3)
-    assert (second.profile, second.forward.loss_ratio) == ("ble", 0.01)
+    assert (second.profile, second.forward.loss_ratio) == ("ble", 0.0001)
     assert (third.forward.delay_ms, third.forward.loss_ratio) == (15, 0.3)
 
 
@@ -337,7 +337,7 @@ def test_a_link_with_figures_of_its_own_is_in_no_channel(tmp_path: Path) -> None
     )
     (channel,) = topology.network.channels
     assert [sorted(pair) for pair in channel.pairs] == [["graz_2", "wien_mitte"], ["graz_2", "linz"]]
-    for city, figures in {"graz": (70, 0.01), "linz": (30, 0.5)}.items():
+    for city, figures in {"graz": (70, 0.0001), "linz": (30, 0.5)}.items():
         link = topology.network.link(city, "wien_mitte")
         assert link is not None
         assert (link.forward.delay_ms, link.forward.loss_ratio) == figures
