@@ -12,6 +12,8 @@ from itertools import pairwise
 from math import ceil
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from edge.caching.feeds import server_of
 from edge.caching.timing import Timing
 from edge.coap.messages import Tuning
@@ -56,6 +58,8 @@ class _Hop(NamedTuple):
     """On a channel, the time in which every other device in range sends one packet."""
     wait_s: float = 0.0
     """How long a request and its answer can wait for idle radios to listen."""
+    fragments_collide: bool = False
+    """Whether its answers are bursts of frames on a channel with collisions."""
     backlog_s: float = 0.0
     """Under a duty cycle, how long a packet can wait behind those for the sender's other neighbours."""
 
@@ -77,6 +81,8 @@ class Legs:
             sizes = (carried[hop] for pair in channel.pairs for hop in (pair, pair[::-1]) if hop in carried)
             size_bytes = max(sizes, default=largest)
             hop = _Hop(channel.spec, channel.spec, size_bytes, _turn_s(channel, size_bytes))
+            if channel.access and channel.spec.duty_cycle_ratio == 1:
+                hop = hop._replace(fragments_collide=channel.spec.fragments(size_bytes) > 2)
             for a, b in channel.pairs:
                 wait_s = waits_s.get((a, channel.name), 0.0) + waits_s.get((b, channel.name), 0.0)
                 self._hops[a, b] = self._hops[b, a] = hop._replace(wait_s=wait_s) if wait_s else hop
@@ -89,7 +95,8 @@ class Legs:
         """By device: the neighbours among which it divides its duty cycle."""
         self._rounds_s: dict[str, float] = {}
         if self._neighbours:
-            self._add_backlogs()
+            if experiment.spec.subscribers == "all":
+                self._add_backlogs()
             self._rounds_s = self._renewal_rounds_s(experiment)
         self._renewals_s = {self._subscribers[0]: 0.0}
         """By device, so that each hop towards the subscriber is looked at once."""
@@ -121,6 +128,9 @@ class Legs:
 
         The caches on the route ask the same in turn. Their answers are noted on the way back from the source,
         so that a route is walked once, and not once for each of them.
+
+        Keeping several hops busy gains nothing if they share a channel. Their senders often cannot hear each
+        other, and one collision destroys a whole fragmented part. Such a route gets only one window.
         """
         if device == source:
             return _LOOPBACK
@@ -128,10 +138,15 @@ class Legs:
         if device not in known:
             path = self._path(device, source)
             ends = [n for n, each in enumerate(path) if each in self._caches or each in (device, source)]
-            slowest = None
+            slowest, colliding_hops = None, 0
             for a, b in reversed(list(pairwise(ends))):
                 leg = self._along(path[a : b + 1])
                 slowest = known[path[a]] = _slowest((leg, slowest or leg))
+                colliding_hops += sum(
+                    self._hops[pair].fragments_collide for pair in pairwise(path[a : b + 1])
+                )
+                if colliding_hops > 1 and not self._options.fetches_max:
+                    known[path[a]] = replace(slowest, fetches_max=slowest.tuning.nstart)
         return known[device]
 
     def part_bytes(self, source: str) -> int:
@@ -177,7 +192,11 @@ class Legs:
         return dict.fromkeys(awake, packets * max(_off_period_s(hop.there) for hop in self._kinds))
 
     def _add_backlogs(self) -> None:
-        """Each neighbour can have a message and an ACK waiting, as far as the send queue holds them."""
+        """If all birdhouses subscribe, a cache sends each observation to all its neighbours at once.
+
+        Each can have a message and an ACK waiting, as far as the send queue holds them. With only sinks
+        there are no such bursts, and a longer timeout would only delay the repair of losses.
+        """
         for (a, b), hop in self._hops.items():
             others = max(self._neighbours[a], self._neighbours[b], 1) - 1
             packets = min(2 * others, hop.there.queue_bytes // _REQUEST_BYTES)
@@ -224,8 +243,7 @@ class Legs:
 
         A timeout that fires while a message still waits in a queue adds load where there is too much already.
         So it covers the round trip, the wait for a piggybacked response, the rest of the sender's window, and
-        on a shared channel the windows of the other devices in range. Under a duty cycle it also covers the
-        packets for the sender's other neighbours.
+        on a shared channel the windows of the other devices in range. See also `_add_backlogs`.
         """
         options, media = self._options, [spec for hop in hops for spec in (hop.there, hop.back)]
         block_bytes = _BLOCK_BYTES - BLOCK_BYTES + self._part_bytes(hops)

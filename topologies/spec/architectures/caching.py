@@ -55,7 +55,8 @@ class CachingOptions(Options, frozen=True):
     """Fallback caches that a device tries after its first parent and before the birdhouse. A sleeping
     birdhouse has as many after its first mirror and before the sink."""
     fetches_max: PositiveInt | None = None
-    """Entries or parts of one birdhouse that a subscriber requests at once. Default: four windows."""
+    """Entries or parts of one birdhouse that a subscriber requests at once. Default: four windows, or one
+    where fragmented parts would collide with each other on a shared channel."""
     pending_max: PositiveInt = 64
     """A sink stops fetching from a birdhouse while this many of its observations wait to be stored."""
     pending_bytes: PositiveInt = 100_000
