@@ -27,7 +27,7 @@ def test_the_lesson_holds_on_other_seeds(name, stretch, seed, tmp_path):
 
 
 def test_a_cheap_lesson_holds_on_other_seeds_at_twice_the_duration(tmp_path):
-    assert_lesson("aggregation", ask("aggregation", tmp_path, first_seed=101, stretch=2))
+    assert_lesson("propagation", ask("propagation", tmp_path, first_seed=101, stretch=2))
 
 
 def slowly_repaired_cascade(folder, **settings):
