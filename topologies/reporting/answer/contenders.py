@@ -313,8 +313,9 @@ def within_noise(a: Rank, b: Rank, figure: Criterion) -> bool:
     gap = round(abs(a.mean - b.mean), 9)
     if not figure.share:
         return gap < figure.noise * max(a.mean, b.mean)
-    share, variance = (a.mean + b.mean) / 2, 0.0
-    for run in (a.contender.runs[0], b.contender.runs[0]):
+    variance = 0.0
+    for contender, share in (a, b):
+        run = contender.runs[0]
         scheduled = run.facts.scheduled_by_kind.get(figure.kind) or run.row.get("scheduled")
         if scheduled and share < 1:
             variance += share * (1 - share) / scheduled
