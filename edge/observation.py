@@ -11,8 +11,8 @@ import msgspec
 
 from underlay.messages import Message
 
-PAYLOAD_BYTES_MAX = 1024 * 1024
-"""The largest payload that every dissemination, gateway and storage tier carries."""
+PAYLOAD_BYTES_MAX = 3_000_000
+"""The largest payload of a sensor. As base64 in JSON, it still fits into a broker's 4 MiB."""
 ENCODED_BYTES_MAX = PAYLOAD_BYTES_MAX + 256
 """Leaves room for the other fields of a valid observation."""
 DEAD_LETTERS = "_letters"

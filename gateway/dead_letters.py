@@ -16,7 +16,7 @@ from itertools import islice
 
 import msgspec
 
-from edge.observation import DEAD_LETTERS, PAYLOAD_BYTES_MAX, Observation, ObservationId
+from edge.observation import DEAD_LETTERS, Observation, ObservationId
 from edge.sink import SAMPLE_BYTES_MAX
 from gateway.delivery.confirmation import Admission
 from gateway.delivery.routing.routes import DEAD_LETTER, DROP, STORE, Counts
@@ -25,7 +25,7 @@ from gateway.delivery.writer import Writer
 from gateway.events import DeadLettered
 from gateway.ingest_log import IngestLog
 from gateway.messages import DeadLetter, Decision
-from gateway.validation import EVENT_S_MAX
+from gateway.validation import EVENT_S_MAX, PAYLOAD_LIMIT_DEFAULT
 from underlay.node import Context
 from underlay.store import Store
 
@@ -59,7 +59,7 @@ class DeadLetterRouter:
         """Keep input whose sender waits for a reply, or refuse it if there is no room."""
         if self._whole and self._to != DROP:
             # A letter can be larger than a small spool, and must not be refused for ever.
-            size_bytes = min(len(letter.sample), PAYLOAD_BYTES_MAX)
+            size_bytes = min(len(letter.sample), PAYLOAD_LIMIT_DEFAULT)
             refusal = self._refusal(ctx, STORE, DEAD_LETTERS, size_bytes)
             if refusal:
                 self._counts.refused += 1

@@ -27,8 +27,9 @@ from underlay.node import Address, Context
 class ValidatingSink(Sink):
     """Stores each input before it is acknowledged: as a reading if it is valid, and else as a dead letter."""
 
-    def __init__(self) -> None:
+    def __init__(self, limits: Limits | None = None) -> None:
         super().__init__()
+        self._limits = limits or Limits()
         self._duplicates = Duplicates()
         self._log = IngestLog(enabled=True)
         self._letter_numbers = count(1)
@@ -47,7 +48,7 @@ class ValidatingSink(Sink):
         """Return what to store for an observation."""
         data = observation.encode()
         made_s = on_gateway_clock(observation.t_gen, ctx.now, ctx.unix_now)
-        problem = validation_error(replace(observation, t_gen=made_s), len(data), ctx.now, Limits())
+        problem = validation_error(replace(observation, t_gen=made_s), len(data), ctx.now, self._limits)
         if problem:
             letter = Wrapped(door=door, id=str(observation.id), reason=problem, sample=data, sender="")
             return self._dead_letter(ctx, letter)

@@ -9,7 +9,7 @@ from math import isfinite
 
 import msgspec
 
-from edge.observation import PAYLOAD_BYTES_MAX, Observation, series_prefix
+from edge.observation import Observation, series_prefix
 from edge.sink import BrokerState
 from gateway.dead_letters import DeadLetterTable
 from gateway.delivery.routing.routes import STORE, Counts, Route, Table
@@ -42,6 +42,7 @@ from gateway.registry import Registry
 from gateway.retention.clocks import ClockHistory
 from gateway.store_monitor import StoreMonitor
 from gateway.store_reader import DEADLINE_S, StoreReader, problem_of
+from gateway.validation import PAYLOAD_LIMIT_DEFAULT
 from kv.client import Client, Reply
 from kv.messages import Status
 from underlay.node import Address, Context
@@ -238,7 +239,7 @@ def _destination(writer: Writer, ctx: Context) -> DestinationState:
 def _page_length(values: list[bytes]) -> int:
     """How many values fit in a page. It has one payload of any size, or large ones up to 1 MiB in all."""
     sizes = (manifest.payload_bytes if (manifest := Manifest.parse(value)) else 0 for value in values)
-    return max(1, sum(total <= PAYLOAD_BYTES_MAX for total in accumulate(sizes)))
+    return max(1, sum(total <= PAYLOAD_LIMIT_DEFAULT for total in accumulate(sizes)))
 
 
 def _group(name: str, replicas: tuple[Address, ...], statuses: dict[Address, Status | None]) -> GroupState:

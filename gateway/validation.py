@@ -24,6 +24,8 @@ EVENT_S_MAX = 9_999_999_999.0
 """The year 2286; the time in a storage key has ten digits before the point."""
 BATCH_BYTES_MAX = 4 * 1024 * 1024
 """A message may be this large whatever the limit of one payload is."""
+_FIELDS_BYTES = ENCODED_BYTES_MAX - PAYLOAD_BYTES_MAX
+PAYLOAD_LIMIT_DEFAULT = 1024 * 1024
 PAYLOAD_LIMIT_MAX = 64 * 1024 * 1024
 """The highest limit that can be set. One storage command must be able to name all chunks of a payload."""
 _ENVELOPE_BYTES = 64 * 1024
@@ -32,21 +34,20 @@ _ENVELOPE_BYTES = 64 * 1024
 class Limits(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Limits on a valid observation."""
 
-    size_bytes_max: int = ENCODED_BYTES_MAX
+    size_bytes_max: int = PAYLOAD_LIMIT_DEFAULT + _FIELDS_BYTES
     """The encoded size."""
     future_s_max: float = 86_400.0
     """How far `t_gen` may be ahead of the gateway's clock. This allows for badly set device clocks."""
     past_s_max: float | None = None
     """How far `t_gen` may be behind the gateway's clock. None means no limit."""
-    payload_bytes_max: int = PAYLOAD_BYTES_MAX
+    payload_bytes_max: int = PAYLOAD_LIMIT_DEFAULT
     retention_error: Callable[[Observation, int], str] | None = None
     """Says why the store would not keep an observation of that encoded size."""
 
     @staticmethod
     def for_payloads(bytes_max: int) -> Limits:
         """The limits that admit payloads up to this size."""
-        fields_bytes = ENCODED_BYTES_MAX - PAYLOAD_BYTES_MAX
-        return Limits(size_bytes_max=bytes_max + fields_bytes, payload_bytes_max=bytes_max)
+        return Limits(size_bytes_max=bytes_max + _FIELDS_BYTES, payload_bytes_max=bytes_max)
 
     @property
     def message_bytes_max(self) -> int:

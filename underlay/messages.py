@@ -13,7 +13,7 @@ Transport = Literal["datagram", "stream", "local"]
 
 MESSAGE_BYTES_MAX = 64 * 1024
 """Send larger state in acknowledged chunks, so that other handlers can run in between."""
-FRAME_BYTES_MAX = 2304 * 1024
+FRAME_BYTES_MAX = 3 * 1024 * 1024
 """The highest limit that a protocol can set for its stream messages. A store's transaction is one message."""
 
 

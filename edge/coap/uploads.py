@@ -19,7 +19,6 @@ from edge.coap.messages import (
     REQUEST_ENTITY_TOO_LARGE,
     SERVICE_UNAVAILABLE,
 )
-from edge.observation import PAYLOAD_BYTES_MAX
 
 SIZE_EXPONENT_MAX = 6
 """Gives 1024 bytes, the largest block size over UDP."""
@@ -31,8 +30,8 @@ class Bounds(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     requests_max: int = 1024
     """Limit on unanswered requests and, separately, on block-wise downloads."""
     observations_max: int = 2048
-    body_bytes_max: int = PAYLOAD_BYTES_MAX * 3 // 2
-    """Limit on one request body. The default is enough for the largest payload in base64."""
+    body_bytes_max: int = 1536 * 1024
+    """Limit on one request body. The default is enough for a payload of 1 MiB in base64."""
     bytes_max: int = 16 * 1024 * 1024
     """Limit on the total size of incomplete bodies."""
     assemblies_max: int = 128

@@ -7,12 +7,13 @@ from random import Random
 
 import pytest
 
-from edge.observation import PAYLOAD_BYTES_MAX, Observation, ObservationId
+from edge.observation import Observation, ObservationId
 from gateway.delivery.destinations.dispatch import LANES
 from gateway.delivery.destinations.lines import LinesFile
 from gateway.large_observations import CHUNK_BYTES, WHOLE_BYTES_MAX, Manifest
 from gateway.messages import Fetch, TimeRange
 from gateway.node import GatewayConfig
+from gateway.validation import PAYLOAD_LIMIT_DEFAULT
 from tests.gateway.scene import HOSTS, Chain, Execute, Scene, ids
 from underlay.faults import Crash, Restart
 from underlay.link import LinkSpec
@@ -20,7 +21,7 @@ from underlay.link import LinkSpec
 TIERS = ["primary-backup", "paxos", "sharded"]
 
 
-def photo(n, size=PAYLOAD_BYTES_MAX, device="cam1"):
+def photo(n, size=PAYLOAD_LIMIT_DEFAULT, device="cam1"):
     payload = Random(f"{device} {n} {size}").randbytes(size)
     return Observation(ObservationId(device, n), "photograph", 60.0 * n, 0.5, payload)
 
@@ -34,7 +35,7 @@ def listed(scene, device="cam1"):
     found, after = [], b""
     while True:
         page = scene.ask(TimeRange(device, "photograph", after=after), 1.0)
-        assert sum(len(each.payload) for each in page.observations) <= PAYLOAD_BYTES_MAX + WHOLE_BYTES_MAX
+        assert sum(len(each.payload) for each in page.observations) <= PAYLOAD_LIMIT_DEFAULT + WHOLE_BYTES_MAX
         found += digests(page.observations)
         if not (after := page.next):
             return found

@@ -27,6 +27,7 @@ from gateway.ingest.share import NODE as SHARE
 from gateway.messages import NODE as GATEWAY
 from gateway.node import Gateway, GatewayConfig
 from gateway.plain_sink import ValidatingSink
+from gateway.validation import PAYLOAD_LIMIT_DEFAULT, Limits
 from kv.client import Client, RetryPolicy
 from kv.tiers import Tier
 from kv.workload.clients import NODE as CLIENTS
@@ -391,7 +392,7 @@ def _storage_nodes(experiment: Experiment) -> Iterator[tuple[str, NodePlan]]:
     tier, topology = experiment.tier, experiment.topology
     if tier is None:
         if experiment.unending:
-            yield topology.sink, _node(SINK, ValidatingSink)
+            yield topology.sink, _node(SINK, ValidatingSink, _limits(experiment.spec))
         else:
             yield topology.sink, _node(SINK, Sink, _read_back_at_s(experiment, topology.sink))
         return
@@ -405,9 +406,15 @@ def _storage_nodes(experiment: Experiment) -> Iterator[tuple[str, NodePlan]]:
         yield topology.sink, _node(OPERATOR, operator_node(tier, topology, experiment.timing))
 
 
+def _limits(spec: Spec) -> Limits:
+    sizes = [sensor.payload_bytes for sensor in spec.sensor if sensor.payload_bytes]
+    return Limits.for_payloads(max([PAYLOAD_LIMIT_DEFAULT, *sizes]))
+
+
 def _gateway_config(experiment: Experiment, device: str) -> GatewayConfig:
     spec, sinks, routing = experiment.spec, experiment.topology.sinks, experiment.gateways[device]
     config = GatewayConfig(
+        limits=_limits(spec),
         routing=routing,
         retention=retention_of(spec, experiment.gateways, device),
         upstream_timeout_s=experiment.timing.upstream_timeout_s(device, forwards_to(routing)),

@@ -22,8 +22,8 @@ from gateway.readings import document
 from underlay.support.bounded import BoundedMap
 from underlay.support.files import sync_path
 
-TAIL_BYTES = 64 << 20
-"""Bytes read at startup: more than can be in flight, which is 32 payloads of 1 MiB in base64."""
+TAIL_BYTES = 160 << 20
+"""Bytes read at startup: more than can be in flight, which is 32 payloads of 3 MB in base64."""
 TAIL_LINES = 40_000
 """Ends the reading earlier if the lines are short."""
 REMEMBERED_MAX = 100_000

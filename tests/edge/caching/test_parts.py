@@ -17,7 +17,7 @@ def entry(size_bytes):
 
 
 @pytest.mark.parametrize(
-    ("size_bytes", "parts"), [(0, 1), (1024, 1), (1025, 2), (5000, 5), (PAYLOAD_BYTES_MAX, 1024)]
+    ("size_bytes", "parts"), [(0, 1), (1024, 1), (1025, 2), (5000, 5), (PAYLOAD_BYTES_MAX, 2930)]
 )
 def test_parts_fit_in_a_datagram_and_join_in_any_order(size_bytes, parts):
     whole = entry(size_bytes)

@@ -53,3 +53,21 @@ def test_only_a_photograph_sensor_has_pictures(tmp_path):
     spec.write_text('sensor = [{ kind = "motion", period_s = 1, pictures = "large" }]')
     with pytest.raises(InputError, match=r"sensor\[0\]\.pictures: a motion sensor takes no pictures"):
         topologies.check(spec)
+
+
+@pytest.mark.parametrize(
+    ("architecture", "storage"), [("star", "sink"), ("caching", "paxos"), ("gossip", "sharded")]
+)
+def test_the_largest_payload_is_stored(tmp_path, architecture, storage):
+    spec = {
+        "duration_s": 20,
+        "warmup_s": 0,
+        "deadline_s": 15,
+        "network": {"shape": "star", "birdhouses": 1, "relays": 0},
+        "links": {"radio": {"profile": "wifi-good"}},
+        "storage": {"kind": storage, "hosts": 3},
+        "sensor": [{"kind": "photograph", "period_s": 5, "payload_bytes": 3_000_000}],
+    }
+    run = topologies.run(spec, architecture, fabric="simulation", out=tmp_path / "run", report=False)
+    assert (run.summary.row["scheduled_ratio"], run.verdict.state) == (1, "safe")
+    assert sum(record["event"] == "stored" for record in run.trace()) == 1
