@@ -189,6 +189,7 @@ def test_gossip_without_options_is_the_node_as_it_is() -> None:
     knobs = msgspec.structs.asdict(options) | intervals(options, turn_s=0.01)
     knobs["part_bytes"] = max(part_sizes(options, experiment_of(name="gossip")).values())
     knobs["memory_bytes"] = experiment_of().default_capacity(8_000_000)
+    del knobs["pictures"]  # Planning turns it into a setting for each device.
     knobs = {key: value for key, value in knobs.items() if value is not None}  # those for channels
     assert GossipConfig(neighbours=(), **knobs) == GossipConfig(neighbours=())
 
