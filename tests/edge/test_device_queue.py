@@ -177,3 +177,8 @@ def test_the_search_for_fixes_tries_a_larger_queue_on_the_device(tmp_path):
     changes = [candidate.change for candidate in candidates(experiment, summary.ledger)]
     assert {"device.0.queue_bytes": 32_000} in changes
     assert not any("star.queue_bytes" in change for change in changes)
+
+
+def test_the_default_holds_several_very_large_payloads():
+    spec = parse_spec('sensor = [{ kind = "photograph", period_s = 10, payload_bytes = 3_000_000 }]')
+    assert build_experiment(spec, "caching").queue_bytes("cam1") == 12_000_000

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property, partial
 from itertools import chain
+from math import ceil
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -77,6 +78,7 @@ READ_BACK_S = 2.0
 _READ_BACK_SHARE_MAX = 0.04
 """Of the run. An earlier audit would not count as final (`topologies.metrics.custody`)."""
 _BUFFER_FACTORS = {"small": 1, "large": 4, "huge": 8}
+_USUAL_PAYLOAD_BYTES_MAX = 1024 * 1024
 
 
 class Experiment(msgspec.Struct, frozen=True, dict=True):
@@ -164,7 +166,11 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
 
     def default_capacity(self, usual_bytes: int) -> int:
         """Scale a buffer to the size of the pictures, which it must not evict before they are passed on."""
-        return usual_bytes * max((_BUFFER_FACTORS[sensor.pictures] for sensor in self.spec.sensor), default=1)
+        factor = 1
+        for sensor in self.spec.sensor:
+            for_payload = ceil((sensor.payload_bytes or 0) / _USUAL_PAYLOAD_BYTES_MAX)
+            factor = max(factor, for_payload, _BUFFER_FACTORS[sensor.pictures])
+        return usual_bytes * factor
 
     def node(self, make: Callable[[], Node]) -> NodePlan:
         """The architecture's node for one device. `make` is called at every start and must be picklable."""

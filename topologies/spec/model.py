@@ -200,7 +200,8 @@ class DeviceSettings(Table, frozen=True, kw_only=True):
     """Memory limit. It is enforced only if given."""
     queue_bytes: Annotated[int, msgspec.Meta(ge=1)] | None = None
     """Payload bytes of its own observations that a device can keep, in every architecture. A larger queue
-    outlasts a longer outage. Default: 4 MB, or 16 MB with `large` and 32 MB with `huge` pictures."""
+    outlasts a longer outage. Default: 4 MB, or 16 MB with `large` and 32 MB with `huge` pictures;
+    at least 4 MB for each started MiB of `sensor.payload_bytes`."""
     enforce_profile: bool | None = None
     """Whether both fabrics enforce the profile's CPU share and disk."""
     disk: str | None = None

@@ -20,7 +20,7 @@ from edge.coap.messages import Tuning
 from edge.coap.model import EMPTY_ACK_DELAY_S
 from edge.coap.packets import BLOCK_BYTES
 from edge.sensor import SensorConfig
-from topologies.planning.airtime import typical_bytes
+from topologies.planning.airtime import observation_bytes, typical_bytes
 from topologies.planning.experiment import Experiment
 from topologies.planning.pace import paces, receive_waits_s
 from topologies.spec.architectures.caching import CachingOptions
@@ -41,6 +41,8 @@ WINDOW_MAX = 32
 """A larger burst can overflow a socket's receive buffer."""
 FETCHED_WINDOWS = 4
 """A subscriber asks for this many windows of a birdhouse's parts at once, so that as many hops are busy."""
+BULK_WINDOWS = 32
+"""The window is widened for observations that would need more windows than this."""
 PART_SIZES = (BLOCK_BYTES, 512, 256, 128)
 PART_COST_TOLERANCE = 1.1
 """A larger part may cost this factor more airtime, because it needs fewer round trips."""
@@ -75,6 +77,8 @@ class Legs:
         self._subscribers = experiment.subscribers
         carried = _answer_bytes(experiment, router)
         largest = max(map(_answer_bytes_of, experiment.sources.values()), default=0)
+        sensors = (sensor for own in experiment.sources.values() for sensor in own)
+        self._bulk_window = max(map(observation_bytes, sensors), default=0) // (BULK_WINDOWS * BLOCK_BYTES)
         self._hops: dict[tuple[str, str], _Hop] = {}
         waits_s = _waits_s(experiment)
         for channel in experiment.topology.network.channels:
@@ -251,6 +255,11 @@ class Legs:
         round_trip_s = sum(self._round_trip_s(hop, block_bytes) for hop in hops)
         block_s = _spacing_s(media, block_bytes)
         in_flight = ceil(round_trip_s / block_s) if block_s else WINDOW_MAX
+        if block_s and not any(hop.fragments_collide for hop in hops):
+            # A cache holds back its ACK while it fetches the part, and the request stays in the window.
+            # Covering that wait lengthens the queues and the timeout, so it pays only for long transfers.
+            with_wait = ceil((round_trip_s + EMPTY_ACK_DELAY_S) / block_s)
+            in_flight = max(in_flight, min(with_wait, self._bulk_window))
         queued = min(each.queue_bytes for each in media) // (2 * block_bytes)
         window = options.window or max(1, min(in_flight, queued, WINDOW_MAX))
         contention_s = min(window * max(hop.turn_s for hop in hops), CONTENTION_S_MAX)
