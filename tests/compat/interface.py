@@ -61,19 +61,19 @@ def broken(released, current):
     released, current = set(released), set(current)
     gone = [f"gone: {fact}" for fact in released - current if REQUIRES not in fact]
     new = [f"new: {fact}" for fact in current - released if fact.partition(REQUIRES)[0] in released]
-    return sorted(
-        gone + [each for each in new if not _is_lower_minimum(each.removeprefix("new: "), released)]
-    )
+    return sorted(gone + [each for each in new if not _is_looser_bound(each.removeprefix("new: "), released)])
 
 
-def _is_lower_minimum(fact, released):
-    start, found, bound = fact.partition(f"{REQUIRES}minimum ")
-    old = [
-        float(each.removeprefix(start + found))
-        for each in released
-        if found and each.startswith(start + found)
-    ]
-    return bool(old) and float(bound) <= min(old)
+def _is_looser_bound(fact, released):
+    """A lower minimum or a higher maximum accepts every value that a release accepted."""
+    for name, loosest in (("minimum", min), ("maximum", max)):
+        start, found, bound = fact.partition(f"{REQUIRES}{name} ")
+        if found:
+            old = [
+                float(each.removeprefix(start + found)) for each in released if each.startswith(start + found)
+            ]
+            return bool(old) and float(bound) == loosest(float(bound), *old)
+    return False
 
 
 def released(part):

@@ -28,6 +28,15 @@ def test_only_changes_that_break_a_caller_are_reported(function, problems):
     assert broken(signature("f", lambda a, b=1: None), signature("f", function)) == problems
 
 
+@pytest.mark.parametrize(
+    ("bound", "breaks"),
+    [("minimum 1", False), ("minimum 3", True), ("maximum 9", False), ("maximum 7", True)],
+)
+def test_only_a_tighter_bound_is_reported(bound, breaks):
+    before = ["key", "key requires minimum 2", "key requires maximum 8"]
+    assert bool(broken(before, ["key", f"key requires {bound}"])) == breaks
+
+
 def test_a_json_value_may_not_change_its_kind():
     assert broken(keys("", [{"a": 1}]), keys("", [{"a": "1", "b": 2}])) == ["gone: [].a is number"]
 
