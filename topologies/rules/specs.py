@@ -34,5 +34,5 @@ TIMELINE_TRUNCATED = Rule("timeline-truncated", "warning", "Faults were exported
 OLD_LINK_MODEL = Rule(
     "old-link-model",
     "warning",
-    "A run or campaign of 0.2.0 or earlier is repeated with its old link defaults.",
+    "A run or campaign of an earlier release is repeated with its old link defaults.",
 )

@@ -123,7 +123,8 @@ class NumberedGrid(Grid):
         """
         if self.design.old_links or self.design.old_loss_and_tcp:
             message = "the campaign keeps the link defaults of the release that began it"
-            yield OLD_LINK_MODEL(message, "Start a new campaign to use today's.")
+            hint = "Its new runs use today's protocols. Start a new campaign to use one release throughout."
+            yield OLD_LINK_MODEL(message, hint)
         for point in self.points:
             for experiment in point.experiments(point.spec.seed):
                 with errors_in_file(self.design.file):
