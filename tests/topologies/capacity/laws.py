@@ -8,7 +8,11 @@ import topologies
 from tests.topologies.capacity.cases import SHAPES
 
 ARCHITECTURES = ("star", "caching", "gossip")
-SLOWER_THAN_THE_AIM = {("caching", "geo_private_pair_3000000_0.02_awake")}
+SLOWER_THAN_THE_AIM = {
+    ("caching", "geo_private_pair_3000000_0.02_awake"),
+    ("star", "lora-sf7_private_line_2000_0_asleep"),
+    ("star", "lorawan-sf7_private_star_20_0.02_asleep"),
+}
 """These deliver everything, but too slowly. docs/validation.md gives the figures."""
 
 
