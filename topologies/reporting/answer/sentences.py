@@ -237,7 +237,7 @@ def _by_setting(found: Headline) -> str:
         costs = [won and cheapest(won, found.rate) for won in found.by_setting.values()]
         leads = {f"{cost.leaders[0].name} always leads in {cost.criterion.noun}" for cost in costs if cost}
         if all(costs) and len(leads) == 1:
-            return f"{text}, but {leads.pop()}"
+            return f"{text}, but {min(leads)}"
         return text
     rate = means([each for each in found.field if each.runs[0].name in always], found.rate)
     verb = "wins" if len(places) == 1 else "wins or ties"
@@ -253,7 +253,8 @@ def _weak_spots(found: Headline, rows: Sequence[RunRow]) -> Iterator[str]:
         ((r.mean, kind) for kind, each in kinds for r in ranked([best], each)), default=(1.0, "")
     )
     if share < floor and not _failing_kind(found):
-        yield f"only {percent(share)} of the {kind} data was on time{_in([best], found)}"
+        where = _in([best], found)
+        yield f"only {percent(share)} of the {kind} data was on time{where and f', even{where}'}"
     name = by.naming(_runs(found.field))
     fewer = [run for run in rows if 0 < run.k < best.runs[0].k and not run.invalid and name(run) == best.name]
     for rank in ranked(by.grouped(fewer, lambda run: str(run.k)), found.rate)[-1:]:
@@ -274,7 +275,9 @@ def _battery_life(won: Winner, found: Headline) -> Iterator[str]:
     best, life = won.leaders[0].contender, by.BATTERY_LIFE
     if not (own_s := best.mean(life)):
         return
-    text = f"{life.noun}{_in([best], found)}: {life.format(own_s)}"
+    text = f"{life.noun}: {life.format(own_s)}"
+    if where := _in([best], found):  # "Shortest ... in star" would read as a ranking.
+        text = f"the first battery{where} is empty after {life.format(own_s)}"
     floor = min(GOOD_RATE, found.ranks[0].mean - LARGE_GAP)
     longest = ranked([best, *(rank.contender for rank in found.ranks if rank.mean >= floor)], life)[0]
     if longest.mean >= by.TRADE_OFF_FACTOR * own_s:
