@@ -94,11 +94,17 @@ class DeviceQueue(Generic[Item]):
         discarded = []
         while self._count > 1 and (self._bytes > self._bytes_max or self._count > self._entries_max):
             entry = self.first(Lane.PHOTOGRAPHS) or self.oldest()
-            if entry is None:
+            if entry is None or (entry.lane is not Lane.PHOTOGRAPHS and self._readings_fit()):
                 break
             self.remove(entry)
             discarded.append(entry)
         return discarded
+
+    def _readings_fit(self) -> bool:
+        """Whether only a photograph in flight overfills the queue. It will soon leave or be put back."""
+        sending = [entry for entry in self.in_flight.values() if entry.lane is Lane.PHOTOGRAPHS]
+        other_bytes = self._bytes - sum(entry.payload_bytes for entry in sending)
+        return other_bytes <= self._bytes_max and self._count <= self._entries_max
 
     def waiting(self, *lanes: Lane) -> Iterator[Queued[Item]]:
         """The waiting entries, lane by lane, and oldest first in each."""

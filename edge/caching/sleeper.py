@@ -74,6 +74,8 @@ class Sleeper(SleepingNode):
         self._token = self._progress = self._choice = self._failures = 0
         self._retry = RetryPolicy(floor_s=config.retry_s, ceiling_s=config.timeout_s)
         self._confirmed = ConfirmedParts()
+        self._probing = False
+        """Whether the last attempt got no answer. A whole window for a dead mirror would waste energy."""
         self._pauses = 0
         """How often all mirrors have failed since the last progress in this wake-up."""
         self._return_in, self._return_after = 0, 1
@@ -148,7 +150,8 @@ class Sleeper(SleepingNode):
             return
         tuning, sent = self._leg.tuning, set(self._in_flight.values())
         due = (each for each in self._outbox.due(self._mirror) if each not in sent)
-        for queued, block in islice(due, tuning.nstart - len(sent)):
+        window = 1 if self._probing else tuning.nstart
+        for queued, block in islice(due, window - len(sent)):
             self._token += 1
             self._in_flight[self._token] = queued, block
             path, payload = queued.item.push.request(block)
@@ -166,6 +169,7 @@ class Sleeper(SleepingNode):
             return
         ctx.cancel_timer(_SILENCE)  # from here on, the endpoint reports a silent mirror
         self._progress += 1
+        self._probing = False
         self._failures = self._pauses = 0
         if self._choice == 0:
             self._return_after = 1
@@ -190,6 +194,7 @@ class Sleeper(SleepingNode):
         self._end(ctx)
         if answered:
             return
+        self._probing = True
         ctx.emit(SessionChanged("disconnected", self._mirror))
         if self._choice == 0:
             self._return_in = self._return_after

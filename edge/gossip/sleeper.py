@@ -118,7 +118,7 @@ class GossipSleeper(SleepingNode):
         self._awake = False
 
     def on_start(self, ctx: Context) -> None:
-        self._next = ItemId(StreamId(ctx.device, ctx.rng.getrandbits(32)), 0)
+        self._begin_stream(ctx)
         self._serial = ctx.rng.getrandbits(16)  # so that answers to an earlier incarnation are ignored
 
     def in_memory(self) -> Iterator[Holding]:
@@ -130,6 +130,8 @@ class GossipSleeper(SleepingNode):
     def on_wake(self, ctx: Context) -> None:
         self._awake, self._woke_s, self._window = True, ctx.now, 1
         self._confirmed = ConfirmedParts()
+        if self._chunked:
+            self._queue.take(self._chunked.entries[0].lane)
         self._wakes_away += 1
         if self._wakes_away >= RETURN_WAKES and not (self._batch or self._chunked):
             self._uplinks, self._wakes_away = deque(self._config.uplinks), 0
@@ -140,6 +142,8 @@ class GossipSleeper(SleepingNode):
             self._on_silence()
         self._awake, self._in_flight_bytes, self._tries = False, 0, 0
         self._last_bytes = 0
+        if self._chunked:  # A full queue may now discard it. It is the oldest of its lane.
+            self._queue.put_back([self._chunked.entries[0].number])
         ctx.cancel_timer(RESEND)
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
@@ -155,6 +159,9 @@ class GossipSleeper(SleepingNode):
         self._on_silence()
         self._send(ctx)
 
+    def _begin_stream(self, ctx: Context) -> None:
+        self._next = ItemId(StreamId(ctx.device, ctx.rng.getrandbits(32)), 0)
+
     def _enqueue(self, ctx: Context, observation: Observation) -> None:
         chunks = split(observation.encode(), self._config.part_bytes)
         if not chunks:
@@ -163,6 +170,10 @@ class GossipSleeper(SleepingNode):
         self._queue.add(observation, chunks, parts=len(chunks))
         for entry in self._queue.trim():
             ctx.emit(Discarded(entry.id, "queue-full"))
+            if self._chunked and entry in self._chunked.entries:
+                self._chunked = None
+                self._requests.clear()
+                self._begin_stream(ctx)  # The old one would have a gap.
 
     def _on_silence(self) -> None:
         self._window = 1

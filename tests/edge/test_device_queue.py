@@ -51,6 +51,9 @@ def test_the_queue_behaves_like_a_plain_list(seed):
         queue.add(observation(number, size), None, parts=1 + size // 1000)
         discarded = []
         while sum(sizes.values()) > 6000 or len(sizes) > 12:
+            reading_bytes = sum(size for size in sizes.values() if size <= 1400)
+            if not waiting(1401) and reading_bytes <= 6000 and len(sizes) <= 12:
+                break
             discarded.append((waiting(1401) or waiting(20, 1400))[0])
             del sizes[discarded[-1]]
         assert [entry.number for entry in queue.trim()] == discarded
@@ -111,6 +114,27 @@ def test_every_sleeper_discards_the_same_observations(architecture, tmp_path):
     photographs = [record["id"] for record in records("generated") if record["kind"] == "photograph"]
     assert [record["id"] for record in records("discarded")] == photographs[:4]
     assert len(records("delivered")) == 6
+
+
+@pytest.mark.parametrize("architecture", ARCHITECTURES)
+def test_an_unfinished_photograph_displaces_no_reading(architecture, tmp_path):
+    sensors = [PHOTOGRAPHS | {"period_s": 4}, {"kind": "temperature", "period_s": 300}]
+    summary, _ = simulate(
+        tmp_path, architecture, sensor=sensors, device=cameras(4000, True), **TEN_IN_AN_OUTAGE
+    )
+    readings = summary.ledger.by_kind["temperature"]
+    assert readings.on_time == readings.scheduled > 0
+
+
+@pytest.mark.parametrize("architecture", ARCHITECTURES)
+def test_a_sleeper_sends_no_photograph_to_a_silent_peer(architecture, tmp_path):
+    sensor = PHOTOGRAPHS | {"payload_bytes": 30_000}
+    links = {"radio": {"profile": "802.11ah", "loss_ratio": 0}}
+    fault = [{"kind": "crash", "device": "hub", "at_s": 0}]
+    summary, records = simulate(
+        tmp_path, architecture, True, sensor=[sensor], links=links, fault=fault, route_convergence_s=5000
+    )
+    assert 0 < summary.row["bytes_on_air"] < 15_000 * len(records("woke"))
 
 
 @pytest.mark.parametrize("architecture", ["caching", "gossip"])
