@@ -116,8 +116,11 @@ class Case:
 HARD_CASES = (
     Case("802.15.4-6lowpan", shared=True, shape="line", payload_bytes=60_000, loss_ratio=0.02, sleep=False),
     Case("lorawan-sf7", shared=True, shape="star", payload_bytes=20, loss_ratio=0.02, sleep=True),
+    Case("802.15.4-edge", shared=True, shape="ring", payload_bytes=60_000, loss_ratio=0.15, sleep=False),
+    Case("lora-sf9", shared=True, shape="star", payload_bytes=20, loss_ratio=0.06, sleep=True),
+    Case("lora-sf12", shared=True, shape="pair", payload_bytes=20, loss_ratio=0.1, sleep=False),
 )
-"""Their difficulty needs more than two choices together."""
+"""Extreme radios, and cases whose difficulty needs more than two choices together."""
 
 
 def covering_cases():

@@ -34,7 +34,7 @@ OPTIONS = {
         {"durable_queue": True},
         {"queue_bytes": 300},
     ),
-    "caching": ({}, {}, {"caches": "relays"}, {"observe": False}),
+    "caching": ({}, {"part_bytes": 256}, {"caches": "relays"}, {"observe": False}),
     "gossip": ({}, {"pictures": "on-demand"}, {"memory_bytes": 8000}),
     "unconfirmed": ({}, {"spread_s": 0.4}),
 }

@@ -182,8 +182,11 @@ class Obstacles:
         """Whether the sender had collisions in a period, and they cost it more than the hop's own loss."""
         medium = self._ways.reachability.media[hop]
         usage = self._trace.access.get((medium.name, hop[0]))
-        if usage and usage.collisions < mean_loss_ratio(medium) * usage.transmissions:
-            return False
+        if usage:
+            # A link's loss is what remains after retries, so repaired collisions do not count.
+            unrepaired = max(usage.abandoned, usage.collisions - usage.retries)
+            if unrepaired < mean_loss_ratio(medium) * (usage.transmissions - usage.retries):
+                return False
         return bool(self._count("collisions", (medium.name, hop[0]), start_s, end_s))
 
     def class_a(self, device: str) -> Finding:
