@@ -21,7 +21,9 @@ def test_the_longer_life_wins_although_a_larger_battery_loses_more_energy():
 
 def test_a_much_longer_life_is_named_if_its_contender_delivers_well():
     rows = [row("sure", 1, 500, 90), row("frugal", 0.96, 5000, 9), row("mute", 0.1, 9000, 5)]
-    assert "battery life in sure: 500 days, against 5000 days for frugal." in " ".join(answer(rows))
+    assert "first battery in sure is empty after 500 days, against 5000 days for frugal." in " ".join(
+        answer(rows)
+    )
 
 
 def test_several_names_for_architectures_are_no_sweep(tmp_path):
