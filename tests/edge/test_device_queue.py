@@ -14,7 +14,7 @@ from edge.device_queue import DeviceQueue, Lane
 from edge.gossip.custody import Custody
 from edge.mqtt import outbox as mqtt
 from edge.observation import Observation, ObservationId
-from tests.edge.test_sleep import HOUR, simulate
+from tests.edge.sleepers import HOUR, simulate
 from topologies.planning.experiment import build_experiment
 from topologies.spec.reader import parse_spec
 from topologies.studies.fixes.candidates import candidates

@@ -11,12 +11,13 @@ from edge.mqtt.model_broker import BrokerConfig
 from edge.mqtt.mosquitto import mosquitto
 from tests.underlay.emulation import lab
 from tests.underlay.emulation.run.live import emulated, output_of
-from tests.underlay.test_tcp import RADIO
 from underlay.emulation.ether.tcp_clamp import TcpClamp
 from underlay.faults import Crash
 from underlay.link import LinkSpec
 from underlay.network import Channel, Device, Link, Network
 from underlay.tcp import TcpConfig, TcpTuning
+
+RADIO = LinkSpec(rate_kbps=160, delay_ms=5, mtu_bytes=96, overhead_bytes=4)
 
 
 def frame_of(options, window, checksum=0x1234):
