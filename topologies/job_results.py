@@ -246,7 +246,7 @@ class _InNetworkRecords:
                     self._raw_bytes += record["size_bytes"]
                     self._raw_hop_bytes += record["size_bytes"] * self._levels.get(record["device"], 0)
             case "messages-sent":
-                if record.get("node") == COMBINE and record["message"] == Piece.__name__:
+                if record.get("node") == COMBINE and record["message"] == Piece.counted_as:
                     self._hop_bytes += record["bytes"]  # a parent is one hop away
             case "combined-rows":
                 self._rows[record["chunk"]] = b64decode(record["data"])

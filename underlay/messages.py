@@ -32,6 +32,8 @@ class Message(msgspec.Struct, frozen=True, array_like=True):
     transport: ClassVar[Transport] = "datagram"
     carries_payload: ClassVar[bool] = False
     """Whether the message carries observations. All other messages count as control traffic."""
+    counted_as: ClassVar[str] = ""
+    """Its name in a summary's traffic, if that differs from the class's."""
     opens_stream: ClassVar[bool] = False
     """Whether the simulation resets the stream to the peer and opens a new one, as for MQTT's CONNECT."""
     bytes_max: ClassVar[int] = MESSAGE_BYTES_MAX

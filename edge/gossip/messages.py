@@ -95,6 +95,7 @@ class Gossip(Message, frozen=True, array_like=True, tag=1):
 class Part(Gossip, frozen=True, array_like=True, tag=13):
     """A requested chunk of a large item."""
 
+    counted_as = "Gossip"
     serial: Serial = 0
     """That of the Graft that it answers. A broadcast has none."""
     waited_ms: Number = 0

@@ -76,6 +76,7 @@ class Piece(Message, frozen=True, array_like=True, tag=352):
     """A part of an encoded batch."""
 
     carries_payload = True
+    counted_as = "Partial"
     number: int
     offset: int
     last: bool
@@ -85,6 +86,7 @@ class Piece(Message, frozen=True, array_like=True, tag=352):
 class PieceKept(Message, frozen=True, array_like=True, tag=351):
     """The answer to a `Piece`."""
 
+    counted_as = "PartialKept"
     number: int
     next_offset: int | None
     """None if the whole batch is stored. It goes back to 0 if the parent has restarted."""

@@ -186,7 +186,7 @@ class NodeContext:
             elif (ip := device_loop.incarnation.addresses.get(device)) is not None:
                 self._socket().send(ip, port, data)
         # A message to an unknown address is dropped but still counted.
-        kind = type(message).__name__
+        kind = message.counted_as or type(message).__name__
         device_loop.count(self.plan.name, kind, message.carries_payload, len(data), hops, copies)
 
     def _socket(self) -> Datagrams:

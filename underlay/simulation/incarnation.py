@@ -45,7 +45,7 @@ class MessageCounter:
     __slots__ = ("bytes", "count", "hops", "message", "payload")
 
     def __init__(self, kind: type[Message]) -> None:
-        self.message = kind.__name__
+        self.message = kind.counted_as or kind.__name__
         self.payload = kind.carries_payload
         self.count = self.bytes = self.hops = 0
 

@@ -193,7 +193,7 @@ def test_a_photograph_on_a_channel_is_sent_about_once(seed: int) -> None:
     town.tell("cam0", bytes(20_000))
     town.run(30.0)
     assert not town.late(30.0)
-    assert 20 <= town.sent()["Part"] < 2 * 20
+    assert 20 <= town.sent()["Gossip"] < 2 * 20
 
 
 def test_memory_is_bounded_and_what_was_evicted_is_not_asked_for() -> None:

@@ -43,7 +43,8 @@ def test_losses_do_not_stall_a_picture_over_five_hops(profile, size_bytes, deadl
     [({}, 6), ({"gossip": ON_DEMAND}, 2), ({"gossip": ON_DEMAND, "subscribers": "all"}, 6)],
     ids=["everywhere", "only hub and sink", "all subscribe"],
 )
-def test_the_copies_of_a_picture_in_a_star(keys, copies):
+def test_the_copies_of_a_picture_in_a_star(keys, copies, monkeypatch):
+    monkeypatch.setattr("edge.gossip.messages.Part.counted_as", "Part")  # apart from the tombstones
     run = GossipRun(camera("star", 5, CLEAN, **keys))
     assert run.delivered.keys() == run.made_s.keys()
     assert run.sent["Part"] == copies * CHUNKS * len(run.made_s)

@@ -141,6 +141,7 @@ def run_on_a_channel(tmp_path, profile, **keys):
 def test_in_network_aggregation_does_not_flood_a_slow_channel(tmp_path):
     summary = run_on_a_channel(tmp_path, "lora-sf7")
     assert summary.row["queue_dropped"] == 0
+    assert {"Partial", "PartialKept"} <= set(summary.traffic.messages)
     assert summary.row["combined_covered_ratio"] == 1
     assert summary.verdict.state == "safe"
 
