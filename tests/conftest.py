@@ -15,16 +15,19 @@ With ``sweep(0)`` it runs only under ``--seeds``.
 A test that fails leaves no process, and no test depends on the signals that pytest inherited (`processes`).
 """
 
+import gc
 import os
 import random
 import shlex
 import shutil
 import uuid
 from collections.abc import Generator, Iterator
+from functools import cache
 from typing import Any
 
 import hypothesis
 import pytest
+from typer.main import get_command
 
 from tests.needs import IN_CI, skip_or_fail
 from tests.processes import OWNER, end_processes_of, reset_signals
@@ -51,6 +54,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     reset_signals()
+    gc.set_threshold(20_000)  # With the default of 700, a quarter of the start-up is garbage collection.
     os.environ["COLUMNS"] = ""  # readline sets it for child processes, unseen by os.environ
     del os.environ["COLUMNS"]
     workerinput = getattr(config, "workerinput", {})
@@ -88,6 +92,18 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     metafunc.parametrize("seed", [*seeds[:1], *extra], ids=lambda seed: f"seed {seed}")
 
 
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Deselect the sweeps that have no seed in this run. pytest would report them as skipped."""
+    config.hook.pytest_deselected(items=[item for item in items if lacks_seed(item)])
+    items[:] = [item for item in items if not lacks_seed(item)]
+
+
+def lacks_seed(item: pytest.Item) -> bool:
+    if not isinstance(item, pytest.Function) or not item.get_closest_marker("sweep"):
+        return False
+    return not isinstance(item.callspec.params["seed"], int)
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     report = yield
@@ -98,6 +114,25 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
         replay = ["pytest", test, "--first-seed", str(item.callspec.params["seed"]), "--seeds", "1"]
         report.sections.append(("replay this seed with", shlex.join(replay)))
     return report
+
+
+@pytest.fixture(autouse=True, scope="module")
+def _cheap_garbage_collection() -> None:
+    """Hide from the garbage collector all objects that are older than this file's tests.
+
+    Each long simulation ends with a full collection. Scanning pytest's items and all imported modules takes
+    half a second, which is several times as long as most of these simulations.
+    """
+    gc.collect()
+    gc.freeze()
+
+
+@pytest.fixture(autouse=True, scope="session")
+def _one_command_line_parser() -> Iterator[None]:
+    """Typer's `CliRunner` would build the parsers of all commands again for each call."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("typer.testing._get_command", cache(get_command))
+        yield
 
 
 @pytest.fixture(autouse=True)
