@@ -99,6 +99,8 @@ class PublishConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Failures in a row (a lost connection, a failed attempt) after which the next broker is used."""
     return_to_preferred: bool = True
     """Keep reconnecting to brokers earlier in the list, and switch back on success."""
+    unheard_retry_max_s: float = 0.0
+    """If longer than `unheard_retry_s`, that delay doubles up to this while the broker takes nothing."""
 
 
 class SubscribeConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -235,6 +237,8 @@ class Publisher:
         self._waiting = False
         self._probing = False
         """The broker reported no subscribers, so only one message is sent at a time."""
+        self._republish_s = 0.0
+        """The latest delay before republishing, or 0 if a message has been accepted since."""
         self._heard_s: dict[str, float] = {}
         """When each broker last answered a CONNECT or a `Ping`. It has no entry while a `Ping` is open."""
 
@@ -337,9 +341,13 @@ class Publisher:
             self._orphans.suspect(message.broker)
         if self._probing or over_quota:
             self._queue.put_back([message.token])
+            if not self._waiting or not self._republish_s:  # the refusals of one window count once
+                doubled_s = min(2 * self._republish_s, self._config.unheard_retry_max_s)
+                self._republish_s = max(self._config.unheard_retry_s, doubled_s)
             self._waiting = True
-            ctx.set_timer(REPUBLISH, self._config.unheard_retry_s)
+            ctx.set_timer(REPUBLISH, self._republish_s)
         else:
+            self._republish_s = 0.0
             entry = self._outbox.acknowledge(ctx.store, message.token)
             if entry is not None and message.reason_code >= REFUSED:
                 ctx.emit(Discarded(entry.id, "refused"))

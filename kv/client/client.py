@@ -107,6 +107,8 @@ class Client(Generic[Ctx]):
         self._leaders: dict[str, Address] = {}
         self._heard_s: dict[Address, float] = {}
         self._probed_s: dict[Address, float] = {}
+        self._failing_since_s: dict[str, float] = {}
+        """By group, the first failed attempt since its last success."""
         self._refresh_number = 0
         self._refreshed_s: float | None = None
         self._next_check_s = -inf
@@ -239,6 +241,8 @@ class Client(Generic[Ctx]):
     def _on_answered(self, ctx: Ctx, sender: Address, call: _Call[Ctx], answer: Answered) -> None:
         (outcome,) = answer.outcomes
         if outcome.executed:
+            if not call.stale:
+                self._failing_since_s.pop(self._group(call), None)
             self._finish(ctx, call, Reply(outcome, answer.revision, sender, call.trouble))
             return
         call.in_doubt.discard(answer.number)
@@ -358,13 +362,16 @@ class Client(Generic[Ctx]):
         ctx.cancel_timer((self._name, "again", call.number))
         ctx.set_timer((self._name, "try", call.number), call.try_s)
         # Probes save a fraction of an attempt, which no longer matters in a long outage.
-        if self.patience.probes and not self._is_stuck(ctx, call):
+        if self.patience.probes and not self._is_stuck(ctx, call) and not self._outage_pause_s(ctx, call):
             ctx.set_timer((self._name, "probe", call.number), call.try_s / 2)
         ctx.send(replica, Submit(number, (operation,), stale=call.stale, asking=call.asking))
 
+    def _group(self, call: _Call[Ctx]) -> str:
+        return call.group or self.directory.group_of(call.slot or 0)
+
     def _replica(self, ctx: Ctx, call: _Call[Ctx]) -> Address:
         """Pick the known leader, or else the next replica in turn. Stale reads always rotate."""
-        group = call.group or (self.directory.group_of(call.slot or 0))
+        group = self._group(call)
         replicas = self.directory.replicas(group)
         if not replicas:
             return ""
@@ -388,9 +395,18 @@ class Client(Generic[Ctx]):
         call.failures += 1
         call.replica = ""
         ctx.cancel_timer((self._name, "try", call.number))
-        ctx.set_timer((self._name, "again", call.number), self.patience.pause(call.failures, ctx.rng))
+        if not call.stale and not call.to:
+            self._failing_since_s.setdefault(self._group(call), ctx.now)
+        pause_s = max(self.patience.pause(call.failures, ctx.rng), self._outage_pause_s(ctx, call))
+        ctx.set_timer((self._name, "again", call.number), pause_s)
         if self._is_stuck(ctx, call):
             self._check_route(ctx, call)
+
+    def _outage_pause_s(self, ctx: Ctx, call: _Call[Ctx]) -> float:
+        if call.stale or not self._failing_since_s:
+            return 0.0
+        since_s = self._failing_since_s.get(self._group(call), ctx.now)
+        return self.patience.outage_pause_s(ctx.now - since_s)
 
     def _is_stuck(self, ctx: Ctx, call: _Call[Ctx]) -> bool:
         return ctx.now - call.began_s >= STUCK_S * self.patience.stretch

@@ -11,6 +11,8 @@ if TYPE_CHECKING:
 
 DEADLINE_S_MAX = 3600.0
 """Replicas keep an idle session for a day, so no retry can outlive its session."""
+OUTAGE_RATIO = 0.02
+"""The most that a growing delay adds to an outage, as a share of its length."""
 
 
 class RetryPolicy(msgspec.Struct, frozen=True):
@@ -34,6 +36,8 @@ class RetryPolicy(msgspec.Struct, frozen=True):
     """
     stretch: float = 1.0
     """Multiplies all times, also those that a call gives, for a network with long round trips."""
+    outage_pause_s_max: float = 0.0
+    """If positive, the delay grows with a group's outage, up to this. That saves hours of quick retries."""
 
     def __post_init__(self) -> None:
         if not 0.0 < self.deadline_s <= DEADLINE_S_MAX:
@@ -43,6 +47,11 @@ class RetryPolicy(msgspec.Struct, frozen=True):
         """The delay after `failures` attempts: exponential, with jitter to spread out the clients."""
         longest_s = min(self.pause_s_max, self.pause_s * 2.0 ** min(failures - 1, 30))
         return self.stretch * longest_s * (0.5 + 0.5 * rng.random())
+
+    def outage_pause_s(self, outage_s: float) -> float:
+        """The delay while a group has served no call for `outage_s`, or 0 if the usual delay applies."""
+        pause_s = min(self.outage_pause_s_max, OUTAGE_RATIO * outage_s)
+        return pause_s if pause_s > self.stretch * self.pause_s_max else 0.0
 
 
 Patience = RetryPolicy  # the released name

@@ -6,7 +6,8 @@ timeout is its default or a multiple of the round trip, whichever is longer. The
 healthy network: a fault that slows a link is meant to be felt.
 
 A store that only receives rare readings would spend nearly all its messages on heartbeats. Its failure
-detectors therefore follow the deadline. Retries, which run only when there is work, still follow the network.
+detectors therefore follow the deadline. Retries, which run only when there is work, still follow the network,
+and slow down only in a long outage.
 """
 
 from __future__ import annotations
@@ -38,6 +39,8 @@ ELECTION_RATIO, TAKEOVER_RATIO = 0.25, 0.1
 """Shares of the deadline, or of a shorter period. A failover takes up to 1.5 timeouts, so the loss of both a
 leader and a gateway leaves about half of the deadline."""
 _SLACK_S_MAX = 300.0
+_OUTAGE_PAUSE_RATIO = 0.01
+"""The longest delay between a client's retries, as a share of the same time."""
 _SILENCE_S_MIN = 0.2
 _PROBES = 10
 """On a LAN a gateway finds a new leader within 50 ms, so a stall shows the election and not its timeout."""
@@ -86,7 +89,11 @@ class StorageTiming:
         """For clients on these devices. An attempt outlasts two busy elections, and twice `ROUND_TRIPS`."""
         ways_s = self._round_trip_s((device, host) for device in devices for host in self._topology.storage)
         longest_s = max(_ELECTION_S, self._busy_timeout_s, ROUND_TRIPS * ways_s)
-        return RetryPolicy(probes=_PROBES, stretch=longest_s / _ELECTION_S)
+        return RetryPolicy(
+            probes=_PROBES,
+            stretch=longest_s / _ELECTION_S,
+            outage_pause_s_max=_OUTAGE_PAUSE_RATIO * self.slack_s,
+        )
 
     def recovery_stretch(self, *devices: str) -> float:
         """How many times longer than on a busy LAN these devices may wait for the store after a failure."""

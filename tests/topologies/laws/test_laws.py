@@ -76,6 +76,28 @@ def test_a_second_gateway_keeps_the_idle_timers_of_a_star(runs):
     )
 
 
+def test_an_absent_subscriber_does_not_make_a_quiet_star_busy(runs):
+    case = Case(("quarter-hours", "star", "spokes", "wifi"), keys={"star": {"persistent": False}})
+    run = runs.of(merged(case.spec(), {"fault": [crash("sink", 3000, for_s=2000)]}))
+    healthy = runs.of(case.spec())
+    assert run.summary.row["bytes_on_air"] < 4 * healthy.summary.row["bytes_on_air"]
+    assert run.summary.ledger.fates.late == run.summary.ledger.fates.under_way == 0
+
+
+def test_a_gateway_retries_slowly_during_a_long_outage_of_a_quiet_store(tmp_path, monkeypatch):
+    keys = {"fault": [crash("store[12]", 3000, for_s=2000)]}
+
+    def messages_of_gateway():
+        run = Runs(tmp_path).of(Case(("quarter-hours", "star", "spokes", "wifi", "paxos"), keys=keys).spec())
+        assert not run.summary.ledger.storage_reasons
+        sent = [each for each in run.trace() if each["event"] == "messages-sent"]
+        return sum(each["count"] for each in sent if each["node"] == "gateway")
+
+    slowed = messages_of_gateway()
+    monkeypatch.setattr("kv.client.retry_policy.OUTAGE_RATIO", 0)
+    assert slowed < messages_of_gateway() / 3
+
+
 def test_an_evicted_item_that_waits_for_its_broadcast_is_not_lost(runs):
     case = Case(("seconds", "gossip", "survey", "lora", "positions", "small-buffers"), seed=150)
     laws.each_observation_is_delivered_held_or_dropped(case, runs)

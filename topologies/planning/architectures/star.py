@@ -268,7 +268,7 @@ class _Clients:
         scale = experiment.idle_scale(None if subscribes else device)
         if scale is None or (subscribes and not self._publishers_wait()):
             return session
-        reaction_s = REACTION_RATIO * min(scale.period_s, scale.deadline_s)
+        reaction_s = self._reaction_s(device)
         session = replace(
             session, backoff_max_s=options.backoff_max_s or max(session.backoff_max_s, reaction_s)
         )
@@ -282,6 +282,14 @@ class _Clients:
             reply_timeout_s=SILENCE_KEEPALIVES * session.keepalive_s,
             spread_pings=False,
         )
+
+    def _reaction_s(self, device: str) -> float:
+        """How late a client may notice a change, or 0 if it is busy or sleeps between its readings."""
+        experiment = self._experiment
+        scale = experiment.idle_scale(None if experiment.subscribes(device) else device)
+        if scale is None or device in experiment.sleep:
+            return 0.0
+        return REACTION_RATIO * min(scale.period_s, scale.deadline_s)
 
     def _publishers_wait(self) -> bool:
         """Whether nothing is lost while a subscriber has not noticed that the broker restarted.
@@ -318,6 +326,7 @@ class _Clients:
             queue_bytes=self._experiment.queue_bytes(device),
             durable_queue=options.durable_queue,
             unheard_retry_s=2 * self.session(device).backoff_base_s,
+            unheard_retry_max_s=min(self._reaction_s(device), options.backoff_max_s or inf),
             failover_after=options.failover_after,
         )
 
