@@ -17,6 +17,7 @@ from gateway.delivery.writer import Writer
 from gateway.duplicates import Duplicates
 from gateway.events import (
     DroppedOldest,
+    LimitedRouteMatched,
     RoutedElsewhere,
     Spooled,
 )
@@ -38,7 +39,7 @@ class Admitter:
 
     Args:
         on_abandoned: takes the destination, an entry that `drop-oldest` has removed, and the reason.
-        audited: trace what enters the store's spool.
+        audited: trace what enters the store's spool, and what a rate limit applies to.
     """
 
     def __init__(
@@ -96,6 +97,8 @@ class Admitter:
         routes = self._table.match(observation, len(data), now - made_s)
         if is_retry:
             routes = self._routes_of_retry(routes, fingerprint)
+        if self._audited:
+            self._trace_rate_limits(ctx, id_, routes)
         refused = self._refusal(ctx, routes, device, len(data))
         if refused:
             name, refusal = refused
@@ -122,6 +125,11 @@ class Admitter:
         if not self._acknowledge_stored or self._writers[STORE].spool.holds(fingerprint):
             return ()
         return tuple(route for route in routes if route.to == STORE)
+
+    def _trace_rate_limits(self, ctx: Context, id_: str, routes: tuple[Route, ...]) -> None:
+        for route in routes:
+            if route.rate_limit_per_s is not None:
+                ctx.emit(LimitedRouteMatched(id_, self._table.routes.index(route)))
 
     def _reject(self, ctx: Context, endpoint: str, observation: Observation, reason: str) -> Admission:
         at = gateway_time(ctx.now, ctx.unix_now)

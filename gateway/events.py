@@ -73,6 +73,14 @@ class RoutedElsewhere(Event, frozen=True, tag="routed-elsewhere"):
     """The destinations of the routes that matched."""
 
 
+class LimitedRouteMatched(Event, frozen=True, tag="limited-route-matched"):
+    """An observation matched a route that has a rate limit. Only audited gateways emit this."""
+
+    id: str
+    route: int
+    """The route's position among the gateway's routes, from 0."""
+
+
 class DeadLettered(Event, frozen=True, tag="dead-lettered"):
     """An observation was acknowledged and will not be stored."""
 

@@ -28,7 +28,7 @@ from topologies.formats import (
     size,
 )
 
-REVISION = 11
+REVISION = 12
 """Raise it when a figure is added or corrected, so that stored summaries are computed again."""
 
 Better = Literal["more", "less"] | None

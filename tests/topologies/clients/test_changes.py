@@ -56,10 +56,14 @@ def test_the_store_outlives_all_its_first_hosts(tmp_path, kind):
 
 
 def test_an_unfinished_change_is_said(tmp_path):
-    text = 'change = [{ at_s = 5, kind = "join" }]\nfault = [{ at_s = 4, kind = "crash", device = "store5" }]'
+    text = """
+    change = [{ at_s = 5, kind = "join" }]
+    fault = [{ at_s = 4, kind = "crash", devices = ["store2", "store5"] }]
+    """
     summary = run(tmp_path, CLIENTS + text, SHARDED | {"storage.groups": 1}).summary
     assert [summary.row[key] for key in ("balance_s", "moved_ratio", "changes_unfinished")] == [None, 0, 1]
     assert "g2 joins at 5 s: NOT FINISHED" in summary.verdict.sentence
+    assert summary.verdict.checks["unfinished"].evidence[0].blame == ("crash store5 at 4.0 s",)
 
 
 def test_a_birdhouse_that_is_off_misses_nothing(tmp_path):

@@ -12,6 +12,7 @@ from topologies.metrics.clients.totals import StoreUse
 from topologies.metrics.ledger.books import Books
 from topologies.metrics.ledger.causes import CAUSES, Finding
 from topologies.metrics.ledger.reasons import grouped, main_finding
+from topologies.metrics.ledger.ways import Host, Leg
 from topologies.metrics.trace_data import TraceData
 from topologies.reporting.answer.sentences import answer
 from topologies.reporting.shown_runs import shown_runs
@@ -79,7 +80,7 @@ PLANTED = {
         device=[{"devices": "relay1", "listen_ratio": 0.0008, "radio": {"listen_window_s": 0.01}}],
     ),
     "wait for the next listen window of relay1": behind_a_listener("star", 50, sleep=True),
-    "had to wait for the next listen window of relay1": behind_a_listener("caching", 60_000, sleep=False),
+    "had to wait for the next listen window of relay1": behind_a_listener("caching", 30_000, sleep=True),
     "for the next listen window of relay1": behind_a_listener("gossip", 60_000, sleep=True),
     "store1 was down, so clients had to find another replica": rare_calls("primary-backup", "leader"),
     "stalled at times: store1 was down": rare_calls("paxos", "any"),
@@ -109,6 +110,13 @@ PLANTED = {
     "on time: the radio channel at": Case(  # Hidden terminals collide too, but the readings never fit.
         ("seconds", "gossip", "tree", "802.15.4", "shared-channel", "job-on-the-way", "narrow-links"),
         seed=3256,
+    ).spec(),
+    "% on time: the radio channel at": Case(  # Frames collide, but would not fit in ideal turns either.
+        ("quarter-hours", "unconfirmed", "ring", "802.15.4", "positions", "narrow-links", "simple-radio"),
+        seed=8053,
+    ).spec(),
+    "0 % on time: the links": Case(  # The hub is down for half of the time, and nothing arrives in the rest.
+        ("seconds", "star", "survey", "wifi", "options", "narrow-links", "random-faults"), seed=8575
     ).spec(),
     "on time: the hub was paused": Case(  # For far longer than a detour would take, if there were one.
         ("quarter-hours", "gossip", "survey", "ble", "all-subscribe", "pause"), seed=3334
@@ -205,6 +213,33 @@ def test_the_headline_names_the_planted_cause(words, runs):
 @pytest.mark.parametrize("words", [words for words in PLANTED if "rate limit" in words])
 def test_a_rate_limit_does_not_make_storage_unavailable(words, runs):
     assert runs.of(PLANTED[words]).summary.tier.availability == 1
+
+
+def test_a_route_that_nothing_matches_hides_no_stall(runs):
+    gateway = limited_route(where={"celsius": {"above": 1000}})
+    slow = {"kind": "slow-disk", "devices": "store*", "commit_ms": 1500, "at_s": 9}
+    run = runs.of(plant("unconfirmed spokes wifi paxos", gateway=gateway, fault=[slow]))
+    assert "of the time: the disks of store1, store2 and store3 were slow" in headline(run)
+
+
+def test_a_spare_copy_at_another_gateway_is_no_stall(runs):
+    spec = plant("unconfirmed spokes wifi paxos two-gateways", links=radio(rate_kbps=2))
+    assert runs.of(spec).summary.tier.availability == 1
+
+
+@pytest.mark.parametrize(("architecture", "payload_bytes"), [("star", 100_000), ("caching", 30_000)])
+def test_readings_behind_a_photograph_are_not_blamed_on_lost_frames(architecture, payload_bytes, runs):
+    run = runs.of(behind_a_listener(architecture, payload_bytes, sleep=True))
+    causes = {miss.finding.cause for miss in run.misses if miss.kind == "temperature"}
+    assert causes - {"unknown"} == {"listen-window"}
+
+
+def test_windows_on_successive_hops_wait_at_the_same_time(runs):
+    listeners = {"devices": ["relay1", "cam1"], "listen_ratio": 0.04, "radio": {"listen_window_s": 0.01}}
+    journeys = Books(runs.of(plant("caching line wifi", device=[listeners])).data).accounts.journeys
+    way = journeys.ways.at((Leg(Host("cam4"), Host("sink")),), 0)
+    one, eleven = (journeys.obstacles.listen_windows(way, 6, hop_round_trips=count) for count in (1, 11))
+    assert eleven.seconds - one.seconds == pytest.approx(10 * 0.25, rel=0.05)
 
 
 def test_stray_lost_frames_do_not_stand_in_for_a_cause_that_the_ledger_cannot_see(runs, monkeypatch):

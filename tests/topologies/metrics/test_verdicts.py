@@ -17,6 +17,7 @@ from kv.messages import Answered
 from kv.operations import Outcome
 from topologies.metrics.checks import store_history, stored_data
 from topologies.metrics.checks.blame import Blame
+from topologies.metrics.ledger.books import Books
 from topologies.metrics.naming import describe_outage
 from topologies.metrics.trace_data import TraceData
 from topologies.spec.reader import parse_spec
@@ -138,10 +139,10 @@ def test_disk_losses_that_were_repaired_in_turn_excuse_nothing(run, lying_store,
 def test_a_copy_in_a_spool_that_was_not_read_is_not_called_lost(run):
     text = PAXOS + fault("crash", 6, None, *STORES) + fault("lose-disk", 9, None, "sink")
     trace = TraceData.of(run(text).folder)
-    assert "Storage lost" in stored_data.lost(trace, Blame(trace, ())).sentence
+    assert "Storage lost" in stored_data.lost(trace, Blame(Books(trace))).sentence
     for spools in trace.custody.spooled.values():
         spools["sink2"] = spools["sink"]
-    assert "Storage lost" not in stored_data.lost(trace, Blame(trace, ())).sentence
+    assert "Storage lost" not in stored_data.lost(trace, Blame(Books(trace))).sentence
 
 
 def test_the_view_services_lost_disk_is_blamed_for_a_store_that_stays_down(run):
@@ -199,9 +200,11 @@ def test_a_cache_that_ignores_max_age(run, plant):
 
 
 def test_declared_stale_answers_break_no_promise(run):
-    verdict = run("caching.observe = false\n" + fault("crash", 5, None, "cam1"), "caching").verdict
+    crashes = fault("crash", 5, None, "cam1") + fault("crash", 5, None, "cam2")
+    verdict = run("caching.observe = false\n" + crashes, "caching").verdict
     assert (verdict.checks["stale"].result, verdict.promises_kept) == ("degraded", True)
-    assert verdict.checks["stale"].evidence[0].blame == ("crash cam1 at 5.0 s",)
+    for evidence in verdict.checks["stale"].evidence:
+        assert evidence.blame == (f"crash {evidence.subject.partition('/')[0]} at 5.0 s",)
 
 
 @pytest.mark.parametrize(

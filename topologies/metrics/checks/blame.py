@@ -2,56 +2,66 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Iterable
 
 from kv.paxos import Settings
 from topologies.formats import run_time
 from topologies.metrics.checks.redundancy import excess_losses
+from topologies.metrics.ledger.books import Books
+from topologies.metrics.ledger.obstacles import blocks
 from topologies.metrics.ledger.suspects import CUTS, Timeline
+from topologies.metrics.ledger.ways import Host, Leg
 from topologies.metrics.losses import DiskLoss, disk_losses
 from topologies.metrics.outages import Outage
-from topologies.metrics.trace_data import TraceData
+from topologies.spec.changes import Change
 
 BLAMED_MAX = 3
 _STOPPING = ("crash", "pause", "stop-service", "process-ended", "fail-disk", *CUTS)
 
 
 class Blame:
-    """The faults of one run. `storage` names gateways and storage hosts; `edge` omits those hosts."""
+    """The faults of one run."""
 
-    def __init__(self, trace: TraceData, outages: Sequence[Outage]) -> None:
-        self._trace = trace
-        self._outages = Timeline(outages)
+    def __init__(self, books: Books) -> None:
+        self._trace = trace = books.trace
+        self._ways = books.accounts.ways
+        self._replication = books.storage.replication
+        self._outages = Timeline(books.outages)
         self._losses = disk_losses(trace)
         self._hosts = {each.name for each in trace.manifest.devices if each.role == "storage"}
-        self.storage = self._hosts | trace.manifest.sinks
-        self.edge = {each.name for each in trace.manifest.devices} - self._hosts
+        self._storage = self._hosts | trace.manifest.sinks
 
-    def during(
-        self, start_s: float, end_s: float, devices: Collection[str], own: str = ""
-    ) -> tuple[str, ...]:
-        """The outages that stopped or cut off some of `devices` in an interval.
+    def of_stale_answer(self, origin: str, cache: str, expired_s: float, served_s: float) -> tuple[str, ...]:
+        """The outages that kept a cache from reaching the origin after its copy had expired."""
+        if origin not in self._ways.reachability.neighbours:
+            return ()
+        way = self._ways.at((Leg(Host(origin), Host(cache), relayed=True),), expired_s, served_s)
+        blocking = (outage for outage in way.outages(expired_s, served_s) if blocks(outage, way))
+        return labels(_longest_first(blocking, expired_s, served_s))
 
-        Those of `own` come first, then those that cover the most of it.
-        """
+    def of_unfinished(self, change: Change) -> tuple[str, ...]:
+        """The faults that still blocked a change at the end."""
+        return labels(self._replication.blocking_change(change, self._trace.manifest.duration_s))
 
-        def rank(outage: Outage) -> tuple[bool, float, str]:
-            covered_s = outage.until(end_s) - max(start_s, outage.start_s)
-            return own not in outage.devices, -covered_s, outage.subject
-
-        found = [
-            outage
-            for outage in self._outages.during(start_s, end_s)
-            if outage.kind in _STOPPING and any(device in devices for device in outage.devices)
-        ]
-        return tuple(outage.label for outage in sorted(found, key=rank)[:BLAMED_MAX])
+    def of_read_back(self) -> tuple[str, ...]:
+        """The faults that kept any gateway from reading the store at the end."""
+        end_s, faults = self._trace.manifest.duration_s, list[Outage]()
+        for gateway in sorted(self._trace.manifest.sinks):
+            for claim in self._replication.claims(end_s, end_s, gateway):
+                faults += claim.finding.faults
+        return labels(faults)
 
     def in_storage(self, start_s: float, end_s: float) -> tuple[str, ...]:
         """Lost disks and outages of gateways and storage hosts in an interval."""
         disks = (
-            _loss_text(e) for e in self._losses if e.device in self.storage and start_s <= e.at_s <= end_s
+            _loss_text(e) for e in self._losses if e.device in self._storage and start_s <= e.at_s <= end_s
         )
-        return (*disks, *self.during(start_s, end_s, self.storage))[:BLAMED_MAX]
+        stopping = (
+            outage
+            for outage in self._outages.during(start_s, end_s)
+            if outage.kind in _STOPPING and not self._storage.isdisjoint(outage.devices)
+        )
+        return (*disks, *labels(_longest_first(stopping, start_s, end_s)))[:BLAMED_MAX]
 
     def disk_of(self, device: str, until_s: float) -> tuple[str, ...]:
         """The last fault that destroyed data on a device's disk by that time."""
@@ -69,6 +79,18 @@ class Blame:
             for t_s, fault, *_ in self._trace.faults
             if getattr(fault, "device", "") in self._hosts and abs(getattr(fault, "drift_ppm", 0)) > limit_ppm
         )[:BLAMED_MAX]
+
+
+def labels(faults: Iterable[Outage]) -> tuple[str, ...]:
+    return tuple(fault.label for fault in dict.fromkeys(faults))[:BLAMED_MAX]
+
+
+def _longest_first(outages: Iterable[Outage], start_s: float, end_s: float) -> list[Outage]:
+    def rank(outage: Outage) -> tuple[float, str]:
+        covered_s = outage.until(end_s) - max(start_s, outage.start_s)
+        return -covered_s, outage.subject
+
+    return sorted(outages, key=rank)
 
 
 def _loss_text(loss: DiskLoss) -> str:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from kv.workload.keys import key_of
 from topologies.formats import percent, run_time
-from topologies.metrics.checks.blame import Blame
-from topologies.metrics.checks.service import AVAILABLE_RATIO_MIN, ON_TIME_RATIO_MIN, labels
+from topologies.metrics.checks.blame import Blame, labels
+from topologies.metrics.checks.service import AVAILABLE_RATIO_MIN, ON_TIME_RATIO_MIN
 from topologies.metrics.checks.stored_data import NOT_READ_BACK
 from topologies.metrics.clients.changes import Changes
 from topologies.metrics.clients.totals import Clients, StoreUse
@@ -60,8 +60,8 @@ def unfinished(changes: Changes, trace: TraceData, blame: Blame) -> Check:
     """Counts the changes that were not complete at the end."""
     end_s = trace.manifest.duration_s
     shown = tuple(
-        Evidence("storage", each.at_s, end_s, str(each), blame.during(end_s, end_s, blame.storage))
-        for each in changes.each
+        Evidence("storage", each.at_s, end_s, str(each), blame.of_unfinished(change))
+        for change, each in zip(trace.schedule.changes, changes.each, strict=True)
         if each.balance_s is None
     )
     if not shown:

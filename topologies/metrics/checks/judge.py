@@ -35,7 +35,7 @@ _NOT_JUDGED = Check("unknown", "The links did not behave as specified.")
 def judge(books: Books, use: StoreUse, flows: Flows | None) -> RunVerdict:
     """Run every check."""
     trace, accounts, outages, limits = books.trace, books.accounts, books.outages, books.ledger.limits
-    blame, victims = Blame(trace, outages), _victims(trace.manifest, outages)
+    blame, victims = Blame(books), _victims(trace.manifest, outages)
     gaps = service.gaps_of(books, victims)
     reordered = service.reordered(books.to_sink)
     checks = {

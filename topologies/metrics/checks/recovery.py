@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from math import inf
 
 from topologies.formats import run_time
-from topologies.metrics.checks.blame import Blame
-from topologies.metrics.checks.service import STORAGE, labels
+from topologies.metrics.checks.blame import Blame, labels
+from topologies.metrics.checks.service import STORAGE
 from topologies.metrics.ledger.accounts import Accounts, Miss
 from topologies.metrics.ledger.books import Books
 from topologies.metrics.ledger.reasons import faults_of, ranked_faults

@@ -9,7 +9,7 @@ from math import inf
 from typing import NamedTuple
 
 from topologies.formats import run_time
-from topologies.metrics.checks.blame import BLAMED_MAX, Blame
+from topologies.metrics.checks.blame import Blame, labels
 from topologies.metrics.delivery import Pairs
 from topologies.metrics.ledger.accounts import Accounts, Miss
 from topologies.metrics.ledger.books import Books
@@ -50,7 +50,7 @@ def stale(trace: TraceData, blame: Blame) -> Check:
             expired_s := round(max(0.0, each["t"] - each["age_s"] + each["max_age_s"]), 6),
             each["t"],
             f"{each['device']} served it {each['age_s']:.1f} s old, with Max-Age {each['max_age_s']:g} s",
-            blame.during(expired_s, each["t"], blame.edge, each["resource"].partition("/")[0]),
+            blame.of_stale_answer(each["resource"].partition("/")[0], each["device"], expired_s, each["t"]),
         )
         for each in (hidden or trace.overdue)[:EVIDENCE_MAX]
     )
@@ -223,10 +223,6 @@ def describe(miss: Miss) -> str:
     if miss.finding.afterwards:
         text += f"; after the deadline, {clause([miss.finding.afterwards])}"
     return text
-
-
-def labels(faults: Sequence[Outage]) -> tuple[str, ...]:
-    return tuple(fault.label for fault in faults[:BLAMED_MAX])
 
 
 def reordered(to_sink: Pairs) -> int:

@@ -98,7 +98,7 @@ def not_read_back(trace: TraceData, blame: Blame) -> Evidence:
     """Names the faults whose effect lasted to the end."""
     end_s = trace.manifest.duration_s
     halted = blame.disk_of(*trace.views_lost) if trace.views_lost else ()
-    blamed = halted or blame.during(end_s, end_s, blame.storage) or blame.too_many_disks()
+    blamed = halted or blame.of_read_back() or blame.too_many_disks()
     return Evidence("storage", end_s, end_s, "the read-back was incomplete", blamed)
 
 

@@ -98,6 +98,10 @@ class Architecture:
         """How often the sender has to wait for an answer before it can send the last byte."""
         return 0
 
+    def hop_round_trips(self, wait: Wait) -> int:
+        """Further round trips that all hops make at the same time, so that only the slowest counts."""
+        return 0
+
     def clue(self, wait: Wait) -> Finding | None:
         """A state of the protocol that usually has a cause in the network."""
         return None
@@ -252,6 +256,7 @@ class Caching(Architecture):
         super().__init__(trace, ways)
         # A request to a dead parent fails after about 22 timeouts, and the child may then try another.
         self.patience_s = max(self.patience_s, 45 * trace.sightings.coap_timeout_s)
+        self._served_max_age_s = max((answer.max_age_s for answer in trace.answers), default=inf)
 
     def claims(self, wait: Wait) -> Iterator[Claim]:
         (case, way, _), sightings = wait, self.trace.sightings
@@ -263,12 +268,13 @@ class Caching(Architecture):
             if 0 < timeout_s < round_trip_s:
                 yield Claim(wait.seconds, on_hop("short-timeout", hop))
         if not self.options.get("observe", True):
-            yield Claim(self.options.get("max_age_s") or wait.seconds / 2, Finding("polling", case.receiver))
+            max_age_s = self.options.get("max_age_s") or min(self._served_max_age_s, wait.seconds / 2)
+            yield Claim(max_age_s, Finding("polling", case.receiver))
         window, blocks = self._window(case), case.size_bytes // _COAP_BLOCK_BYTES
         # A window applies to each hop, so the slowest sets the pace. `fetches_max` applies end to end.
-        fetches = 1 if window == 1 else self.options.get("fetches_max") or inf
+        fetches = self._fetches_max(case)
         hop_s = max(round_trips_s.values(), default=0.0)
-        paced_s = max(self.round_trips(wait) * hop_s, ceil(blocks / fetches) * way.round_trip_s)
+        paced_s = max(ceil(blocks / window) * hop_s, ceil(blocks / fetches) * way.round_trip_s)
         transit_s, slowest = way.transit(case.size_bytes)
         if slowest and paced_s > transit_s:
             finding = Finding("round-trips" if window == 1 else "windows", case.source)
@@ -280,11 +286,22 @@ class Caching(Architecture):
             yield Claim(way.round_trip_s + paced_s, finding)
 
     def round_trips(self, wait: Wait) -> int:
-        return ceil(wait.case.size_bytes // _COAP_BLOCK_BYTES / self._window(wait.case))
+        """The request for the second block always crosses the whole route."""
+        blocks = wait.case.size_bytes // _COAP_BLOCK_BYTES
+        return max(min(blocks, 1), ceil(blocks / self._fetches_max(wait.case)))
+
+    def hop_round_trips(self, wait: Wait) -> int:
+        windows = ceil(wait.case.size_bytes // _COAP_BLOCK_BYTES / self._window(wait.case))
+        return max(0, windows - self.round_trips(wait))
 
     def waits_for(self, resource: Resource) -> bool:
         durable = self.options.get("durable_log") or self.trace.schedule.sleepers
         return resource.kind != "disk" or resource.device in self._sinks or bool(durable)
+
+    def _fetches_max(self, case: Case) -> float:
+        if self._window(case) == 1:
+            return 1
+        return self.options.get("fetches_max") or inf
 
     def _window(self, case: Case) -> int:
         windows = self.trace.sightings.coap_windows

@@ -34,7 +34,7 @@ class Flow:
         self.arrived_s = arrived_s
         self._deadline_s = deadline_s
         self._on_time = [b <= a + deadline_s for a, b in zip(made_s, arrived_s, strict=True)]
-        self._ever_on_time = any(self._on_time)
+        self.ever_on_time = any(self._on_time)
         self._first_s = [*np.minimum.accumulate(arrived_s[::-1])[::-1].tolist(), inf]
 
     def resumed_s(self, t_s: float) -> float:
@@ -48,7 +48,7 @@ class Flow:
     def was_healthy(self, t_s: float) -> bool:
         """Whether the last observation whose deadline passed before `t_s` met it, or else any at all."""
         index = bisect_right(self.made_s, t_s - self._deadline_s) - 1
-        return self._on_time[index] if index >= 0 else self._ever_on_time
+        return self._on_time[index] if index >= 0 else self.ever_on_time
 
 
 class Flows:

@@ -8,7 +8,10 @@ lost frame, is a *clue*. It counts as a quarter of the wait.
 
 from __future__ import annotations
 
+from bisect import bisect_right
+from collections import defaultdict
 from collections.abc import Iterator
+from functools import cached_property
 from math import inf
 
 from topologies.metrics.ledger.architectures import Wait, architecture_of
@@ -21,6 +24,7 @@ from topologies.metrics.trace_data import TraceData
 
 SHARE_MIN = 0.25
 """The share of a wait that a clue counts for, and that a claim needs to stand by itself."""
+_OVERLOADS = "link", "channel", "duty-cycle", "tcp-handshake"
 
 
 class Journeys:
@@ -38,19 +42,23 @@ class Journeys:
         """The cause with the largest claim. Call it for the pairs of a flow in order of time."""
         until_s = min(until_s, case.made_s + self.deadline_s)
         wait = Wait(case, self.ways.at(self.architecture.legs(case), case.made_s, until_s), until_s)
-        claims = Claim(0.0, UNKNOWN), *filter(None, self._claims(wait))
-        seconds, finding = max(claims, key=lambda claim: round(min(claim.seconds, wait.seconds), 2))
+        seconds, finding = self._largest_claim(wait)
+        if seconds < SHARE_MIN * wait.seconds:
+            seconds, finding = self._behind_larger(wait) or (seconds, finding)
         expires_s = until_s + self.obstacles.aftermath_s
         if seconds and seconds >= SHARE_MIN * wait.seconds:
             expires_s = max(expires_s, case.arrived_s if case.arrived_s < inf else 0.0)
         elif clue := self._fresh_clue(wait):
-            finding = clue
+            finding = self._slow_repair(clue, wait) or clue
         elif inherited := self._queued_behind(case):
             finding, expires_s = inherited
         else:
             if case.arrived_s - seconds > case.made_s + self.deadline_s:
                 finding = UNKNOWN  # The pair would have been late without this small claim, too.
-            finding, expires_s = next(filter(None, self._distant_clues(wait)), finding), case.made_s
+            finding = next(filter(None, self._distant_clues(wait)), finding)
+            finding, expires_s = self._slow_repair(finding, wait) or finding, case.made_s
+        if finding.cause == "fault" and not any(fault.permanent for fault in finding.faults):
+            finding = self._lasting_overload(case) or finding
         finding = self.architecture.root_cause(wait, finding)
         self._previous[case.source, case.receiver] = case, finding, inf if finding.faults else expires_s
         return self.architecture.unexplained(case) if finding is UNKNOWN else finding
@@ -65,6 +73,64 @@ class Journeys:
         charged = (self.obstacles.charge_loss(case, hops, until_s) for hops in (way.hops, beside))
         return next(filter(None, charged), self.architecture.unexplained(case))
 
+    def _largest_claim(self, wait: Wait) -> Claim:
+        claims = Claim(0.0, UNKNOWN), *filter(None, self._claims(wait))
+        return max(claims, key=lambda claim: round(min(claim.seconds, wait.seconds), 2))
+
+    def _behind_larger(self, wait: Wait) -> Claim | None:
+        """Head-of-line blocking: a reading waits for whatever slows the photograph in front of it.
+
+        The photograph need not have a finding of its own. It may be on time, or from the warm-up.
+        """
+        case = wait.case
+        if not self.architecture.retries:
+            return None
+        for ids in self._ids_by_sensor[case.source].values():
+            count = bisect_right(ids, case.made_s, key=lambda id_: self.trace.made[id_].t_s)
+            if not count:
+                continue
+            ahead = self.trace.made[ids[count - 1]]
+            arrived_s = self.trace.arrived.get(ids[count - 1], {}).get(case.receiver, inf)
+            was_overtaken = case.flow.overtaken_s(ahead.t_s) < min(arrived_s, wait.until_s)
+            if ahead.size_bytes <= case.size_bytes or was_overtaken:
+                continue
+            claim = self._largest_claim(wait._replace(case=case._replace(size_bytes=ahead.size_bytes)))
+            if min(claim.seconds, arrived_s - case.made_s) >= SHARE_MIN * wait.seconds:
+                return claim
+        return None
+
+    @cached_property
+    def _ids_by_sensor(self) -> defaultdict[str, dict[str, list[str]]]:
+        """By source and kind, in order of time."""
+        ids: defaultdict[str, dict[str, list[str]]] = defaultdict(dict)
+        for id_, made in self.trace.made.items():
+            ids[made.source].setdefault(made.kind, []).append(id_)
+        return ids
+
+    def _lasting_overload(self, case: Case) -> Finding | None:
+        """A full radio that never lets a flow be on time. An outage only hides it for a while."""
+        _, before, _ = self._previous.get((case.source, case.receiver), (case, UNKNOWN, 0.0))
+        if case.flow.ever_on_time or before.faults or before.cause not in _OVERLOADS:
+            return None
+        return before
+
+    def _slow_repair(self, clue: Finding, wait: Wait) -> Finding | None:
+        """Repeating a lost frame costs a round trip. If listen windows make that long, they are the cause."""
+        if clue.cause != "air" or not self.architecture.retries:
+            return None
+        claim = self._listen_windows(wait, repairs=1)
+        if claim and claim.seconds >= SHARE_MIN * wait.seconds:
+            return claim.finding
+        return None
+
+    def _listen_windows(self, wait: Wait, repairs: int = 0) -> Claim | None:
+        return self.obstacles.listen_windows(
+            wait.way,
+            wait.seconds,
+            round_trips=self.architecture.round_trips(wait) + repairs,
+            hop_round_trips=self.architecture.hop_round_trips(wait),
+        )
+
     def _claims(self, wait: Wait) -> Iterator[Claim | None]:
         """Of equal claims the first wins, so what would be there without any fault comes first."""
         (case, way, until_s), obstacles = wait, self.obstacles
@@ -75,7 +141,7 @@ class Journeys:
         yield self._slow_clock(case)
         limits = {each: periods for each, periods in way.limits.items() if self.architecture.waits_for(each)}
         yield obstacles.limit(limits, case.made_s, until_s)
-        yield obstacles.listen_windows(way, wait.seconds, self.architecture.round_trips(wait))
+        yield self._listen_windows(wait)
 
     def _route_claims(self, wait: Wait) -> Iterator[Claim]:
         """What the route costs even when it is idle. A hop that loses 60 % of its frames claims 60 %."""

@@ -43,6 +43,7 @@ class Obstacles:
         self._loss_around = cache(self._find_loss_around)
         self._limits_around = cache(self._find_limits_around)
         self._can_avoid = cache(self._find_can_avoid)
+        self._overloaded_after = cache(self._find_overloaded_after)
         self._has_hidden_sender = cache(self._find_hidden_sender)
 
     def outage(self, case: Case, way: Way, until_s: float) -> Claim | None:
@@ -157,25 +158,33 @@ class Obstacles:
             return f"{table}.spreading_factors", f"{table}.signal.tx_power_dbm"
         return (f"{table}.signal.tx_power_dbm",)
 
-    def listen_windows(self, way: Way, wait_s: float, round_trips: int = 0) -> Claim | None:
+    def listen_windows(
+        self, way: Way, wait_s: float, round_trips: int = 0, hop_round_trips: int = 0
+    ) -> Claim | None:
         """On average, a frame waits for half of its receiver's listen interval.
 
         Not every observation waits for an answer, so the route back claims half of `wait_s` at most.
         Each of the `round_trips` that must come first waits in both directions.
+        The `hop_round_trips` wait only at the device with the longest interval.
         A cellular radio still listens when the answer comes.
         """
         waits_s: defaultdict[str, float] = defaultdict(float)
+        round_trip_s: defaultdict[str, float] = defaultdict(float)
         back_left_s = wait_s / 2
         for hop, medium in way.hops.items() if self._listeners else ():
             interval_s, stays_connected = self._listeners.get((hop[1], medium.name), (0.0, False))
             if not stays_connected:
                 waits_s[hop[1]] += round_trips * interval_s / 2
+                round_trip_s[hop[1]] += interval_s / 2
             if hop in way.forward:
                 waits_s[hop[1]] += interval_s / 2
             elif not stays_connected:
                 back_s = min(interval_s / 2, back_left_s)
                 waits_s[hop[1]] += back_s
                 back_left_s -= back_s
+        if round_trip_s:
+            slowest = max(round_trip_s, key=round_trip_s.__getitem__)
+            waits_s[slowest] += hop_round_trips * round_trip_s[slowest]
         if not any(waits_s.values()):
             return None
         device = max(waits_s, key=waits_s.__getitem__)
@@ -290,7 +299,11 @@ class Obstacles:
         return Finding("class-a", device, keys=(f"{table}.class_a",))
 
     def collision(self, hop: Pair) -> Finding:
+        """Collisions are only a symptom where the channel could not carry the observations anyway."""
         medium = self._ways.reachability.media[hop]
+        if channel := self._overloaded_after(hop):
+            keys = self._ways.resources.keys(channel)
+            return Finding("channel", channel.name, keys=keys, devices=channel.devices)
         table = self._ways.resources.table_of(medium)
         keys = "sensor.period_s", f"{table}.access", *([f"{table}.loss_ratio"] if medium.loss_ratio else [])
         if self._has_hidden_sender(hop):
@@ -362,10 +375,29 @@ class Obstacles:
             retries.values()
         )
 
+    def _find_overloaded_after(self, hop: Pair) -> Resource | None:
+        """Where a hop's channel is too slow for the observations, between that hop and the sink.
+
+        ALOHA is left out. Its senders never wait for the channel, and may use several frequencies.
+        """
+        graph, name = self._ways.reachability, self._ways.reachability.media[hop].name
+        usages = (usage for usage in self._trace.access.values() if usage.channel == name)
+        if not any(usage.retries or usage.abandoned for usage in usages):
+            return None
+        for device in (*hop, *graph.route(hop[1], self._trace.manifest.sink, -inf)):
+            channel = Resource("channel", device, name)
+            if channel in self._ways.resources.at_limit and self._is_overloaded(channel):
+                return channel
+        return None
+
+    def _is_overloaded(self, channel: Resource) -> bool:
+        peers = self._ways.reachability.neighbours.get(channel.device, ())
+        return sum(self._bare_loads[channel.channel, each] for each in (channel.device, *peers)) >= 1
+
     def _jammed(self, channel: Resource, start_s: float, end_s: float) -> bool:
         """Whether hidden senders collided at a device, on a channel that could carry the observations."""
         peers = self._ways.reachability.neighbours.get(channel.device, ())
-        if sum(self._bare_loads[channel.channel, each] for each in (channel.device, *peers)) >= 1:
+        if self._is_overloaded(channel):
             return False
         return any(
             self._has_hidden_sender((peer, channel.device))

@@ -1,13 +1,14 @@
 """Finds when a gateway's route had reached its `rate_limit_per_s`.
 
-The trace does not record the token buckets, so they are replayed from the observations that passed them.
+The trace records which observations matched such a route. Its token bucket is replayed from them.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator
-from fnmatch import fnmatchcase
+from itertools import chain
+from math import inf
 
 from topologies.metrics.ledger.causes import Finding
 from topologies.metrics.trace_data import TraceData
@@ -19,43 +20,46 @@ class RateLimits:
     """The routes that refuse arrivals, or delay writes to the store."""
 
     def __init__(self, trace: TraceData) -> None:
-        self._trace = trace
-        self._limits = trace.schedule.rate_limits
-        buckets: defaultdict[tuple[RateLimit, str], list[float]] = defaultdict(list)
-        for id_, accepted_s in trace.custody.acknowledged.items() if self._limits else ():
-            bucket = self._bucket_of(id_)
-            if bucket and bucket[0].on_arrival:
-                buckets[bucket].append(accepted_s)
-            elif bucket and id_ in trace.stored:
-                buckets[bucket].append(trace.stored[id_])
-        self._reached = {bucket: union(_reached(bucket[0], times_s)) for bucket, times_s in buckets.items()}
+        self._reached: dict[Finding, list[Period]] = {}
+        self._by_source: defaultdict[str, dict[Finding, list[Period]]] = defaultdict(dict)
+        limits = {limit.table: limit for limit in trace.schedule.rate_limits}
+        for (gateway, route), matched_s in trace.limited_routes.items():
+            limit = limits.get(f"gateway.route[{route}]")
+            if limit:
+                passed_s = trace.custody.acknowledged if limit.on_arrival else trace.stored
+                self._replay(limit, gateway, matched_s, passed_s)
+        self._held = {source: union(chain(*held.values())) for source, held in self._by_source.items()}
 
     def periods_of(self, id_: str) -> list[Period]:
-        """When the route of an observation was at its limit."""
-        bucket = self._bucket_of(id_)
-        return self._reached.get(bucket, []) if bucket else []
+        """When a limit held back this observation's source. A gateway keeps each source's order."""
+        return self._held.get(_source_of(id_), [])
 
-    def cause(self, start_s: float, end_s: float) -> Finding | None:
-        """The route that was at its limit for longest, if that was for most of a period."""
+    def cause(self, start_s: float, end_s: float, source: str = "") -> Finding | None:
+        """The route that held back `source`, or any, for longest, if that was for most of a period."""
+        routes = self._by_source[source] if source else self._reached
         longest, longest_s = None, (end_s - start_s) / 2
-        for (limit, gateway), periods in self._reached.items():
+        for finding, periods in routes.items():
             seconds = length(within(periods, start_s, end_s))
             if seconds > longest_s:
-                keys = (f"{limit.table}.rate_limit_per_s", "sensor.period_s")
-                longest, longest_s = Finding("rate-limit", gateway, keys=keys), seconds
+                longest, longest_s = finding, seconds
         return longest
 
-    def _bucket_of(self, id_: str) -> tuple[RateLimit, str] | None:
-        """Each gateway has its own bucket for a route."""
-        made = self._trace.made.get(id_)
-        for limit in self._limits:
-            if made and _matches(made.kind, limit.kinds) and _matches(made.source, limit.devices):
-                return limit, min(self._trace.custody.spooled.get(id_, ()), default=self._trace.manifest.sink)
-        return None
+    def _replay(
+        self, limit: RateLimit, gateway: str, matched_s: dict[str, float], passed_s: dict[str, float]
+    ) -> None:
+        finding = Finding("rate-limit", gateway, keys=(f"{limit.table}.rate_limit_per_s", "sensor.period_s"))
+        reached = union(_reached(limit, [passed_s[id_] for id_ in matched_s if id_ in passed_s]))
+        self._reached[finding] = reached
+        waits: defaultdict[str, list[Period]] = defaultdict(list)
+        for id_, since_s in matched_s.items():
+            waits[_source_of(id_)].append((since_s, passed_s.get(id_, inf)))
+        for source, periods in waits.items():
+            held = [part for period in union(periods) for part in within(reached, *period)]
+            self._by_source[source][finding] = held
 
 
-def _matches(name: str, patterns: tuple[str, ...]) -> bool:
-    return not patterns or any(fnmatchcase(name, pattern) for pattern in patterns)
+def _source_of(id_: str) -> str:
+    return id_.rpartition(":")[0]
 
 
 def _reached(limit: RateLimit, times_s: list[float]) -> Iterator[Period]:

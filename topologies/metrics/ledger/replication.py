@@ -21,6 +21,7 @@ from topologies.metrics.ledger.ways import Host, Leg, Ways
 from topologies.metrics.outages import Outage
 from topologies.metrics.records.storage import StorageView
 from topologies.metrics.trace_data import TraceData
+from topologies.spec.changes import Change
 from underlay.trace import NODES
 
 SETTLING_S = 2.0
@@ -93,6 +94,32 @@ class Replication:
                 if len({peer for each in together for peer in taken[each]}) >= needed:
                     return together
         return ()
+
+    def blocking_change(self, change: Change, t_s: float) -> list[Outage]:
+        """The faults that keep an unfinished change from its next step."""
+        trace, sink = self._trace, self._trace.manifest.sink
+        faults: list[Outage] = []
+        callers: list[str] = []
+        if change.kind == "replace":  # The new host copies the data of each of its groups.
+            callers = list(change.hosts)
+            groups = [g for g in trace.schedule.replicas[callers[0]] if not trace.admitted_s[callers[0], g]]
+        elif commit := trace.clients.commits.get(change.table):  # The groups move the slots.
+            groups = [CONTROLLER]
+            for group in commit["groups"]:
+                if all(number < commit["configuration"] for _, number in trace.clients.settled[group]):
+                    groups.append(group)
+        else:  # The operator on the sink waits for a new group's leader, and then tells the controller.
+            callers = [sink]
+            groups = [change.subject, CONTROLLER] if change.kind == "join" else [CONTROLLER]
+        for caller in callers:
+            faults += self._stopped(caller, t_s)
+        for group in groups:
+            if group == change.subject and not trace.leaders.get(group):  # Founding needs all replicas.
+                faults += (fault for host in change.hosts for fault in self._stopped(host, t_s))
+            elif group in trace.hosts_of:
+                finding = self._blocked(group, callers or self._members(group, t_s), t_s)
+                faults += finding.faults if finding else ()
+        return faults
 
     def _serving(self, t_s: float) -> list[str]:
         """The groups that exist by then, and the controller until a gateway has learnt the slots from it."""

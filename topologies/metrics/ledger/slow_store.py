@@ -48,17 +48,13 @@ class SlowStore:
         end_s = min(end_s, manifest.duration_s)
         until_s = min(end_s, start_s + manifest.deadline_s)
         return (
-            self._rate_limit(start_s, until_s)
-            or self._slowed(start_s, until_s)
+            self._slowed(start_s, until_s)
             or self._briefly_busy(start_s, until_s)
             or self._write_window(start_s, end_s)
             or self._listen_windows(until_s - start_s)
             or self._on_links(start_s, end_s, until_s)
             or UNKNOWN
         )
-
-    def _rate_limit(self, start_s: float, end_s: float) -> Finding | None:
-        return None if self._client else self._stalls.rate_limits.cause(start_s, end_s)
 
     def _listen_windows(self, wait_s: float) -> Finding | None:
         claim = self._obstacles.listen_windows(self._way, wait_s)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterator
-from itertools import pairwise
+from itertools import pairwise, permutations
 from math import inf
 from operator import attrgetter
 
@@ -14,6 +14,7 @@ from topologies.metrics.ledger.rate_limits import RateLimits
 from topologies.metrics.ledger.suspects import Suspects, stops
 from topologies.metrics.losses import lost_observations
 from topologies.metrics.trace_data import TraceData
+from underlay.faults.verb import Pair
 from underlay.support.intervals import Period, gaps, union, within
 from underlay.trace import NODES
 
@@ -65,13 +66,15 @@ class Stalls:
         )
         self.rate_limits = RateLimits(trace)
         self._successes_s = sorted(stored_s.values())
-        self.periods = union([*self._stalled(), *self._without_gateway(suspects), *self._unnoticed(suspects)])
+        self.periods = union(
+            [*self._stalled(suspects), *self._without_gateway(suspects), *self._unnoticed(suspects)]
+        )
 
     def last_success_s(self, t_s: float) -> float:
         index = bisect_right(self._successes_s, t_s)
         return self._successes_s[index - 1] if index else 0.0
 
-    def _stalled(self) -> Iterator[Period]:
+    def _stalled(self, suspects: Suspects) -> Iterator[Period]:
         """Each device's observations go to one shard, so a sharded store must make progress for each."""
         trace, manifest = self._trace, self._trace.manifest
         lost_s, sharded = lost_observations(trace) or {}, manifest.storage == "sharded"
@@ -86,7 +89,9 @@ class Stalls:
                     trace.next_start_s(manifest.sink, given_s) if manifest.storage == "sink" else inf
                 )
                 until_s = min(stored_s, lost_s.get(id_, inf), forgotten_s, manifest.duration_s)
-                waits[queue] += gaps(self.rate_limits.periods_of(id_), given_s, until_s)
+                since_s = self._writable_s(id_, suspects)
+                if since_s < until_s:
+                    waits[queue] += gaps(self.rate_limits.periods_of(id_), since_s, until_s)
         for queue, periods in waits.items():
             times_s = sorted(successes_s[queue])
             for start_s, end_s in union(periods):
@@ -94,6 +99,22 @@ class Stalls:
                 for from_s, to_s in zip([start_s, *inside_s], [*inside_s, end_s], strict=True):
                     if to_s - from_s > self.stall_s:
                         yield from_s, to_s
+
+    def _writable_s(self, id_: str, suspects: Suspects) -> float:
+        """When an observation began to wait for storage.
+
+        Of several gateways, the first to receive it may only keep a spare copy. While all are healthy, it
+        then waits for the network to reach the responsible one.
+        """
+        trace, given_s = self._trace, self.given_s[id_]
+        gateways = sorted(trace.manifest.sinks)
+        if len(gateways) == 1 or not trace.custody.spooled:
+            return given_s
+        places: list[str | Pair] = [*gateways, *permutations(gateways, 2)]
+        for place in places:
+            if any(suspects.at(place).during(given_s, given_s + self.stall_s)):
+                return given_s
+        return min(trace.custody.spooled.get(id_, {}).values(), default=inf)
 
     def _unnoticed(self, suspects: Suspects) -> Iterator[Period]:
         """The periods without a leader that writes were too rare to measure."""

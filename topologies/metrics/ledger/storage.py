@@ -25,7 +25,7 @@ class StorageCauses:
         self._accounts = accounts
         self._stalls = stalls
         manifest = accounts.trace.manifest
-        self._replication = Replication(accounts.trace, accounts.ways)
+        self.replication = Replication(accounts.trace, accounts.ways)
         self._hosts = {each.name for each in manifest.devices if each.role == "storage"}
         self._sinks = manifest.sinks
         self._slow_store = cache(partial(SlowStore, accounts, stalls))
@@ -45,7 +45,8 @@ class StorageCauses:
                 fate = "stored_late" if stored_s < inf else "not_stored"
                 index = bisect_right(periods, given_s + manifest.deadline_s, key=itemgetter(0)) - 1
                 recent = index >= 0 and periods[index][1] > given_s
-                finding = self.of_stall(
+                limited = self._stalls.rate_limits.cause(given_s, given_s + manifest.deadline_s, source)
+                finding = limited or self.of_stall(
                     *(periods[index] if recent else (given_s, min(stored_s, manifest.duration_s)))
                 )
                 full_s = trace.sightings.spool_full_s
@@ -70,7 +71,7 @@ class StorageCauses:
         These are the first faults that stopped it or took its majority. Without such faults, they are those
         that slowed its group in a stall at that time.
         """
-        if found := self._replication.unseated_by(leader, members, lost_s):
+        if found := self.replication.unseated_by(leader, members, lost_s):
             return found
         faults = list(self._accounts.suspects.disk_losses.during(lost_s, lost_s))
         for start_s, end_s in self._stalls.periods:
@@ -83,14 +84,14 @@ class StorageCauses:
     def of_calls(self, start_s: float, end_s: float, client: str, group: str, answered_s: float) -> Finding:
         """A stall of a client that last heard from the group's leader at `answered_s`."""
         finding = self.of_stall(start_s, end_s, client, group)
-        outlasts_search = SHARE_MIN * (end_s - start_s) > self._replication.settling_s
+        outlasts_search = SHARE_MIN * (end_s - start_s) > self.replication.settling_s
         if finding.faults or finding.mechanism or outlasts_search:
             return finding
-        return self._replication.search(client, group, start_s, answered_s) or finding
+        return self.replication.search(client, group, start_s, answered_s) or finding
 
     def _of_stall(self, start_s: float, end_s: float, caller: str = "", group: str = "") -> Finding:
         """The mechanism that blocked the store for longest. Otherwise, what made it slow."""
-        replication = self._replication
+        replication = self.replication
         claims = list(replication.claims(start_s, end_s, caller, group))
         slow = self._slow_store(caller).cause(start_s, end_s)
         if not claims and not slow.faults:  # Retries can outlast the fault that caused them.
@@ -106,7 +107,7 @@ class StorageCauses:
         is_minor = sum(blocked_s.values()) < SHARE_MIN * (end_s - start_s)
         if not main.faults:
             return slow if slow.faults or (is_minor and not main.mechanism) else main
-        if is_minor and (slow.faults or slow.cause == "rate-limit"):
+        if is_minor and slow.faults:
             return slow
         # Faults that follow each other prolong one stall. Another group's faults are not part of it.
         own = (each for each in ranked if _group(each) in ("", _group(main)))

@@ -36,6 +36,8 @@ class StorageRecords(Topic):
     """When a full spool dropped an observation on its way to the tier."""
     elsewhere: set[str] = field(default_factory=set)
     """Observations that were routed only to destinations other than the storage tier."""
+    limited_routes: dict[tuple[str, int], dict[str, float]] = field(default_factory=dict)
+    """By sink and position of a route with a rate limit: when each observation first matched it."""
     dead_letters: dict[str, str] = field(default_factory=dict)
     """Why the sink rejected an observation that no destination took."""
     rejected: set[str] = field(default_factory=set)
@@ -70,6 +72,12 @@ class StorageRecords(Topic):
     @reads("routed-elsewhere")
     def _on_routed_elsewhere(self, record: Record) -> None:
         self.elsewhere.add(record["id"])
+
+    @reads("limited-route-matched")
+    def _on_limited_route_matched(self, record: Record) -> None:
+        if record["device"] in self._sinks:
+            matched_s = self.limited_routes.setdefault((record["device"], record["route"]), {})
+            matched_s.setdefault(record["id"], record["t"])
 
     @reads("dead-lettered")
     def _on_dead_lettered(self, record: Record) -> None:
