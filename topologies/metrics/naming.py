@@ -41,6 +41,8 @@ def describe_outage(outage: Outage, *, plural: bool = False) -> str:
 
     >>> describe_outage(Outage("crash", "hub", 40.0, 65.0))
     'the hub was down'
+    >>> describe_outage(Outage("out-of-range", "cam3 – hub", 40.0, 65.0))
+    'the link cam3 – hub was out of range'
     """
     named = with_article(outage.subject)
     match outage.kind:
@@ -49,6 +51,8 @@ def describe_outage(outage: Outage, *, plural: bool = False) -> str:
             return filled("the disk of {} was " + state, named, plural=plural)
         case "process-ended":
             return f"a process on {named} was dead"
+        case "out-of-range":
+            return filled("the link {} was out of range", named, plural=plural)
         case "partition" if len(outage.devices) == 1:
             return f"{named} was cut off"
         case "partition":

@@ -186,7 +186,11 @@ class Journeys:
         yield self._unless_stray(obstacles.loss(way.hops, case.made_s - obstacles.aftermath_s, until_s), wait)
         yield self.architecture.clue(wait)
         recent = way.outages(case.made_s - self.deadline_s, until_s)  # Its backlog may still be draining.
-        yield from (by_fault(each) for each in recent if blocks(each, way))
+        for outage in recent:
+            if outage.kind in ("out-of-range", "handover"):
+                yield obstacles.blamed(outage, way, case.made_s)
+            elif blocks(outage, way):
+                yield by_fault(outage)
 
     def _slow_clock(self, case: Case) -> Claim | None:
         """A fault that slowed the source's timers, so that it generated the observation late."""
