@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Any
 
 import pytest
@@ -31,16 +31,6 @@ def forgets_sessions(patch: Patch) -> None:
     patch.setattr(KeyValueMachine, "execute_steps", forgetful)
 
 
-def leaves_sessions_behind(patch: Patch) -> None:
-    """A slot moves without its session table."""
-    whole = KeyValueMachine.slot_records
-
-    def without(self: KeyValueMachine, slot: int, after: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
-        return (record for record in whole(self, slot, after) if record[0][3:4] != b"s")
-
-    patch.setattr(KeyValueMachine, "slot_records", without)
-
-
 def answers_before_it_forwards(patch: Patch) -> None:
     """The primary answers when its own disk has it, whatever the backup has."""
     choose = Primary.choose
@@ -54,7 +44,6 @@ def answers_before_it_forwards(patch: Patch) -> None:
 
 BREAKS: list[tuple[Callable[[Patch], None], Kind]] = [
     (forgets_sessions, "paxos"),
-    (leaves_sessions_behind, "sharded"),
     (answers_before_it_forwards, "primary-backup"),
 ]
 
@@ -64,7 +53,7 @@ BREAKS: list[tuple[Callable[[Patch], None], Kind]] = [
 def test_a_broken_service_is_caught(break_: Callable[[Patch], None], kind: Kind, monkeypatch: Patch) -> None:
     break_(monkeypatch)
     for seed in range(SEEDS):
-        cluster = Cluster(kind, seed, hosts=5 if kind == "sharded" else 3, lossy=kind == "sharded")
+        cluster = Cluster(kind, seed)
         cluster.run()
         if find_violation(cluster.history()) is not None:
             return

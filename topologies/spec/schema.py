@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import ast
 import inspect
+from functools import cache
 from textwrap import dedent
 from typing import Any
 
@@ -37,16 +38,24 @@ def field_docs(kind: type[msgspec.Struct]) -> dict[str, str]:
     """The docstrings of a struct's fields, inherited fields included."""
     found: dict[str, str] = {}
     for base in reversed(kind.__mro__):
-        try:
-            (definition,) = ast.parse(dedent(inspect.getsource(base))).body
-        except (OSError, TypeError):  # built in or generated, so it has no source
-            continue
-        assert isinstance(definition, ast.ClassDef)
-        for statement, following in zip(definition.body, definition.body[1:], strict=False):
-            match statement, following:
-                case ast.AnnAssign(target=ast.Name(id=name)), ast.Expr(value=ast.Constant(value=str(text))):
-                    found[name] = " ".join(text.split())
+        found |= _own_field_docs(base)
     return found
+
+
+@cache
+def _own_field_docs(kind: type) -> dict[str, str]:
+    """Cached, because `inspect` parses the whole module to find a class."""
+    try:
+        (definition,) = ast.parse(dedent(inspect.getsource(kind))).body
+    except (OSError, TypeError):  # built in or generated, so it has no source
+        return {}
+    assert isinstance(definition, ast.ClassDef)
+    docs = {}
+    for statement, following in zip(definition.body, definition.body[1:], strict=False):
+        match statement, following:
+            case ast.AnnAssign(target=ast.Name(id=name)), ast.Expr(value=ast.Constant(value=str(text))):
+                docs[name] = " ".join(text.split())
+    return docs
 
 
 def _described(name: str, component: dict[str, Any]) -> dict[str, Any]:

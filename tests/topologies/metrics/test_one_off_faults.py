@@ -76,6 +76,7 @@ def test_life_does_not_depend_on_when_an_outage_falls(run):
     photographs = {"kind": "photograph", "trigger": "motion", "payload_bytes": 5000, "daylight_only": True}
     two_days = {
         "duration_s": 176_400,
+        "star.keepalive_s": 300,  # or the sink's pings would be most of the simulation
         "sensor": [{"kind": "temperature", "period_s": 1800}, photographs | {"period_s": 3600}],
         "sun": {"latitude": 34, "month": 4},
         "device.0.profile": "esp32-cam-low-power",

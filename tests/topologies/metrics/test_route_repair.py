@@ -19,7 +19,7 @@ SHORT = {"warmup_s": 2, "duration_s": 40, "program": []}
 def summary_of(folder, fabric="simulation", **changes):
     spec = tomllib.loads(EXAMPLE)
     del spec["route_convergence_s"]
-    return topologies.run(spec | changes, fabric=fabric, out=folder / "run").summary
+    return topologies.run(spec | changes, fabric=fabric, out=folder / "run", report=False).summary
 
 
 def crash(device, **keys):

@@ -47,20 +47,20 @@ def forbid_code(monkeypatch):
     monkeypatch.setattr(loading, "execute", lambda *_: pytest.fail("executed the protocol"))
 
 
-@pytest.mark.parametrize("release", ["current", "f252d00", "ba9c77e"])
-def test_a_kill_campaign_keeps_its_figures_without_executing_its_script(monkeypatch, release):
+def test_a_kill_campaign_keeps_its_figures_without_executing_its_script(monkeypatch):
     sweep = {"network.file": ["net.py:Star,2", "net.py:Star,3"]}
     ran = birdhouse.campaign("spec.toml", kill=1, seeds=3, settings=sweep, **QUICK)
     cells = ran.cells
-    if release == "ba9c77e":
-        runs = ran.folder / "runs.jsonl"
-        runs.write_text(runs.read_text().replace('"survivors_sets"', '"unused"'))
-    if release != "current":
-        (ran.folder / "coverage.json").unlink(missing_ok=True)
     forbid_code(monkeypatch)
-    read = Campaign(ran.folder)
-    assert read.cells == cells
-    assert [read.is_exact(n) for n in range(4)] == [False, True, False, False]
+    runs = ran.folder / "runs.jsonl"
+    for release in ("current", "f252d00", "ba9c77e"):  # each stored less than the one before
+        if release == "f252d00":
+            (ran.folder / "coverage.json").unlink()
+        if release == "ba9c77e":
+            runs.write_text(runs.read_text().replace('"survivors_sets"', '"unused"'))
+        read = Campaign(ran.folder)
+        assert read.cells == cells, release
+        assert [read.is_exact(n) for n in range(4)] == [False, True, False, False], release
     page = birdhouse.report(ran.folder, "page.html").read_text()
     assert "1 of 3 machines failed: all 3 sets." in page
     assert "1 of 4 machines failed: a weighted sample of 3 of 4 sets." in page

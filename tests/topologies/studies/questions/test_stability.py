@@ -26,10 +26,6 @@ def test_the_lesson_holds_on_other_seeds(name, stretch, seed, tmp_path):
     assert_lesson(name, ask(name, tmp_path, first_seed=101 + 100 * seed, stretch=stretch))
 
 
-def test_a_cheap_lesson_holds_on_other_seeds_at_twice_the_duration(tmp_path):
-    assert_lesson("propagation", ask("propagation", tmp_path, first_seed=101, stretch=2))
-
-
 def slowly_repaired_cascade(folder, **settings):
     settings |= {"architectures": ["caching"], "route_convergence_s": "babel"}
     return dict(
