@@ -10,7 +10,7 @@ from tests.topologies.laws.generator import Case, random_case
 from tests.topologies.laws.remedies import NOT_IN_THE_SPEC, REMEDIES, without_cause
 from topologies.metrics.clients.totals import StoreUse
 from topologies.metrics.ledger.books import Books
-from topologies.metrics.ledger.causes import CAUSES, Finding
+from topologies.metrics.ledger.causes import CAUSES, FRAME_LOSSES, Finding
 from topologies.metrics.ledger.reasons import grouped, main_finding
 from topologies.metrics.ledger.ways import Host, Leg
 from topologies.metrics.trace_data import TraceData
@@ -98,6 +98,14 @@ PLANTED = {
         )
         for device in ("relay1", "cam2")  # The station's only access point, and the next hop from there.
     },
+    "on time: the sink was down": plant(  # The answers had found a detour around the cut.
+        "star spokes wifi cable",
+        route_convergence_s=0,
+        fault=[
+            {"kind": "one-way-cut", "between": ["sink", "hub"], "at_s": 5},
+            {"kind": "crash", "device": "sink", "at_s": 12, "for_s": 100},
+        ],
+    ),
     "cam3 was out of range": plant("star spokes wifi positions roaming out-of-range"),
     "on time: the send queue of cam1 was full": plant(
         "unconfirmed spokes wifi",
@@ -216,7 +224,7 @@ def test_a_rate_limit_does_not_make_storage_unavailable(words, runs):
 
 
 def test_a_route_that_nothing_matches_hides_no_stall(runs):
-    gateway = limited_route(where={"celsius": {"above": 1000}})
+    gateway = limited_route(rate_limit_per_s=0.01, where={"celsius": {"above": 1000}})
     slow = {"kind": "slow-disk", "devices": "store*", "commit_ms": 1500, "at_s": 9}
     run = runs.of(plant("unconfirmed spokes wifi paxos", gateway=gateway, fault=[slow]))
     assert "of the time: the disks of store1, store2 and store3 were slow" in headline(run)
@@ -240,6 +248,19 @@ def test_windows_on_successive_hops_wait_at_the_same_time(runs):
     way = journeys.ways.at((Leg(Host("cam4"), Host("sink")),), 0)
     one, eleven = (journeys.obstacles.listen_windows(way, 6, hop_round_trips=count) for count in (1, 11))
     assert eleven.seconds - one.seconds == pytest.approx(10 * 0.25, rel=0.05)
+
+
+def test_a_neighbour_of_a_station_is_not_expected_to_forward_to_it(runs):
+    names = "seconds own-protocol grid 802.15.4 all-subscribe positions roaming lossy-links"
+    run = runs.of(Case(tuple(names.split())).spec())
+    assert {miss.finding.cause for miss in run.misses} <= set(FRAME_LOSSES)
+
+
+def test_a_retained_message_that_nobody_can_fetch_does_not_hide_a_loss(runs):
+    names = "seconds star line cellular all-subscribe second-radio no-session partition"
+    run = runs.of(Case(tuple(names.split()), seed=8651).spec())
+    causes = {(miss.id, miss.receiver): miss.finding.cause for miss in run.misses}
+    assert causes["cam2:2", "cam3"] == "no-session"
 
 
 def test_stray_lost_frames_do_not_stand_in_for_a_cause_that_the_ledger_cannot_see(runs, monkeypatch):

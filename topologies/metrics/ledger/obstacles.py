@@ -97,7 +97,13 @@ class Obstacles:
         # A stopped process relays nothing, although its device stays connected.
         if host and stops(outage, host.process) and not self._can_avoid(way, host.device):
             return True
-        return not self._ways.connected(way.legs, _nearest(outage, t_s))
+        t_s = _nearest(outage, t_s)
+        if outage.kind == "one-way-cut" and outage.devices not in way.forward:
+            # It stops only answers. If the data has no path either, that is the work of another outage.
+            forward = tuple(leg._replace(answered=False) for leg in way.legs)
+            if not self._ways.connected(forward, t_s):
+                t_s = outage.start_s
+        return not self._ways.connected(way.legs, t_s)
 
     def _find_can_avoid(self, way: Way, device: str) -> bool:
         """Whether any leg can do without the process on a device, in a network without other faults."""

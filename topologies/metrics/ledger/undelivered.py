@@ -35,7 +35,8 @@ _AFTER_WAITING = {
     "no-subscriber": "no-session",
 }
 """The causes for the drops that usually follow a wait."""
-_STOPPING = ("crash", "stop-service", "process-ended", "fail-disk", "handover", *CUTS)
+_ERASING = ("crash", "stop-service", "process-ended", "fail-disk")
+_STOPPING = (*_ERASING, "handover", *CUTS)
 
 
 class Place(NamedTuple):
@@ -56,23 +57,30 @@ class Undelivered:
 
     def outcome(self, case: Case) -> tuple[Fate, Finding, str]:
         journeys, place = self._journeys, self.place(case)
-        dead_end = self._dead_end(journeys.architecture.ahead(case, place.device))
-        cut_off = self._cut_off(place.device, journeys.targets(case.receiver))
-        since_s, cut = min(dead_end, cut_off, key=lambda each: each[0])
+        since_s, cut = self._no_path(case, place)
+        if since_s < inf and place.lost_s == inf:  # No new subscription can fetch a retained message.
+            place = self.place(case, retained=False)
+            since_s, cut = self._no_path(case, place)
         if since_s >= place.lost_s:
             if place.lost_s == inf:
                 return "under_way", journeys.held_back(case), place.device
             return "lost", place.loss or journeys.lost(case), place.device
         return "no_path", cut, place.device
 
-    def place(self, case: Case) -> Place:
+    def place(self, case: Case, *, retained: bool = True) -> Place:
         if case.id in self._trace.dead_letters and case.receiver == self._trace.manifest.sink:
             return Place(case.receiver, case.made_s, self._dead_letter(case))
-        location = self._whereabouts.of(case, self._journeys.targets(case.receiver))
+        location = self._whereabouts.of(case, self._journeys.targets(case.receiver), retained=retained)
         if (drop := location.loss) is None:
             return Place(location.device)
         finding = self._on_hop(drop) or self._in_outage(case, drop) or self._in_device(case, drop)
         return Place(location.device, drop.t_s, finding and finding._replace(recorded=location.recorded))
+
+    def _no_path(self, case: Case, place: Place) -> tuple[float, Finding]:
+        """Since when the observation cannot get any further, and why."""
+        dead_end = self._dead_end(self._journeys.architecture.ahead(case, place.device))
+        cut_off = self._cut_off(place.device, self._journeys.targets(case.receiver))
+        return min(dead_end, cut_off, key=lambda each: each[0])
 
     def _on_hop(self, drop: Drop) -> Finding | None:
         hop, media = (drop.device, drop.peer), self._ways.reachability.media
@@ -109,7 +117,7 @@ class Undelivered:
         suspects, device = self._ways.suspects, drop.device
         match drop.reason:
             case "crash":
-                crashes = (e for e in suspects.at(device).during(0.0, drop.t_s + 1e-6) if e.kind in _STOPPING)
+                crashes = (e for e in suspects.at(device).during(0.0, drop.t_s + 1e-6) if e.kind in _ERASING)
                 crash = next(crashes, None)
                 finding = by_fault(crash, cause="memory") if crash else Finding("memory", device)
                 waited = drop.t_s - case.made_s > SHARE_MIN * self._journeys.deadline_s

@@ -44,7 +44,7 @@ class Whereabouts:
         self._trace = trace
         self._ways = ways
         manifest = trace.manifest
-        edges = [(link.a, link.b) for link in manifest.links]
+        edges = _usable_edges(trace)
         self._hops_to = cache(
             lambda target, closed=frozenset(): hops_from(edges, target, ways.reachability.leaves | closed)
         )
@@ -54,8 +54,11 @@ class Whereabouts:
         """The devices that pass nothing on, so that a copy for them helps no other subscriber."""
         self._dead_ends -= {to for copies in trace.sightings.copies.values() for _, to in copies}
 
-    def of(self, case: Case, targets: Targets) -> Location:
-        """For an observation that has not reached the subscriber."""
+    def of(self, case: Case, targets: Targets, *, retained: bool = True) -> Location:
+        """For an observation that has not reached the subscriber.
+
+        `retained` counts a broker's retained message, which only a new subscription would get.
+        """
         trace = self._trace
         if case.id not in trace.made:  # its device is still paused
             return Location(case.source, waiting_for="processor")
@@ -66,7 +69,7 @@ class Whereabouts:
         if not self._complete:
             return self._inferred(case, targets, drops)
         evictions = self._remembered_evictions(drops)
-        held = self._held(case, targets, frozenset(each.device for each in evictions))
+        held = self._held(case, targets, frozenset(each.device for each in evictions), retained=retained)
         if case.id in trace.sightings.tracks:
             return self._in_own_protocol(case, targets, drops, held)
         if held:
@@ -88,12 +91,15 @@ class Whereabouts:
         evictions = (each for each in drops if each.reason == "evicted")
         return [each for each in evictions if not memory_losses(each.device).first_after(each.t_s)]
 
-    def _held(self, case: Case, targets: Targets, closed: frozenset[str]) -> Location | None:
+    def _held(
+        self, case: Case, targets: Targets, closed: frozenset[str], *, retained: bool
+    ) -> Location | None:
         """The copy nearest to the subscriber, of those that need not pass a `closed` device."""
         held = [
             each
             for each in self._trace.copies.held.get(case.id, ())
             if self._serves(each.to, targets) and not any(target in each.not_to for target in targets)
+            if retained or not each.not_to
             if self._passes_on(each.device, case, targets)
             if not closed or any(each.device in self._hops_to(target, closed) for target in targets)
         ]
@@ -192,3 +198,18 @@ class Whereabouts:
 
     def _distance(self, device: str, targets: Targets) -> float:
         return min(self._hops_to(target).get(device, inf) for target in targets)
+
+
+def _usable_edges(trace: TraceData) -> list[tuple[str, str]]:
+    """A roaming station hears all its neighbours, but exchanges data only with its access points."""
+    joined = {
+        (station, record.get("access_point"))
+        for station, records in trace.associations.items()
+        for record in records
+    }
+    edges = []
+    for link in trace.manifest.links:
+        has_station = link.a in trace.associations or link.b in trace.associations
+        if not has_station or (link.a, link.b) in joined or (link.b, link.a) in joined:
+            edges.append((link.a, link.b))
+    return edges
