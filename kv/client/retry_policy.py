@@ -6,13 +6,13 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from kv.waiting import retry_interval_s
+
 if TYPE_CHECKING:
     from random import Random
 
 DEADLINE_S_MAX = 3600.0
 """Replicas keep an idle session for a day, so no retry can outlive its session."""
-OUTAGE_RATIO = 0.02
-"""The most that a growing delay adds to an outage, as a share of its length."""
 
 
 class RetryPolicy(msgspec.Struct, frozen=True):
@@ -50,7 +50,7 @@ class RetryPolicy(msgspec.Struct, frozen=True):
 
     def outage_pause_s(self, outage_s: float) -> float:
         """The delay while a group has served no call for `outage_s`, or 0 if the usual delay applies."""
-        pause_s = min(self.outage_pause_s_max, OUTAGE_RATIO * outage_s)
+        pause_s = retry_interval_s(outage_s, shortest_s=0.0, longest_s=self.outage_pause_s_max)
         return pause_s if pause_s > self.stretch * self.pause_s_max else 0.0
 
 

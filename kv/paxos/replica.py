@@ -27,6 +27,7 @@ from kv.paxos.leader import Leader
 from kv.paxos.settings import Settings
 from kv.records import ChecksummedStore
 from kv.replication import Machine, Owner, Token
+from kv.waiting import retry_interval_s
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer
 from underlay.store import Store
@@ -124,6 +125,7 @@ class Paxos:
             store.put(DISK, disk)
         self.me = m.Member(ctx.address, int.from_bytes(disk))
         self._newcomer = Joiner(self.me, self._initial, self._replaces, store)
+        self._started_s = ctx.now
         if self._in_group:
             self.election.restarted(ctx)
             self._execute(ctx)
@@ -432,7 +434,10 @@ class Paxos:
     def _greet(self, ctx: Context) -> None:
         if not self._in_group or self._owner.complete:
             self._newcomer.greet(ctx, empty=not self._in_group)
-        ctx.set_timer(_GREET, self.settings.prompt_s)
+        interval_s = retry_interval_s(
+            ctx.now - self._started_s, shortest_s=self.settings.prompt_s, longest_s=self.settings.heartbeat_s
+        )
+        ctx.set_timer(_GREET, interval_s)
 
     def _on_greet(self, ctx: Context, sender: Address, greet: m.Greet) -> None:
         newcomer = m.Member(sender, greet.disk)

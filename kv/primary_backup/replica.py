@@ -20,6 +20,7 @@ from kv.primary_backup.primary import Primary
 from kv.primary_backup.settings import Settings
 from kv.records import ChecksummedStore
 from kv.replication import Machine, Owner, Token
+from kv.waiting import retry_interval_s
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer
 
@@ -49,6 +50,7 @@ class PrimaryBackup:
         """The highest view number seen with this disk, including before restarts."""
         self._primary: Primary | None = None
         self._backup: Backup | None = None
+        self._busy_since_s: float | None = None
         self._lease_granted_until_s = 0.0
         """Until this time, another primary may hold a lease from this server."""
         self._on: dict[type[Message], Callable[[Context, Address, Any], None]] = {
@@ -148,8 +150,17 @@ class PrimaryBackup:
     def _plan_ping(self, ctx: Context) -> None:
         settings, primary = self.settings, self._primary
         syncing = primary is not None and self.view.backup is not None and not primary.synced
-        busy = syncing or not self.view.number
-        ctx.set_timer(_PING, settings.ping_s / settings.idle_stretch if busy else settings.ping_s)
+        if self.view.number and not syncing:
+            self._busy_since_s = None
+            ctx.set_timer(_PING, settings.ping_s)
+            return
+        if self._busy_since_s is None:
+            self._busy_since_s = ctx.now
+        prompt_s = settings.ping_s / settings.idle_stretch
+        ctx.set_timer(
+            _PING,
+            retry_interval_s(ctx.now - self._busy_since_s, shortest_s=prompt_s, longest_s=settings.ping_s),
+        )
 
     def _ping(self, ctx: Context) -> None:
         me, primary = self._me, self._primary

@@ -22,6 +22,7 @@ from kv.sharding.controller import ControllerMachine
 from kv.sharding.machine import ShardMachine, SlotState
 from kv.sharding.messages import MOVING_MESSAGES, AskTaken, Chunk, Pull, Taken
 from kv.sharding.moves import Contacts, Receiver, Source, Timings, taken_of
+from kv.waiting import retry_interval_s
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer
 
@@ -92,6 +93,7 @@ class ShardServer(Server):
     ) -> None:
         super().__init__(group, replicate, machine, idle_stretch)
         self._idle_stretch = idle_stretch
+        self._moving_since_s = 0.0
         self.shards = machine
         self.timings = timings
         self._controllers = Contacts(controller)
@@ -274,6 +276,7 @@ class ShardServer(Server):
         self._receivers = {source: Receiver(self, source) for source in sources}
         for receiver in self._receivers.values():
             receiver.pull(ctx)
+        self._moving_since_s = ctx.now
         ctx.set_timer(_MOVE, self.timings.retry_s)
 
     def _move(self, ctx: Context) -> None:
@@ -288,7 +291,11 @@ class ShardServer(Server):
         for receiver in self._receivers.values():
             receiver.retry(ctx)
         self._source.ask_taken(ctx)
-        ctx.set_timer(_MOVE, self.timings.retry_s)
+        retry_s = self.timings.retry_s
+        longest_s = min(retry_s * self._idle_stretch, self.timings.hold_s)
+        ctx.set_timer(
+            _MOVE, retry_interval_s(ctx.now - self._moving_since_s, shortest_s=retry_s, longest_s=longest_s)
+        )
 
     def _on_ask_taken(self, ctx: Context, sender: Address, asked: AskTaken) -> None:
         """Any replica confirms a past configuration. The current one needs the leader's check of objects."""

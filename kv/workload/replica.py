@@ -18,6 +18,7 @@ from kv.messages import NotHere, Submit
 from kv.operations import Outcome
 from kv.server import Server
 from kv.sharding.server import ShardServer
+from kv.waiting import retry_interval_s
 from kv.workload import keys
 from kv.workload.events import GroupSettled, KeysRead, ReplicaApplied, ReplicaHolds
 from underlay.messages import Message
@@ -25,7 +26,7 @@ from underlay.node import Address, Context, Node, Timer
 from underlay.store import Damaged
 
 _START, _ADMITTED, _END, _READ, _STEP, _CHANGE = _TIMERS = tuple(f"measured-{n}" for n in range(6))
-_POLL_S = 0.05
+_POLL_S, _POLL_S_MAX = 0.05, 1.0
 _STEP_KEYS = 200
 """A scan takes this many keys in one handler."""
 
@@ -61,6 +62,7 @@ class MeasuredReplica(Node):
         self._settled = 0
         self._configurations = list(measuring.configurations)
         self._read = False
+        self._polling_since_s: dict[Timer, float] = {}
         self._scans: list[Iterator[None]] = []
 
     def on_start(self, ctx: Context) -> None:
@@ -139,17 +141,21 @@ class MeasuredReplica(Node):
                 ctx.set_timer(_STEP, 0.0)
         elif timer == _READ:
             if not self._read:
-                ctx.set_timer(_READ, _POLL_S)
+                self._poll(ctx, _READ)
                 if server.replication.leading:
                     server.when_readable(ctx, partial(self._read_keys, ctx.now))
         elif server.machine.query((b"BH.COUNT", b"0")).failure or (
             timer == _ADMITTED and not server.replication.is_member
         ):
-            ctx.set_timer(timer, _POLL_S)
+            self._poll(ctx, timer)
         else:
             self._scan(ctx, self._count(ctx, final=timer == _END))
             if timer == _END and self._measuring.clients:
                 ctx.set_timer(_READ, 0.0)
+
+    def _poll(self, ctx: Context, timer: Timer) -> None:
+        waited_s = ctx.now - self._polling_since_s.setdefault(timer, ctx.now)
+        ctx.set_timer(timer, retry_interval_s(waited_s, shortest_s=_POLL_S, longest_s=_POLL_S_MAX))
 
     def _scan(self, ctx: Context, scan: Iterator[None]) -> None:
         """The first step freezes the state, so later writes do not change the result."""

@@ -1,5 +1,6 @@
 """Each law holds for the generator's cases, and fails when the bug that it guards against is planted."""
 
+from collections import Counter
 from math import inf
 
 import pytest
@@ -84,18 +85,25 @@ def test_an_absent_subscriber_does_not_make_a_quiet_star_busy(runs):
     assert run.summary.ledger.fates.late == run.summary.ledger.fates.under_way == 0
 
 
-def test_a_gateway_retries_slowly_during_a_long_outage_of_a_quiet_store(tmp_path, monkeypatch):
-    keys = {"fault": [crash("store[12]", 3000, for_s=2000)]}
+def test_retries_slow_down_during_a_long_outage_of_a_quiet_store(tmp_path, monkeypatch):
+    """store2 has lost its disk, and cannot be admitted until store1 is back."""
+    lost_disk = {"kind": "lose-disk", "device": "store2", "at_s": 3000}
+    keys = {"fault": [crash("store1", 3000, for_s=1500), crash("store2", 3000, for_s=1), lost_disk]}
 
-    def messages_of_gateway():
+    def messages():
         run = Runs(tmp_path).of(Case(("quarter-hours", "star", "spokes", "wifi", "paxos"), keys=keys).spec())
         assert not run.summary.ledger.storage_reasons
-        sent = [each for each in run.trace() if each["event"] == "messages-sent"]
-        return sum(each["count"] for each in sent if each["node"] == "gateway")
+        sent = Counter()
+        for record in run.trace():
+            if record["event"] == "messages-sent":
+                sent[record["message"]] += record["count"]
+        return sent
 
-    slowed = messages_of_gateway()
-    monkeypatch.setattr("kv.client.retry_policy.OUTAGE_RATIO", 0)
-    assert slowed < messages_of_gateway() / 3
+    slowed = messages()
+    monkeypatch.setattr("kv.waiting.DELAY_RATIO", 0)
+    steady = messages()
+    assert slowed["Submit"] < steady["Submit"] / 3
+    assert slowed["Greet"] < steady["Greet"] / 3
 
 
 def test_an_evicted_item_that_waits_for_its_broadcast_is_not_lost(runs):
