@@ -143,7 +143,7 @@ REMEDIES = {
     **dict.fromkeys(("processor", "receive-buffer"), _device(cpu_share=1)),
     "disk": _device(disk="ssd"),
     **dict.fromkeys(("air", "no-gateway"), _no_loss),
-    **dict.fromkeys(("collisions", "hidden-terminals"), _ideal_turns),
+    **dict.fromkeys(("collisions", "busy-channel", "hidden-terminals"), _ideal_turns),
     "class-a": _always_listening,
     "listen-window": _device(listen_ratio=1),
     **dict.fromkeys(("sleep-batch", "sleep-schedule", "waking", "backoff", "asleep"), _device(sleep=False)),

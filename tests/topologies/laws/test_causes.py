@@ -7,6 +7,7 @@ from typing import NamedTuple
 import pytest
 
 from tests.topologies.laws.generator import Case, random_case
+from tests.topologies.laws.laws import idle_and_late_faults_do_not_change_the_past
 from tests.topologies.laws.remedies import NOT_IN_THE_SPEC, REMEDIES, without_cause
 from topologies.metrics.clients.totals import StoreUse
 from topologies.metrics.ledger.books import Books
@@ -106,6 +107,9 @@ PLANTED = {
             {"kind": "crash", "device": "sink", "at_s": 12, "for_s": 100},
         ],
     ),
+    "on time: cam3 was out of range": Case(  # One more reading gets through at the edge of the range.
+        ("seconds", "gossip", "spokes", "ble", "all-subscribe", "positions", "out-of-range"), seed=8200
+    ).spec(),
     "cam3 was out of range": plant("star spokes wifi positions roaming out-of-range"),
     "on time: the send queue of cam1 was full": plant(
         "unconfirmed spokes wifi",
@@ -261,6 +265,23 @@ def test_a_retained_message_that_nobody_can_fetch_does_not_hide_a_loss(runs):
     run = runs.of(Case(tuple(names.split()), seed=8651).spec())
     causes = {(miss.id, miss.receiver): miss.finding.cause for miss in run.misses}
     assert causes["cam2:2", "cam3"] == "no-session"
+
+
+@pytest.mark.parametrize(
+    ("names", "seed"),
+    [
+        ("own-protocol survey lorawan events rot-disk triggered-fault", 8732),
+        ("gossip line ble listen-windows small-buffers empty-battery one-way-cut", 8747),
+    ],
+)
+def test_erasing_a_stuck_copy_does_not_change_its_cause(names, seed, runs):
+    idle_and_late_faults_do_not_change_the_past(Case(("seconds", *names.split()), seed), runs)
+
+
+def test_frames_that_were_never_sent_were_not_lost_on_the_link(runs):
+    names = "quarter-hours caching tree 802.15.4 positions switch-on narrow-links simple-radio"
+    run = runs.of(Case(tuple(names.split()), seed=8233).spec())
+    assert run.summary.ledger.reasons[0].cause in ("channel", "busy-channel")
 
 
 def test_stray_lost_frames_do_not_stand_in_for_a_cause_that_the_ledger_cannot_see(runs, monkeypatch):

@@ -163,6 +163,8 @@ def test_a_failing_kind_comes_before_the_overall_rate():
     assert answer(rows) == [
         "Only 20 % of the photograph data was on time. Overall, star delivered only 90 % on time."
     ]
+    drained = rows[0]._replace(facts=Facts(empty_at_s=30.0))
+    assert "Overall, star delivered" in answer([drained])[0]
 
 
 @pytest.mark.parametrize("saturated", [True, False])

@@ -34,7 +34,7 @@ _TCP_FIRST_WINDOW_BYTES = 10 * 1448
 _TCP_FIRST_TIMEOUT_S = 1.0
 _CONNECT_ROUND_TRIPS = 2
 """One for TCP and one for MQTT."""
-_FULL_RADIO = "duty-cycle", "link", "channel", "collisions", "hidden-terminals"
+_FULL_RADIO = "duty-cycle", "link", "channel", "collisions", "busy-channel", "hidden-terminals"
 _COAP_BLOCK_BYTES = 1024
 _GOSSIP = GossipConfig(neighbours=())
 

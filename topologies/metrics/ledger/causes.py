@@ -36,6 +36,7 @@ CAUSES: dict[str, Wording] = {
     "air": Wording("frames were lost on the link {}", "loss on {}"),
     "no-gateway": Wording("no gateway received the frames from {}", "frames missed by all gateways"),
     "collisions": Wording("frames from {} collided with others", "radio collisions"),
+    "busy-channel": Wording("{} found the radio channel busy and dropped frames", "busy radio channel"),
     "hidden-terminals": Wording(
         "senders that cannot hear each other (hidden terminals) collided at {}", "hidden terminals"
     ),
@@ -115,7 +116,7 @@ CAUSES: dict[str, Wording] = {
 }
 """`{}` stands for the places of a cause, or for the faults of one in `FAULT_CAUSES`."""
 FAULT_CAUSES = ("fault", "convergence", "not-back", "aftermath")
-FRAME_LOSSES = ("air", "no-gateway", "collisions", "hidden-terminals")
+FRAME_LOSSES = ("air", "no-gateway", "collisions", "busy-channel", "hidden-terminals")
 ERASURES = ("memory", "disk-lost")
 SPOOL_KEYS = ("gateway.spool_bytes", "gateway.spool_observations")
 

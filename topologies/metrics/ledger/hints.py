@@ -6,7 +6,7 @@ from topologies.metrics.ledger.architectures import Architecture
 from topologies.metrics.ledger.causes import Finding
 from topologies.spec.options import QUEUE_OPTIONS
 
-_LOSS = "air", "collisions", "hidden-terminals"
+_LOSS = "air", "collisions", "busy-channel", "hidden-terminals"
 _CAUSES_OF_KEYS: dict[str, tuple[str, ...]] = {
     "star.in_flight_max": ("window",),
     "star.connect_timeout_s": ("no-connection", "degrade"),
@@ -33,7 +33,7 @@ _CAUSES_OF_KEYS: dict[str, tuple[str, ...]] = {
     "gossip.load_ratio": ("paced",),
     "gossip.memory_bytes": ("evicted",),
     "gossip.pending_max": ("queue-full",),
-    "unconfirmed.spread_s": ("spread", "collisions"),
+    "unconfirmed.spread_s": ("spread", "collisions", "busy-channel"),
 }
 """Causes, or kinds of fault."""
 

@@ -70,8 +70,10 @@ class Obstacles:
         needed = self._has_no_detour(outage, way, case.made_s)
         if outage.kind == "out-of-range" and not start_s and not needed:  # No route ever used this hop.
             return (0.0,)
-        # Without answers, a sender goes on until its window is full. That is no recovery.
-        resumed_s = case.flow.resumed_s(end_s if needed and outage.kind == "one-way-cut" else start_s)
+        # Without answers, a sender goes on until its window is full. A device that moves out of range still
+        # gets some frames through at first. Neither is a recovery.
+        is_gradual = outage.kind == "one-way-cut" or (outage.kind == "out-of-range" and start_s > 0)
+        resumed_s = case.flow.resumed_s(end_s if needed and is_gradual else start_s)
         if not needed:
             end_s = min(end_s, start_s + self._ways.convergence_s + (self.aftermath_s if host else 0.0))
         recovery_s = self.aftermath_s
@@ -298,7 +300,12 @@ class Obstacles:
             unrepaired = max(usage.abandoned, usage.collisions - usage.retries)
             if unrepaired < mean_loss_ratio(medium) * (usage.transmissions - usage.retries):
                 return False
-        return bool(self._count("collisions", (medium.name, hop[0]), start_s, end_s))
+        return self._found_busy(hop) or bool(self._count("collisions", (medium.name, hop[0]), start_s, end_s))
+
+    def _found_busy(self, hop: Pair) -> bool:
+        """Whether the sender mostly gave frames up unsent, because it kept hearing others."""
+        usage = self._trace.access.get((self._ways.reachability.media[hop].name, hop[0]))
+        return usage is not None and usage.abandoned > 2 * max(usage.retries, usage.collisions)
 
     def class_a(self, device: str) -> Finding:
         table = self._trace.schedule.link_tables.get(self._trace.schedule.class_a[device], "links.radio")
@@ -312,6 +319,8 @@ class Obstacles:
             return Finding("channel", channel.name, keys=keys, devices=channel.devices)
         table = self._ways.resources.table_of(medium)
         keys = "sensor.period_s", f"{table}.access", *([f"{table}.loss_ratio"] if medium.loss_ratio else [])
+        if self._found_busy(hop):
+            return Finding("busy-channel", hop[0], keys=keys)
         if self._has_hidden_sender(hop):
             return Finding("hidden-terminals", hop[1], keys=keys)
         return Finding("collisions", hop[0], keys=keys)

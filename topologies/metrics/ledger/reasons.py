@@ -23,7 +23,7 @@ from underlay.wording import abridged_list, with_article
 LISTED_MAX = 5
 """Places, faults and keys that a reason keeps."""
 _NAMED_MAX = 2
-_VARIANT_OF = {"not-sent-on": "held", "hidden-terminals": "collisions"}
+_VARIANT_OF = {"not-sent-on": "held", "hidden-terminals": "collisions", "busy-channel": "collisions"}
 """Causes with the same mechanism form one reason, which is worded after the more frequent."""
 _OVERFLOWS = ("link-queue", "receive-buffer", "queue-full", "broker-queue", "evicted")
 

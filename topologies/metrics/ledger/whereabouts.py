@@ -69,13 +69,18 @@ class Whereabouts:
         if not self._complete:
             return self._inferred(case, targets, drops)
         evictions = self._remembered_evictions(drops)
-        held = self._held(case, targets, frozenset(each.device for each in evictions), retained=retained)
+        closed = frozenset(each.device for each in evictions)
+        held = self._held(case, targets, closed, retained=retained)
         if case.id in trace.sightings.tracks:
             return self._in_own_protocol(case, targets, drops, held)
         if held:
             return held
         if evictions and case.id in trace.copies.held:  # The copies that are left cannot get past them.
             drops = evictions
+        elif (
+            evictions and drops[-1].reason == "crash" and not self._avoids(drops[-1].device, targets, closed)
+        ):
+            drops = evictions  # Nor could the copy that the crash erased.
         return Location(drops[-1].device, drops[-1]) if drops else self._inferred(case, targets, drops)
 
     def drops(self, id_: str, targets: Targets) -> list[Drop]:
@@ -84,12 +89,15 @@ class Whereabouts:
         return sorted(drops, key=lambda each: (each.t_s, bool(each.node)))
 
     def _remembered_evictions(self, drops: list[Drop]) -> list[Drop]:
-        """A gossip node never fetches an item twice, unless it has lost its memory since."""
+        """A gossip node never fetches an item twice, unless it restarts."""
         if self._trace.schedule.architecture != "gossip":
             return []
-        memory_losses = self._ways.suspects.memory_losses
-        evictions = (each for each in drops if each.reason == "evicted")
-        return [each for each in evictions if not memory_losses(each.device).first_after(each.t_s)]
+        remembered = []
+        for eviction in (each for each in drops if each.reason == "evicted"):
+            crash = self._ways.suspects.memory_losses(eviction.device).first_after(eviction.t_s)
+            if crash is None or crash.permanent:
+                remembered.append(eviction)
+        return remembered
 
     def _held(
         self, case: Case, targets: Targets, closed: frozenset[str], *, retained: bool
@@ -101,10 +109,13 @@ class Whereabouts:
             if self._serves(each.to, targets) and not any(target in each.not_to for target in targets)
             if retained or not each.not_to
             if self._passes_on(each.device, case, targets)
-            if not closed or any(each.device in self._hops_to(target, closed) for target in targets)
+            if not closed or self._avoids(each.device, targets, closed)
         ]
         best = min(held, key=lambda each: (self._distance(each.device, targets), not each.link), default=None)
         return best and Location(best.device, None, True, best.waiting_for, best.peer, best.link)
+
+    def _avoids(self, device: str, targets: Targets, closed: frozenset[str]) -> bool:
+        return any(device in self._hops_to(target, closed) for target in targets)
 
     def _in_own_protocol(
         self, case: Case, targets: Targets, drops: list[Drop], held: Location | None
@@ -133,6 +144,9 @@ class Whereabouts:
         ]
         if not onward and holder in self._trace.sightings.tracks[case.id].held_s and holder not in targets:
             onward = [each for each in drops if each.t_s >= since_s]
+        deadline_s = case.made_s + self._trace.manifest.deadline_s
+        if drops and drops[-1].reason == "down" and drops[-1].t_s > deadline_s:
+            return drops[-1]  # Until that crash, the copy waited in a send queue and counted as held.
         return onward[-1] if onward else None
 
     def _inferred(self, case: Case, targets: Targets, drops: list[Drop]) -> Location:

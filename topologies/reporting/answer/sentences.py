@@ -80,16 +80,17 @@ def _news(found: Headline, rows: Sequence[RunRow]) -> list[str]:
     result = [_everybody(found)] if unfair else list(_result(found))
     if k:
         result[0] = f"with {k} {'machine' if k == 1 else 'machines'} down, {result[0]}"
+    failing = _failing_kind(found)
+    if failing:
+        news.append(failing)
+        result[0] = f"overall, {result[0]}"
     if drained := [
         each for each in found.field if any(run.facts.empty_at_s is not None for run in each.runs)
     ]:
         at_s = min(run.facts.empty_at_s for run in _runs(drained) if run.facts.empty_at_s is not None)
-        result.insert(
-            found.winner is None, f"a battery was empty after {battery_life(at_s)}{_in(drained, found)}"
-        )
+        position = 1 if failing or found.winner is None else 0
+        result.insert(position, f"a battery was empty after {battery_life(at_s)}{_in(drained, found)}")
     result += scope.ended_early(_runs(found.field))
-    if failing := _failing_kind(found):
-        return [*news, failing, *unfair, f"overall, {result[0]}", *result[1:], *_weak_spots(found, rows)]
     return [*news, *unfair, *result, *_weak_spots(found, rows)]
 
 
