@@ -15,6 +15,7 @@ from abc import ABC, abstractmethod
 from bisect import bisect_right
 from collections import Counter, defaultdict, deque
 from collections.abc import Iterable, Mapping
+from math import inf
 from random import Random
 
 from msgspec.structs import replace
@@ -238,6 +239,11 @@ class ChannelModel(ChannelBase):
     def uncounted_until_s(self, sender: str) -> float:
         uncounted = self._senders[sender].uncounted
         return uncounted[-1][0] if uncounted else 0.0
+
+    def next_uncounted_s(self, sender: str) -> float:
+        """As `LinkModel.next_uncounted_s`."""
+        uncounted = self._senders[sender].uncounted
+        return uncounted[0][0] if uncounted else inf
 
     def _bursts_s(self, size_bytes: int, airtime_s: float) -> list[float]:
         """Split a packet's airtime into the parts that are sent without a pause."""

@@ -373,6 +373,10 @@ class LinkModel:
         """When the latest packet starts, if it waits for the duty cycle. Otherwise a time that has passed."""
         return self._uncounted[-1][0] if self._uncounted else 0.0
 
+    def next_uncounted_s(self) -> float:
+        """When the next packet that waits for the duty cycle starts; inf if none waits."""
+        return self._uncounted[0][0] if self._uncounted else inf
+
     def settle(self, now_s: float) -> None:
         """Count the packets that waited for the duty cycle and have started by `now_s`.
 

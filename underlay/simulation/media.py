@@ -7,6 +7,7 @@ loss come from `underlay.link` and `underlay.channel`.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from math import inf
 from random import Random
 from typing import Protocol
 
@@ -279,6 +280,10 @@ class Media:
             record = hop.usage(now_s)
             if record is not None:
                 yield record
+
+    def next_uncounted_on_channels_s(self) -> float:
+        """As `LinkModel.next_uncounted_s`."""
+        return min((model.next_uncounted_s(antenna.source) for antenna, model in self._queued), default=inf)
 
     def channel_usage(self, now_s: float) -> Iterator[LinkUsage | Overheard | AccessUsage | Uplink]:
         """Yield the usage of all active senders on channels since the last call."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from itertools import compress, count
+from math import inf
 from operator import attrgetter, ne
 
 from underlay.access.contention import AccessUsage
@@ -37,6 +38,10 @@ class LinkPeaks:
         self._models = [hop.model for hop in self._hops if hop.model is not None]
         self._limited |= {model: None for model in self._models if model.spec.duty_cycle_ratio < 1}
         self._before += [(0.0, 0, 0)] * (len(self._models) - len(self._before))
+
+    def next_uncounted_s(self) -> float:
+        """As `LinkModel.next_uncounted_s`."""
+        return min((model.next_uncounted_s() for model in self._limited), default=inf)
 
     def take(self, now_s: float) -> Iterator[UsagePeak]:
         if len(self._models) < len(self._hops):

@@ -115,7 +115,9 @@ class GriddedUsage:
             self.flush()
         else:
             self._read(everything=False)
-        next_s = self._events.next_s
+        # A packet that waited for a duty cycle starts without an event.
+        starts_s = self._links.next_uncounted_s(), self._meters.media.next_uncounted_on_channels_s()
+        next_s = min(self._events.next_s, *starts_s)
         due = self._end_s if next_s == inf else min(self._end_s, max(second + 1, ceil(next_s)))
         self._events.at(float(due), self._on_second, due)
 

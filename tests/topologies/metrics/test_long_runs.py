@@ -63,6 +63,14 @@ def test_totals_reasons_and_faults_do_not_depend_on_the_interval(case, tmp_path)
     assert coarse.ledger.limits[0].utilisation == pytest.approx(fine.ledger.limits[0].utilisation, rel=0.05)
 
 
+@pytest.mark.parametrize("medium", [{}, {"shared": True, "access": "queue"}])
+def test_a_frame_that_waited_for_the_duty_cycle_counts_in_the_second_in_which_it_starts(medium, tmp_path):
+    radio = {"rate_kbps": 0.3, "duty_cycle_ratio": 0.05, **medium}
+    keys = {"architectures": ["unconfirmed"], "links": {"radio": radio}}
+    fine, coarse = (run(tmp_path / str(n), **keys, usage_interval_s=n) for n in (2, 60))
+    assert records(coarse, "usage-peak") == records(fine, "usage-peak")
+
+
 @pytest.mark.parametrize("timing", [{"at_s": 83.4}, {"when": {"event": "stored", "nth": 6}}])
 def test_intervals_are_short_after_a_fault(timing, tmp_path):
     result = run(tmp_path / "run", fault=[CRASH | timing], usage_interval_s=60)
