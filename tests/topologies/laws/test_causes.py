@@ -14,6 +14,8 @@ from topologies.metrics.ledger.books import Books
 from topologies.metrics.ledger.causes import CAUSES, FRAME_LOSSES, Finding
 from topologies.metrics.ledger.reasons import grouped, main_finding
 from topologies.metrics.ledger.ways import Host, Leg
+from topologies.metrics.ledger.whereabouts import Whereabouts
+from topologies.metrics.records.copies import Drop
 from topologies.metrics.trace_data import TraceData
 from topologies.reporting.answer.sentences import answer
 from topologies.reporting.shown_runs import shown_runs
@@ -106,6 +108,11 @@ PLANTED = {
             {"kind": "one-way-cut", "between": ["sink", "hub"], "at_s": 5},
             {"kind": "crash", "device": "sink", "at_s": 12, "for_s": 100},
         ],
+    ),
+    "on time: the sink was paused": plant(  # The broker drops it, and then refuses the sources' readings.
+        "star spokes wifi",
+        star={"persistent": False, "keepalive_s": 1},
+        fault=[{"kind": "pause", "device": "sink", "at_s": 5, "for_s": 100}],
     ),
     "on time: cam3 was out of range": Case(  # One more reading gets through at the edge of the range.
         ("seconds", "gossip", "spokes", "ble", "all-subscribe", "positions", "out-of-range"), seed=8200
@@ -282,6 +289,12 @@ def test_frames_that_were_never_sent_were_not_lost_on_the_link(runs):
     names = "quarter-hours caching tree 802.15.4 positions switch-on narrow-links simple-radio"
     run = runs.of(Case(tuple(names.split()), seed=8233).spec())
     assert run.summary.ledger.reasons[0].cause in ("channel", "busy-channel")
+
+
+def test_a_drop_inside_the_store_does_not_concern_a_subscriber(runs):
+    trace = TraceData.of(runs.of(PLANTED["stalled at times: store1 was down"]).folder)
+    trace.copies.drops["cam1:3"] = [Drop(20.0, "store3", "stream-reset", to="store2")]
+    assert Whereabouts(trace, Books(trace).accounts.ways).drops("cam1:3", ("cam2",)) == []
 
 
 def test_stray_lost_frames_do_not_stand_in_for_a_cause_that_the_ledger_cannot_see(runs, monkeypatch):

@@ -9,9 +9,10 @@ import msgspec
 
 from kv.sharding.config import expand
 from kv.slots import SLOTS
-from topologies.formats import percent, run_time, seconds, size
+from topologies.formats import percent, run_time, seconds
 from topologies.metrics.trace_data import TraceData
 from topologies.spec.changes import Change
+from underlay.wording import size
 
 
 class ChangeResult(msgspec.Struct, frozen=True):

@@ -18,6 +18,7 @@ from edge.mqtt.session import SessionConfig
 from edge.star import PublishConfig
 from topologies.metrics.ledger.causes import SPOOL_KEYS, UNKNOWN, Claim, Finding, by_fault, on_hop
 from topologies.metrics.ledger.flows import Case
+from topologies.metrics.ledger.obstacles import blocks as blocks_way
 from topologies.metrics.ledger.rate_limits import RateLimits
 from topologies.metrics.ledger.reachability import spec_of
 from topologies.metrics.ledger.resources import Resource
@@ -171,7 +172,12 @@ class Star(Architecture):
             return first + second
         if copied_s < halfway_s:
             return second
-        return first + second if self._sinks[1:] or self._offline(case.receiver, halfway_s) else first
+        # A subscriber that is paused or cut off may not have noticed that the broker has dropped it.
+        onward = self.ways.at(second, halfway_s)
+        is_blocked = any(blocks_way(outage, onward) for outage in onward.outages(halfway_s, halfway_s))
+        if self._sinks[1:] or is_blocked or self._offline(case.receiver, halfway_s):
+            return first + second
+        return first
 
     def ahead(self, case: Case, holder: str) -> tuple[Leg, ...]:
         if holder != case.source and self._copy(case)[1]:

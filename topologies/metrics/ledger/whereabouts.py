@@ -14,7 +14,7 @@ from typing import NamedTuple
 from edge.mqtt.packets import BROKER
 from topologies.metrics.ledger.flows import Case
 from topologies.metrics.ledger.ways import Host, Leg, Ways
-from topologies.metrics.records.copies import Drop, HeldState
+from topologies.metrics.records.copies import Drop, Held, HeldState
 from topologies.metrics.trace_data import TraceData
 from topologies.spec.graph import hops_from
 from underlay.trace import NODES
@@ -53,6 +53,7 @@ class Whereabouts:
         self._dead_ends = set() if forwards else {*manifest.sinks, *manifest.birdhouses}
         """The devices that pass nothing on, so that a copy for them helps no other subscriber."""
         self._dead_ends -= {to for copies in trace.sightings.copies.values() for _, to in copies}
+        self._storage_hosts = {device.name for device in manifest.devices if device.role == "storage"}
 
     def of(self, case: Case, targets: Targets, *, retained: bool = True) -> Location:
         """For an observation that has not reached the subscriber.
@@ -85,7 +86,7 @@ class Whereabouts:
 
     def drops(self, id_: str, targets: Targets) -> list[Drop]:
         """The drops of the copies that could have reached the subscriber, in order of time."""
-        drops = (each for each in self._trace.copies.drops.get(id_, ()) if self._serves(each.to, targets))
+        drops = (each for each in self._trace.copies.drops.get(id_, ()) if self._serves(each, targets))
         return sorted(drops, key=lambda each: (each.t_s, bool(each.node)))
 
     def _remembered_evictions(self, drops: list[Drop]) -> list[Drop]:
@@ -106,7 +107,7 @@ class Whereabouts:
         held = [
             each
             for each in self._trace.copies.held.get(case.id, ())
-            if self._serves(each.to, targets) and not any(target in each.not_to for target in targets)
+            if self._serves(each, targets) and not any(target in each.not_to for target in targets)
             if retained or not each.not_to
             if self._passes_on(each.device, case, targets)
             if not closed or self._avoids(each.device, targets, closed)
@@ -207,8 +208,12 @@ class Whereabouts:
         is_leaf = device in self._ways.reachability.leaves and case.id in self._trace.sightings.tracks
         return not is_leaf or device == case.source or device in targets
 
-    def _serves(self, addressee: str, targets: Targets) -> bool:
-        return addressee in targets or addressee not in self._dead_ends
+    def _serves(self, copy: Drop | Held, targets: Targets) -> bool:
+        if copy.to in targets:
+            return True
+        if copy.device in self._storage_hosts or copy.to in self._storage_hosts:
+            return False  # The store passes nothing on to subscribers.
+        return copy.to not in self._dead_ends
 
     def _distance(self, device: str, targets: Targets) -> float:
         return min(self._hops_to(target).get(device, inf) for target in targets)
