@@ -1,6 +1,8 @@
 # The public names. Type checkers read this file in place of `__init__.py`, which reads it at run time.
 # `X as X` is how a stub says that it exports X.
 
+from birdhouse.queries import QueryResult as QueryResult
+from birdhouse.queries import query as query
 from edge.dissemination import DeviceContext as DeviceContext
 from edge.dissemination import Dissemination as Dissemination
 from edge.observation import Observation as Observation
@@ -63,8 +65,6 @@ from topologies.faults.export import export_timeline as export_timeline
 from topologies.metrics.verdict import RunVerdict as RunVerdict
 from topologies.replay.api import Replay as Replay
 from topologies.replay.api import replay as replay
-from topologies.running.job_api import QueryResult as QueryResult
-from topologies.running.job_api import query as query
 from topologies.running.live_network import LiveNetwork as LiveNetwork
 from topologies.running.live_network import WaitTimeout as WaitTimeout
 from topologies.running.live_observations import StoredDeadLetter as StoredDeadLetter

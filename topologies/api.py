@@ -33,7 +33,7 @@ from topologies.results import Run as Run
 from topologies.results import load as load
 from topologies.running.comparison import Case, plan_comparison, run_comparison, write_reports
 from topologies.running.fabrics import choose_fabric
-from topologies.running.folders import atomic_folder, new_folder, writing
+from topologies.running.folders import atomic_folder, new_folder
 from topologies.running.grid import Settings
 from topologies.running.progress import Progress, watched
 from topologies.running.runner import OnMessage, known_before, quiet, run_experiment, warnings_to, write_page
@@ -51,6 +51,7 @@ from topologies.study_folders import is_campaign, is_study
 from underlay import diagnostics
 from underlay.errors import InputError
 from underlay.kernel.system import require_linux
+from underlay.support.files import writing
 
 if TYPE_CHECKING:
     from topologies.planning.deployment import Endpoint

@@ -23,11 +23,11 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from topologies.formats import size
 from topologies.manifest import LinkInfo, Manifest
 from topologies.metrics.ledger.reachability import spec_of
 from underlay.errors import InputError
 from underlay.trace import read_trace
+from underlay.wording import size
 
 MQTT_PORT = 1883
 COAP_PORT = 5683

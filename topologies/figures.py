@@ -25,8 +25,8 @@ from topologies.formats import (
     percent,
     plain,
     seconds,
-    size,
 )
+from underlay.wording import size
 
 REVISION = 12
 """Raise it when a figure is added or corrected, so that stored summaries are computed again."""

@@ -113,18 +113,6 @@ def age(value_s: float) -> str:
     return f"{value_s:.1f} s" if value_s < 100 else seconds(value_s)
 
 
-def size(bytes_: float) -> str:
-    """Bytes in powers of 1000.
-
-    >>> size(950), size(12_345), size(2_500_000)
-    ('950 B', '12.3 kB', '2.5 MB')
-    """
-    units = ((1.0, "B"), (1e3, "kB"), (1e6, "MB"))
-    factor, unit = next((each for each in units if bytes_ < each[0] * 1e3 * 0.9995), (1e9, "GB"))
-    scaled = bytes_ / factor
-    return f"{scaled:.0f} {unit}" if unit == "B" or scaled >= 99.95 else f"{scaled:.1f} {unit}"
-
-
 def bit_rate(value_kbps: float) -> str:
     """
     >>> bit_rate(0.25), bit_rate(980.4), bit_rate(999.7), bit_rate(94_120)

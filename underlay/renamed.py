@@ -72,6 +72,12 @@ RENAMED = {
     "underlay.dask_cluster": "underlay.support.dask_cluster",
     "underlay.packages": "underlay.support.packages",
     "topologies.intervals": "underlay.support.intervals",
+    "topologies.running.job_api": "birdhouse.queries",
+    "topologies.running.job_frames": "gateway.mapreduce.api.job_frames",
+    "topologies.running.job_outputs": "gateway.mapreduce.api.job_outputs",
+    "topologies.running.job_plans": "gateway.mapreduce.api.job_plans",
+    "topologies.running.job_runs": "gateway.mapreduce.api.job_runs",
+    "topologies.running.job_sql": "gateway.mapreduce.api.job_sql",
 }
 
 

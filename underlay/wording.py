@@ -27,3 +27,15 @@ def abridged_list(names: Sequence[str], most: int) -> str:
 def counted(number: int, noun: str) -> str:
     """A number with its noun, such as "1 row" or "2,000 rows"."""
     return f"1 {noun}" if number == 1 else f"{number:,} {noun}s"
+
+
+def size(bytes_: float) -> str:
+    """Bytes in powers of 1000.
+
+    >>> size(950), size(12_345), size(2_500_000)
+    ('950 B', '12.3 kB', '2.5 MB')
+    """
+    units = ((1.0, "B"), (1e3, "kB"), (1e6, "MB"))
+    factor, unit = next((each for each in units if bytes_ < each[0] * 1e3 * 0.9995), (1e9, "GB"))
+    scaled = bytes_ / factor
+    return f"{scaled:.0f} {unit}" if unit == "B" or scaled >= 99.95 else f"{scaled:.1f} {unit}"

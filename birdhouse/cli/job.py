@@ -1,4 +1,4 @@
-"""`birdhouse job`: the command line of `topologies.running.job_runs`."""
+"""`birdhouse job`: the command line of `gateway.mapreduce.api.job_runs`."""
 
 from __future__ import annotations
 
@@ -128,13 +128,14 @@ def run(
     For example: birdhouse job run hourly --input garden.csv --plot hourly.png
     """
     with loading():
+        from birdhouse import job_plots
         from birdhouse.cli.job_tables import live_progress, output, save_plot
+        from gateway.mapreduce.api import job_outputs, job_runs
         from gateway.mapreduce.model.job import expected_input
-        from topologies.running import job_outputs, job_runs
         from underlay.data.tables.locations import input_files
 
     job_outputs.check_output(out, form.value, [Path(job)])  # before the job's code runs
-    job_outputs.check_plot(plot, plot_column, plot_unit)
+    job_plots.check_plot(plot, plot_column, plot_unit)
     source = job_runs.source_of(
         job, _parameters(settings, since=since, until=until), table, reads_files=bool(inputs)
     )
@@ -194,13 +195,14 @@ def sql(
     For example: birdhouse job sql "select kind, max(value) from readings group by all" --input garden.csv
     """
     with loading():
+        from birdhouse import job_plots
         from birdhouse.cli.job_tables import output, save_plot
-        from topologies.running import job_outputs, job_sql
+        from gateway.mapreduce.api import job_outputs, job_sql
         from underlay.data.tables.locations import input_files
 
     paths = input_files(inputs or [])
     job_outputs.check_output(out, form.value, [*paths, *job_sql.files_of_query(query)])
-    job_outputs.check_plot(plot, plot_column, plot_unit)
+    job_plots.check_plot(plot, plot_column, plot_unit)
     is_local = paths or not job_sql.needs_data(query)
     api = "" if is_local else api_client(at, directory, token, token_file, ca, Role.ADMIN)
     outcome = job_sql.run_sql(query, paths, table, since=since, until=until, at=api)
@@ -220,7 +222,7 @@ def list_(
 ) -> None:
     """List a gateway's jobs and the ready-made jobs."""
     from birdhouse.cli.job_tables import print_jobs
-    from topologies.running import job_runs
+    from gateway.mapreduce.api import job_runs
 
     api = api_client(at, directory, token, token_file, ca, Role.ADMIN)
     print_jobs(job_runs.list_jobs(api), as_json=as_json)
@@ -239,7 +241,7 @@ def status(
 ) -> None:
     """Show the state of a job and its tasks."""
     from birdhouse.cli.job_tables import print_state
-    from topologies.running import job_runs
+    from gateway.mapreduce.api import job_runs
 
     api = api_client(at, directory, token, token_file, ca, Role.ADMIN)
     print_state(job_runs.gateway(api).job(id_), as_json=as_json)
@@ -260,7 +262,7 @@ def result(
 ) -> None:
     """Fetch the result of a finished job."""
     from birdhouse.cli.job_tables import output
-    from topologies.running import job_outputs, job_runs
+    from gateway.mapreduce.api import job_outputs, job_runs
 
     job_outputs.check_output(out, form.value)
     api = api_client(at, directory, token, token_file, ca, Role.ADMIN)
@@ -278,7 +280,7 @@ def cancel(
     ca: CaOption = None,
 ) -> None:
     """Stop a job and discard its partial result."""
-    from topologies.running import job_runs
+    from gateway.mapreduce.api import job_runs
 
     api = api_client(at, directory, token, token_file, ca, Role.ADMIN)
     state = job_runs.gateway(api).cancel(id_)
@@ -305,7 +307,7 @@ def explain(
 ) -> None:
     """Show a job's plan: its splits, their readers and the data sent over the network."""
     from birdhouse.cli.job_tables import print_plan
-    from topologies.running import job_plans, job_runs
+    from gateway.mapreduce.api import job_plans, job_runs
 
     source = job_runs.source_of(
         job, _parameters(settings, since=since, until=until), table, reads_files=bool(inputs)

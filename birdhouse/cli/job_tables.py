@@ -11,23 +11,24 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from birdhouse import job_plots
 from birdhouse.cli.diagnostics import print_json_result
 from birdhouse.cli.sudo import owned_by_caller
 from gateway.mapreduce import jobs as ready
+from gateway.mapreduce.api import job_outputs
+from gateway.mapreduce.api.job_runs import Outcome
 from gateway.mapreduce.output.results import Table
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
-from topologies.formats import cell_text, size
-from topologies.running import job_outputs
-from topologies.running.job_runs import Outcome
+from topologies.formats import cell_text
 from underlay.diagnostics import report
-from underlay.wording import counted
+from underlay.wording import counted, size
 
 if TYPE_CHECKING:
     from rich.table import Table as RichTable
 
+    from gateway.mapreduce.api.job_plans import JobPlan
     from gateway.mapreduce.engine.messages import JobState, TaskState
     from topologies.job_results import JobResult
-    from topologies.running.job_plans import JobPlan
 
 PREVIEW_ROWS = 12
 _TRAFFIC_COLUMNS = ("read", "from other hosts", "between workers", "result", "saved")
@@ -65,7 +66,7 @@ def save_plot(outcome: Outcome, plot: Path | None, columns: list[str] | None, un
     if plot is None:
         return
     with owned_by_caller(plot):
-        job_outputs.draw(outcome, plot, columns or (), unit)
+        job_plots.draw(outcome, plot, columns or (), unit)
     print(f"plot: {plot}", file=sys.stderr)
 
 

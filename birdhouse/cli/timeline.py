@@ -19,7 +19,7 @@ def timeline(
 ) -> None:
     """Print a spec that repeats a run, with each of its faults as a table to edit."""
     from topologies.faults.export import export_timeline
-    from topologies.running.folders import writing
+    from underlay.support.files import writing
 
     text = export_timeline(run)
     if out is None:

@@ -65,15 +65,6 @@ def atomic_folder(folder: Path) -> Iterator[Path]:
             hand_over(path)
 
 
-@contextmanager
-def writing(path: Path | str, hint: str | None = None) -> Iterator[None]:
-    """Turn an OSError of the block into an InputError about `path`, which the user chose."""
-    try:
-        yield
-    except OSError as error:
-        raise InputError(f"cannot be written: {error.strerror}", file=path, hint=hint) from error
-
-
 def keep_logs(source: Path, folder: Path, error: BaseException) -> None:
     """Copy the logs under `source` to `<folder>.failed`, unless the user caused the error."""
     if not isinstance(error, Exception) or isinstance(error, InputError):

@@ -8,10 +8,10 @@ from collections.abc import Collection
 from pathlib import Path
 
 from topologies.results import Comparison
-from topologies.running.folders import writing
 from topologies.study_folders import is_study
 from underlay import message_log
 from underlay.errors import InputError
+from underlay.support.files import writing
 
 _READ_IF_PRESENT = (message_log.FILE, "verdict.json", "schedule.json", "summary.json", Comparison.FILE)
 _EXPORT_STARTS = (

@@ -6,9 +6,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from underlay.errors import InputError
 from underlay.kernel.system import sync_path
 
-__all__ = ["create_folder", "replacing", "sync_path"]
+__all__ = ["create_folder", "replacing", "sync_path", "writing"]
 
 
 def create_folder(folder: Path, mode: int = 0o777) -> None:
@@ -41,3 +42,12 @@ def replacing(path: Path, *, durable: bool = True, partial: Path | None = None) 
         raise
     if durable:
         sync_path(path.parent)
+
+
+@contextmanager
+def writing(path: Path | str, hint: str | None = None) -> Iterator[None]:
+    """Turn an OSError of the block into an InputError about `path`, which the user chose."""
+    try:
+        yield
+    except OSError as error:
+        raise InputError(f"cannot be written: {error.strerror}", file=path, hint=hint) from error

@@ -8,9 +8,9 @@ import pytest
 from typer.testing import CliRunner
 
 from birdhouse.cli.app import app
+from gateway.mapreduce.api import job_runs
 from tests.underlay.data.diagnosed import text_of
 from topologies.planning.replays import load_replay
-from topologies.running import job_runs
 from topologies.spec.model import SensorSettings
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError

@@ -15,6 +15,8 @@ from birdhouse import ImportFailed, InputError, TableOptions, import_files
 from birdhouse.cli.app import app
 from gateway.api_client import ApiClient
 from gateway.importing import upload
+from gateway.mapreduce.api.job_runs import run
+from gateway.mapreduce.api.job_sql import run_sql
 from gateway.mapreduce.executors.deployed import JobApiClient, run_deployed
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import names, ready_made
@@ -23,8 +25,6 @@ from gateway.mapreduce.model.inputs import BadFile
 from gateway.mapreduce.model.job import JobSource
 from gateway.service.client import client_of
 from tests.gateway.service.served import served
-from topologies.running.job_runs import run
-from topologies.running.job_sql import run_sql
 from underlay.security.credentials import Role
 
 HEADER = "device,kind,t_event,value\n"

@@ -5,9 +5,9 @@ from random import Random
 
 import pytest
 
+from gateway.mapreduce.api import job_runs, job_sql
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.job import JobSource
-from topologies.running import job_runs, job_sql
 from underlay.data.tables.options import TableOptions
 from underlay.errors import BirdhouseError
 

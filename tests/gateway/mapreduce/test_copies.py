@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 from gateway.mapreduce import Count, Max, Observations
+from gateway.mapreduce.api.job_runs import Outcome, run, source_of
 from gateway.mapreduce.compute import map_attempt
 from gateway.mapreduce.executors.local import run_local
-from topologies.running.job_runs import Outcome, run, source_of
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 

@@ -2,8 +2,8 @@
 
 import pytest
 
+from gateway.mapreduce.api import job_runs
 from gateway.mapreduce.executors.local import run_local
-from topologies.running import job_runs
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.series import layout_of
 from underlay.errors import InputError

@@ -10,12 +10,12 @@ import msgspec
 import pytest
 
 import birdhouse
+from gateway.mapreduce.api import job_runs, job_sql
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.executors.on_dask import plan_on_dask, run_on_dask
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.inputs import ExpectedInput, plan_inputs
 from tests.s3_server import KEY_ID, SECRET, s3_server
-from topologies.running import job_runs, job_sql
 from underlay.data.tables import s3
 from underlay.data.tables.locations import input_files
 from underlay.data.tables.options import TableOptions

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 import birdhouse
-from topologies.running import job_sql
+from gateway.mapreduce.api import job_sql
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 

@@ -7,6 +7,7 @@ import pytest
 from edge.datasets import Measurement
 from edge.observation import Observation, ObservationId
 from gateway.delivery.destinations.columnar import ColumnarFolder
+from gateway.mapreduce.api import job_runs, job_sql
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.jobs import ready_made
@@ -14,7 +15,6 @@ from gateway.mapreduce.model.job import with_table
 from tests.gateway.mapreduce.scene import Scene
 from tests.underlay.data.diagnosed import text_of
 from tests.underlay.data.forms import PLAIN, RIGHT, json_list, parquet, workbook
-from topologies.running import job_runs, job_sql
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 

@@ -12,9 +12,10 @@ from statistics import fmean, mode
 from typing import Any, NamedTuple
 
 from topologies import figures
-from topologies.formats import count, percent, size
+from topologies.formats import count, percent
 from topologies.statistics.differences import Difference, difference, reweighted
 from topologies.statistics.estimates import Estimate, mean_of
+from underlay.wording import size
 
 Row = Mapping[str, Any]
 

@@ -7,11 +7,12 @@ from math import inf
 from pathlib import Path
 from typing import NamedTuple
 
-from topologies.formats import SUSTAINED_S, battery_life, percent, size, watts
+from topologies.formats import SUSTAINED_S, battery_life, percent, watts
 from topologies.metrics.summary import Summary
 from topologies.reporting.charts.site_map import KEY, site_svg
 from topologies.reporting.power import parts_w
 from topologies.reporting.site import site_of
+from underlay.wording import size
 
 DEVICES_MAX = 50
 _MAPPED_MAX = 1000

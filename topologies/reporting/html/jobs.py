@@ -7,11 +7,12 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from gateway.mapreduce.output.results import Table
-from topologies.formats import cell_text, percent, seconds, size
+from topologies.formats import cell_text, percent, seconds
 from topologies.job_results import InNetworkResult, JobResult
 from topologies.reporting.charts.images import svg_element
 from topologies.reporting.charts.job_chart import figure_of
 from topologies.reporting.charts.palette import Palette
+from underlay.wording import size
 
 Jobs = Sequence[tuple[str, Sequence[JobResult]]]
 """The architecture and the jobs of each run."""

@@ -7,7 +7,7 @@ from itertools import groupby
 from typing import Any, NamedTuple
 
 from topologies.captures import protocol_rows, read_analysis
-from topologies.formats import exact_seconds, percent, size
+from topologies.formats import exact_seconds, percent
 from topologies.manifest import Manifest
 from topologies.metrics.summary import Summary
 from topologies.reporting import without_sensors
@@ -34,6 +34,7 @@ from topologies.reporting.shown_runs import ShownRun
 from topologies.reporting.verdicts import CHECK_TITLES, tally, worst_runs, worst_state
 from underlay.diagnostics import Diagnostic
 from underlay.simulation.collector import rare_collections
+from underlay.wording import size
 
 Runs = Sequence[tuple[Manifest, Summary]]
 Values = dict[str, Any]

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from topologies.formats import dollars, percent, run_time, size
+from topologies.formats import dollars, percent, run_time
 from topologies.metrics.roles import Role
 from topologies.metrics.summary import Summary
 from topologies.reporting.charts import time_charts
 from topologies.reporting.charts.palette import Palette
 from topologies.reporting.grouping import architectures
-from underlay.wording import abridged_list
+from underlay.wording import abridged_list, size
 
 _ROLE_CHANGES_MAX = 3
 

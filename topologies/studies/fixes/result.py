@@ -11,9 +11,10 @@ from typing import Any, Literal
 import msgspec
 
 from topologies.figures import Clients, Storage
-from topologies.formats import battery_life, percent, seconds, size
+from topologies.formats import battery_life, percent, seconds
 from topologies.notebook_view import Displayed, View
 from topologies.statistics.estimates import Estimate
+from underlay.wording import size
 
 FIGURES = {
     "scheduled_ratio": "on-time rate",

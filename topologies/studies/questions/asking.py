@@ -17,7 +17,7 @@ from topologies.reporting.answer.contenders import Contender, RunRow
 from topologies.reporting.site import Site
 from topologies.results import Comparison, Run
 from topologies.running.comparison import run_comparison
-from topologies.running.folders import hand_over, writing
+from topologies.running.folders import hand_over
 from topologies.running.runner import OnMessage, quiet, warnings_to
 from topologies.spec.question import Kind
 from topologies.studies.questions import assumed_loss, deployment, details, file_of, mechanism, wording
@@ -28,6 +28,7 @@ from topologies.studies.questions.plan import AS_WRITTEN, QuestionPlan, plan_que
 from topologies.studies.questions.tables import table
 from underlay.diagnostics import Diagnostic
 from underlay.errors import RunFailed
+from underlay.support.files import writing
 
 TEXT, PICTURE, MAP = "answer.txt", "answer.svg", "map.svg"
 _HEADING_LETTERS = 13

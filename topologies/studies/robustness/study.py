@@ -18,7 +18,6 @@ from topologies.reporting.robustness import FILE, Check, Robustness, Trial
 from topologies.reporting.shown_runs import shown_runs
 from topologies.results import Comparison
 from topologies.running.comparison import Case, fabric_of, simulate_batches
-from topologies.running.folders import writing
 from topologies.running.grid import Settings
 from topologies.running.runner import OnMessage
 from topologies.spec.architectures.program import PROGRAM
@@ -26,6 +25,7 @@ from topologies.studies.robustness.assumptions import Alternative, open_assumpti
 from topologies.studies.robustness.judging import effect, outcome
 from underlay.diagnostics import collecting
 from underlay.errors import InputError
+from underlay.support.files import writing
 
 SEEDS = 5
 """Replaces a single seed, which cannot tell a change of the winner from noise."""

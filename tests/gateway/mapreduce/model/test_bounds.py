@@ -3,12 +3,12 @@
 import pytest
 
 from gateway.mapreduce import JobSource
+from gateway.mapreduce.api.job_sql import run_sql
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import names, ready_made
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.job import expected_input, load, with_table
 from tests.gateway.mapreduce.scene import IMPORT
-from topologies.running.job_sql import run_sql
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 

@@ -2,10 +2,10 @@
 
 import pytest
 
+from gateway.mapreduce.api import job_runs
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.output.diagnosis import diagnose
 from tests.underlay.data.forms import T
-from topologies.running import job_runs
 from underlay.errors import InputError
 
 

@@ -14,12 +14,13 @@ from typing import Any, cast
 
 from msgspec.structs import replace
 
+from birdhouse import job_plots
 from gateway.api_client import ApiClient
+from gateway.mapreduce.api import job_frames, job_outputs, job_runs
+from gateway.mapreduce.api.job_runs import Outcome
 from gateway.mapreduce.model.job import Job, Plain
 from topologies.formats import cell_text
 from topologies.notebook_view import ROWS_MAX, Displayed, View
-from topologies.running import job_frames, job_outputs, job_runs
-from topologies.running.job_runs import Outcome
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.schema import embedded
 from underlay.data.times import zone_of
@@ -78,7 +79,7 @@ def query(
         if isinstance(job, str) and _is_sql(job):
             if parameters or executor != "local":
                 raise InputError("SQL takes no parameters, and runs on this machine", key="job")
-            from topologies.running.job_sql import run_sql  # jobs work without DuckDB
+            from gateway.mapreduce.api.job_sql import run_sql  # jobs work without DuckDB
 
             run = partial(run_sql, job, names, table, **bounds)
         else:
@@ -128,7 +129,7 @@ class QueryResult(Displayed):
 
     def plot(self, path: str | Path, columns: str | Iterable[str] = (), unit: str = "") -> None:
         """Draw an .svg or .png file, as `--plot`, `--plot-column` and `--plot-unit` do."""
-        job_outputs.draw(
+        job_plots.draw(
             self._outcome, Path(path), [columns] if isinstance(columns, str) else list(columns), unit
         )
 

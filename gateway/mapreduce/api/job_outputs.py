@@ -1,27 +1,19 @@
-"""Summarizes, saves and plots the result of a job."""
+"""Summarizes and saves the result of a job."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
 
-from gateway import rules
-from gateway.mapreduce.aggregates import First, Last, Max, Mean, Min, Quantile, Sum
-from gateway.mapreduce.model.job import load
-from gateway.mapreduce.model.operators import Grouping
-from gateway.mapreduce.model.query import TIMED, VALUE
+from gateway.mapreduce.api.job_runs import Outcome
 from gateway.mapreduce.model.sorted_runs import pairs_of
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import user_counters
-from topologies.formats import size
-from topologies.running.folders import writing
-from topologies.running.job_runs import Outcome
-from underlay.diagnostics import report, visible
+from underlay.diagnostics import visible
 from underlay.errors import InputError
-from underlay.support.files import replacing
-from underlay.wording import counted
+from underlay.support.files import replacing, writing
+from underlay.wording import counted, size
 
-PLOTS = (".svg", ".png")
 _FORMS = {".csv": "csv", ".jsonl": "jsonl", ".ndjson": "jsonl", ".parquet": "parquet"}
 
 
@@ -61,7 +53,7 @@ def check_output(path: Path | None, form: str, inputs: Sequence[Path] = ()) -> N
         if form == "parquet":
             raise InputError("Parquet cannot be printed", key="--format", hint="add --out FILE")
         return
-    _check_folder(path, "--out")
+    check_folder(path, "--out")
     if path.resolve() in map(Path.resolve, inputs):
         raise InputError(
             "the result would overwrite this input", file=path, key="--out", hint="choose another name"
@@ -90,51 +82,6 @@ def write(outcome: Outcome, path: Path, form: str) -> str:
     return str(path)
 
 
-def check_plot(path: Path | None, columns: Sequence[str] | None = None, unit: str = "") -> None:
-    """Raise InputError if the suffix is not a plot format, or the folder or a needed path is missing."""
-    if path is None:
-        if columns or unit:
-            raise InputError("--plot-column and --plot-unit need --plot FILE")
-        return
-    if path.suffix.lower() not in PLOTS:
-        raise InputError(f"a plot's file name must end in {' or '.join(PLOTS)}", file=path)
-    _check_folder(path, "--plot")
-
-
-def draw(outcome: Outcome, path: Path, columns: Sequence[str] = (), unit: str = "") -> None:
-    """Plot a result as lines over time or bars by key."""
-    check_plot(path)
-    from edge.datasets import SENSOR_UNITS
-    from topologies.reporting.charts.job_chart import job_figure, save_figure
-
-    units = outcome.units if outcome.from_files else SENSOR_UNITS
-    job, result = load(outcome.source) if outcome.source else None, outcome.result
-    if job is not None and job.source.kind in units:
-        units = units | {"value": units[job.source.kind]}
-    reading_columns = [
-        column.name
-        for column in (job.operator.columns if job and isinstance(job.operator, Grouping) else ())
-        if column.value in (VALUE, TIMED)
-        and type(column.aggregate) in (First, Last, Max, Mean, Min, Quantile, Sum)
-    ]
-    figure = job_figure(
-        outcome.name,
-        result.table(),
-        result.window_s,
-        columns=columns,
-        units=units,
-        reading_columns=reading_columns,
-        unit=unit,
-        timezone=result.timezone,
-        heading=str(outcome.source.parameters.get("value", "")) if outcome.source else "",
-    )
-    if figure is None:
-        raise InputError(f"the result of {outcome.name} has no numbers to plot", file=path)
-    with writing(path):
-        if problem := save_figure(figure, path):
-            report([rules.MISSING_FONT(problem)])
-
-
 def _form_of(path: Path, form: str) -> str:
     found = _FORMS.get(path.suffix.lower(), "") if form == "table" else form
     if not found:
@@ -147,6 +94,6 @@ def _form_of(path: Path, form: str) -> str:
     return found
 
 
-def _check_folder(path: Path, key: str) -> None:
+def check_folder(path: Path, key: str) -> None:
     if not path.absolute().parent.is_dir():
         raise InputError("there is no such folder", file=path.parent, key=key)

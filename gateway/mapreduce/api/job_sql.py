@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from msgspec.structs import replace
 
 from gateway import rules
+from gateway.mapreduce.api.job_runs import Outcome, outcome_of, run
 from gateway.mapreduce.columnar.scan import obstacle
 from gateway.mapreduce.model.bounds import check_bound
 from gateway.mapreduce.model.inputs import BadFile, InputPlan, plan_inputs
@@ -22,7 +23,6 @@ from gateway.mapreduce.sql.export import export_source
 from gateway.mapreduce.sql.readings import readings_of_export, readings_of_files
 from gateway.mapreduce.sql.source import FILE_COLUMN, source_of_files, source_of_store
 from gateway.mapreduce.sql.usage import QueryUsage, without_comments
-from topologies.running.job_runs import Outcome, outcome_of, run
 from underlay.data.tables.locations import InputName, input_files
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.schema import embedded

@@ -1,0 +1,64 @@
+"""Plots the result of a job."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from gateway import rules
+from gateway.mapreduce.aggregates import First, Last, Max, Mean, Min, Quantile, Sum
+from gateway.mapreduce.api.job_outputs import check_folder
+from gateway.mapreduce.api.job_runs import Outcome
+from gateway.mapreduce.model.job import load
+from gateway.mapreduce.model.operators import Grouping
+from gateway.mapreduce.model.query import TIMED, VALUE
+from underlay.diagnostics import report
+from underlay.errors import InputError
+from underlay.support.files import writing
+
+PLOTS = (".svg", ".png")
+
+
+def check_plot(path: Path | None, columns: Sequence[str] | None = None, unit: str = "") -> None:
+    """Raise InputError if the suffix is not a plot format, or the folder or a needed path is missing."""
+    if path is None:
+        if columns or unit:
+            raise InputError("--plot-column and --plot-unit need --plot FILE")
+        return
+    if path.suffix.lower() not in PLOTS:
+        raise InputError(f"a plot's file name must end in {' or '.join(PLOTS)}", file=path)
+    check_folder(path, "--plot")
+
+
+def draw(outcome: Outcome, path: Path, columns: Sequence[str] = (), unit: str = "") -> None:
+    """Plot a result as lines over time or bars by key."""
+    check_plot(path)
+    from edge.datasets import SENSOR_UNITS
+    from topologies.reporting.charts.job_chart import job_figure, save_figure
+
+    units = outcome.units if outcome.from_files else SENSOR_UNITS
+    job, result = load(outcome.source) if outcome.source else None, outcome.result
+    if job is not None and job.source.kind in units:
+        units = units | {"value": units[job.source.kind]}
+    reading_columns = [
+        column.name
+        for column in (job.operator.columns if job and isinstance(job.operator, Grouping) else ())
+        if column.value in (VALUE, TIMED)
+        and type(column.aggregate) in (First, Last, Max, Mean, Min, Quantile, Sum)
+    ]
+    figure = job_figure(
+        outcome.name,
+        result.table(),
+        result.window_s,
+        columns=columns,
+        units=units,
+        reading_columns=reading_columns,
+        unit=unit,
+        timezone=result.timezone,
+        heading=str(outcome.source.parameters.get("value", "")) if outcome.source else "",
+    )
+    if figure is None:
+        raise InputError(f"the result of {outcome.name} has no numbers to plot", file=path)
+    with writing(path):
+        if problem := save_figure(figure, path):
+            report([rules.MISSING_FONT(problem)])
