@@ -86,6 +86,8 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     """Further fields of every record, because a job names them. See `views`."""
     detector: int = -1
     """The column that becomes the device of a log's rows. Its numbers get devices as any readings do."""
+    bookkeeping: tuple[int, ...] = ()
+    """Columns that describe the export and not the row, such as row numbers. Copies may differ in them."""
 
     def noting(self, *found: Diagnostic, replacing: Rule | None = None) -> Layout:
         """A copy with further diagnostics, and without the earlier ones of the rule `replacing`."""

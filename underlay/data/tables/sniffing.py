@@ -24,6 +24,7 @@ from msgspec.structs import replace
 
 from underlay.data import rules
 from underlay.data.tables import containers, roles, times
+from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.blocks import BLOCK_BYTES, json_objects, json_value, text_blocks
 from underlay.data.tables.cells import QUANTITY, name_of
 from underlay.data.tables.distinct import later_values
@@ -68,6 +69,8 @@ def blaming(path: Path) -> Iterator[None]:
     """Name the file in errors."""
     try:
         yield
+    except Ambiguous as error:
+        raise type(error)(error.problem, error.choices, file=error.file or path) from error
     except InputError as error:
         raise type(error)(error.problem, file=error.file or path, key=error.key, hint=error.hint) from error
     except UnicodeError as error:
