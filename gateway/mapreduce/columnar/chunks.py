@@ -24,6 +24,7 @@ from gateway.mapreduce.columnar.batch import Integers, Mask
 from gateway.mapreduce.model.inputs import FileSplit, as_bad_file
 from underlay.data.tables.blocks import BLOCK_BYTES, Block, blocks, count_lines, parquet_blocks
 from underlay.data.tables.containers import ParquetRows, parquet_errors, parquet_rows
+from underlay.data.tables.copies import WHOLE_ROW
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.rows import aligned_cells, fitted
 
@@ -60,6 +61,17 @@ class Chunk(NamedTuple):
     rows: Any
     """A relation of DuckDB, in the order of `stretches`."""
     stretches: list[Stretch]
+
+
+def copies_in(stretches: Sequence[Stretch], column: int = WHOLE_ROW) -> Mask:
+    """Which rows of a chunk are copies, or which readings in one column of a wide table."""
+    masks = []
+    for stretch in stretches:
+        if copies := stretch.table.layout.copies:
+            masks.append(copies.mask(stretch.lines, column))
+        else:
+            masks.append(np.zeros(len(stretch.lines), bool))
+    return np.concatenate(masks)
 
 
 def text_chunks(

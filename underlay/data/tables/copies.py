@@ -1,0 +1,66 @@
+"""The lines of a table that readers skip, because another file has the same records.
+
+`gateway.mapreduce.duplicates` finds them.
+"""
+
+from __future__ import annotations
+
+import zlib
+from functools import lru_cache
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+
+if TYPE_CHECKING:
+    from numpy.typing import NDArray
+
+WHOLE_ROW = -1
+"""Takes the place of a column's index if a record is a whole row."""
+
+
+class Copies(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Sets of lines, each as a compressed bitmap. Line `n` is bit `n % 8` of byte `n // 8`."""
+
+    rows: bytes = b""
+    columns: dict[int, bytes] = {}
+    """A wide table may repeat only some readings of a row. These columns have other copies than `rows`."""
+    count: int = 0
+    """How many rows of the whole file have a copy."""
+
+    def __bool__(self) -> bool:
+        return self.count > 0
+
+    def has(self, line: int, column: int = WHOLE_ROW) -> bool:
+        """Whether a row is a copy, or the reading in one column of a wide table."""
+        bitmap = _bitmap(self.columns.get(column, self.rows))
+        byte, bit = divmod(line, 8)
+        return byte < len(bitmap) and bool(bitmap[byte] >> bit & 1)
+
+    def mask(self, lines: NDArray[Any], column: int = WHOLE_ROW) -> NDArray[Any]:
+        """`has` for an array of lines."""
+        import numpy as np  # noqa: PLC0415 (devices without a file do not need it)
+
+        bitmap = np.frombuffer(_bitmap(self.columns.get(column, self.rows)), np.uint8)
+        mask: NDArray[Any] = (bitmap.take(lines >> 3, mode="clip") >> (lines & 7) & 1) == 1
+        return mask
+
+    def between(self, first_line: int, last_line: int) -> Copies:
+        """Only what the reader of these lines needs."""
+        start, end = first_line // 8, last_line // 8 + 1
+
+        def cut(packed: bytes) -> bytes:
+            return pack_bitmap(bytes(start) + _bitmap(packed)[start:end])
+
+        return Copies(cut(self.rows), {at: cut(lines) for at, lines in self.columns.items()}, self.count)
+
+
+def pack_bitmap(bitmap: bytes) -> bytes:
+    """Equal sets of lines give equal bytes."""
+    bitmap = bitmap.rstrip(b"\0")
+    return zlib.compress(bitmap) if bitmap else b""
+
+
+@lru_cache(maxsize=64)
+def _bitmap(packed: bytes) -> bytes:
+    """It ends with a zero byte, which stands for all later lines."""
+    return (zlib.decompress(packed) if packed else b"") + b"\0"
