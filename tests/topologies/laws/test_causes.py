@@ -297,6 +297,12 @@ def test_a_drop_inside_the_store_does_not_concern_a_subscriber(runs):
     assert Whereabouts(trace, Books(trace).accounts.ways).drops("cam1:3", ("cam2",)) == []
 
 
+def test_a_full_radio_does_not_stall_calls_over_a_cable(runs):
+    lossy = {"backhaul": {"loss_ratio": 0.3}}
+    run = runs.of(plant("caching spokes lora paxos", client=[FAR_CLIENT], links=lossy))
+    assert run.summary.row["client_reason"].startswith("frames were lost on the link")
+
+
 def test_stray_lost_frames_do_not_stand_in_for_a_cause_that_the_ledger_cannot_see(runs, monkeypatch):
     cut = {"kind": "partition", "groups": [["cam1"]], "at_s": 0, "for_s": 2000}
     keys = {"fault": [cut], "links": {"backhaul": {"loss_ratio": 0.004}}}

@@ -175,9 +175,9 @@ class Resources:
         return *self._background.get(resource, {}).values(), f"{table}.{key}", *load
 
     def most_used(
-        self, devices: Collection[str], start_s: float, end_s: float
+        self, among: Collection[Resource], start_s: float, end_s: float
     ) -> tuple[float, Resource] | None:
-        """Of the resources within some devices, the one with the most work in the seconds around a period."""
+        """Of some resources, the one with the most work in the seconds around a period."""
         seconds = range(ceil(start_s), ceil(end_s) + 1)
         return max(
             (
@@ -190,7 +190,7 @@ class Resources:
                     resource,
                 )
                 for resource, series in self._work_s.items()
-                if all(name in devices for name in resource.devices)
+                if resource in among
             ),
             default=None,
         )

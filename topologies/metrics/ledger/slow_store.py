@@ -9,6 +9,7 @@ from statistics import median
 from topologies.metrics.ledger.accounts import Accounts
 from topologies.metrics.ledger.causes import UNKNOWN, Finding, by_fault, on_hop
 from topologies.metrics.ledger.journeys import SHARE_MIN
+from topologies.metrics.ledger.resources import Resource
 from topologies.metrics.ledger.stalls import Stalls
 from topologies.metrics.ledger.suspects import stops
 from topologies.metrics.ledger.ways import Host, Leg
@@ -36,10 +37,12 @@ class SlowStore:
         self._ends = {*hosts, *callers}
         among_ends = (hop for hop in accounts.reachability.media if self._ends.issuperset(hop))
         self._hops = dict.fromkeys((*among_ends, *self._way.hops))
+        resources, media = accounts.resources, accounts.reachability.media
+        # A caller's other radios carry none of its calls.
+        self._needed = {each for hop in self._hops for each in resources.of_hop(media[hop], *hop)}
+        self._needed |= {Resource(kind, end) for end in (*hosts, *callers) for kind in ("processor", "disk")}
         self._limits = self._way.limits | {
-            resource: periods
-            for resource, periods in accounts.resources.at_limit.items()
-            if self._ends.issuperset(resource.devices)
+            resource: periods for resource, periods in resources.at_limit.items() if resource in self._needed
         }
 
     def cause(self, start_s: float, end_s: float) -> Finding:
@@ -87,7 +90,7 @@ class SlowStore:
     def _briefly_busy(self, start_s: float, end_s: float) -> Finding | None:
         """A write can pass several resources in turn, and saturate none of them for a whole second."""
         resources = self._accounts.resources
-        used = resources.most_used(self._ends, start_s, end_s)
+        used = resources.most_used(self._needed, start_s, end_s)
         if used is None or used[0] < SHARE_MIN * (end_s - start_s):
             return None
         if not within(self._stalls.periods, start_s, end_s):  # While writes succeed, this is the usual load.

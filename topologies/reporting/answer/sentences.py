@@ -118,7 +118,11 @@ def _harm(harm: Harm, hit: Sequence[Contender], found: Headline) -> str:
         text = f"a guarantee was violated{where}" + (f": {what[0]}" if what else "")
         return f"{text} ({mode(briefs)})" if briefs else text
     affected = [Contender(name, [run for run in own if run in runs]) for name, own in hit]
-    text = _HARMS[harm].format(means(affected, harm.value)) + where
+    amount = means(affected, harm.value)
+    text = _HARMS[harm].format(amount)
+    if amount == "1":
+        text = text.removesuffix("s")
+    text += where
     if harm in (Harm.LOST, Harm.WRITES_LOST):
         return _because(text, [run.facts.loss_reason for run in runs])
     if harm is Harm.UNAVAILABLE_TO_CLIENTS:
