@@ -64,11 +64,11 @@ class RecordedTrack(RegularTrack):
 
 @lru_cache(maxsize=32)
 def _series(packed: bytes, version: tuple[int, int]) -> dict[str, dict[str, Points]]:
-    from underlay.data.tables.series import layout_of  # noqa: PLC0415 (imports numpy)
+    from underlay.data.tables.selection import recorded_layout  # noqa: PLC0415 (imports numpy)
 
     recording = msgspec.msgpack.decode(packed, type=Recording)
     path = Path(recording.path)
-    layout = layout_of(path, recording.options, recording.wanted_kind)
+    layout = recorded_layout(path, recording.options, recording.wanted_kind)
     found: dict[str, dict[str, Points]] = {}
     for row in readings(layout, blocks(path, layout), Reading, lambda *_: None):
         if isinstance(row.value, int | float) and abs(row.value) < 1e308:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import glob
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from datetime import UTC, datetime
 from itertools import chain
 from pathlib import Path
@@ -14,6 +14,7 @@ import msgspec
 from msgspec.structs import replace
 from rich.cells import cell_len, set_cell_size
 
+from birdhouse.cli.choices import flags_of
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.model.inputs import ExpectedInput, FileSplit, Selection, plan_inputs
 from underlay.data.tables.blocks import blocks
@@ -152,13 +153,6 @@ def _settings(layout: Layout) -> TableOptions:
     )
 
 
-def _flags(options: TableOptions) -> Iterator[str]:
-    for name, value in msgspec.to_builtins(options).items():
-        if value not in ("", ()):
-            yield f"--{name.replace('_', '-')}"
-            yield ",".join(value) if name == "missing" else str(value)
-
-
 def _columns(layout: Layout) -> list[tuple[str, str, str]]:
     meanings = {
         layout.kind: ("kind", "text"),
@@ -207,7 +201,7 @@ def _print_rows(rows: Sequence[Sequence[str]]) -> None:
 
 
 def _print_next_command(names: Sequence[str], options: TableOptions, found: Survey) -> None:
-    words = ["--input", *names, *_flags(options)]
+    words = ["--input", *names, *flags_of(options)]
     if found.series:
         kind = max((series.kind for series in found.series), key=lambda kind: "temp" in kind.lower())
         words += [] if kind == "temperature" else ["--set", f"kind={glob.escape(kind)}"]

@@ -13,10 +13,13 @@ from typing import Any
 import typer
 from typer.core import TyperCommand, TyperGroup
 
+from birdhouse.cli.choices import with_commands
 from birdhouse.cli.pipes import outliving_readers
+from underlay.data.tables.ambiguity import Ambiguous
 from underlay.errors import BirdhouseError
 from underlay.support.packages import explaining_imports
 
+_ARGUMENTS = "birdhouse.arguments"
 _PLACEHOLDERS = {"int": "N", "float": "NUMBER", "str": "TEXT"}
 _JUDGING = ("run", "compare", "campaign", "lifetime", "question", "diff")
 """Their results and exit codes must not depend on whether somebody reads their output."""
@@ -35,6 +38,7 @@ class Commands(TyperGroup):
         return command
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
+        ctx.meta.setdefault(_ARGUMENTS, list(args))  # the outermost group has them all
         if ctx.parent is None and (args[0] in _JUDGING or "--strict" in args):
             ctx.with_resource(outliving_readers())
         return super().resolve_command(ctx, args)
@@ -56,7 +60,7 @@ class Commands(TyperGroup):
         except typer.TyperException as error:
             raise _usage_error(error) from error
         except BirdhouseError as error:
-            print(f"birdhouse: {error}", file=sys.stderr)
+            print(f"birdhouse: {_message(error, ctx)}", file=sys.stderr)
             raise typer.Exit(error.exit_code) from error
         except BrokenPipeError as error:  # the reader, such as `head`, closed the pipe
             os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
@@ -65,6 +69,12 @@ class Commands(TyperGroup):
             with suppress(OSError):  # after SIGHUP the terminal is gone
                 print("birdhouse: interrupted", file=sys.stderr)
             raise typer.Exit(130) from error
+
+
+def _message(error: BirdhouseError, ctx: Any) -> str:
+    if isinstance(error, Ambiguous):
+        return with_commands(error, ctx.meta[_ARGUMENTS])
+    return str(error)
 
 
 def _hide_types(parameters: list[Any]) -> None:

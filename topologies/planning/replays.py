@@ -18,6 +18,7 @@ from gateway.validation import EVENT_S_MAX
 from topologies.rules.workloads import SENSOR_UNITS_DIFFER
 from topologies.spec.model import SensorSettings
 from underlay.data.rules import DATA_SKIPPED
+from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.blocks import blocks
 from underlay.data.tables.options import TableOptions, as_spec_keys
 from underlay.data.tables.schema import embedded
@@ -63,6 +64,11 @@ def load_replay(sensor: SensorSettings, key: str, folder: Path) -> Replay:
         raise InputError(str(error), key=f"{key}.table.schema") from error
     try:
         return _replay(Recording(str(path), options, sensor.kind), sensor.file or "")
+    except Ambiguous as error:
+        hint = " or ".join(
+            f'columns = "{each.options.columns}"' for each in error.choices if each.options.columns
+        )
+        raise InputError(f"{sensor.file}: {error.problem}", key=f"{key}.file", hint=f"use {hint}") from error
     except InputError as error:
         where = ": ".join(filter(None, (sensor.file, as_spec_keys(error.key or ""))))
         raise InputError(
@@ -86,12 +92,12 @@ def unit_diagnostics(
 
 
 def _replay(recording: Recording, file: str) -> Replay:
-    from underlay.data.tables.series import layout_of  # imports numpy
+    from underlay.data.tables.selection import recorded_layout  # imports numpy
     from underlay.data.tables.survey import survey
     from underlay.data.tables.units import units_in
 
     path, wanted = Path(recording.path), recording.wanted_kind
-    layout = layout_of(path, recording.options, wanted)
+    layout = recorded_layout(path, recording.options, wanted)
     if (layout.native or layout.payload >= 0) and not (layout.value and layout.value.name == "value"):
         raise InputError("has encoded payloads, not values", hint="name the column of values with --columns")
     found = survey(layout, blocks(path, layout))

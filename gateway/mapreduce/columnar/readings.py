@@ -17,7 +17,6 @@ import numpy as np
 from gateway.mapreduce.columnar.batch import (
     WHOLE_LIMIT,
     Batch,
-    Doubles,
     Integers,
     Mask,
     Texts,
@@ -25,7 +24,7 @@ from gateway.mapreduce.columnar.batch import (
     is_held,
 )
 from gateway.mapreduce.columnar.cells import Cells, combinations, constant, text_of
-from gateway.mapreduce.columnar.chunks import Chunk, Stretch, reading_errors
+from gateway.mapreduce.columnar.chunks import Chunk, Stretch, copies_in, reading_errors
 from gateway.mapreduce.columnar.times import ask_times
 from gateway.mapreduce.model.inputs import Selection, matcher
 from underlay.data.meaning import convert
@@ -46,8 +45,6 @@ class Wanted(NamedTuple):
     fields: tuple[str, ...] = ()
     numeric: frozenset[str] = frozenset()
     """The fields, and `VALUE`, in which text makes a row unusual."""
-    singly: Callable[[Doubles], Mask] | None = None
-    """Marks the times whose rows are left to the row reader in any case."""
 
 
 def sources_of(layout: Layout, wanted: Wanted) -> list[tuple[Field | None, dict[str, Field | None]]]:
@@ -85,7 +82,7 @@ class Readings:
     @property
     def unselected(self) -> int:
         """The usual rows that the selection leaves out."""
-        return int(np.count_nonzero(self.usual & ~self._selected))
+        return int(np.count_nonzero(self.usual & ~self._selected & ~copies_in(self._stretches)))
 
     def batches(self) -> Iterator[Batch]:
         """Yield the selected records of the usual rows in their order: one batch for each record of a row."""
@@ -93,7 +90,9 @@ class Readings:
         for column, values in self._records:
             rows = self.usual & self._selected
             if column:
-                rows &= self._values[column].present()
+                rows &= self._values[column].present() & ~copies_in(self._stretches, column.at)
+            else:
+                rows &= ~copies_in(self._stretches)
             batch = Batch(
                 self._device,
                 self._kind_of(column),
@@ -121,8 +120,6 @@ class Readings:
         self._t_event = self._t_gen = times(np.concatenate(list(map(_in_second_pass, self._stretches))))
         first_s, last_s = layout.time_range_s or (-inf, inf)
         self.usual &= (first_s <= self._t_event) & (self._t_event <= last_s)
-        if self._wanted.singly:
-            self.usual &= ~self._wanted.singly(self._t_event)
         if layout.t_gen >= 0:
             t_gen = self._numbers(layout.t_gen, partial(number_of, decimal=layout.decimal)).numbers
             self._t_gen = np.where(np.isnan(t_gen), self._t_event, t_gen)

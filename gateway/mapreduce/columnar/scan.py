@@ -59,6 +59,8 @@ def obstacle(split: FileSplit) -> str:
             return "the file is not a table"
         if layout.has_payloads:
             return "the file is in the gateway's export format"
+        if not layout.time:
+            return "the table has no times"
     return ""
 
 
@@ -108,7 +110,7 @@ def _shared_layout(table: Table) -> Layout:
     """A layout without what may differ between the files of a chunk."""
     prefix = "any" if table.layout.device_prefix else ""
     stored = replace(table.layout, packing="", encoding="", first_line=0, sections=(), diagnostics=())
-    return replace(stored, device_name="", device_prefix=prefix, second_pass=())
+    return replace(stored, device_name="", device_prefix=prefix, second_pass=(), copies=None)
 
 
 def _pieces(database: Any, chunk: Chunk, wanted: Wanted, left_out: OnSkipped) -> Iterator[Piece]:
@@ -123,7 +125,7 @@ def _pieces(database: Any, chunk: Chunk, wanted: Wanted, left_out: OnSkipped) ->
     unusual = np.count_nonzero(~usual)
     if unusual or not all(each.is_complete for each in chunk.stretches):
         are_many = unusual > max(_UNUSUAL_SHARE * len(usual), _UNUSUAL_ROWS)
-        reason = "their rows have unusual times or values" if are_many and not wanted.singly else ""
+        reason = "their rows have unusual times or values" if are_many else ""
         yield Piece(layout, Batch.empty(wanted.fields), _others(chunk, usual, left_out), reason=reason)
 
 

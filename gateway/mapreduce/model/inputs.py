@@ -24,6 +24,7 @@ from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.records import Record
 from kv.slots import SLOTS, slot_of
+from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.blocks import BLOCK_BYTES, count_lines, parts
 from underlay.data.tables.containers import is_empty, unpacked
 from underlay.data.tables.layout import Layout
@@ -210,11 +211,17 @@ class BadFile(InputError, JobFailed):
     """A job's input file cannot be read."""
 
 
+class AmbiguousFile(Ambiguous, BadFile):
+    """A job's input file has several plausible meanings."""
+
+
 @contextmanager
 def as_bad_file() -> Iterator[None]:
     """Convert the table reader's errors, because executors handle only JobFailed."""
     try:
         yield
+    except Ambiguous as error:
+        raise AmbiguousFile(error.problem, error.choices, file=error.file) from error
     except InputError as error:
         raise BadFile(error.problem, file=error.file, key=error.key, hint=error.hint) from error
     except RunFailed as error:
@@ -235,7 +242,7 @@ class ExpectedInput(msgspec.Struct, frozen=True):
 
     def layouts_of(self, paths: Sequence[Path]) -> list[Layout | None]:
         """The layouts of a job's files, which agree on devices and units. Raises BadFile."""
-        from underlay.data.tables.series import layouts_of  # noqa: PLC0415 (imports numpy)
+        from underlay.data.tables.selection import layouts_for  # noqa: PLC0415 (imports numpy)
 
         # An empty file may be an export without observations, but CSV would have a header.
         tables = [
@@ -243,7 +250,11 @@ class ExpectedInput(msgspec.Struct, frozen=True):
         ]
         with as_bad_file():
             found = dict(
-                zip(tables, layouts_of(tables, self.options, self.kind, self.missed_keys), strict=True)
+                zip(
+                    tables,
+                    layouts_for(tables, self.options, self.kind, self.missed_keys, self.wanted),
+                    strict=True,
+                )
             )
         for path, layout in found.items():
             if self.needs_sequence and layout.sequence < 0 and not layout.native:

@@ -109,7 +109,10 @@ def find_wanted(operator: Operator, selection: Selection, text: str, parameters:
     aggregated = operator.columns if isinstance(operator, Grouping) else ()
     operands = (column.value for column in aggregated if isinstance(column.aggregate, _NUMERIC))
     values = (each for column in aggregated for each in _unwrapped(column.value))
+    devices = [selection.device, *(sorted(usage.strings) if "device" in usage.attributes else ())]
     return Wanted(
+        devices=tuple(device for device in devices if device != "*"),
+        time=_uses_time(operator, selection, read | usage.strings),
         kinds=tuple(kind for kind in kinds if kind != "*"),
         columns=tuple(sorted(columns - {"value"})),
         numbers=tuple(each.name for each in operands if isinstance(each, Field)),
@@ -125,6 +128,15 @@ def find_wanted(operator: Operator, selection: Selection, text: str, parameters:
 def is_same_code(one: str, other: str) -> bool:
     """Whether two job files differ only in comments, docstrings and layout."""
     return ast.dump(_parse(one)) == ast.dump(_parse(other))
+
+
+def _uses_time(operator: Operator, selection: Selection, read: frozenset[str]) -> bool:
+    if read & {"t_event", "t_gen"} or selection != Selection(selection.kind, selection.device):
+        return True
+    if isinstance(operator, Grouping):
+        is_timeless = all(isinstance(each.aggregate, (*_COUNTING, *_NUMERIC)) for each in operator.columns)
+        return operator.windows is not None or not is_timeless
+    return not isinstance(operator, Functions) or bool(_sides(operator))
 
 
 def _sides(operator: Operator) -> tuple[Side, ...]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import glob
 import shlex
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
@@ -39,6 +40,7 @@ from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import stated_units, task_diagnostics
 from gateway.validation import EVENT_S_MAX
 from underlay.data.rules import NON_NUMERIC, SENTINEL_VALUE
+from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.survey import sample_blocks, survey, without_zone
 from underlay.data.tables.times import table_zone
@@ -50,7 +52,7 @@ SAMPLE_RECORDS = 10_000
 """Records sampled per file to find its kinds, devices and fields."""
 SAMPLE_FILES = 6
 """Files sampled among those with the same header. `check_input` covers the rows of all."""
-_SHOWN_MAX = 8
+_SHOWN_MAX, _CHOICES_MAX = 8, 20
 _STORED_FIELDS = "`birdhouse job sql 'describe source'` lists the stored fields"
 _FLAGS = ("true", "false", "yes", "no")
 _ATTRIBUTES = ("device", "kind", "sequence", "t_event", "t_gen", "value")
@@ -185,6 +187,7 @@ def _about_names(source: JobSource, tables: Sequence[FileSplit], result: Result)
     if not result.records and job.counts_rows and not tables and (named := wanted_of(source, job).columns):
         yield rules.NO_MATCH(f"no selected record has the field {_listed(named)} ({_STORED_FIELDS})")
     elif not result.records:
+        _check_default_kind(source, tables)
         yield rules.NO_MATCH(_no_match(job.source, tables, _kind_parameter(source)))
     elif isinstance(join := job.mapper, NearestJoin):
         if not any(result.parts):
@@ -196,6 +199,21 @@ def _about_names(source: JobSource, tables: Sequence[FileSplit], result: Result)
         _check_key(source, grouping, tables, result)
         yield from (rules.UNRELIABLE_GAPS(each) for each in _sequence_problems(grouping, tables, result))
         yield from _missing_fields(source, grouping, tables, result)
+
+
+def _check_default_kind(source: JobSource, tables: Sequence[FileSplit]) -> None:
+    """Raises Ambiguous if the user chose no kind, and the tables lack the job's default."""
+    if not _kind_parameter(source) or "kind" in source.parameters:
+        return
+    default, sample = load(source).source.kind, list(_sample(tables))
+    if not sample or any(map(Selection(default).takes(), sample)):
+        return
+    kinds = sorted(
+        dict.fromkeys(record.kind for record in sample), key=lambda kind: default[:4] not in kind.lower()
+    )
+    choices = [Choice(f"the kind {kind!r}", parameters={"kind": glob.escape(kind)}) for kind in kinds]
+    problem = f"{source.name} reads the kind {default!r} by default, but the input has {_listed(kinds)}"
+    raise Ambiguous(problem, choices[:_CHOICES_MAX])
 
 
 def _check_key(source: JobSource, grouping: Grouping, tables: Sequence[FileSplit], result: Result) -> None:

@@ -4,14 +4,14 @@ from underlay.data.tables.blocks import BLOCK_BYTES, blocks
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.rows import Reading, readings
 from underlay.data.tables.schema_saving import schemas_of
-from underlay.data.tables.series import layouts_of
+from underlay.data.tables.selection import layouts_for
 from underlay.data.tables.views import as_rows
 from underlay.errors import InputError
 
 
 def checked_layouts(paths, options, kind="", missed="add-or-stop"):
-    """`layouts_of`. The law is checked for small files that have one schema."""
-    layouts = layouts_of(paths, options, kind, missed)
+    """`layouts_for`. The law is checked for small files that have one schema."""
+    layouts = layouts_for(paths, options, kind, missed)
     if any(path.stat().st_size > BLOCK_BYTES for path in paths):
         return layouts
     schemas = schemas_of(dict(zip(paths, layouts, strict=True)), options)
@@ -20,7 +20,7 @@ def checked_layouts(paths, options, kind="", missed="add-or-stop"):
     )
     if len(schemas) == 1 and not changes_columns:
         try:
-            pinned = layouts_of(paths, TableOptions(schema=schemas[0][0].toml()), kind, missed)
+            pinned = layouts_for(paths, TableOptions(schema=schemas[0][0].toml()), kind, missed)
         except InputError as error:  # it must not pass for the error that a case expects
             raise AssertionError(error) from error
         expected, found = (list(map(_records, paths, each)) for each in (layouts, pinned))

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import re
+from collections.abc import Iterable, Sequence
 from pathlib import Path
+from typing import Literal
 
 import msgspec
 
@@ -20,17 +22,27 @@ class Choice(msgspec.Struct, frozen=True):
     """Those of the job, as given with `--set`."""
 
     def arguments(self) -> str:
-        """The choice as keyword arguments.
+        """The choice as arguments of `birdhouse.query`.
 
         >>> Choice("", TableOptions(shape="events"), {"kind": "rain"}).arguments()
-        "table=TableOptions(shape='events'), kind='rain'"
+        "table=TableOptions(shape='events'), parameters={'kind': 'rain'}"
         """
-        arguments = _keywords(self.parameters)
-        if self.options != TableOptions():
-            arguments.insert(
-                0, f"table=TableOptions({', '.join(_keywords(msgspec.to_builtins(self.options)))})"
-            )
+        arguments = []
+        if options := [f"{name}={value!r}" for name, value in msgspec.to_builtins(self.options).items()]:
+            arguments.append(f"table=TableOptions({', '.join(options)})")
+        if self.parameters:
+            arguments.append(f"parameters={self.parameters!r}")
         return ", ".join(arguments)
+
+
+class Question(msgspec.Struct, frozen=True):
+    """What a table leaves open. Only a job that depends on the answer raises `Ambiguous`."""
+
+    about: Literal["device", "value"]
+    problem: str
+    choices: tuple[Choice, ...]
+    likely: tuple[int, ...] = ()
+    """The columns that probably belong to the device, if the rows suggest only one answer."""
 
 
 class Ambiguous(InputError):
@@ -52,8 +64,14 @@ class Ambiguous(InputError):
         return "\n".join([self.question, *lines])
 
 
-def _keywords(values: dict[str, str]) -> list[str]:
-    return [
-        f"{name}={value!r}" if name.isidentifier() else f"**{{{name!r}: {value!r}}}"
-        for name, value in values.items()
-    ]
+def column_argument(names: Sequence[str], places: Iterable[int]) -> str:
+    """Columns as `TableOptions.columns` takes them. A heading that could be misread becomes a number.
+
+    >>> column_argument(["site", "a+b", ""], [0, 1, 2])
+    'site+2+3'
+    """
+    words = []
+    for at in places:
+        is_plain = re.fullmatch(r"[^+=,\n]+", names[at]) and names.count(names[at]) == 1
+        words.append(names[at] if is_plain else str(at + 1))
+    return "+".join(words)

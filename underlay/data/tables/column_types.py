@@ -20,6 +20,8 @@ _NUMBERS = f"{QUANTITIES} temp dir direction speed count month week day hour min
 _NAME_WORDS, _NUMBER_WORDS = frozenset(_NAMES.split()), frozenset(_NUMBERS.split())
 """Words of headings."""
 _HEX = re.compile(r"(?=.*\d)[0-9A-Fa-f]+")
+_CODE = re.compile(r"(?=.*\d)(?=.*[A-Za-z])[0-9A-Za-z]+")
+_ERROR_CODE = re.compile(r"(?i)(e|err|error)\d+")
 _PADDED = re.compile(r"0\d+")
 _LIST = re.compile(r"\d+([,. ] ?\d+)+")
 _TRIPLES = re.compile(r"\d{3}(,\d{3}){2,}")
@@ -89,6 +91,9 @@ def _are_names(heading: str, cells: Sequence[str]) -> bool:
     if 4 * sum(map(_is_list, cells)) > len(cells):
         return True
     words = _words(heading)
+    lettered = [cell for cell in cells if _CODE.fullmatch(cell) and not _ERROR_CODE.fullmatch(cell)]
+    if len(lettered) > 1 and 3 * len(lettered) > len(cells) and not all(map(QUANTITY.fullmatch, lettered)):
+        return True
     codes = list(filter(_HEX.fullmatch, cells))
     if 2 * len(codes) > len(cells):
         are_long = 2 * sum(len(code) >= _CODE_LENGTH_MIN for code in codes) > len(cells)

@@ -33,9 +33,7 @@ _POOLED_ROWS, _POOLED_ROWS_MIN = 8 * SAMPLE_ROWS, 20
 """The size of the sample that decides roles and types, and the least that each examined file adds."""
 
 
-def decided(
-    group: list[Alike], options: TableOptions, wanted_kind: str, schema: Schema | None
-) -> list[Alike]:
+def decided(group: list[Alike], options: TableOptions, schema: Schema | None) -> list[Alike]:
     """Complete the layouts of files with one header. Raises InputError.
 
     A style shows which signs the numbers have, but not what they mean. If both signs occur, or if the first
@@ -44,11 +42,9 @@ def decided(
 
     def decide(files: list[Alike]) -> list[Alike]:
         if schema:
-            layouts = [pinned(schema, each.paths[0], each.layout, options, wanted_kind) for each in files]
+            layouts = [pinned(schema, each.paths[0], each.layout, options) for each in files]
         else:
-            layouts = list(
-                map(below_units, (each.paths[0] for each in files), _detected(files, options, wanted_kind))
-            )
+            layouts = list(map(below_units, (each.paths[0] for each in files), _detected(files, options)))
         return [each._replace(layout=layout) for each, layout in zip(files, layouts, strict=True)]
 
     if any(len(each.paths) > 1 for each in group):
@@ -67,7 +63,7 @@ def sniff(path: Path, options: TableOptions) -> Layout:
     """The layout of a table that forms no series, such as a track. Raises InputError."""
     with blaming(path):
         options = checked(options)
-        (layout,) = _detected(grouped([path], options, "")[0], options, "")
+        (layout,) = _detected(grouped([path], options)[0], options)
         return with_second_pass(path, search(path, layout, options)[0])
 
 
@@ -85,10 +81,10 @@ def renamed(layout: Layout, source: Path, path: Path, options: TableOptions) -> 
     return replace(layout, device_name=new, diagnostics=tuple(notes))
 
 
-def _detected(files: Sequence[Alike], options: TableOptions, wanted_kind: str) -> list[Layout]:
+def _detected(files: Sequence[Alike], options: TableOptions) -> list[Layout]:
     paths = [each.paths[0] for each in files]
     rows_of = lru_cache(maxsize=32)(lambda n: first_rows(paths[n], files[n].layout))
-    layouts = _with_shared_roles(files, rows_of, options, wanted_kind)
+    layouts = _with_shared_roles(files, rows_of, options)
     evidence = []
     for n, path in enumerate(paths):
         with blaming(path):
@@ -100,7 +96,7 @@ def _detected(files: Sequence[Alike], options: TableOptions, wanted_kind: str) -
 
 
 def _with_shared_roles(
-    files: Sequence[Alike], rows_of: Callable[[int], list[list[str]]], options: TableOptions, wanted_kind: str
+    files: Sequence[Alike], rows_of: Callable[[int], list[list[str]]], options: TableOptions
 ) -> list[Layout]:
     """Decide roles and types from the rows of all files. Only what a header leaves open sets files apart."""
     pools: dict[Hashable, dict[int, list[list[str]]]] = {}
@@ -117,7 +113,7 @@ def _with_shared_roles(
         longer += [(path, files[n].layout) for n in pool for path in files[n].paths[1:]]
         with blaming(source):
             rows = [row for each in pool.values() for row in each]
-            shared = with_roles(source, replace(first, diagnostics=()), rows, options, wanted_kind, longer)
+            shared = with_roles(source, replace(first, diagnostics=()), rows, options, longer)
         for n in pool:
             found[n] = stored_as(files[n].layout, renamed(shared, source, files[n].paths[0], options))
     return [found[n] for n in range(len(files))]
@@ -125,7 +121,17 @@ def _with_shared_roles(
 
 def stored_as(own: Layout, shared: Layout) -> Layout:
     """The meaning of `shared`, for a file with the format `own`."""
-    stored = ("container", "native", "packing", "encoding", "line_end", "sheet", "first_line", "diagnostics")
+    stored = (
+        "container",
+        "native",
+        "packing",
+        "encoding",
+        "line_end",
+        "sheet",
+        "first_line",
+        "header_rows",
+        "diagnostics",
+    )
     return replace(shared, **{name: getattr(own, name) for name in stored}).noting(*shared.diagnostics)
 
 

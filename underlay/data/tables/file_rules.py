@@ -2,7 +2,7 @@
 
 1. Files of one name in several folders are different devices.
 2. So are files that mostly disagree at the instants they share. Overlapping exports of one source agree.
-3. Files whose readings interleave form one series, with a warning.
+3. Files whose readings interleave form one series, with a warning, unless they only share a place.
 """
 
 from __future__ import annotations
@@ -18,11 +18,13 @@ from msgspec.structs import replace
 
 from underlay.data import rules
 from underlay.data.tables.blocks import Block, blocks, count_lines
+from underlay.data.tables.devices import may_be_shared
 from underlay.data.tables.headers import SAMPLE_ROWS
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.data.tables.profile import Coded, Profile
 from underlay.data.tables.rows import Reading, readings
+from underlay.data.tables.schema import stated
 from underlay.data.tables.sniffing import SUFFIXES
 from underlay.errors import InputError
 
@@ -33,9 +35,12 @@ _PROBE_BYTES = 1 << 15
 
 
 def apart(
-    paths: Sequence[Path], layouts: list[Layout], options: TableOptions, missed: MissedKeys
+    paths: Sequence[Path], layouts: list[Layout], options: TableOptions, missed: MissedKeys = "add-or-stop"
 ) -> list[Layout]:
     """Add folders or file names to the devices of files that would otherwise share a series."""
+    if len(paths) < 2:
+        return layouts
+    _, options = stated(options)
     whole = [Path(os.path.abspath(path)) for path in paths]
     if not options.device:
         folders: dict[str, set[Path]] = {}
@@ -46,9 +51,10 @@ def apart(
             if name and len(folders[name]) > 1 and name == SUFFIXES.sub("", path.name).removesuffix(".txt"):
                 folder = path.parent.relative_to(os.path.commonpath(sorted(folders[name])))
                 layouts[n] = replace(layout, device_name=(folder / name).as_posix())
-    if missed == "leave" or options.schema:
+    if missed == "keep" or options.schema or (missed == "leave" and options.device):
         return layouts
     pairs, interleaved = _compared(whole, _first_readings(paths, layouts))
+    pairs += [(earlier, n) for earlier, n, _ in interleaved if may_be_shared(layouts[n])]
     if not pairs:
         for earlier, n, device in interleaved[:1]:
             problem = f"its readings of {device!r} are interleaved with those of {paths[earlier]}"

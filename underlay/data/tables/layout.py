@@ -6,6 +6,8 @@ from typing import Literal
 
 import msgspec
 
+from underlay.data.tables.ambiguity import Question
+from underlay.data.tables.copies import Copies
 from underlay.diagnostics import Diagnostic, Rule
 
 Container = Literal["text", "json", "jsonl", "workbook", "parquet"]
@@ -42,7 +44,7 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     device: int = -1
     kind: int = -1
     time: tuple[int, ...] = ()
-    """The cells of these columns are joined with blanks."""
+    """The cells of these columns are joined with blanks. Without any, every row has the time 0."""
     sequence: int = -1
     t_gen: int = -1
     payload: int = -1
@@ -84,10 +86,17 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     """Every column with its type, whatever its role. The names are the headings, made distinct."""
     named: tuple[Field, ...] = ()
     """Further fields of every record, because a job names them. See `views`."""
-    detector: int = -1
-    """The column that becomes the device of a log's rows. Its numbers get devices as any readings do."""
+    added_to_device: tuple[int, ...] = ()
+    """Those of the device's columns that are neither stated nor under a usual heading. See `devices`."""
+    questions: tuple[Question, ...] = ()
     bookkeeping: tuple[int, ...] = ()
     """Columns that describe the export and not the row, such as row numbers. Copies may differ in them."""
+    format_name: str = ""
+    """The known format that gave the columns their meanings, if any."""
+    header_rows: int = 1
+    """How many lines were joined to give `names`."""
+    copies: Copies | None = None
+    """What readers skip, because another file of the input has it too."""
 
     def noting(self, *found: Diagnostic, replacing: Rule | None = None) -> Layout:
         """A copy with further diagnostics, and without the earlier ones of the rule `replacing`."""

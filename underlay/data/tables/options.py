@@ -9,9 +9,9 @@ import msgspec
 
 from underlay.errors import InputError
 
-MissedKeys = Literal["add-or-stop", "add", "leave"]
-"""What to do about columns that separate a device's series: add them to its name and refuse an unclear
-choice, add only clear ones, or leave them to a job that tells its rows apart itself."""
+MissedKeys = Literal["add-or-stop", "add", "leave", "keep"]
+"""When a job asks about further columns that separate a device's series: always; only if one answer is
+likely; never, because it tells its rows apart itself; never, because the user wants all values to count."""
 
 
 class TableOptions(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):

@@ -14,13 +14,13 @@ from underlay.data.meaning import DEVICE_NAMES, QUANTITIES, UNIT_NAMES, is_one_o
 from underlay.data.tables import event_logs
 from underlay.data.tables.cells import quantities
 from underlay.data.tables.column_types import has_fractions, is_identifier, type_of, values_in
+from underlay.data.tables.devices import further_device_columns, with_device_columns
 from underlay.data.tables.event_logs import EVENT_KIND
 from underlay.data.tables.headings import (
     ROW_COUNTER,
     SPELLINGS,
     by_spelling,
     distinct_fields,
-    former_kinds,
     heading_key,
     heading_of,
     listed,
@@ -31,6 +31,7 @@ from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.time_columns import Columns, has_dates, time_columns, with_half_day
 from underlay.data.tables.times import ZONE_COLUMN
+from underlay.data.tables.views import is_short_for, value_question
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError, suggestion
 
@@ -43,9 +44,10 @@ def assign(
     sample: Columns,
     options: TableOptions,
     stem: str,
-    wanted_kind: str,
     strings: Container[str],
     later: LaterValues,
+    *,
+    timed: bool = True,
 ) -> Layout:
     """Fill in the meaning of the columns. `sample` has some cells of each. Raises InputError.
 
@@ -60,7 +62,7 @@ def assign(
 
     An event log with numbers is wide too, so that each of them can be selected. `views` reads it by row.
     """
-    table = _Table(layout.names, sample, options, options.kind or wanted_kind, later)
+    table = _Table(layout.names, sample, options, later, timed=timed)
     table.take_usual_headings()
     if not layout.native:
         table.take_plain_payload(is_json=layout.container in ("json", "jsonl"))
@@ -73,9 +75,9 @@ def assign(
     elif lacks_device and (column := table.possible_device()):
         hint = f"If {column!r} identifies devices, use --columns 'device={column}'."
         notes.append(rules.SINGLE_DEVICE(f"all rows count as one device, {stem!r}", hint))
-    fields = table.wide_fields() if table.wide else table.long_fields(notes)
+    fields = table.wide_fields() if table.wide else table.long_fields()
     only_text = table.wide and not fields
-    if only_text and (shape != "events" or wanted_kind not in ("", EVENT_KIND)):
+    if only_text and shape != "events":
         hint = "use --columns value=NAME, or count the rows with the job `count`"
         raise InputError(f"found no column of numbers among {listed(layout.names)}", hint=hint)
     if table.wide and shape == "readings" and "t_event" not in options.column_map():
@@ -91,7 +93,7 @@ def assign(
         distinct = tuple(
             sorted((each for each in columns if each.name), key=lambda each: each.at not in table.free)
         )
-    return replace(
+    layout = replace(
         layout,
         shape=shape,
         columns=columns,
@@ -99,13 +101,42 @@ def assign(
         time=table.time,
         tags=table.tags,
         unit=table.unit,
-        detector=table.detector,
+        bookkeeping=table.row_counters(fields),
         fields=distinct,
         wide=table.wide and not only_text,
         device_name="" if "device" in roles else options.device or stem,
-        kind_name=EVENT_KIND if only_text else options.kind or table.common_kind(wanted_kind, notes),
+        kind_name=EVENT_KIND if only_text else options.kind or table.common_kind(),
         diagnostics=tuple(notes),
     )
+    if table.detector >= 0:
+        layout = with_device_columns(layout, [table.detector])
+    elif shape == "readings" and not (table.has_whole_device or layout.has_payloads):
+        layout = with_device_columns(layout, further_device_columns(layout, sample, table.free))
+    if table.wide or "value" in roles or layout.has_payloads:
+        return layout
+    return _with_value(layout)
+
+
+def is_standard(names: Sequence[str]) -> bool:
+    """Whether a table has Birdhouse's own headings."""
+    return {"device", "kind", "t_event"} <= set(names)
+
+
+def _with_value(layout: Layout) -> Layout:
+    """Choose the value of a long table that has no such heading, or leave that as a question."""
+    if len(layout.fields) < 2:
+        return layout
+    fields = [each for each in layout.fields if each.at not in (*layout.bookkeeping, *layout.added_to_device)]
+    if is_standard(layout.names):  # `Record.value` is defined as the first field
+        fields = fields[:1]
+    fields = [each for each in fields if each.numeric] or fields or list(layout.fields)
+    meant = [each for each in fields if is_short_for(heading_key(each.name), layout.kind_name)]
+    value, *others = meant or fields
+    layout = replace(layout, fields=(value, *(each for each in layout.fields if each != value)))
+    if not others:
+        guess = f"the value is column {value.at + 1}, {value.name!r}"
+        return layout.noting(rules.COLUMN_GUESSED(guess, "Change that with --columns value=NAME."))
+    return replace(layout, questions=(value_question(layout, [value, *others]),))
 
 
 class _Table:
@@ -115,22 +146,24 @@ class _Table:
         time: the columns that hold the time.
         tags: further columns that the user has joined to the device.
         unit: the column of units, or -1.
-        detector: see `Layout.detector`.
+        detector: the column that becomes the device of an event log, or -1.
+        has_whole_device: whether the user or the format has said what the device is.
         roles: the column of each other role.
         kinds: the column of each kind that the user has stated.
         free: the columns that have no meaning yet.
     """
 
     def __init__(
-        self, names: Sequence[str], sample: Columns, options: TableOptions, kind: str, later: LaterValues
+        self, names: Sequence[str], sample: Columns, options: TableOptions, later: LaterValues, *, timed: bool
     ) -> None:
-        self._names, self._sample, self._options, self._kind = names, sample, options, kind
+        self._names, self._sample, self._options, self._kind = names, sample, options, options.kind
         stated = dict(options.column_map())
         self._platform = platform = platform_of(names)
         if platform:
             stated = (
                 {"t_event": platform.time} | ({} if options.device else {"device": platform.device}) | stated
             )
+        self.has_whole_device = bool(options.device) or "device" in stated or is_standard(names)
         device = _joined(stated.pop("device"), names) if "device" in stated else ()
         time = _joined(stated.pop("t_event"), names) if "t_event" in stated else ()
         self.roles = {role: _find(column, names) for role, column in stated.items()}
@@ -139,16 +172,20 @@ class _Table:
         self.kinds = {kind: self.roles.pop(kind) for kind in stated if kind not in SPELLINGS}
         _check_kinds(self.kinds, self.roles, sample, options)
         free = [at for at in range(len(names)) if at not in (*self.roles.values(), *self.kinds.values())]
-        self.time = time or with_half_day(time_columns(names, sample, free), sample, free)
+        self.time = time
+        if timed and not time:
+            self.time = with_half_day(time_columns(names, sample, free), sample, free)
         self.free = [at for at in free if at not in (*self.time, *self.tags)]
         if platform:
             self.free = [at for at in self.free if names[at].startswith(platform.readings)]
         # A row without a time, such as a line of units, says nothing about types.
-        self._timed = timed = [bool(re.search(r"\d", cell)) for cell in sample[self.time[0]]]
+        self._timed = [bool(re.search(r"\d", cell)) for cell in sample[self.time[0]]] if timed else []
         values = [
-            values_in(compress(each, timed) if any(timed) else each, options.missing) for each in sample
+            values_in(compress(each, self._timed) if any(self._timed) else each, options.missing)
+            for each in sample
         ]
-        found = later(self.time[0], [at for at, name in enumerate(names) if name and not values[at]])
+        empty = [at for at, name in enumerate(names) if name and not values[at]]
+        found = later(self.time[0], empty) if timed else {}
         self._types = [type_of(name, found.get(at, values[at])) for at, name in enumerate(names)]
         self._numeric = [each.numeric for each in self._types]
         units = (at for at in self.free if is_one_of(names[at], UNIT_NAMES) and not self._numeric[at])
@@ -186,7 +223,7 @@ class _Table:
     def take_plain_payload(self, *, is_json: bool) -> None:
         """Outside a gateway's export, `payload` is the value itself if nothing encodes it, as in Node-RED."""
         at = self.roles.get("payload", -1)
-        exported = {"device", "kind", "t_event"} <= set(self._names)
+        exported = is_standard(self._names)
         if at >= 0 and "value" not in self.roles and (is_json or (self._numeric[at] and not exported)):
             self.roles["value"] = self.roles.pop("payload")
 
@@ -220,9 +257,7 @@ class _Table:
         """The device of an event is what detected it, such as a camera, and never the animal."""
         for at in event_logs.detectors(list(map(heading_key, self._names))):
             if at in self.free and any(self._sample[at]):
-                if any(
-                    field.at != at for field in (self.wide_fields() if self.wide else self.long_fields([]))
-                ):
+                if any(field.at != at for field in (self.wide_fields() if self.wide else self.long_fields())):
                     self.detector = at
                 elif self.wide:
                     self.roles["device"] = at
@@ -277,27 +312,26 @@ class _Table:
                 yield rules.AMBIGUOUS_TIME(f"all values get their time from {self._names[time]!r}", hint)
                 return
 
-    def long_fields(self, notes: list[Diagnostic]) -> list[Field]:
-        """The value, then every free column with a heading. Adds a note if the value is a guess."""
+    def long_fields(self) -> list[Field]:
+        """The value, then every free column with a heading."""
         fields = [self._field("value", self.roles["value"])] if "value" in self.roles else []
         fields += [self._field(self._names[at], at) for at in self.free if self._names[at]]
-        if not self.roles.keys() & {"value", "payload"} and len(fields) > 1:
-            guess = f"the value is column {fields[0].at + 1}, {fields[0].name!r}"
-            notes.append(rules.COLUMN_GUESSED(guess, "Change that with --columns value=NAME."))
         return fields[:1] + [
             replace(field, numeric=False, text=True) if self._types[field.at].text else field
             for field in fields[1:]
         ]
 
-    def common_kind(self, wanted: str, notes: list[Diagnostic]) -> str:
-        """The kind of all rows, if no column gives one. Adds a note if it is not the value's heading."""
+    def row_counters(self, fields: Sequence[Field]) -> tuple[int, ...]:
+        """The columns that number the rows, unless a table has no other values."""
+        values = [field.at for field in fields] if self.wide or len(fields) == 1 else []
+        counters = (at for at in self.free if ROW_COUNTER.fullmatch(self._names[at]) and self._numeric[at])
+        return tuple(at for at in counters if at not in values)
+
+    def common_kind(self) -> str:
+        """The kind of all rows, if no column gives one."""
         if self.wide or "kind" in self.roles:
             return ""
-        heading, _ = heading_of(self._names[self.roles["value"]] if "value" in self.roles else "value")
-        if wanted and wanted != heading:
-            guess = f"there is no kind column, so all rows count as {wanted!r}"
-            notes.append(rules.COLUMN_GUESSED(guess, "Change that with --kind."))
-        return wanted or heading
+        return heading_of(self._names[self.roles["value"]])[0] if "value" in self.roles else "value"
 
     def _takes_named_value(self, usual: int) -> bool:
         """Let a column that is named like a kind win over the column with a usual heading of values."""
@@ -307,11 +341,7 @@ class _Table:
         ]
         synonym = usual < 0 or heading_key(self._names[usual]) != "value"
         if "kind" not in self.roles and not self._options.kind:  # the table is wide
-            return bool(named) or (
-                synonym
-                and not self._kind
-                and any(is_one_of(heading_key(self._names[at]), QUANTITIES) for at in free)
-            )
+            return synonym and any(is_one_of(heading_key(self._names[at]), QUANTITIES) for at in free)
         if named and synonym and "payload" not in self._names:
             self.roles["value"] = named[0]
             self.free.remove(named[0])
@@ -321,9 +351,7 @@ class _Table:
         return self._numeric[at] or self._types[at].has_numbers
 
     def _kind_of(self, at: int) -> str:
-        """A nested field loses its path if that is a platform's, or if it hides the wanted kind."""
-        if "," in self._kind and former_kinds(self._names)[at] == self._kind:
-            return self._kind
+        """A nested field loses its path if that is a platform's, or if it hides the stated kind."""
         kind = heading_of(self._names[at])[0]
         if self._platform and kind != self._kind:
             return heading_of(self._names[at].removeprefix(self._platform.readings))[0]
@@ -332,7 +360,7 @@ class _Table:
 
     def _synonym_fits(self, role: str, at: int) -> bool:
         """Whether a heading such as `type` or `state` can stand for the role. Such words are ambiguous."""
-        if getattr(self._options, role, None) or {"device", "kind", "t_event"} <= set(self._names):
+        if getattr(self._options, role, None) or is_standard(self._names):
             return False  # a synonym overrides neither an option nor the meaning of a standard table
         if role == "kind":  # without a column of values, the table is wide and has no use for a kind
             has_value = "value" in self.roles or by_spelling("value", self._names, self.free) >= 0

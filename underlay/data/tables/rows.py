@@ -71,30 +71,35 @@ def readings(
     make: Callable[[str, int, str, float, float, dict[str, Any]], T],
     on_bad: OnBadRow,
     skipped: Container[int] = (),
+    after_row: Callable[[list[str], str, int, float], Iterable[T]] | None = None,
 ) -> Iterator[T]:
     """Yield `make(...)` for each reading. It takes the fields of `Reading` and may raise ValueError.
 
-    The lines in `skipped` are passed over.
+    The lines in `skipped` are passed over. `after_row` takes a good row's cells, device, sequence and time.
+    What it returns follows the row's readings.
     """
     width, wide, name = len(layout.names), layout.wide, checked_name
     device_at, kind_at, sequence_at, t_gen_at = layout.device, layout.kind, layout.sequence, layout.t_gen
-    time_at, joined = layout.time[0], len(layout.time) > 1
-    time_of = time_parser(layout.time_format, layout.timezone)
+    time_at, joined = min(layout.time, default=0), len(layout.time) != 1
+    time_of = time_parser(layout.time_format, layout.timezone) if layout.time else lambda _: 0.0
     parsers = [(field.name, field.at, value_parser(layout, field)) for field in layout.fields]
     named = [(field.name, field.at, value_parser(layout, field)) for field in layout.named]
     if layout.payload >= 0:
         parsers.append(("payload", layout.payload, str))
     device, kind = layout.device_name, layout.kind_name
     composed, units = bool(layout.tags or layout.device_prefix), layout.units
+    copies = layout.copies
     by_place = {field.at: field for field in layout.fields}
     first_s, last_s = layout.time_range_s or (-inf, inf)
     for block in found:
         for line, cells in aligned_cells(block, layout, on_bad):
-            if line in skipped:
+            if line in skipped or (copies and not wide and copies.has(line)):
                 continue
             try:
                 if len(cells) != width:
                     cells = fitted(cells, layout)
+                if not layout.time and is_filler(cells, layout):
+                    continue  # no missing time shows that it is not a row
                 try:
                     t_event = time_of(time_cell(cells, layout) if joined else cells[time_at])
                 except RepeatedTime as repeated:
@@ -115,22 +120,26 @@ def readings(
                 others = {field: parse(cells[at]) for field, at, parse in named} if named else {}
                 if wide:
                     for field, at, parse in parsers:
+                        if copies and copies.has(line, at):
+                            continue
                         if (value := parse(cells[at])) is not None:
                             if units:
                                 value = _converted(value, field, by_place[at], cells, layout)
                             yield make(device, sequence, field, t_event, t_gen, {"value": value, **others})
-                    continue
-                if kind_at >= 0:
-                    kind = name(cells[kind_at])
-                fields = {}
-                for field, at, parse in parsers:
-                    fields[field] = parse(cells[at])
-                fields |= others
-                if units and (main := layout.value):
-                    fields[main.name] = _converted(fields[main.name], kind, main, cells, layout)
-                    if layout.unit >= 0 and (unit := by_place.get(layout.unit)):
-                        fields[unit.name] = units_of(kind, main, cells, layout)[1]
-                yield make(device, sequence, kind, t_event, t_gen, fields)
+                else:
+                    if kind_at >= 0:
+                        kind = name(cells[kind_at])
+                    fields = {}
+                    for field, at, parse in parsers:
+                        fields[field] = parse(cells[at])
+                    fields |= others
+                    if units and (main := layout.value):
+                        fields[main.name] = _converted(fields[main.name], kind, main, cells, layout)
+                        if layout.unit >= 0 and (unit := by_place.get(layout.unit)):
+                            fields[unit.name] = units_of(kind, main, cells, layout)[1]
+                    yield make(device, sequence, kind, t_event, t_gen, fields)
+                if after_row:
+                    yield from after_row(cells, device, sequence, t_event)
             except ValueError as error:
                 if not is_filler(cells, layout):
                     on_bad(line, str(error))

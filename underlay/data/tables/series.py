@@ -1,4 +1,4 @@
-"""Gives tables their layouts, so that the rows form the right series. Whoever reads readings starts here.
+"""Finds what tables mean, from the files and the options alone. `selection` applies that to a job.
 
 `styles` groups the files, and `detection` decides what their columns mean. This module adds what differs from
 file to file, such as later headers and repeated hours, and checks the guesses against a sample.
@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
-from functools import partial
 from itertools import islice
 from operator import itemgetter
 from pathlib import Path
@@ -23,7 +22,6 @@ from underlay.data.tables.cells import QUANTITY, doubtful_thousands, may_identif
 from underlay.data.tables.column_types import ambiguous_list
 from underlay.data.tables.cut_rows import cut_rows
 from underlay.data.tables.detection import decided, renamed, stored_as
-from underlay.data.tables.event_logs import EVENT_KIND
 from underlay.data.tables.file_rules import apart
 from underlay.data.tables.headers import (
     SAMPLE_ROWS,
@@ -34,12 +32,12 @@ from underlay.data.tables.headers import (
 )
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.notations import has_local_times
-from underlay.data.tables.options import MissedKeys, TableOptions, mismatch
+from underlay.data.tables.options import TableOptions, mismatch
 from underlay.data.tables.repeated_hours import with_second_pass
 from underlay.data.tables.rows import aligned_cells, time_cell
 from underlay.data.tables.schema import Schema, stated
 from underlay.data.tables.schema_layouts import check_cells, prefix_of
-from underlay.data.tables.series_rules import Rows, series_keys, with_keys
+from underlay.data.tables.series_rules import Rows, check_series
 from underlay.data.tables.sniffing import blaming, search
 from underlay.data.tables.styles import Alike, grouped
 from underlay.data.tables.survey import sample_blocks
@@ -51,26 +49,27 @@ from underlay.errors import InputError
 _SAMPLED_FILES_MAX = 16
 
 
-def layout_of(path: Path, options: TableOptions, wanted_kind: str = "") -> Layout:
+def layout_of(path: Path, options: TableOptions) -> Layout:
     """The layout of a table that is read alone. Raises InputError."""
-    return layouts_of([path], options, wanted_kind)[0]
+    return layouts_of([path], options)[0]
 
 
-def layouts_of(
-    paths: Sequence[Path], options: TableOptions, wanted_kind: str = "", missed: MissedKeys = "add-or-stop"
-) -> list[Layout]:
-    """The layouts of tables that are read together. Raises InputError."""
+def layouts_of(paths: Sequence[Path], options: TableOptions) -> list[Layout]:
+    """The layouts of tables that are read together, with their open questions. Raises InputError."""
+    return in_one_unit(paths, apart(paths, meanings_of(paths, options), options), options)
+
+
+def meanings_of(paths: Sequence[Path], options: TableOptions) -> list[Layout]:
+    """The layouts before the files' devices and units are compared. Raises InputError."""
     if not paths:
         return []
     with blaming(paths[0]):
         schema, options = stated(options)
     found: dict[Path, Layout] = {}
-    groups = grouped(paths, options, wanted_kind)
+    groups = grouped(paths, options)
     filled = [list(filter(_has_rows, group)) for group in groups] if len(paths) > 1 else []
     for group in list(filter(None, filled)) or groups[:1]:
-        found |= _completed(
-            decided(group, options, wanted_kind, schema), options, wanted_kind, "leave" if schema else missed
-        )
+        found |= _completed(decided(group, options, schema), options, is_detected=not schema)
     # A logger that saw nothing may not even write its header.
     for each in [each for group in groups for each in group if each.paths[0] not in found]:
         source, model = next(iter(found.items()))
@@ -81,8 +80,14 @@ def layouts_of(
         layouts = [
             replace(found[path], device_prefix=prefix_of(path, schema.device_prefix)) for path in paths
         ]
-    if len(paths) > 1:
-        layouts = apart(paths, layouts, options, missed)
+    return layouts
+
+
+def in_one_unit(paths: Sequence[Path], layouts: Sequence[Layout], options: TableOptions) -> list[Layout]:
+    """Add the conversions that give each kind one unit. Raises InputError."""
+    if not paths:
+        return []
+    schema, _ = stated(options)
     used = [_units(path, layout, schema) for path, layout in zip(paths, layouts, strict=True)]
     if schema and schema.units:  # as a further file, so that the target does not depend on the input
         listed = frozenset(
@@ -112,7 +117,7 @@ def _summary(layout: Layout) -> str:
     )
     parts = [
         f"device from {prefix}{named(device, '+')}" if device else f"device is {layout.device_name!r}",
-        f"time from {named(layout.time, '+')}",
+        f"time from {named(layout.time, '+')}" if layout.time else "no times",
         "one event per row"
         if by_row
         else "value from 'payload'"
@@ -128,6 +133,8 @@ def _summary(layout: Layout) -> str:
         parts.append(f"not used: {named(unused)}")
     if layout.container in ("text", "workbook") and (above := layout.first_line - layout.unit_lines - 2) > 0:
         parts.append(f"lines skipped above the header: {above}")
+    if layout.format_name:
+        parts.append(f"format: {layout.format_name}")
     return "; ".join(parts)
 
 
@@ -135,14 +142,10 @@ def _has_rows(files: Alike) -> bool:
     return files.layout.container != "text" or any(filled_rows(files.paths[0], files.layout))
 
 
-def _completed(
-    group: list[Alike], options: TableOptions, wanted_kind: str, missed: MissedKeys
-) -> dict[Path, Layout]:
+def _completed(group: list[Alike], options: TableOptions, *, is_detected: bool) -> dict[Path, Layout]:
     """The layouts of files with one header. They name their devices alike."""
     found: dict[Path, Layout] = {}
-    keys: set[int] = set()
     local: list[Path] = []
-    reads_numbers = missed == "add" or wanted_kind not in ("", EVENT_KIND)  # SQL's `readings`, or one kind
     is_stated = bool(options.device) or "device" in options.column_map()
     step = sum(len(each.paths) for each in group) // _SAMPLED_FILES_MAX + 1
     for (first, *others), shared, _ in group:
@@ -153,24 +156,21 @@ def _completed(
             for path in others:
                 with blaming(path):
                     files[path], _ = _searched(path, renamed(model, first, path, options), options)
-        is_log = layout.shape == "events"
-        if is_log and (not reads_numbers or options.shape or layout.kind_name == EVENT_KIND):
-            keys |= {layout.detector} - {-1}
-        elif missed != "leave" and not layout.has_payloads:
-            find = partial(series_keys, stated=is_stated, strict=missed == "add-or-stop" and not is_log)
-            for path in (first, *others[::-step]):
+        if is_detected and layout.shape == "readings" and not layout.has_payloads and not layout.format_name:
+            with blaming(first):
+                files[first] = check_series(
+                    list(files.items()), rows, whole=whole and not others, stated=is_stated
+                )
+            for path in others[::-step]:  # a sensor may have been added since
                 with blaming(path):
-                    if path is first:
-                        own, doubts = find(list(files.items()), rows, whole=whole and not others)
-                    else:  # a sensor may have been added since
-                        own, doubts = find([(path, files[path])], first_rows(path, files[path]), whole=True)
-                keys.update(own)
-                if doubts and not is_log:
-                    files[path] = files[path].noting(*doubts, replacing=rules.SINGLE_DEVICE)
+                    own = first_rows(path, files[path])
+                    files[path] = check_series([(path, files[path])], own, whole=True, stated=is_stated)
         found |= files
         if layout.timezone and (not rows or has_local_times(layout, rows[:: len(rows) // SAMPLE_ROWS + 1])):
             local += files
-    found = {path: with_keys(layout, sorted(keys)) for path, layout in found.items()}
+    questions = max((layout.questions for layout in found.values()), key=len)
+    if questions:  # one answer holds for all files
+        found = {path: replace(layout, questions=questions) for path, layout in found.items()}
     return found | {path: with_second_pass(path, found[path]) for path in local}
 
 

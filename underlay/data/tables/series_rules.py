@@ -1,8 +1,9 @@
-"""The rules that find, in a sample of rows, the columns that tell series apart beyond device and kind.
+"""The rules that find, in a sample of rows, signs of series that device and kind do not tell apart.
 
-1. A column with the name of an identifier that varies within a series joins the device's name.
-2. If a series has two values at one instant, the columns that separate them join it too, provided that the
-   evidence is clear. Otherwise the user must choose.
+They never rename a device, because another sample of the same source would then get other names.
+
+1. If a column with the name of an identifier varies within a series, the user must choose.
+2. So must they if a series has two values at one instant, and some columns separate them.
 3. If values jump back and forth with a column, or its names take turns, it may name series. A valve's state
    can do the same to a flow, so this is only a warning.
 """
@@ -20,28 +21,24 @@ import numpy as np
 from msgspec.structs import replace
 
 from underlay.data import rules
-from underlay.data.meaning import DEVICE_NAMES, QUANTITIES, is_one_of
+from underlay.data.meaning import QUANTITIES, is_one_of
+from underlay.data.tables.ambiguity import Choice, Question, column_argument
 from underlay.data.tables.cells import QUANTITY, number_of
+from underlay.data.tables.devices import may_name_devices
 from underlay.data.tables.distinct import distinct_rows
-from underlay.data.tables.headings import ROW_COUNTER, heading_of, platform_of
+from underlay.data.tables.headings import ROW_COUNTER, heading_of, listed, platform_of
 from underlay.data.tables.layout import Layout
+from underlay.data.tables.options import TableOptions
 from underlay.data.tables.profile import Coded, Hashes, hashed, shared_instants
+from underlay.data.tables.roles import is_standard
 from underlay.data.tables.rows import time_cell
 from underlay.data.tables.times import time_parser
 from underlay.diagnostics import Diagnostic
-from underlay.errors import InputError
 
 Rows = Sequence[list[str]]
-_IDENTIFIERS = (
-    f"{DEVICE_NAMES} id board logger probe channel meter mac mac_address serial dev_eui entity_name topic"
-)
-_ID_SUFFIX = re.compile(r"(?i:(location|feed|site|room|meter|logger|probe|sensor|device)[ _-]?(id|index))$")
-_ANY_ID = re.compile(
-    r"(?<!val)(?<!hum)(?<!gr)(?<!liqu)(?<!flu)(?<!ac)(?<!sol)(?<!he)id$|eui$|address$", re.IGNORECASE
-)
-"""In a table without a column of devices, this is enough. Words such as `humid` and `snelheid` are not."""
 _AFFIXES = re.compile(r"(?i)^(mean|avg|min|max)_|_(dbm?|pct|m?v|k?wh?|hpa|ppm|lux)$")
 """What may surround the name of a quantity, as in `mean_rssi` and `snr_db`."""
+_AS_EVENTS = Choice("the rows are events, which may share an instant", TableOptions(shape="events"))
 _SENDERS, _RECEIVERS = "src source from sender", "dst dest destination target to receiver"
 _CANDIDATES_MAX, _KEYS_MAX, _ROWS_MAX = 12, 3, 1000
 _COUNTER_MIN = 20
@@ -52,40 +49,31 @@ _SMOOTHER = 3
 """How many times smaller the steps between values must become."""
 
 
-def series_keys(
-    files: Sequence[tuple[Path, Layout]], rows: Rows, *, whole: bool, stated: bool, strict: bool
-) -> tuple[tuple[int, ...], tuple[Diagnostic, ...]]:
-    """The columns to add to the device in files with one header, and at most one warning.
+def check_series(files: Sequence[tuple[Path, Layout]], rows: Rows, *, whole: bool, stated: bool) -> Layout:
+    """The layout of the first of some files with one header, with at most one question or warning.
 
     Args:
         rows: a sample of the first file. `whole` says that the files have no other rows.
-        stated: whether the user has said what the device is. Then nothing is added.
-        strict: whether an unclear choice raises InputError.
+        stated: whether the user has said what the device is. Then rule 1 is only a warning.
     """
     layout = files[0][1]
-    sample, keys = _Sample(layout, rows), list[int]()
+    sample, keys, question = _Sample(layout, rows), list[int](), None
     if platform := platform_of(layout.names):  # the other columns describe the radio
         found = [at for at, name in enumerate(layout.names) if name == platform.application]
         keys = [at for at in found if not stated and sample.varies(at)]
     else:
-        if not stated and not {"device", "kind", "t_event"} <= set(layout.names):
+        if not stated and not is_standard(layout.names):
             keys = _varying_identifiers(sample if whole else _with_rare_identifiers(sample, files))
-        keys += _separating_columns(sample, keys, stated=stated, strict=strict)
-    doubts = sorted(_alternating(with_keys(layout, keys), rows), key=lambda each: bool(each.key))[:1]
+        question = _about_conflicts(sample, keys, stated=stated)
+    if keys and not question:
+        question = _about_identifiers(sample, keys)
+    if question:
+        return replace(layout, questions=(*layout.questions, question))
+    doubts = sorted(_alternating(layout, rows), key=lambda each: bool(each.key))[:1]
     if stated and all(each.key for each in doubts) and (unused := _varying_identifiers(sample)[:1]):
         hint = f"To separate them, use --columns '{device_option(layout, unused)}'."
         doubts = [rules.MIXED_SERIES(f"a device has several values of {layout.names[unused[0]]!r}", hint)]
-    return tuple(keys), tuple(doubts)
-
-
-def with_keys(layout: Layout, keys: Sequence[int]) -> Layout:
-    """Make columns part of the device's name. In a wide table, they stop being kinds."""
-    if not keys:
-        return layout
-    device, *tags = (at for at in (layout.device, *layout.tags, *keys) if at >= 0)
-    fields = tuple(field for field in layout.fields if not layout.wide or field.at not in keys)
-    keyed = replace(layout, device=device, tags=tuple(tags), device_name="", fields=fields)
-    return keyed.noting(replacing=rules.SINGLE_DEVICE)
+    return layout.noting(*doubts, replacing=rules.SINGLE_DEVICE) if doubts else layout
 
 
 def device_option(layout: Layout, keys: Sequence[int]) -> str:
@@ -93,7 +81,7 @@ def device_option(layout: Layout, keys: Sequence[int]) -> str:
     if any(is_one_of(layout.names[at], _RECEIVERS) for at in keys):
         keys = sorted([*keys, *(at for at, name in enumerate(layout.names) if is_one_of(name, _SENDERS))])
     places = dict.fromkeys(at for at in (layout.device, *layout.tags, *keys) if at >= 0)
-    return "device=" + "+".join(layout.names[at] or str(at + 1) for at in places)
+    return f"device={column_argument(layout.names, places)}"
 
 
 def names_nothing(heading: str) -> bool:
@@ -110,7 +98,15 @@ class _Sample:
         self.known = [at for at in (layout.device, *layout.tags, layout.kind) if at >= 0]
         value = [layout.value.at] if layout.value and not layout.wide else []
         self.values = value or [field.at for field in layout.fields if field.numeric]
-        taken = {*self.known, *layout.time, layout.unit, layout.sequence, layout.t_gen, *value}
+        taken = {
+            *self.known,
+            *layout.time,
+            layout.unit,
+            layout.sequence,
+            layout.t_gen,
+            *layout.bookkeeping,
+            *value,
+        }
         self.free = [at for at in range(len(layout.names)) if at not in taken]
         self._columns: dict[int, Coded] = {}
 
@@ -147,11 +143,7 @@ class _Sample:
         return [(one, before, after) for (one, before), (other, after) in pairwise(rows) if one == other]
 
     def is_identifier(self, at: int) -> bool:
-        name = self.layout.names[at].rpartition(".")[2]
-        any_id = self.layout.device < 0 and bool(_ANY_ID.search(name))
-        if any_id and re.search("[a-z]id$", name):  # it may be a word of any language
-            any_id = self.has_text(at) or not self.has_fractions(at)
-        return is_one_of(name, _IDENTIFIERS) or bool(any_id or _ID_SUFFIX.search(name))
+        return may_name_devices(self.layout, at) and (self.has_text(at) or not self.has_fractions(at))
 
     def has_text(self, at: int) -> bool:
         return not all(QUANTITY.fullmatch(cell.strip()) for cell in self.column(at).values if cell.strip())
@@ -201,11 +193,30 @@ def _with_rare_identifiers(sample: _Sample, files: Sequence[tuple[Path, Layout]]
     return sample
 
 
-def _separating_columns(sample: _Sample, keys: list[int], *, stated: bool, strict: bool) -> tuple[int, ...]:
-    """Rule 2. It is clear if most rows conflict, and all columns of names that resolve this are alike."""
+def _about_identifiers(sample: _Sample, keys: list[int]) -> Question:
+    layout = sample.layout
+    if len(sample.conflicts([])) > len(sample.conflicts(keys)):
+        otherwise = _AS_EVENTS
+    elif layout.device < 0:
+        otherwise = Choice("all rows are from one device", TableOptions(device=layout.device_name))
+    else:
+        otherwise = _as_device(layout, [])
+    problem = f"{listed([layout.names[at] for at in keys])} may tell devices apart"
+    return Question("device", problem, (_as_device(layout, keys), otherwise), likely=tuple(keys))
+
+
+def _as_device(layout: Layout, keys: Sequence[int]) -> Choice:
+    headings = (repr(layout.names[at]) for at in (layout.device, *layout.tags, *keys) if at >= 0)
+    return Choice(
+        f"one device for each {' and '.join(headings)}", TableOptions(columns=device_option(layout, keys))
+    )
+
+
+def _about_conflicts(sample: _Sample, keys: list[int], *, stated: bool) -> Question | None:
+    """Rule 2. An answer is likely if most rows conflict, and all names that resolve this are alike."""
     layout, free = sample.layout, [at for at in sample.free if at not in keys]
     if not free or not (rows := [row for _, row in _timed(layout, sample.conflicts(keys))]):
-        return ()
+        return None
     clashing = _Sample(layout, rows)
     common = 2 * len(clashing.rows) >= len(sample.rows)
     labels = list(islice(filter(sample.is_label, free), _CANDIDATES_MAX))
@@ -214,16 +225,17 @@ def _separating_columns(sample: _Sample, keys: list[int], *, stated: bool, stric
     labels = [at for at in labels if at in names or 2 * sample.distinct(at) <= len(sample.rows)]
     choices = _resolving(clashing, keys, names)
     alike = not any(sample.varies(at, [*keys, *choices[0]]) for choice in choices for at in choice)
+    likely = tuple(keys)
     if choices and common and alike and not stated:
-        return choices[0]
-    if strict and common and not choices:
+        likely += choices[0]
+    if common and not choices:
         # Names that resolve nearly all conflicts are better than numbers that happen to resolve the rest.
         choices = _resolving(clashing, keys, names, len(rows) // 5) or _resolving(clashing, keys, labels)
-    if strict and choices:
-        options = " or ".join(f"--columns '{device_option(layout, [*keys, *each])}'" for each in choices[:4])
-        problem = f"a series has several values at {time_cell(clashing.rows[0], layout)}"
-        raise InputError(problem, hint=f"to separate them, use {options}; for detections, use --shape events")
-    return ()
+    if not choices:
+        return None
+    problem = f"a series has several values at {time_cell(clashing.rows[0], layout)}"
+    devices = [_as_device(layout, [*keys, *each]) for each in choices[:4]]
+    return Question("device", problem, (*devices, _AS_EVENTS), likely=likely)
 
 
 def _resolving(

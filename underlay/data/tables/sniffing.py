@@ -29,6 +29,7 @@ from underlay.data.tables.blocks import BLOCK_BYTES, json_objects, json_value, t
 from underlay.data.tables.cells import QUANTITY, name_of
 from underlay.data.tables.distinct import later_values
 from underlay.data.tables.encodings import encoding_of, foreign_cells, unicode_form
+from underlay.data.tables.event_logs import EVENT_KIND
 from underlay.data.tables.headers import SAMPLE_ROWS, filled_rows, first_rows, has_data, header_line_of
 from underlay.data.tables.headings import is_known
 from underlay.data.tables.json_lines import objects_with_new_keys
@@ -184,28 +185,31 @@ def container_of(path: Path, packing: str, head: bytes, options: TableOptions) -
     return layout if len(head) < BLOCK_BYTES else search(path, layout, options)[0]
 
 
-def with_sheet(path: Path, layout: Layout, options: TableOptions, wanted_kind: str) -> Layout:
-    """Choose a workbook's first sheet that holds a table. Raises InputError."""
+def with_sheet(path: Path, layout: Layout, options: TableOptions) -> Layout:
+    """Choose a workbook's first sheet with times and numbers, or else with times. Raises InputError."""
     if layout.container != "workbook" or layout.sheet:
         return layout
     sheets = containers.sheet_names(path, layout.packing)
     if len(sheets) == 1:
         return replace(layout, sheet=sheets[0])
-    problems = []
+    problems, chosen = [], ""
     for sheet in sheets:
         try:
             named = with_names(path, replace(layout, sheet=sheet), options)
             rows = first_rows(path, named)
-            evidence_in(
-                path, with_roles(path, named, rows, options, wanted_kind, [(path, named)]), rows, options
-            )
+            table = with_roles(path, named, rows, options, [(path, named)])
+            evidence_in(path, table, rows, options)
         except InputError as error:
             problems.append(InputError(error.problem, key=f"sheet {sheet!r}", hint=error.hint))
             continue
-        problem = f"only the sheet {sheet!r} of {', '.join(map(repr, sheets))} is read"
-        skipped = rules.DATA_SKIPPED(problem, "Choose one with --sheet.")
-        return replace(layout, sheet=sheet).noting(skipped)
-    raise InputError("; ".join(map(str, problems)) or "has no visible sheet")
+        if table.kind_name != EVENT_KIND:
+            chosen = sheet
+            break
+        chosen = chosen or sheet
+    if not chosen:
+        raise InputError("; ".join(map(str, problems)) or "has no visible sheet")
+    problem = f"only the sheet {chosen!r} of {', '.join(map(repr, sheets))} is read"
+    return replace(layout, sheet=chosen).noting(rules.DATA_SKIPPED(problem, "Choose one with --sheet."))
 
 
 def with_names(path: Path, layout: Layout, options: TableOptions) -> Layout:
@@ -226,8 +230,9 @@ def with_roles(
     layout: Layout,
     rows: list[list[str]],
     options: TableOptions,
-    wanted_kind: str,
     longer: Sequence[tuple[Path, Layout]],
+    *,
+    timed: bool = True,
 ) -> Layout:
     """Give the columns their roles and types. The files `longer` have further rows. Raises InputError."""
     options = replace(options, **partition_roles(path, layout, options))
@@ -235,7 +240,7 @@ def with_roles(
     types = containers.parquet_types(path, layout.packing) if layout.container == "parquet" else {}
     strings = [name for name in types if types[name] == "VARCHAR"]
     later = partial(later_values, () if types or layout.native else longer, options.missing)
-    layout = roles.assign(layout, sample, options, device_of_file(path, layout), wanted_kind, strings, later)
+    layout = roles.assign(layout, sample, options, device_of_file(path, layout), strings, later, timed=timed)
     is_bare = layout.container in ("text", "workbook") and not header_line_of(layout)
     if is_bare and layout.shape != "events" and "t_event" not in options.column_map() and rows:
         raise _no_header(layout, rows[0])  # nothing says what the numbers are

@@ -57,9 +57,9 @@ class Alike(NamedTuple):
     signs: frozenset[tuple[int, str]] = frozenset()
 
 
-def grouped(paths: Sequence[Path], options: TableOptions, wanted_kind: str) -> list[list[Alike]]:
+def grouped(paths: Sequence[Path], options: TableOptions) -> list[list[Alike]]:
     """For each header, its files by style. The layouts have formats and headings. Raises InputError."""
-    outlines = _Outlines(options, wanted_kind, has_several=len(paths) > 1)
+    outlines = _Outlines(options, has_several=len(paths) > 1)
     found = {path: outlines.of(path) for path in paths}
     guessed = [path for path in found if not found[path][0].encoding.startswith("utf")]
     if len({found[path][0].encoding for path in guessed}) > 1:
@@ -78,8 +78,8 @@ def grouped(paths: Sequence[Path], options: TableOptions, wanted_kind: str) -> l
 class _Outlines:
     """Finds the formats, headings and styles of files, and recognises the headers that it has seen."""
 
-    def __init__(self, options: TableOptions, wanted_kind: str, *, has_several: bool) -> None:
-        self._options, self._wanted_kind, self._has_several = options, wanted_kind, has_several
+    def __init__(self, options: TableOptions, *, has_several: bool) -> None:
+        self._options, self._has_several = options, has_several
         self._known: dict[int, dict[Hashable, Layout]] = {}
         """By the first line below the header, and then by the text above that line."""
 
@@ -91,7 +91,7 @@ class _Outlines:
             if pooled:
                 layout = with_encoding(layout.noting(replacing=rules.ENCODING_GUESSED), pooled, self._options)
             if not self._has_several or layout.container not in ("text", "jsonl") or layout.line_end != "\n":
-                layout = with_sheet(path, layout, self._options, self._wanted_kind)
+                layout = with_sheet(path, layout, self._options)
                 return with_names(path, layout, self._options), None
             is_whole = len(head) < BLOCK_BYTES
             head = head.decode(layout.encoding, "replace").removeprefix("\ufeff").encode()

@@ -8,15 +8,19 @@ one that groups by `species` wants rows. The table's shape decides only if the j
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator, Sequence
 from fnmatch import fnmatchcase
 
 import msgspec
 from msgspec.structs import replace
 
 from underlay.data import rules
+from underlay.data.meaning import key_of, plain_names
+from underlay.data.tables.ambiguity import Ambiguous, Choice, Question, column_argument
 from underlay.data.tables.event_logs import EVENT_KIND
 from underlay.data.tables.headings import former_kinds, heading_of, places_of
 from underlay.data.tables.layout import Field, Layout
+from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 
 _DIGITS = re.compile(r"\d+")
@@ -34,7 +38,11 @@ class Wanted(msgspec.Struct, frozen=True):
     words: tuple[str, ...] = ()
     """Strings that it may use as names of fields. They count only if they are headings."""
     strings: tuple[str, ...] = ()
-    """All of its string constants. A kind keeps its former spelling if that is among them."""
+    """All of its string constants. A kind is spelled as its heading if that is among them."""
+    devices: tuple[str, ...] = ()
+    """The patterns and names by which it may select devices."""
+    time: bool = True
+    """Whether it depends on the times."""
     attributes: tuple[str, ...] = ("device", "kind", "value")
     """Which of these three it depends on."""
     aggregated: tuple[str, ...] = ()
@@ -45,16 +53,21 @@ class Wanted(msgspec.Struct, frozen=True):
     """Whether it only counts rows. They are events to it, whatever shape was detected."""
 
 
+def with_spellings(layout: Layout, wanted: Wanted) -> Layout:
+    """The layout whose kinds are spelled as a job does, which may select them by their headings."""
+    if layout.wide:
+        for pattern in (*wanted.kinds, *_headings_as_kinds(layout, wanted)):
+            layout = _with_kind(layout, pattern)
+    return layout
+
+
 def view(layout: Layout, wanted: Wanted) -> Layout:
-    """The layout whose records have the kinds and fields that a job names. Raises InputError."""
+    """The layout whose records have the fields that a job names. Raises InputError."""
     if layout.has_payloads:
         return layout
     names = (*wanted.columns, *(word for word in wanted.words if word in layout.names))
     named = {name: field for name in names if (field := _column(layout, name))}
-    if layout.wide and not _needs_rows(layout, wanted, names_columns=bool(named)):
-        for pattern in (*wanted.kinds, *(each for each in wanted.strings if ",_" in each)):
-            layout = _with_kind(layout, pattern)
-    elif layout.wide:
+    if layout.wide and _needs_rows(layout, wanted, names_columns=bool(named)):
         layout = _by_row(layout, wanted, named)
     if wanted.counts:
         layout = replace(layout, shape="events")
@@ -84,14 +97,52 @@ def as_rows(layout: Layout) -> Layout:
     return replace(layout, fields=(*layout.fields, *others))
 
 
+def with_kind_names(layout: Layout, names: dict[str, str]) -> Layout:
+    """Rename kinds of a wide table, before its units are compared with those of other files."""
+    fields = tuple(replace(field, name=names.get(field.name, field.name)) for field in layout.fields)
+    return replace(layout, fields=fields)
+
+
+def value_question(layout: Layout, fields: Sequence[Field]) -> Question:
+    """Ask which of some columns is the value."""
+    choices = []
+    for field in fields:
+        options = TableOptions(columns=f"value={column_argument(layout.names, [field.at])}")
+        choices.append(Choice(f"the value is {layout.names[field.at]!r}", options))
+    return Question("value", "several columns could be the value", tuple(choices))
+
+
+def is_short_for(name: str, kind: str) -> bool:
+    """Whether a name is a quantity or its usual abbreviation.
+
+    >>> [is_short_for(name, "temperature") for name in ("Temp", "temp_c", "cpu_temp", "value")]
+    [True, True, False, False]
+    """
+    return key_of(name) in plain_names(kind) and key_of(name)[:3] == key_of(kind)[:3]
+
+
+def _headings_as_kinds(layout: Layout, wanted: Wanted) -> Iterator[str]:
+    """The strings with which code or SQL may select a kind, as in `kind = 'P2'`."""
+    for field in layout.fields if "kind" in wanted.attributes else ():
+        if not any(fnmatchcase(field.name, each) for each in (*wanted.kinds, *wanted.strings)):
+            for string in wanted.strings:
+                is_heading = string and columns_called(string, [layout.names[field.at]])
+                if (is_heading or is_short_for(field.name, string)) and string not in (
+                    *wanted.columns,
+                    *wanted.words,
+                ):
+                    yield string
+
+
 def _by_row(layout: Layout, wanted: Wanted, named: dict[str, Field]) -> Layout:
     """A wide table by row. Readings have the kind of the one column that is aggregated, as in the store."""
     rows = as_rows(layout)
     if "value" in wanted.attributes:
-        if wanted.rows or sum(field.numeric for field in rows.fields) < 2:
+        numbers = [field for field in rows.fields[: len(layout.fields)] if field.numeric]
+        if wanted.rows or len(numbers) < 2:
             return rows
-        guess = f"the value is the column {rows.names[rows.fields[0].at]!r}"
-        return rows.noting(rules.COLUMN_GUESSED(guess, "Change that with --columns value=NAME."))
+        question = value_question(layout, numbers)
+        raise Ambiguous(question.problem, question.choices)
     places = {named[name].at for name in wanted.aggregated if name in named}
     kind = next((field for field in layout.fields if places == {field.at}), None)
     if not kind or layout.shape == "events" or "kind" not in wanted.attributes:
@@ -154,14 +205,10 @@ def _with_kind(layout: Layout, pattern: str) -> Layout:
         return layout
     headings = [layout.names[field.at] for field in layout.fields]
     spelled = {n: each for n, each in enumerate(headings) if each == pattern or fnmatchcase(each, pattern)}
-    spelled = spelled or {
-        n: each for n, each in enumerate(former_kinds(headings)) if "," in each and fnmatchcase(each, pattern)
-    }
     if not spelled and len(places := columns_called(pattern, headings)) == 1:
         spelled = {places[0]: pattern}
+    if not spelled:
+        spelled = {n: pattern for n, field in enumerate(layout.fields) if is_short_for(field.name, pattern)}
     if len(set(spelled.values())) < len(spelled):
         return layout  # two columns must not become one kind
-    names = {layout.fields[n].name: name for n, name in spelled.items()}
-    fields = tuple(replace(field, name=names.get(field.name, field.name)) for field in layout.fields)
-    units = {names.get(kind, kind): targets for kind, targets in layout.units.items()}
-    return replace(layout, fields=fields, units=units)
+    return with_kind_names(layout, {layout.fields[n].name: name for n, name in spelled.items()})

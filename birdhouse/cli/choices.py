@@ -1,0 +1,51 @@
+"""Writes each choice of an `Ambiguous` error as a complete command."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Sequence
+
+import msgspec
+
+from underlay.data.tables.ambiguity import Ambiguous, Choice
+from underlay.data.tables.options import TableOptions
+
+
+def with_commands(error: Ambiguous, arguments: Sequence[str]) -> str:
+    """The error's message. `arguments` are those of the command that failed."""
+    lines = [error.question]
+    for choice in error.choices:
+        lines += [f"  # {choice.description}", f"  birdhouse {shlex.join(_choosing(choice, arguments))}"]
+    return "\n".join(lines)
+
+
+def flags_of(options: TableOptions) -> Iterator[str]:
+    """The arguments that give these options."""
+    for name, value in msgspec.to_builtins(options).items():
+        if value not in ("", ()):
+            yield f"--{name.replace('_', '-')}"
+            if name == "columns":
+                yield ",".join(f"{role}={column}" for role, column in options.column_map().items())
+            elif name == "missing":
+                yield ",".join(map(str, value))
+            else:
+                yield str(value)
+
+
+def _choosing(choice: Choice, arguments: Sequence[str]) -> list[str]:
+    """A later flag overrides an earlier one. Only `--columns` adds up, and refuses a role twice."""
+    kept: list[str] = []
+    columns: dict[str, str] = {}
+    end = arguments.index("--") if "--" in arguments else len(arguments)
+    words = iter(arguments[:end])
+    for word in words:
+        flag, equals, value = word.partition("=")
+        if flag == "--columns":
+            columns |= TableOptions(columns=value if equals else next(words)).column_map()
+        else:
+            kept.append(word)
+    columns |= choice.options.column_map()
+    kept += flags_of(msgspec.structs.replace(choice.options, columns=columns or ""))
+    for name, value in choice.parameters.items():
+        kept += ["--set", f"{name}={value}"]
+    return [*kept, *arguments[end:]]

@@ -1,0 +1,90 @@
+"""Finds the columns that name a table's devices, from their headings and types.
+
+Which values occur plays no part. A log that has one sensor this week and two next week must give the first
+sensor the same name both times. `series_rules` asks about any other column that seems to separate devices.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from underlay.data import rules
+from underlay.data.meaning import DEVICE_NAMES, is_one_of, key_of
+from underlay.data.tables.cells import quantities
+from underlay.data.tables.column_types import values_in
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.time_columns import Columns
+
+_INSTRUMENTS = (
+    "device station node logger board mote meter deveui mac macaddress serial entity feed topic "
+    "individuallocalidentifier"
+)
+_PLACES = "nestbox box hive room site location"
+_PARTS = "sensor probe channel"
+"""Headings without `_SUFFIX`, best first."""
+_NUMBERED = "device station node logger board mote sensor channel individuallocalidentifier"
+"""Numbers under another bare heading, such as `room` or `meter`, may be measurements."""
+_SUFFIX = re.compile(r"(id|index|name|code|number|no|nr)$")
+_ID_WORD = re.compile(r"(?i:(\b|_|item|tag|unit)id|eui|address)$|[a-z]I[dD]$")
+
+
+def further_device_columns(layout: Layout, sample: Columns, free: Sequence[int]) -> list[int]:
+    """An instrument or a place, if the layout has no device yet, and then its parts, such as a channel."""
+    stems = {at: _stem(layout.names[at]) for at in free}
+
+    def column_of(stem: str) -> list[int]:
+        return [at for at in free if stems[at] == stem and _has_names(layout, at, sample[at])][:1]
+
+    if layout.device >= 0:
+        own = _stem(layout.names[layout.device])
+        return [at for stem in _PARTS.split() if stem != own for at in column_of(stem)]
+    owners = [at for stem in f"{_INSTRUMENTS} {_PLACES}".split() for at in column_of(stem)]
+    return owners[:1] + [at for stem in _PARTS.split() for at in column_of(stem)]
+
+
+def with_device_columns(layout: Layout, places: Sequence[int]) -> Layout:
+    """Make columns part of the device's name. In a wide table, they stop being kinds."""
+    if not places:
+        return layout
+    device, *tags = (at for at in (layout.device, *layout.tags, *places) if at >= 0)
+    fields = tuple(field for field in layout.fields if not layout.wide or field.at not in places)
+    added = (*layout.added_to_device, *places)
+    layout = replace(
+        layout, device=device, tags=tuple(tags), added_to_device=added, device_name="", fields=fields
+    )
+    return layout.noting(replacing=rules.SINGLE_DEVICE)
+
+
+def may_name_devices(layout: Layout, at: int) -> bool:
+    """Whether a heading is a reason to ask, if its column varies within a series."""
+    heading = layout.names[at].rpartition(".")[2]
+    if is_one_of(heading, f"{DEVICE_NAMES} id") or is_one_of(_stem(heading), f"{_INSTRUMENTS} {_PARTS}"):
+        return True
+    if is_one_of(_stem(heading), _PLACES):
+        return key_of(heading).endswith(("id", "index"))
+    return layout.device < 0 and bool(_ID_WORD.search(heading))
+
+
+def may_be_shared(layout: Layout) -> bool:
+    """Whether different loggers may write the same device name, because it is only a place or a channel."""
+    if layout.device not in layout.added_to_device:
+        return False
+    return is_one_of(_stem(layout.names[layout.device]), f"{_PLACES} {_PARTS}")
+
+
+def _stem(heading: str) -> str:
+    return _SUFFIX.sub("", key_of(heading.rstrip(".").rpartition(".")[2]))
+
+
+def _has_names(layout: Layout, at: int, cells: Sequence[str]) -> bool:
+    values, heading = values_in(cells), layout.names[at]
+    if not values or [field.at for field in layout.fields] == [at]:
+        return False
+    if layout.columns[at].text or not quantities(values)[0]:
+        return True
+    if any(re.search(r"[.,]0*[1-9]", cell) for cell in values):
+        return False
+    return is_one_of(_stem(heading), _NUMBERED) or bool(_SUFFIX.search(key_of(heading)))

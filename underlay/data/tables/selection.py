@@ -1,0 +1,71 @@
+"""Gives a job the layouts of its files. Whoever reads readings starts here.
+
+`series` finds what the tables mean, without knowing the job. It may leave questions open, such as whether a
+column names devices. A job stops at those that affect its result, and selects from the rest with `views`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from underlay.data.tables import compatibility
+from underlay.data.tables.ambiguity import Ambiguous, Question
+from underlay.data.tables.event_logs import EVENT_KIND
+from underlay.data.tables.file_rules import apart
+from underlay.data.tables.headings import listed
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.options import MissedKeys, TableOptions
+from underlay.data.tables.series import in_one_unit, meanings_of
+from underlay.data.tables.time_columns import NoTimeColumn
+from underlay.data.tables.untimed import untimed_layout
+from underlay.data.tables.views import Wanted, with_spellings
+from underlay.errors import InputError
+
+_EVERYTHING = Wanted()
+
+
+def layouts_for(
+    paths: Sequence[Path],
+    options: TableOptions,
+    kind: str = "",
+    missed: MissedKeys = "add-or-stop",
+    wanted: Wanted = _EVERYTHING,
+) -> list[Layout]:
+    """The layouts of a job's tables, ready for `view`. It selects `kind`, if given. Raises InputError."""
+    layouts = []
+    for path, meaning in zip(paths, _meanings(paths, options, needs_time=wanted.time), strict=True):
+        layout = compatibility.with_released_kinds(meaning, options, kind, wanted)
+        layout = compatibility.with_released_devices(path, layout, missed, wanted)
+        for question in layout.questions:
+            if _affects(question, missed, wanted):
+                raise Ambiguous(question.problem, question.choices, file=path)
+        if layout.kind_name == EVENT_KIND and kind not in ("", EVENT_KIND) and not options.kind:
+            hint = "use --columns value=NAME, or count the rows with the job `count`"
+            raise InputError(f"found no column of numbers among {listed(layout.names)}", file=path, hint=hint)
+        layouts.append(with_spellings(replace(layout, questions=()), wanted))
+    return in_one_unit(paths, apart(paths, layouts, options, missed), options)
+
+
+def recorded_layout(path: Path, options: TableOptions, kind: str) -> Layout:
+    """The layout of a file that sensors replay under their own names. Raises InputError."""
+    return layouts_for([path], options, kind, wanted=Wanted(attributes=("kind", "value")))[0]
+
+
+def _meanings(paths: Sequence[Path], options: TableOptions, *, needs_time: bool) -> list[Layout]:
+    try:
+        return meanings_of(paths, options)
+    except NoTimeColumn:
+        if needs_time:
+            raise
+    if len(paths) == 1:
+        return [untimed_layout(paths[0], options)]
+    return [_meanings([path], options, needs_time=False)[0] for path in paths]
+
+
+def _affects(question: Question, missed: MissedKeys, wanted: Wanted) -> bool:
+    if question.about == "value":
+        return "value" in wanted.attributes
+    return missed == "add-or-stop" or (missed == "add" and bool(question.likely))

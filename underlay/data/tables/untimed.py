@@ -1,0 +1,49 @@
+"""Gives a table without times its layout. Its rows are events, for jobs that do not use the time."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from underlay.data.tables.blocks import blocks
+from underlay.data.tables.cells import QUANTITY, decimal_sign
+from underlay.data.tables.headers import below_units, first_rows
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.notations import shown_decimal
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.rows import aligned_cells
+from underlay.data.tables.sniffing import blaming, outline, with_roles
+from underlay.data.tables.times import is_date
+
+
+def untimed_layout(path: Path, options: TableOptions) -> Layout:
+    """The layout of a file that has no column of times. Raises InputError."""
+    with blaming(path):
+        layout = below_units(path, untimed_outline(path, options))
+        rows = first_rows(path, layout)
+        layout = with_roles(path, layout, rows, replace(options, shape="events"), (), timed=False)
+        decimal, number = shown_decimal(path, layout, rows)
+        decimal = options.decimal or decimal or decimal_sign([number], layout.separator)
+        return replace(layout, decimal=decimal, missing=tuple(map(str, options.missing)))
+
+
+def untimed_outline(path: Path, options: TableOptions) -> Layout:
+    """Without times, any row of words looks like a header. So the first row of full width is taken."""
+    if options.header_line:
+        return outline(path, options)
+    numbered = outline(path, replace(options, columns="t_event=1", header_line=0))
+    if numbered.container not in ("text", "workbook") or options.header_line == 0:
+        return numbered
+    if numbered.separator == " " and not options.separator and ".csv" in path.suffixes:
+        return untimed_outline(path, replace(options, separator=","))  # one column, such as of species
+    width = len(numbered.names)
+    for line, cells in aligned_cells(next(blocks(path, numbered)), numbered):
+        filled = list(filter(str.strip, cells))
+        is_full = 2 * len(filled) > width or (filled and len(cells) == width == 2)
+        if is_full and not filled[0].startswith("# "):
+            is_data = any(map(is_date, filled)) or all(map(QUANTITY.fullmatch, filled))
+            if is_data:
+                return replace(numbered, first_line=line)
+            return outline(path, replace(options, header_line=line))
+    return numbered
