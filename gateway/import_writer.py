@@ -1,18 +1,25 @@
 """Writes imported readings straight to the storage tier. The file is their spool, and routes do not apply.
 
 A reading takes `Observation.key` if that is free, as a live one does, so the two recognise each other.
-Otherwise it takes its own key. A batch of one device is one MSETNX. If a key is taken, the batch reads what
-is stored, leaves out what it finds, and tries again. Nothing is overwritten, so imports may run concurrently.
+Otherwise it takes its own key. A batch of one device reads what is stored, and then writes the rest and its
+claims (`gateway.claims`) with one MSETNX. If a key was taken meanwhile, it starts over. No reading is
+overwritten, so imports may run concurrently.
 """
 
 from __future__ import annotations
 
 from collections import Counter, deque
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import Any
 
 import msgspec
 
-from gateway.imported import Import, ImportCounts, Imported, content_of, says_the_same
+from gateway import claims
+from gateway.catalogue import read_status
+from gateway.identity import is_imported_as, own_keys
+from gateway.imported import Import, ImportCounts, Imported
+from gateway.imported_tables import REMAINDER_KIND
 from gateway.large_observations import (
     Call,
     Manifest,
@@ -27,6 +34,7 @@ from gateway.retention.pages import Row
 from gateway.retention.recording import Recorder
 from gateway.retention.sweeper import Sweeper
 from gateway.store_reader import DEADLINE_S, problem_of
+from gateway.store_script import Script, call_script, is_vacant, read_existing
 from kv.client import Client, Reply
 from kv.limits import INLINE_BYTES_MAX
 from kv.operations import Command
@@ -45,12 +53,28 @@ class _Item(msgspec.Struct, frozen=True, gc=False):
     """The encoded observation, or its manifest."""
 
 
-_Done = Callable[[Context, dict[bytes, _Item]], None]
-"""Takes the new readings by their keys."""
+@dataclass
+class _Plan:
+    """What a batch has to write, as of `revision`."""
+
+    revision: int
+    new: dict[bytes, _Item] = field(default_factory=dict)
+    known: dict[bytes, bytes] = field(default_factory=dict)
+    """The keys and values of the readings that are stored already."""
+    lacks_chunks: bool = False
+    unmarked: list[claims.Claim] = field(default_factory=list)
+    """An import outside the catalogue makes its readings permanent, as a live sender does."""
+
+
+_Done = Callable[[Context, _Plan | None], None]
+"""Takes None if the import is unknown or was undone."""
 
 
 class ImportWriter:
-    """Stores or measures the readings of one request, and answers it once."""
+    """Stores or measures the readings of one request, and answers it once.
+
+    The answer has no body if the import is unknown or was undone.
+    """
 
     def __init__(
         self, client: Client[Context], registry: Registry, sweeper: Sweeper, sender: Address, request: Import
@@ -64,38 +88,49 @@ class ImportWriter:
         self._running = self._new = 0
         self._new_bytes = Counter[str]()
         self._problem = ""
+        self._stopped = False
 
     def run(self, ctx: Context) -> None:
         """Start further batches, or answer if none is left."""
-        while self._waiting and self._running < LANES and not self._problem:
+        while self._waiting and self._running < LANES and not self._stopped:
             self._running += 1
-            items, recorder = self._waiting.popleft(), self._sweeper.recorder
+            items, import_id = self._waiting.popleft(), self._request.import_id
             if self._request.measure:
-                _Batch(self._call, recorder, items, self._on_measured).measure(ctx)
+                call_script(ctx, self._call, _planned(items), self._on_measured)
             else:
-                _Batch(self._call, recorder, items, self._on_stored).store(ctx)
+                _Batch(self._call, self._sweeper.recorder, import_id, items, self._on_stored).store(ctx)
         if not self._running:
-            counts = ImportCounts(self._new, len(self._request.readings) - self._new)
-            body = dict(self._new_bytes) if self._request.measure else counts
-            ctx.send(self._sender, Answer(self._request.token, body, self._problem))
+            ctx.send(self._sender, Answer(self._request.token, self._outcome(), self._problem))
+
+    def _outcome(self) -> ImportCounts | dict[str, int] | None:
+        if self._stopped:
+            return None
+        if self._request.measure:
+            return dict(self._new_bytes)
+        return ImportCounts(self._new, sum(map(_is_reading, self._request.readings)) - self._new)
 
     def _call(self, ctx: Context, command: Command, then: Then) -> None:
         def answered(ctx: Context, reply: Reply) -> None:
             if reply.outcome is None or reply.outcome.failure:
                 self._problem = problem_of(reply)
-                self._on_stored(ctx, {})
+                self._on_stored(ctx, None)
             else:
                 then(ctx, reply.outcome.value)
 
         self._client.call(ctx, command, answered, try_s=TRY_S, deadline_s=DEADLINE_S)
 
-    def _on_measured(self, ctx: Context, new: dict[bytes, _Item]) -> None:
-        for key, item in new.items():
+    def _on_measured(self, ctx: Context, plan: _Plan) -> None:
+        for key, item in plan.new.items():
             self._new_bytes[item.reading.observation.kind] += Row.of(key, item.value, stored_s=0).size_bytes
         self._running -= 1
         self.run(ctx)
 
-    def _on_stored(self, ctx: Context, new: dict[bytes, _Item]) -> None:
+    def _on_stored(self, ctx: Context, plan: _Plan | None) -> None:
+        new = {}
+        if plan is None:
+            self._stopped = True
+        else:
+            new = {key: item for key, item in plan.new.items() if _is_reading(item.reading)}
         self._sweeper.on_stored(ctx)
         newest = {new[key].reading.observation.kind: key for key in sorted(new)}
         for key in newest.values():
@@ -109,85 +144,133 @@ class ImportWriter:
 class _Batch:
     """Stores readings of one device."""
 
-    def __init__(self, call: Call, recorder: Recorder, items: list[_Item], done: _Done) -> None:
+    def __init__(
+        self, call: Call, recorder: Recorder, import_id: str, items: list[_Item], done: _Done
+    ) -> None:
         self._recorder = recorder
         self._call = call
+        self._import_id = import_id
         self._items = items
         self._done = done
-        self._taken: dict[bytes, bytes] = {}
-        """The values that were found in the store, by key."""
-
-    def measure(self, ctx: Context) -> None:
-        """Report what `store` would write."""
-        self._look_up(ctx, lambda ctx: self._done(ctx, self._placed()))
+        self._manifest = Manifest.parse(items[0].value)
 
     def store(self, ctx: Context) -> None:
-        first = self._items[0]
-        manifest = Manifest.parse(first.value)
-        if manifest is None:
-            self._write(ctx)
-            return
+        call_script(ctx, self._call, self._look_up(), self._write)
+
+    def _look_up(self) -> Script[_Plan | None]:
+        plan = yield from _planned(self._items)
+        if self._import_id:
+            # This is read after the plan's revision, so an undo that it misses will fail the write.
+            status = yield from read_status(self._import_id)
+            if status is None or not status.accepts_readings:
+                return None
+        else:
+            new_values = {key: item.value for key, item in plan.new.items()}
+            plan.unmarked = yield from claims.without_marks((plan.known | new_values).items())
+        if self._manifest:
+            chunk_keys = self._manifest.chunk_keys()
+            plan.lacks_chunks = (yield (b"EXISTS", *chunk_keys), "") < len(chunk_keys)
+        return plan
+
+    def _write(self, ctx: Context, plan: _Plan | None) -> None:
+        if plan is None:
+            self._done(ctx, None)
+        elif self._manifest and plan.lacks_chunks:
+            self._write_chunks(ctx, plan, self._manifest)
+        else:
+            values = {key: item.value for key, item in plan.new.items()}
+            own_claims = []
+            if self._import_id:
+                marks = dict.fromkeys(plan.known, claims.UNMARKED)
+                marks |= {key: claims.mark_of(value) for key, value in values.items()}
+                own_claims = claims.new_claims(self._import_id, marks, ctx.rng)
+            commands = [claim.write_command() for claim in plan.unmarked]
+            if values or own_claims:
+                commands.append(self._recorder.insertion(ctx, values, own_claims))
+            self._commit(ctx, plan, commands, lambda ctx: self._done(ctx, plan))
+
+    def _write_chunks(self, ctx: Context, plan: _Plan, manifest: Manifest) -> None:
+        payload = self._items[0].reading.observation.payload
+
+        def claimed(ctx: Context) -> None:
+            self._recorder.announce_chunks(ctx, self._call, manifest, announced)
 
         def announced(ctx: Context) -> None:
-            write_chunks(
-                ctx, self._call, manifest.chunk_keys(), first.reading.observation.payload, 0, self._write
-            )
+            write_chunks(ctx, self._call, manifest.chunk_keys(), payload, 0, self.store)
 
-        self._recorder.announce_chunks(ctx, self._call, manifest, announced)
+        if self._import_id:
+            claim = claims.upload_claim(self._import_id, manifest, ctx.rng)
+            self._commit(ctx, plan, [claim.write_command()], claimed)
+        else:
+            claimed(ctx)
 
-    def _write(self, ctx: Context) -> None:
-        placed = self._placed()
+    def _commit(
+        self, ctx: Context, plan: _Plan, commands: list[Command], then: Callable[[Context], None]
+    ) -> None:
+        """Execute the commands, or start over if the plan is out of date."""
 
-        def on_written(ctx: Context, written: object) -> None:
-            if written:
-                self._done(ctx, placed)
+        def on_outcomes(ctx: Context, outcomes: Any) -> None:
+            if outcomes and all(written for written, _ in outcomes):
+                then(ctx)
             else:
-                self._look_up(ctx, self._write)
+                self.store(ctx)
 
-        if placed:
-            values = {key: item.value for key, item in placed.items()}
-            self._call(ctx, self._recorder.insertion(ctx, values), on_written)
-        else:
-            self._done(ctx, placed)
-
-    def _placed(self) -> dict[bytes, _Item]:
-        """Choose a key for each reading that is not known to be stored."""
-        placed: dict[bytes, _Item] = {}
-        for item in self._items:
-            occupant = placed[item.key].value if item.key in placed else self._taken.get(item.key)
-            if occupant is None and not item.reading.copy and not self._has_alternate(item):
-                placed[item.key] = item
-            elif not _is_same(item, occupant) and not self._has_alternate(item):
-                placed[item.reading.own_key()] = item
-        return placed
-
-    def _has_alternate(self, item: _Item) -> bool:
-        """Whether an import or a live sender has stored the reading beside its usual key."""
-        return bool(self._taken) and (
-            item.reading.own_key() in self._taken
-            or _is_same(item, self._taken.get(item.reading.observation.alternate_key()))
+        watched = [claim.key for claim in plan.unmarked]
+        if self._manifest:  # retention may delete its chunks
+            watched.append(self._manifest.chunk_keys()[0])
+        device = self._items[0].reading.observation.id.device
+        write = claims.fenced_write(
+            device, plan.revision, commands, watched, stops_undo=bool(plan.known or watched)
         )
+        self._call(ctx, write, on_outcomes)
 
-    def _look_up(self, ctx: Context, then: Callable[[Context], None]) -> None:
-        """Read all keys at which the readings may be stored."""
-        self._read(ctx, [item.key for item in self._items], lambda ctx: self._read_alternates(ctx, then))
 
-    def _read_alternates(self, ctx: Context, then: Callable[[Context], None]) -> None:
-        self._items = [item for item in self._items if not _is_same(item, self._taken.get(item.key))]
-        keys = [item.reading.own_key() for item in self._items]
-        keys += [item.reading.observation.alternate_key() for item in self._items]
-        self._read(ctx, keys, then)
+def _planned(items: list[_Item]) -> Script[_Plan]:
+    """Find the readings that are stored, and choose keys for the others.
 
-    def _read(self, ctx: Context, keys: list[bytes], then: Callable[[Context], None]) -> None:
-        def on_values(ctx: Context, values: object) -> None:
-            assert isinstance(values, list | tuple)
-            self._taken |= {key: value for key, value in zip(keys, values, strict=True) if value is not None}
-            then(ctx)
+    A free usual key does not show that a reading is new. It may be stored beside one that was since removed.
+    """
+    plan = _Plan(revision=(yield (b"BH.REVISION", items[0].key), ""))
+    usual_keys = [item.key for item in items]
+    stored: dict[bytes, bytes] = {}
+    if not (yield from is_vacant(usual_keys)):
+        stored = yield from read_existing(usual_keys)
+        items = yield from _without_known(items, stored, plan.known)
+    for item in items:
+        occupant = plan.new[item.key].value if item.key in plan.new else stored.get(item.key)
+        if occupant is None and not item.reading.copy:
+            plan.new[item.key] = item
+        elif not _is_same(item, occupant):
+            plan.new[own_keys(item.reading.observation, item.reading.copy)[0]] = item
+    return plan
 
-        if keys:
-            self._call(ctx, (b"MGET", *keys), on_values)
+
+def _without_known(
+    items: list[_Item], usual: dict[bytes, bytes], known: dict[bytes, bytes]
+) -> Script[list[_Item]]:
+    """Return the items that are not stored, given what their `usual` keys hold. Add the others to `known`."""
+    elsewhere = []
+    for item in items:
+        if _is_same(item, usual.get(item.key)):
+            known[item.key] = usual[item.key]
         else:
-            then(ctx)
+            observation = item.reading.observation
+            elsewhere.append((item, own_keys(observation, item.reading.copy), observation.alternate_key()))
+    beside = yield from read_existing([key for _, own, live in elsewhere for key in (*own, live)])
+    missing = []
+    for item, own, live in elsewhere:
+        keys = [key for key in own if key in beside]
+        if _is_same(item, beside.get(live)):
+            keys.append(live)
+        if keys:
+            known[keys[0]] = beside[keys[0]]
+        else:
+            missing.append(item)
+    return missing
+
+
+def _is_reading(reading: Imported) -> bool:
+    return reading.observation.kind != REMAINDER_KIND
 
 
 def _is_same(item: _Item, value: bytes | None) -> bool:
@@ -200,7 +283,7 @@ def _is_same(item: _Item, value: bytes | None) -> bool:
     if manifest := Manifest.parse(value):
         return (manifest.fingerprint, manifest.observation.t_event) == (own.fingerprint(), own.t_event)
     stored = stored_observation(value)
-    return stored is not None and (content_of(stored) == content_of(own) or says_the_same(stored, own))
+    return stored is not None and is_imported_as(own, stored)
 
 
 def _batches(readings: Sequence[Imported]) -> Iterator[list[_Item]]:

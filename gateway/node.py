@@ -19,6 +19,8 @@ from edge.sink import BrokerState, Busy, Kept, Unreadable
 from gateway.admission import Admitter
 from gateway.audit import AUDIT, Audit
 from gateway.backoff import Backoff
+from gateway.catalogue import CatalogueRequest
+from gateway.catalogue_requests import answer_catalogue_request
 from gateway.dead_letters import DeadLetterRouter
 from gateway.delivery.confirmation import CHECK, Admission, Confirmations, Ingest, Respond
 from gateway.delivery.destinations.dispatch import LANES, Destinations, bounds_of, paced
@@ -92,6 +94,8 @@ class GatewayConfig(msgspec.Struct, frozen=True):
     """How long a quiet store may go unobserved. An idle retention waits at least this long between sweeps."""
     keep_dead_letters: bool = False
     """For real senders: store dead letters whole, never drop a flood's surplus, and log what is refused."""
+    takes_imports: bool = False
+    """Whether imports can be made and undone. Live readings are then protected from an undo."""
 
 
 class _Safe(Message, frozen=True, array_like=True, tag=900):
@@ -133,7 +137,9 @@ class Gateway(Node):
             self._config.retention, dead_letter_bytes_min=LETTERS_MIN * self._config.limits.message_bytes_max
         )
         self._sweeper = Sweeper(retention, self._client, self._read_clocks, self._log, self._config.slack_s)
-        self._tier = StoreDestination(self._client, self._sweeper.recorder, self._on_stored)
+        self._tier = StoreDestination(
+            self._client, self._sweeper.recorder, self._on_stored, takes_imports=self._config.takes_imports
+        )
         self._writers = {STORE: self._writer(STORE, STORE, self._tier.write, stored, writes_max)}
         for name, destination in self._config.routing.destination.items():
             write = self._destinations.write_to(name, destination, partial(self._on_failed, name))
@@ -145,7 +151,9 @@ class Gateway(Node):
         self._paces = {writer.pace: writer for writer in self._writers.values()}
         self._registry = Registry()
         follow = self._config.follow_store or self._config.retention.enabled
-        self._recovery = Recovery(self._client, self._registry, stored, follow=follow)
+        self._recovery = Recovery(
+            self._client, self._registry, stored, follow=follow, takes_imports=self._config.takes_imports
+        )
         self._monitor = StoreMonitor(self._client, always=self._config.acknowledge_stored)
         self._confirmations = Confirmations(
             stored, SharedDates(self._client, self._pump), self._monitor.outage, self._config.peers
@@ -230,6 +238,8 @@ class Gateway(Node):
                 self._sweeper.on_ask_budgets(ctx, sender, token)
             case Import():
                 ImportWriter(self._client, self._registry, self._sweeper, sender, message).run(ctx)
+            case CatalogueRequest():
+                answer_catalogue_request(ctx, self._client, self._recovery, sender, message)
             case Ask():
                 self._queries.ask(ctx, sender, message)
             case Inquire():

@@ -12,12 +12,13 @@ and do not take a key in that range for a new one.
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Callable, Container
 from dataclasses import dataclass, field
 
 import msgspec
 
 from edge.observation import Observation
+from gateway.identity import says_the_same
 from gateway.large_observations import Manifest, stored_observation
 from gateway.registry import LatestEntry, Registry
 from gateway.series_ends import END_MS, OBSERVATION_KEY, Ends, Series, next_keys, time_ms
@@ -56,34 +57,52 @@ class _Round:
     deleted: list[LatestEntry] = field(default_factory=list)
     changed: list[tuple[bytes, Ends, Ends]] = field(default_factory=list)
     """The prefixes of series, with their old and new ends."""
+    waiting: list[Callable[[Context], None]] = field(default_factory=list)
 
 
 class Recovery:
     """Searches the tier once in the life of a gateway's disk, or again and again if `follow`.
 
-    `spooled` has the keys that are still on their way to the tier.
+    `spooled` has the keys that are still on their way to the tier. If the tier `takes_imports`, an undo and a
+    corrected import can change the value at a key, and leave the number of keys as it was.
     """
 
     def __init__(
-        self, client: Client[Context], registry: Registry, spooled: Container[bytes], *, follow: bool = False
+        self,
+        client: Client[Context],
+        registry: Registry,
+        spooled: Container[bytes],
+        *,
+        follow: bool = False,
+        takes_imports: bool = False,
     ) -> None:
+        self._takes_imports = takes_imports
         self._client = client
         self._registry = registry
         self._spooled = spooled
         self._follow = follow
         self._clock = GatewayClock()
-        self._counts: dict[int, int] = {}
-        """The number of keys in each slot at its last visit."""
+        self._counts: dict[int, tuple[int, int]] = {}
+        """Each slot's number of keys and last deletion, at its last visit."""
         self._ends = BoundedMap[bytes, Ends](SERIES_MAX)
         """By the series' prefix."""
         self._rounds = 0
         self._round = _Round(started_s=0.0, future_ms=END_MS)
         self._complete_s: float | None = None
         """When the last complete round began. Keys that it did not see are newer."""
+        self._running = False
+        self._waiting: list[Callable[[Context], None]] = []
+        """For the next round."""
+
+    def refresh(self, ctx: Context, then: Callable[[Context], None]) -> None:
+        """Call `then` after a round that begins no earlier than now."""
+        self._waiting.append(then)
+        if not self._running:
+            ctx.set_timer(RECOVER, 0.0)
 
     def run(self, ctx: Context) -> None:
         """Call at the start, and when the timer `RECOVER` fires."""
-        if not self._follow and ctx.store.get(_COMPLETE) is not None:
+        if not self._follow and not self._waiting and ctx.store.get(_COMPLETE) is not None:
             return
         self._registry.update_clock(ctx.now, ctx.unix_now)
         expected_s = self._clock.unix_s(ctx.now)
@@ -97,7 +116,8 @@ class Recovery:
         if self._rounds % FULL_ROUNDS == 0:
             self._counts.clear()
         future_ms = int(min(future_begins_s(ctx.unix_now) * 1000, END_MS))
-        self._round = _Round(started_s=ctx.now, future_ms=future_ms)
+        self._round = _Round(started_s=ctx.now, future_ms=future_ms, waiting=self._waiting)
+        self._running, self._waiting = True, []
         run_script(ctx, self._client, self._search(), self._on_searched)
 
     def _start_over(self, ctx: Context) -> None:
@@ -110,7 +130,12 @@ class Recovery:
 
     def _on_searched(self, ctx: Context, complete: bool | None) -> None:
         self._apply_findings(ctx)
-        if not complete:
+        self._running = False
+        for then in self._round.waiting:
+            then(ctx)
+        if self._waiting:
+            ctx.set_timer(RECOVER, 0.0)
+        elif not complete:
             ctx.set_timer(RECOVER, RETRY_S)
         elif self._follow:
             self._complete_s = self._round.started_s
@@ -140,21 +165,29 @@ class Recovery:
         entries = self._stored_entries()
         served = 0
         for group in list(self._client.directory.groups):
+            deletions = yield from self._last_deletions(group)
             for first in range(0, SLOTS, _WINDOW_SLOTS):
                 command = b"BH.SLOTS", b"%d" % first, b"%d" % (first + _WINDOW_SLOTS - 1)
                 _, ends, slots, counts = yield command, group
                 served += sum(ends[1::2]) - sum(ends[::2]) + len(ends) // 2
                 for slot, count in zip(slots, counts, strict=True):
                     in_slot = entries.pop(slot, [])
-                    if self._counts.get(slot) != count or not all(entry.verified for entry in in_slot):
+                    version = count, deletions.get(slot, 0)
+                    if self._counts.get(slot) != version or not all(entry.verified for entry in in_slot):
                         yield from self._visit_slot(group, slot, in_slot)
-                        self._counts[slot] = count
+                        self._counts[slot] = version
         for slot, in_slot in entries.items():  # these slots are empty, or moving
             self._counts.pop(slot, None)
-            self._round.deleted += yield from _missing(in_slot)
+            self._round.deleted += yield from self._missing(in_slot)
         if served != SLOTS:
             raise SlotsMissing
         return True
+
+    def _last_deletions(self, group: str) -> Script[dict[int, int]]:
+        if not self._takes_imports:
+            return {}
+        _, slots, _, revisions = yield (b"BH.CHANGES",), group
+        return dict(zip(slots, revisions, strict=True))
 
     def _stored_entries(self) -> dict[int, list[LatestEntry]]:
         """The registry's observations that have reached the tier, by slot."""
@@ -165,7 +198,7 @@ class Recovery:
         return entries
 
     def _visit_slot(self, group: str, slot: int, entries: list[LatestEntry]) -> Script[None]:
-        missing = yield from _missing(entries)
+        missing = yield from self._missing(entries)
         after = b"obs:{"
         while keys := (yield from next_keys(group, slot, b"obs:{", after, 1)):
             after = keys[0]
@@ -202,12 +235,21 @@ class Recovery:
             chunked = manifest.payload_bytes + (3 if manifest.payload_bytes >> 16 else 1) if manifest else 0
             self._round.found.append((observation, key, len(observation.encode()) + chunked))
 
+    def _missing(self, entries: list[LatestEntry]) -> Script[list[LatestEntry]]:
+        """Return the entries that the tier no longer has."""
+        missing = []
+        for entry in entries:
+            if self._takes_imports and entry.latest.payload:
+                stored = stored_observation((yield (b"GET", entry.latest.key), ""))
+                entry.verified = stored is not None and _has_payload(stored, entry.latest.payload)
+            else:
+                entry.verified = bool((yield (b"EXISTS", entry.latest.key), ""))
+            if not entry.verified:
+                missing.append(entry)
+        return missing
 
-def _missing(entries: list[LatestEntry]) -> Script[list[LatestEntry]]:
-    """Return the entries that the tier no longer has."""
-    missing = []
-    for entry in entries:
-        entry.verified = bool((yield (b"EXISTS", entry.latest.key), ""))
-        if not entry.verified:
-            missing.append(entry)
-    return missing
+
+def _has_payload(stored: Observation, payload: bytes) -> bool:
+    return stored.payload == payload or says_the_same(
+        stored, msgspec.structs.replace(stored, payload=payload)
+    )

@@ -21,6 +21,7 @@ from msgspec.structs import replace
 
 from edge.intervals import Intervals
 from edge.observation import Observation, ObservationId
+from gateway.imported_tables import REMAINDER_KIND
 from gateway.messages import DeviceState, Latest
 from gateway.times import (
     SKEW_S_MAX,
@@ -63,12 +64,14 @@ class _Saved(msgspec.Struct, array_like=True):
     """When the device's newest observation of any kind was generated."""
     for_tier: bool | None = None
     """Release 0.3.0 did not save it."""
+    has_sent: bool = True
 
 
 class _DeviceRecord:
     def __init__(self, last_heard: Moment) -> None:
         self.numbers = Intervals()
         self.kept = self.duplicates = self.dead_letters = self.reused_numbers = 0
+        self.has_sent = False
         self.last_heard = last_heard
         self.newest: Moment | None = None
         self.entries: dict[str, LatestEntry] = {}
@@ -110,7 +113,7 @@ class Registry:
             if newest_s > self._clock.gateway_s(now):
                 newest_s = latest.t_kept
             device, arrival = ObservationId.parse(latest.id).device, Moment(now, latest.t_kept)
-            record = self._heard(device, arrival)
+            record = self._heard(device, arrival, has_sent=row.has_sent)
             record.newest = self._later(record.newest, Moment(now, newest_s))
             for_tier = all_for_tier if row.for_tier is None else row.for_tier
             entry = record.entries[latest.kind] = LatestEntry(device, latest, arrival, for_tier)
@@ -154,6 +157,8 @@ class Registry:
 
         If they are in the future, `absent_s` does: a recent monotonic time at which the tier did not have it.
         """
+        if observation.kind == REMAINDER_KIND:
+            return
         self.update_clock(now, unix_now)
         device, latest = observation.id.device, _latest(observation, key, size_bytes)
         future_s = future_begins_s(unix_now)
@@ -179,11 +184,24 @@ class Registry:
             self._save(entry)
 
     def deleted(self, entry: LatestEntry) -> None:
-        """The tier no longer has this observation. Its device stays, so that its silence remains visible."""
-        if self.entry(entry.device, entry.latest.kind) is entry:
-            del self._devices[entry.device].entries[entry.latest.kind]
-            if self._store is not None:
-                self._store.delete(_key(entry))
+        """The tier no longer has this observation.
+
+        A device that has sent to this gateway stays, so that its silence remains visible. One that is only
+        known from the tier, as after an import, is as recent as its remaining observations.
+        """
+        if self.entry(entry.device, entry.latest.kind) is not entry:
+            return
+        record = self._devices[entry.device]
+        del record.entries[entry.latest.kind]
+        if self._store is not None:
+            self._store.delete(_key(entry))
+        if record.has_sent:
+            return
+        if record.entries:
+            arrivals = [other.arrival for other in record.entries.values()]
+            record.last_heard = record.newest = max(arrivals, key=self._clock.date_s)
+        else:
+            del self._devices[entry.device]
 
     def repeated(self, device: str, now: float) -> None:
         """Count a duplicate."""
@@ -222,7 +240,7 @@ class Registry:
         )
 
     def _add_found(self, entry: LatestEntry) -> None:
-        record = self._devices.get(entry.device) or self._heard(entry.device, entry.arrival)
+        record = self._devices.get(entry.device) or self._heard(entry.device, entry.arrival, has_sent=False)
         before = record.entries.get(entry.latest.kind)
         if before and before.latest.key == entry.latest.key and before.latest.t_rank != _UNKNOWN_S:
             # Its arrival is already known, and the estimate would be worse.
@@ -261,10 +279,11 @@ class Registry:
 
     def _save(self, entry: LatestEntry) -> None:
         if self._store is not None:
-            row = _Saved(self._dated(entry), self._newest_s(self._devices[entry.device]), entry.for_tier)
+            record = self._devices[entry.device]
+            row = _Saved(self._dated(entry), self._newest_s(record), entry.for_tier, record.has_sent)
             self._store.put(_key(entry), msgspec.msgpack.encode(row))
 
-    def _heard(self, device: str, moment: Moment) -> _DeviceRecord:
+    def _heard(self, device: str, moment: Moment, *, has_sent: bool = True) -> _DeviceRecord:
         record = self._devices.get(device)
         if record is None:
             if len(self._devices) >= DEVICES_MAX:
@@ -275,6 +294,7 @@ class Registry:
             record = self._devices[device] = _DeviceRecord(moment)
         self._devices.move_to_end(device)
         record.last_heard = moment
+        record.has_sent |= has_sent
         return record
 
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Generator
 from typing import Any, TypeVar
 
-from gateway.store_reader import DEADLINE_S, problem_of
+from gateway.large_observations import Call
+from gateway.store_reader import DEADLINE_S, PAGE_KEYS, problem_of
 from kv.client import Client, Reply
 from kv.operations import Command
 from underlay.node import Context
@@ -59,3 +60,44 @@ def run_script(
             advance(ctx, reply.outcome.value)
 
     advance(ctx, None)
+
+
+def call_script(ctx: Context, call: Call, script: Script[T], done: Callable[[Context, T], None]) -> None:
+    """Run a script whose commands all have keys. `call` handles a failure, which ends the script."""
+
+    def advance(ctx: Context, value: object) -> None:
+        try:
+            command, _ = script.send(value)
+        except StopIteration as end:
+            done(ctx, end.value)
+        else:
+            call(ctx, command, advance)
+
+    advance(ctx, None)
+
+
+def read_range(start: bytes, end: bytes) -> Script[dict[bytes, bytes]]:
+    """The values from `start` to before `end`, in the slot of `start`."""
+    stored: dict[bytes, bytes] = {}
+    while True:
+        _, keys, values, more = yield (b"BH.RANGE", start, end, b"%d" % PAGE_KEYS), ""
+        stored.update(zip(keys, values, strict=True))
+        if not more:
+            return stored
+        start = keys[-1] + b"\0"
+
+
+def read_existing(keys: list[bytes]) -> Script[dict[bytes, bytes]]:
+    """The values of those keys of one slot that exist."""
+    stored = {}
+    for first in range(0, len(keys), PAGE_KEYS):
+        page = keys[first : first + PAGE_KEYS]
+        values = yield (b"MGET", *page), ""
+        stored |= {key: value for key, value in zip(page, values, strict=True) if value is not None}
+    return stored
+
+
+def is_vacant(keys: list[bytes]) -> Script[bool]:
+    """Whether nothing is stored at or between these keys of one slot, nor at a key that extends one."""
+    _, stored, _, _ = yield (b"BH.RANGE", min(keys), max(keys) + b"\xff", b"1"), ""
+    return not stored

@@ -8,6 +8,7 @@ from typing import Any
 
 from edge.observation import Observation
 from edge.sink import Unreadable
+from gateway.catalogue import Action, CatalogueRequest
 from gateway.delivery.confirmation import WAIT_S_MAX
 from gateway.imported import AskBudgets, Import, Imported
 from gateway.messages import Answer, AnyQuestion, Ask, Decision, Fetch, Judged, Offered, Refused, TimeRange
@@ -77,9 +78,18 @@ class NodeClient(RequestTracker):
         )
         return reply.decisions
 
-    async def store(self, readings: tuple[Imported, ...], *, measure: bool) -> Any:
+    async def store(self, readings: tuple[Imported, ...], *, measure: bool, import_id: str = "") -> Any:
         """Return the answer to an `Import`. Raises NodeError."""
-        answer: Answer = await self._request(lambda number: Import(number, readings, measure), transfers=True)
+        answer: Answer = await self._request(
+            lambda number: Import(number, readings, measure, import_id), transfers=True
+        )
+        return answer.body
+
+    async def catalogue(self, action: Action, import_id: str = "", description: bytes = b"") -> Any:
+        """Return the answer to a `CatalogueRequest`. Raises NodeError."""
+        answer: Answer = await self._request(
+            lambda number: CatalogueRequest(number, action, import_id, description), transfers=True
+        )
         return answer.body
 
     async def budgets(self) -> Any:

@@ -11,6 +11,7 @@ from typing import Any
 import msgspec
 from fastapi import FastAPI
 
+from gateway.catalogue import ImportDescription, ImportEntry, State
 from gateway.formats.decoder import JSON, MSGPACK, SENML_CBOR, SENML_JSON
 from gateway.formats.documents import Document
 from gateway.formats.senml import SenmlRecord
@@ -21,6 +22,7 @@ from gateway.imported import ImportCounts
 from gateway.mapreduce.engine.messages import SplitPlan
 from gateway.messages import DeadLetter, DestinationState, IgnoredTopic, RouteState
 from gateway.retention.limits import Budget
+from gateway.undo import UndoProgress
 from underlay.faults import KINDS
 from underlay.faults.requests import FaultRequest
 
@@ -41,6 +43,8 @@ _BODIES: dict[str, Content] = {
     "POST /topics/{topic}": {**_OBSERVATIONS, JSON: Any, "text/plain": "A value such as 21.5.", **_JPEG},
     "POST /imports": {MSGPACK: "An array of [observation, copy]. `copy` numbers equal readings from 0."},
     "POST /imports/size": {MSGPACK: "The same as for /imports."},
+    "PUT /imports/{id_}": {JSON: ImportDescription},
+    "POST /imports/{id_}/readings": {MSGPACK: "The same as for /imports."},
     "POST /faults": {JSON: FaultRequest},
     "POST /jobs": {JSON: JobRequest},
 }
@@ -49,6 +53,11 @@ _ANSWERS: dict[str, Content] = {
     "POST /topics/{topic}": {JSON: answers.Outcomes},
     "POST /imports": {JSON: ImportCounts},
     "POST /imports/size": {JSON: dict[str, int]},
+    "GET /imports": {JSON: list[ImportEntry]},
+    "PUT /imports/{id_}": {JSON: State},
+    "POST /imports/{id_}/readings": {JSON: ImportCounts},
+    "POST /imports/{id_}/complete": {JSON: State},
+    "DELETE /imports/{id_}": {JSON: UndoProgress},
     "GET /retention": {JSON: list[Budget]},
     "GET /devices": {JSON: list[answers.Device]},
     "GET /devices/{device}": {JSON: answers.Device},

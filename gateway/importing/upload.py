@@ -16,6 +16,7 @@ import msgspec
 
 from edge.observation import Observation
 from gateway.api_client import ApiClient, ApiError
+from gateway.catalogue import ROUTE, ImportEntry
 from gateway.formats.decoder import MSGPACK
 from gateway.imported import READINGS_MAX, ImportCounts
 from gateway.importing.results import ImportFailed, OnProgress, Progress
@@ -49,6 +50,16 @@ def check_access(client: ApiClient) -> None:
     except ApiError as error:
         hint = "" if error.status else "; `birdhouse serve` starts one"
         raise ImportFailed(f"{error}{hint}") from error
+
+
+def fetch_catalogue(client: ApiClient) -> list[ImportEntry]:
+    """The store's imports, oldest first. Raises ApiError."""
+    try:
+        return msgspec.json.decode(client.request("GET", ROUTE), type=list[ImportEntry])
+    except ApiError as error:
+        if error.status == HTTPStatus.METHOD_NOT_ALLOWED:  # a gateway of an earlier release
+            return []
+        raise
 
 
 def fetch_budgets(client: ApiClient) -> list[Budget]:

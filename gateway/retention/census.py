@@ -11,12 +11,14 @@ under `obs:{`, is noted in the slot and expected from then on. Otherwise it coul
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from itertools import groupby
+from itertools import accumulate, groupby
 from typing import NamedTuple
 
+from gateway.claims import ClaimKey
 from gateway.retention.clocks import cutoff_s
 from gateway.retention.pages import (
     CHUNKS,
@@ -31,7 +33,7 @@ from gateway.retention.pages import (
     series_of,
 )
 from gateway.retention.rebuilding import Rebuilder
-from gateway.retention.slot_access import Conflict, Listing, SlotAccess, Sweep, pages_among
+from gateway.retention.slot_access import Conflict, Listing, SlotAccess, Sweep, chunk_owners, pages_among
 from gateway.retention.spans import Span, spans_of
 from gateway.store_script import Script, SlotsMissing
 from kv.client.directory import Directory
@@ -178,6 +180,7 @@ def _visit(slot: SlotAccess, state: _SlotState) -> Script[None]:
         yield from _rebuild(slot, state)
         return
     pages = pages_among(listing.sizes)
+    yield from _delete_empty_claims(slot, listing, pages)
     explained = len(listing.sizes) + sum(page.rows + page.chunks for page in pages)
     unexplained = listing.slot_keys - explained - (yield from _unfinished_chunks(slot, listing))
     notes = [key for key in listing.sizes if key.startswith(_UNEXPLAINED)]
@@ -207,6 +210,20 @@ def _has_own_keys(slot: SlotAccess) -> Script[bool]:
     return False
 
 
+def _delete_empty_claims(slot: SlotAccess, listing: Listing, pages: list[Page]) -> Script[None]:
+    """Delete the imports' claims whose readings are all gone. The pages show which are worth a look."""
+    firsts = [page.first for page in pages]
+    reached = list(accumulate((page.last for page in pages), max, initial=b""))
+    for key in listing.sizes:
+        claim = ClaimKey.parse(key)
+        if claim is None:
+            continue
+        start, end = claim.bounds()
+        overlaps_page = reached[bisect_left(firsts, end)] >= start
+        if not overlaps_page and not (yield from slot.list_keys(start, end, limit=1)).sizes:
+            yield (b"DEL", key), ""
+
+
 def _unfinished_chunks(slot: SlotAccess, listing: Listing) -> Script[int]:
     """Count the announced chunks that had no manifest yet, and remove the announcements that are over."""
     count = 0
@@ -214,7 +231,7 @@ def _unfinished_chunks(slot: SlotAccess, listing: Listing) -> Script[int]:
         if not key.startswith(PREFIX + CHUNKS):
             continue
         for row in decode_rows((yield (b"BH.GETAT", key, b"%d" % listing.revision), "")):
-            if (yield from slot.chunk_owners(row, listing.revision)):
+            if (yield from chunk_owners(row, listing.revision)):
                 yield (b"DEL", key), ""
                 continue
             chunks = yield from slot.list_keys(

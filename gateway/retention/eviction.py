@@ -16,6 +16,7 @@ from gateway.retention import clocks
 from gateway.retention.census import Series
 from gateway.retention.limits import Retention
 from gateway.retention.pages import Row
+from gateway.retention.slot_access import chunk_owners
 from gateway.retention.spans import Span
 from gateway.store_script import Script
 
@@ -117,7 +118,7 @@ def _delete(series: Series, span: Span, is_chosen: Callable[[Row], bool]) -> Scr
         for row in filter(is_chosen, rows):
             batch[row.key] = row
             keys.append(row.key)
-            if row.chunks and (yield from slot.chunk_owners(row, revision)) <= batch.keys():
+            if row.chunks and (yield from chunk_owners(row, revision)) <= batch.keys():
                 keys += row.chunk_keys()
             if len(keys) >= DELETED_KEYS:
                 break

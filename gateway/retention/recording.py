@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from itertools import chain
 from math import ceil
 
+from gateway.claims import Claim
 from gateway.large_observations import Call, Manifest
 from gateway.retention.pages import PREFIX, Row, encode_pages, encode_rows
 from kv.operations import Command
@@ -18,11 +19,13 @@ class Recorder:
     def __init__(self, *, enabled: bool) -> None:
         self._enabled = enabled
 
-    def insertion(self, ctx: Context, values: Mapping[bytes, bytes]) -> Command:
+    def insertion(self, ctx: Context, values: Mapping[bytes, bytes], claims: Sequence[Claim] = ()) -> Command:
         """The command that stores one device's observations or manifests if all their keys are free."""
         if self._enabled:
             rows = [Row.of(key, value, ceil(ctx.unix_now)) for key, value in values.items()]
             values = {**values, **encode_pages(rows, ctx.rng)}
+        if claims:
+            values = {**values, **{claim.key: claim.encode() for claim in claims}}
         arguments = chain.from_iterable(values.items())
         if len(values) == 1:  # SET keeps a large value out of the log
             return b"SET", *arguments, b"NX"

@@ -119,22 +119,10 @@ class SlotAccess:
                         rows[row.key] = row
         return [rows[key] for key in sorted(rows)]
 
-    def chunk_owners(self, row: Row, revision: int) -> Script[set[bytes]]:
-        """The keys whose manifests use the row's chunks. Equal rows of an imported file share theirs."""
-        start, owners, more = _usual_key(row), set(), True
-        end = end_of(start + b":")
-        while more:
-            _, keys, values, more = yield (b"BH.RANGE", start, end, b"%d" % _READ_KEYS, b"%d" % revision), ""
-            for key, value in zip(keys, values, strict=True):
-                if Row.of(key, value, stored_s=0).chunk_prefix == row.chunk_prefix:
-                    owners.add(key)
-                start = key + b"\0"
-        return owners
-
     def delete_unused_chunks(self, row: Row) -> Script[None]:
         """Delete the chunks of an observation whose manifest is gone, or was never written."""
         revision: int = yield (b"BH.REVISION", row.key), ""
-        if (yield from self.chunk_owners(row, revision)):
+        if (yield from chunk_owners(row, revision)):
             return
         announcement = PREFIX + row.chunk_prefix
         deletion = b"DEL", announcement, *row.chunk_keys()
@@ -186,6 +174,19 @@ class SlotAccess:
         if outcomes is None:
             raise Conflict(self.number)
         return True
+
+
+def chunk_owners(row: Row, revision: int) -> Script[set[bytes]]:
+    """The keys whose manifests use the row's chunks. Equal rows of an imported file share theirs."""
+    start, owners, more = _usual_key(row), set(), True
+    end = end_of(start + b":")
+    while more:
+        _, keys, values, more = yield (b"BH.RANGE", start, end, b"%d" % _READ_KEYS, b"%d" % revision), ""
+        for key, value in zip(keys, values, strict=True):
+            if Row.of(key, value, stored_s=0).chunk_prefix == row.chunk_prefix:
+                owners.add(key)
+            start = key + b"\0"
+    return owners
 
 
 def pages_among(keys: Iterable[bytes]) -> list[Page]:

@@ -105,6 +105,7 @@ def _gateway(
         durable_registry=True,
         acknowledge_stored=True,
         follow_store=True,
+        takes_imports=True,
         keep_dead_letters=True,
     )
     node = NodePlan(NODE, partial(Gateway, _connect(cluster), config), 0)

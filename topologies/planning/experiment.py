@@ -44,6 +44,7 @@ from topologies.planning.gateways import forwards_to, gateways_of, retention_of
 from topologies.planning.idle import IdleScale, idle_scale_of
 from topologies.planning.replays import Replay, load_replay
 from topologies.planning.roaming import cells_of
+from topologies.planning.sensor_units import with_common_units
 from topologies.planning.sensors import sensors_of
 from topologies.planning.sleep import sleep_configs
 from topologies.planning.storage_timing import StorageTiming
@@ -256,6 +257,7 @@ def build_experiment(
     replays = {
         n: load_replay(each, f"sensor[{n}]", folder) for n, each in enumerate(spec.sensor) if each.file
     }
+    replays = with_common_units(spec.sensor, replays)
     experiment = Experiment(spec, name, architecture, options, topology, faults, jobs)
     experiment = replace(experiment, replays=replays, protocol=protocol, folder=folder.absolute())
     _validate(experiment)
@@ -439,6 +441,7 @@ def _gateway_config(experiment: Experiment, device: str) -> GatewayConfig:
         slack_s=experiment.timing.slack_s,
         keep_dead_letters=experiment.unending,
         durable_registry=experiment.unending,
+        takes_imports=experiment.unending,
     )
     if device not in sinks:
         return config

@@ -4,6 +4,10 @@ A batch of one device is one MSETNX, since all its keys are in one slot. If a ke
 written one by one: the same reading there is a retry or an import; another sends the new observation to its
 alternate key. A write with an unknown outcome can therefore be repeated; `kv.client` decides when and where.
 A large observation is a batch of its own; see `gateway.large_observations`.
+
+Where imports are possible, undoing one must not remove what also came live; see `gateway.claims`. That costs
+a new reading nothing if it is dated now. One with another date costs its batch a few reads, because it may
+have been imported and deleted before.
 """
 
 from __future__ import annotations
@@ -14,10 +18,11 @@ from typing import Any
 
 import msgspec
 
-from edge.observation import Observation, ObservationId, alternate_key
+from edge.observation import DEAD_LETTERS, Observation, ObservationId, alternate_key
+from gateway.claims import clear_old_marks, make_permanent
 from gateway.delivery.device_queue import Entry
 from gateway.delivery.writer import Finish
-from gateway.imported import repeats
+from gateway.identity import live_keys, repeats
 from gateway.large_observations import (
     WHOLE_BYTES_MAX,
     Call,
@@ -30,14 +35,22 @@ from gateway.large_observations import (
     write_chunks,
 )
 from gateway.retention.recording import Recorder
+from gateway.series_ends import time_ms
+from gateway.store_script import Script, call_script, is_vacant, read_existing
 from kv.client import Client, Reply
 from kv.operations import Command
 from underlay.node import Context
+
+CURRENT_S = 60.0
+"""A reading that is dated within this time of now cannot have been imported and deleted yet."""
 
 Placed = Callable[[Context, Entry, bytes, bytes], None]
 """Takes an entry, its encoded observation, and the key at which that is stored."""
 _Done = Callable[[Context, list[bytes]], None]
 """Takes the keys of a batch."""
+_Items = list[tuple[bytes, bytes]]
+"""Observations or manifests of one device, with their usual keys."""
+_NewWrite = Callable[[_Items, _Done], "_BatchWrite"]
 _FIELDS: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(
     tuple[ObservationId, str, float, float, memoryview]
 )
@@ -47,7 +60,10 @@ _FIELDS: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(
 class StoreDestination:
     """Writes batches; `placed` is called for each observation in the handler that finishes its batch."""
 
-    def __init__(self, client: Client[Context], recorder: Recorder, placed: Placed) -> None:
+    def __init__(
+        self, client: Client[Context], recorder: Recorder, placed: Placed, *, takes_imports: bool
+    ) -> None:
+        self._takes_imports = takes_imports
         self._recorder = recorder
         self._client = client
         self._placed = placed
@@ -73,22 +89,25 @@ class StoreDestination:
                 finish(ctx, "refused" if reply.outcome.executed else "again", reply.outcome.failure)
 
         call = partial(self._call, failed)
+        new_write: _NewWrite = partial(_BatchWrite, call, self._recorder)
+        if self._takes_imports and batch[0].device != DEAD_LETTERS:
+            new_write = partial(_WriteAmongImports, batch[0].device, call, self._recorder)
         if large:
             self._transfers.submit(
-                ctx, lambda ctx: _LargeWrite(call, self._recorder, data[0], done).start(ctx)
+                ctx, lambda ctx: _LargeWrite(call, self._recorder, new_write, data[0], done).start(ctx)
             )
         else:
             items = [(entry.key, value) for entry, value in zip(batch, data, strict=True)]
-            _BatchWrite(call, self._recorder, items, done).start(ctx)
+            new_write(items, done).start(ctx)
 
     def _call(
         self, failed: Callable[[Context, Reply], None], ctx: Context, command: Command, then: Then
     ) -> None:
         def answered(ctx: Context, reply: Reply) -> None:
             if reply.outcome is None or reply.outcome.failure:
-                # A failed read does not reject the observation, so it must not cause a dead letter.
+                # Only a failed insertion rejects the observation, and may cause a dead letter.
                 trouble = reply.outcome.failure if reply.outcome else reply.trouble
-                failed(ctx, Reply(None, trouble=trouble) if command[0] in (b"GET", b"EXISTS") else reply)
+                failed(ctx, reply if command[0] in (b"SET", b"MSETNX") else Reply(None, trouble=trouble))
             else:
                 then(ctx, reply.outcome.value)
 
@@ -98,7 +117,7 @@ class StoreDestination:
 class _BatchWrite:
     """One attempt to store observations or manifests by key."""
 
-    def __init__(self, call: Call, recorder: Recorder, items: list[tuple[bytes, bytes]], done: _Done) -> None:
+    def __init__(self, call: Call, recorder: Recorder, items: _Items, done: _Done) -> None:
         self._recorder = recorder
         self._call = call
         self._items = items
@@ -120,10 +139,11 @@ class _BatchWrite:
 
     def _write_next(self, ctx: Context) -> None:
         if len(self._keys) == len(self._items):
-            self._done(ctx, self._keys)
-            return
-        key, value = self._items[len(self._keys)]
+            self._finish(ctx)
+        else:
+            self._write_one(ctx, *self._items[len(self._keys)])
 
+    def _write_one(self, ctx: Context, key: bytes, value: bytes) -> None:
         def on_set(ctx: Context, written: object) -> None:
             if written:
                 self._place(ctx, key)
@@ -133,15 +153,24 @@ class _BatchWrite:
         def on_existing(ctx: Context, existing: object) -> None:
             fingerprint = stored_fingerprint(value)
             live, stored = stored_observation(value), stored_observation(existing)
-            if existing is None:  # deleted in between
+            if not isinstance(existing, bytes):  # deleted in between
                 self._write_next(ctx)
             elif stored_fingerprint(existing) == fingerprint or (live and stored and repeats(live, stored)):
-                self._place(ctx, key)
+                self._on_found(ctx, key, existing)
             else:
-                alternate = alternate_key(key, fingerprint)
-                self._insert(ctx, {alternate: value}, lambda ctx, _: self._place(ctx, alternate))
+                self._write_beside(ctx, key, value)
 
         self._insert(ctx, {key: value}, on_set)
+
+    def _on_found(self, ctx: Context, key: bytes, existing: bytes) -> None:
+        self._place(ctx, key)
+
+    def _write_beside(self, ctx: Context, key: bytes, value: bytes) -> None:
+        alternate = alternate_key(key, stored_fingerprint(value))
+        self._insert(ctx, {alternate: value}, lambda ctx, _: self._place(ctx, alternate))
+
+    def _finish(self, ctx: Context) -> None:
+        self._done(ctx, self._keys)
 
     def _insert(self, ctx: Context, values: dict[bytes, bytes], then: Then) -> None:
         self._call(ctx, self._recorder.insertion(ctx, values), then)
@@ -151,10 +180,82 @@ class _BatchWrite:
         self._write_next(ctx)
 
 
+class _WriteAmongImports(_BatchWrite):
+    """Also finds a reading at an import's key, and makes whatever it finds permanent."""
+
+    def __init__(self, device: str, call: Call, recorder: Recorder, items: _Items, done: _Done) -> None:
+        super().__init__(call, recorder, items, done)
+        self._device = device
+        self._found: dict[bytes, bytes] = {}
+        self._stored_beside: _Items = []
+        """The items that are stored at another key, although their usual one may be free again."""
+
+    def start(self, ctx: Context) -> None:
+        self._keys, self._found, self._stored_beside = [], {}, []
+        late = [
+            (key, value) for key, value in self._items if abs(time_ms(key) / 1000 - ctx.unix_now) > CURRENT_S
+        ]
+        if late:
+            call_script(ctx, self._call, self._prepare(late), self._on_prepared)
+        else:
+            super().start(ctx)
+
+    def _prepare(self, items: _Items) -> Script[None]:
+        yield from clear_old_marks(self._device, items)
+        if not (yield from is_vacant([key for key, _ in items])):
+            places = {item: _other_keys(*item) for item in items}
+            stored = yield from read_existing([key for keys in places.values() for key in keys])
+            self._stored_beside = [item for item, keys in places.items() if stored.keys() & keys]
+
+    def _on_prepared(self, ctx: Context, _: None) -> None:
+        if self._stored_beside:
+            self._write_next(ctx)
+        else:
+            super().start(ctx)
+
+    def _write_one(self, ctx: Context, key: bytes, value: bytes) -> None:
+        if (key, value) in self._stored_beside:
+            self._write_beside(ctx, key, value)
+        else:
+            super()._write_one(ctx, key, value)
+
+    def _on_found(self, ctx: Context, key: bytes, existing: bytes) -> None:
+        self._found[key] = existing
+        self._place(ctx, key)
+
+    def _write_beside(self, ctx: Context, key: bytes, value: bytes) -> None:
+        keys = _other_keys(key, value)
+
+        def on_stored(ctx: Context, stored: dict[bytes, bytes]) -> None:
+            if stored:
+                self._on_found(ctx, *next(iter(stored.items())))
+            else:  # `_finish` notices if another writer is faster
+                self._insert(ctx, {keys[0]: value}, lambda ctx, _: self._on_found(ctx, keys[0], value))
+
+        call_script(ctx, self._call, read_existing(keys), on_stored)
+
+    def _finish(self, ctx: Context) -> None:
+        def on_checked(ctx: Context, is_permanent: bool) -> None:
+            if is_permanent:
+                self._done(ctx, self._keys)
+            else:
+                self.start(ctx)
+
+        call_script(ctx, self._call, make_permanent(self._device, self._found), on_checked)
+
+
+def _other_keys(key: bytes, value: bytes) -> list[bytes]:
+    live = stored_observation(value)
+    return live_keys(live) if live else [alternate_key(key, stored_fingerprint(value))]
+
+
 class _LargeWrite:
     """One attempt to store a large observation: the missing chunks, then the manifest."""
 
-    def __init__(self, call: Call, recorder: Recorder, data: bytes, done: _Done) -> None:
+    def __init__(
+        self, call: Call, recorder: Recorder, new_write: _NewWrite, data: bytes, done: _Done
+    ) -> None:
+        self._new_write = new_write
         self._call = call
         self._recorder = recorder
         self._observation = Observation(*_FIELDS.decode(data))
@@ -169,7 +270,7 @@ class _LargeWrite:
     def _write_from(self, ctx: Context, first: object) -> None:
         assert isinstance(first, int)
         items = [(self._observation.key(), self._manifest.encode())]
-        then = _BatchWrite(self._call, self._recorder, items, self._verify)
+        then = self._new_write(items, self._verify)
 
         def announced(ctx: Context) -> None:
             write_chunks(ctx, self._call, self._keys, self._observation.payload, first, then.start)
@@ -177,7 +278,7 @@ class _LargeWrite:
         self._recorder.announce_chunks(ctx, self._call, self._manifest, announced)
 
     def _verify(self, ctx: Context, keys: list[bytes]) -> None:
-        """Retention may have deleted an earlier copy of this observation, including some of these chunks."""
+        """Retention or an undo may have deleted an earlier copy of it, including some of these chunks."""
 
         def counted(ctx: Context, count: object) -> None:
             if count == len(self._keys):

@@ -1,0 +1,257 @@
+"""Records which readings each import has brought, so that `gateway.undo` can remove them.
+
+A *claim* lists the keys of one batch of one series, whether the import wrote them or found them. It is in the
+device's slot and is written together with the readings, so crashes, backups and shard moves keep both.
+
+A key that the import wrote has a *mark*, which is a checksum of its value. The mark says that only imports in
+the catalogue have brought this reading, and nothing without one is ever removed. So live readings and those
+of earlier releases need no record. A live sender that finds its reading stored clears the mark. An undo
+passes the mark on to another claim of the key, and deletes the reading if there is none.
+
+All of these read first and write later. Without care, an import could find a reading, an undo delete it, and
+the import then report it as stored. So each device has two *fences*: keys that transactions touch and watch,
+but that never exist. An undo touches the one that writers watch, and a writer that relies on stored data
+touches the one that undos watch. Whoever commits second starts over. Imports do not hold each other up.
+"""
+
+from __future__ import annotations
+
+import re
+import zlib
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import groupby
+from typing import TYPE_CHECKING, NamedTuple
+
+import msgspec
+
+from gateway.large_observations import Manifest
+from gateway.retention.pages import SERIES, end_of, series_of
+from gateway.store_script import Script, read_existing, read_range
+from kv.operations import Command
+from kv.transactions import Transaction
+
+if TYPE_CHECKING:
+    from random import Random
+
+PREFIX = b"claim:"
+UNMARKED = -1
+_KEY = re.compile(PREFIX + b"(%b)" % SERIES.pattern + rb"(\d\d) (\d{13}) (\d{1,13}) (\w+) \w+")
+
+
+class ClaimKey(NamedTuple):
+    """What the key of a claim says."""
+
+    series: bytes
+    scale: int
+    """The number of digits of its duration in seconds. Claims are ordered by this, and then by their start.
+    A search for one instant thus knows how far to look back among the claims of each scale."""
+    first_s: int
+    last_s: int
+    import_id: str
+
+    @staticmethod
+    def parse(key: bytes) -> ClaimKey | None:
+        """None for any other key."""
+        parts = _KEY.fullmatch(key)
+        if parts is None:
+            return None
+        return ClaimKey(parts[1], int(parts[2]), int(parts[3]), int(parts[4]), parts[5].decode())
+
+    def bounds(self) -> tuple[bytes, bytes]:
+        """The range of keys that contains its readings."""
+        return self.series + b"%013d" % self.first_s, self.series + b"%013d" % (self.last_s + 1)
+
+
+class _Columns(msgspec.Struct, array_like=True):
+    """A claim's value, before compression. Differences make a regular series take almost no space."""
+
+    time_steps_ms: list[int] = []
+    sequence_steps: list[int] = []
+    suffixes: list[bytes] = []
+    """Of alternate keys."""
+    marks: list[int] = []
+    upload: Manifest | None = None
+
+
+@dataclass
+class Claim:
+    """Some keys of one series that an import has brought."""
+
+    key: bytes
+    marks: dict[bytes, int]
+    """By the key of the reading."""
+    upload: Manifest | None = None
+    """A large observation whose chunks were about to be written. They may never have got their manifest."""
+
+    def encode(self) -> bytes:
+        columns = _Columns(marks=list(self.marks.values()), upload=self.upload)
+        series_length = len(series_of(self.key.removeprefix(PREFIX)))
+        previous_ms = previous_sequence = 0
+        for key in self.marks:
+            time, _, rest = key[series_length:].partition(b":")
+            time_ms, sequence = int(time.replace(b".", b"")), int(rest[:10])
+            columns.time_steps_ms.append(time_ms - previous_ms)
+            columns.sequence_steps.append(sequence - previous_sequence)
+            columns.suffixes.append(rest[10:])
+            previous_ms, previous_sequence = time_ms, sequence
+        return zlib.compress(msgspec.msgpack.encode(columns))
+
+    @staticmethod
+    def decode(key: bytes, value: bytes) -> Claim:
+        """It is empty if a client has overwritten the value."""
+        try:
+            columns = msgspec.msgpack.decode(zlib.decompress(value), type=_Columns)
+        except (zlib.error, msgspec.DecodeError):
+            columns = _Columns()
+        series, marks = series_of(key.removeprefix(PREFIX)), {}
+        time_ms = sequence = 0
+        for step_ms, sequence_step, suffix, mark in zip(
+            columns.time_steps_ms, columns.sequence_steps, columns.suffixes, columns.marks, strict=False
+        ):
+            time_ms += step_ms
+            sequence += sequence_step
+            marks[b"%b%013d.%03d:%010d%b" % (series, *divmod(time_ms, 1000), sequence, suffix)] = mark
+        return Claim(key, marks, columns.upload)
+
+    def write_command(self) -> Command:
+        return b"SET", self.key, self.encode()
+
+
+def mark_of(value: bytes) -> int:
+    return zlib.crc32(value)
+
+
+def device_prefix(device: str) -> bytes:
+    """The start of the keys of a device's claims."""
+    return PREFIX + f"obs:{{{device}}}:".encode()
+
+
+def new_claims(import_id: str, marks: Mapping[bytes, int], rng: Random) -> list[Claim]:
+    """One claim for each series among these keys."""
+    return [
+        Claim(_new_key(import_id, keys, rng), {key: marks[key] for key in keys})
+        for keys in _by_series(marks).values()
+    ]
+
+
+def upload_claim(import_id: str, manifest: Manifest, rng: Random) -> Claim:
+    """The claim to write before the chunks of a large observation."""
+    return Claim(_new_key(import_id, [manifest.observation.key()], rng), marks={}, upload=manifest)
+
+
+def overlapping(series: bytes, first_s: int, last_s: int) -> Script[list[Claim]]:
+    """The claims of all imports that may list keys between these seconds, inclusive."""
+    claims = []
+    start, end = PREFIX + series, end_of(PREFIX + series)
+    while True:
+        _, following, _, _ = yield (b"BH.RANGE", start, end, b"1"), ""
+        if not following:
+            return claims
+        example = ClaimKey.parse(following[0])
+        if example is None:
+            start = following[0] + b"\0"
+            continue
+        prefix = PREFIX + series + b"%02d " % example.scale
+        earliest_s = max(0, first_s - 10**example.scale)
+        values = yield from read_range(prefix + b"%013d" % earliest_s, prefix + b"%013d" % (last_s + 1))
+        for key, value in values.items():
+            parsed = ClaimKey.parse(key)
+            if parsed is not None and parsed.last_s >= first_s:
+                claims.append(Claim.decode(key, value))
+        start = end_of(prefix)
+
+
+def without_marks(items: Iterable[tuple[bytes, bytes]]) -> Script[list[Claim]]:
+    """The claims that mark any of these keys and values, with those marks cleared. It writes nothing."""
+    marks = [(key, mark_of(value)) for key, value in items]
+    changed = []
+    for series, keys in _by_series(key for key, _ in marks).items():
+        for claim in (yield from overlapping(series, _second_of(keys[0]), _second_of(keys[-1]))):
+            cleared = {key: UNMARKED for key, mark in marks if claim.marks.get(key) == mark}
+            if cleared:
+                claim.marks |= cleared
+                changed.append(claim)
+    return changed
+
+
+def make_permanent(device: str, found: dict[bytes, bytes]) -> Script[bool]:
+    """Protect the values that a live sender has found from any undo. Return False if it must start over."""
+    if not found:
+        return True
+    revision = yield (b"BH.REVISION", device_prefix(device)), ""
+    if (yield from read_existing(list(found))) != found:
+        return False
+    changed = yield from without_marks(found.items())
+    return (yield from _save(device, revision, changed))
+
+
+def clear_old_marks(device: str, items: Sequence[tuple[bytes, bytes]]) -> Script[None]:
+    """Call before writing live readings. A mark outlasts a reading that retention or a client deletes."""
+    prefix = device_prefix(device)
+    while True:
+        revision, any_claim, _, _ = yield (b"BH.RANGE", prefix, end_of(prefix), b"1"), ""
+        if not any_claim:
+            return
+        changed = yield from without_marks(items)
+        if not changed or (yield from _save(device, revision, changed)):
+            return
+
+
+def fenced_write(
+    device: str, revision: int, commands: Sequence[Command], watched: Collection[bytes], *, stops_undo: bool
+) -> Command:
+    """A writer's transaction. It fails if an undo has changed the device since `revision`."""
+    undo_fence, write_fence = _fences(device)
+    if stops_undo:
+        commands = [*commands, *_touch(write_fence)]
+    return _transaction(commands, [undo_fence, *watched], revision)
+
+
+def fenced_undo(
+    device: str, revision: int, commands: Sequence[Command], watched: Collection[bytes]
+) -> Command:
+    """An undo's transaction. It fails if a writer or another undo has come first."""
+    undo_fence, write_fence = _fences(device)
+    return _transaction([*commands, *_touch(undo_fence)], [undo_fence, write_fence, *watched], revision)
+
+
+def stop_writes(device: str) -> Command:
+    """The command that fails every `fenced_write` in progress."""
+    undo_fence, _ = _fences(device)
+    return Transaction(_touch(undo_fence)).command(undo_fence)
+
+
+def _save(device: str, revision: int, changed: list[Claim]) -> Script[bool]:
+    """Even without any claims, this shows that no undo has run since `revision`."""
+    commands = [claim.write_command() for claim in changed]
+    watched = [claim.key for claim in changed]
+    outcomes = yield fenced_write(device, revision, commands, watched, stops_undo=bool(changed)), ""
+    return outcomes is not None
+
+
+def _fences(device: str) -> tuple[bytes, bytes]:
+    return PREFIX + f"undo:{{{device}}}".encode(), PREFIX + f"write:{{{device}}}".encode()
+
+
+def _touch(fence: bytes) -> tuple[Command, ...]:
+    return (b"SET", fence, b""), (b"DEL", fence)
+
+
+def _transaction(commands: Sequence[Command], watched: list[bytes], revision: int) -> Command:
+    return Transaction(tuple(commands), tuple((key, revision) for key in watched)).command(watched[0])
+
+
+def _new_key(import_id: str, keys: list[bytes], rng: Random) -> bytes:
+    first_s, last_s = _second_of(keys[0]), _second_of(keys[-1])
+    scale = len(str(last_s - first_s))
+    name = f"{scale:02} {first_s:013} {last_s} {import_id} {rng.getrandbits(48):x}"
+    return PREFIX + series_of(keys[0]) + name.encode()
+
+
+def _by_series(keys: Iterable[bytes]) -> dict[bytes, list[bytes]]:
+    return {series: list(group) for series, group in groupby(sorted(keys), series_of)}
+
+
+def _second_of(key: bytes) -> int:
+    return int(key.removeprefix(series_of(key)).partition(b".")[0])

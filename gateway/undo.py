@@ -1,0 +1,113 @@
+"""Removes the readings that only one import has brought. `gateway.claims` explains why that is safe.
+
+Each claim is withdrawn in one transaction, together with its readings and their chunks. All state is in the
+store, so any gateway can continue an undo, and several may do so at once. Retention and the other gateways
+notice these deletions as they notice a client's.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+
+import msgspec
+from msgspec.structs import replace
+
+from edge.observation import alternate_key
+from gateway import claims
+from gateway.catalogue import State, Status, read_description, update_status
+from gateway.claims import UNMARKED, Claim, ClaimKey
+from gateway.imported_tables import REMAINDER_KIND
+from gateway.large_observations import Manifest
+from gateway.retention.pages import Row, end_of, kind_of
+from gateway.retention.slot_access import chunk_owners
+from gateway.store_script import Script
+
+STEPS_MAX = 40
+"""Per request, which must end in time on a slow disk too. A step has at most two writes."""
+_LISTED_CLAIMS = 16
+
+
+class UndoProgress(msgspec.Struct, frozen=True):
+    """The outcome of one request. Repeat it until the state is `undone`."""
+
+    state: State
+    removed: int
+    """The number of readings that this request has deleted."""
+
+
+def undo_some(import_id: str) -> Script[UndoProgress | None]:
+    """Begin or continue an undo. None if there is no such import.
+
+    One that is already undone begins again, because restoring a backup may have brought its readings back.
+    """
+    description = yield from read_description(import_id)
+    status = yield from update_status(import_id, lambda status: replace(status, state="undoing"))
+    if description is None or status is None:
+        return None
+    devices = description.devices
+    device, start = status.position
+    index, removed = bisect_left(devices, device), 0
+    for _ in range(STEPS_MAX):
+        if index == len(devices):
+            break
+        start, deleted = yield from _step(import_id, devices[index], start)
+        removed += deleted
+        if not start:
+            index += 1
+
+    def advanced(status: Status) -> Status:
+        if index == len(devices) or status.state == "undone":
+            return replace(status, state="undone", position=("", b""))
+        return replace(status, position=max(status.position, (devices[index], start)))
+
+    status = yield from update_status(import_id, advanced)
+    return UndoProgress(status.state, removed) if status else None
+
+
+def _step(import_id: str, device: str, start: bytes) -> Script[tuple[bytes, int]]:
+    """Withdraw at most one claim. Return where to continue in this device, and the deleted readings."""
+    prefix = claims.device_prefix(device)
+    if not start:  # a batch in flight may have read the import's status before the undo began
+        yield claims.stop_writes(device), ""
+    revision, keys, _, more = yield (b"BH.RANGE", start or prefix, end_of(prefix), b"%d" % _LISTED_CLAIMS), ""
+    for key in keys:
+        parsed = ClaimKey.parse(key)
+        if parsed is None or parsed.import_id != import_id:
+            continue
+        nearby = yield from claims.overlapping(parsed.series, parsed.first_s, parsed.last_s)
+        others = {claim.key: claim for claim in nearby}
+        own = others.pop(key, None)
+        if own is None:  # another gateway was faster
+            return key, 0
+        deleted = yield from _withdraw(device, revision, own, list(others.values()))
+        return key, 0 if kind_of(parsed.series) == REMAINDER_KIND else deleted
+    return (keys[-1] + b"\0" if more else b""), 0
+
+
+def _withdraw(device: str, revision: int, own: Claim, others: list[Claim]) -> Script[int]:
+    """Try to delete a claim, and return the number of readings that went with it."""
+    marked = [key for key, mark in own.marks.items() if mark != UNMARKED]
+    values = (yield (b"MGET", *marked), "") if marked else []
+    heirs: dict[bytes, Claim] = {}
+    readings: dict[bytes, bytes] = {}
+    for key, value in zip(marked, values, strict=True):
+        mark = own.marks[key]
+        if value is None or claims.mark_of(value) != mark:  # it was deleted, and perhaps its key used again
+            continue
+        heir = next((claim for claim in others if claim.marks.get(key) in (UNMARKED, mark)), None)
+        if heir is None:
+            readings[key] = value
+        else:
+            heir.marks[key] = mark
+            heirs[heir.key] = heir
+
+    deleted, watched = [own.key, *readings], list(readings)
+    for manifest in filter(None, [own.upload, *map(Manifest.parse, readings.values())]):
+        usual_key = manifest.observation.key()
+        owners = yield from chunk_owners(Row.of(usual_key, manifest.encode(), stored_s=0), revision)
+        if owners <= readings.keys():
+            deleted += manifest.chunk_keys()
+            watched += [usual_key, alternate_key(usual_key, manifest.fingerprint)]  # a live sender's keys
+    commands = [(b"DEL", *deleted), *(heir.write_command() for heir in heirs.values())]
+    committed = yield claims.fenced_undo(device, revision, commands, watched), ""
+    return len(readings) if committed else 0
