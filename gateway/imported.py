@@ -1,23 +1,16 @@
-"""An imported reading: what identifies it, and what the store can hold.
-
-A reading is identified by its series, exact time, sequence number and decoded value, never by its file or
-line. A file may hold the same reading twice, such as two visits within one minute, and a job counts both. So
-equal readings of one file are numbered, and that `copy` is part of the identity too.
-"""
+"""An imported reading, and what the store can hold. `gateway.identity` says what identifies it."""
 
 from __future__ import annotations
 
-from hashlib import blake2b
 from math import inf
 from typing import Annotated
 
 import msgspec
 
-from edge.observation import Observation, alternate_key
-from gateway.formats.values import times_in
-from gateway.readings import decode_reading, whole_value
-from gateway.validation import EVENT_S_MAX, PAYLOAD_LIMIT_MAX, UNNUMBERED, Limits, validation_error
-from underlay.data.meaning import key_of, plain_names
+from edge.observation import Observation
+from gateway.identity import content_of, own_keys, repeats, says_the_same  # noqa: F401
+from gateway.imported_tables import REMAINDER_KIND
+from gateway.validation import EVENT_S_MAX, PAYLOAD_LIMIT_MAX, Limits, validation_error
 from underlay.messages import Message
 
 READINGS_MAX = 2000
@@ -35,8 +28,7 @@ class Imported(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     def own_key(self) -> bytes:
         """A storage key that no other reading can have. It sorts directly after `Observation.key`."""
-        digest = blake2b(b"%d %b" % (self.copy, content_of(self.observation)), digest_size=12).digest()
-        return alternate_key(self.observation.key(), digest)
+        return own_keys(self.observation, self.copy)[0]
 
 
 class Import(Message, frozen=True, array_like=True, tag=20):
@@ -47,6 +39,8 @@ class Import(Message, frozen=True, array_like=True, tag=20):
     readings: tuple[Imported, ...]
     measure: bool = False
     """Store nothing, and answer with the size of the new readings by kind."""
+    import_id: str = ""
+    """Its entry in the catalogue. Without one, the readings cannot be undone."""
 
 
 class AskBudgets(Message, frozen=True, array_like=True, tag=21):
@@ -63,46 +57,10 @@ class ImportCounts(msgspec.Struct, frozen=True):
     known: int
 
 
-def content_of(observation: Observation) -> bytes:
-    """What distinguishes observations with one key. Spellings such as 20 and 20.0 make no difference."""
-    return _content(observation, decode_reading(observation.kind, observation.payload))
-
-
-def says_the_same(one: Observation, other: Observation) -> bool:
-    """Whether two observations with one key are one reading. Either may leave out the unit.
-
-    This compares whole payloads, because `decode_reading` leaves out fields that a built-in sensor lacks.
-    """
-    values = [whole_value(each.payload) for each in (one, other)]
-    if len(stating := [each for each in values if isinstance(each, dict) and "unit" in each]) == 1:
-        del stating[0]["unit"]
-    return _content(one, values[0]) == _content(other, values[1])
-
-
-def repeats(live: Observation, stored: Observation) -> bool:
-    """Whether a message without a number says the same as the observation at its key."""
-    return live.id.sequence == UNNUMBERED and says_the_same(live, stored)
-
-
-def _content(observation: Observation, value: object) -> bytes:
-    """A message keeps its time as a field and may call its value `energy`. A row does neither."""
-    fields = value if isinstance(value, dict) else {"value": value}
-    if list(fields) != ["value"]:
-        times = times_in({str(name): each for name, each in fields.items()})
-        fields = {name: each for name, each in fields.items() if times.get(name) != observation.t_event}
-        plain = plain_names(observation.kind)
-        names = [name for name in fields if key_of(str(name)) in plain]
-        if len(names := names or [name for name in ("celsius", "percent") if name in fields]) == 1:
-            fields["value"] = fields.pop(names[0])
-    pairs = sorted(
-        ascii((name, int(each) if isinstance(each, float) and each.is_integer() else each))
-        for name, each in fields.items()
-    )
-    return " ".join([repr(observation.t_event), *pairs]).encode()
-
-
 def storage_problem(observation: Observation) -> str:
     """Why the store cannot hold an observation, or an empty string."""
     if not 0.0 <= observation.t_event <= EVENT_S_MAX:
         return "its time is outside the years 1970 to 2286, which the store can hold"
+    if observation.kind == REMAINDER_KIND:
+        observation = msgspec.structs.replace(observation, kind="row")  # only an import may use that name
     return validation_error(observation, len(observation.payload), 0.0, LIMITS)

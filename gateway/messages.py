@@ -40,6 +40,10 @@ class Unidentified(Observation, frozen=True, array_like=True):
     """A reading that came with neither a number nor a time. Each arrival counts as a new reading."""
 
 
+class Repeatable(Observation, frozen=True, array_like=True):
+    """An event whose source may send equal ones. Until it is numbered, `t_gen` identifies its arrival."""
+
+
 class Offered(Message, frozen=True, array_like=True, tag=1):
     """An endpoint submits observations, in order. The reply is `Judged`."""
 

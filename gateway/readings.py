@@ -14,9 +14,35 @@ from edge.observation import Observation
 from underlay.data.meaning import looks_like_a_time, value_fields
 
 JPEG_START = b"\xff\xd8"
-_EVENT_START = (b"\x81\xa6$event", b"\x82\xa6$event")
-"""Without and with `$times`."""
+_EVENT_START = re.compile(rb"[\x81-\x84]\xa6\$event")
+_NOTES = ("$bookkeeping", "$copy")
 _JSON_CELL = re.compile(r'[{\["]|(true|false|null|-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?)$')
+
+
+class Notes(msgspec.Struct, frozen=True, omit_defaults=True, rename="${}".format):
+    """What a payload says about its fields. These keys start with `$`, and are not fields themselves."""
+
+    times: dict[str, str | None] | None = None
+    """The dates of an event, in ISO 8601."""
+    bookkeeping: tuple[str, ...] = ()
+    """The fields that describe an export, and are no part of the record's identity."""
+    copy: int = 0
+    """How many equal events its live source sent before it."""
+
+
+def notes_of(payload: bytes) -> Notes:
+    try:
+        return msgspec.msgpack.decode(payload, type=Notes)
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        return Notes()
+
+
+def with_notes(payload: bytes, notes: Notes) -> bytes:
+    """Add notes to a payload in msgpack."""
+    value = msgspec.msgpack.decode(payload)
+    if not isinstance(value, dict):
+        value = {"value": value}
+    return msgspec.msgpack.encode(value | msgspec.to_builtins(notes))
 
 
 def json_value(payload: bytes) -> Any:
@@ -53,13 +79,19 @@ def event_payload(fields: dict[str, Any], times: dict[str, str | None] | None = 
 
 
 def is_event(payload: bytes) -> bool:
-    return payload.startswith(_EVENT_START)
+    return _EVENT_START.match(payload) is not None
 
 
-def whole_value(payload: bytes, part: str = "$event") -> Any:
-    """Like `json_value`, but only one part of an event."""
+def whole_value(payload: bytes) -> Any:
+    """Like `json_value`, but without `Notes` and the wrapper of an event."""
     value = json_value(payload)
-    return value.get(part) if is_event(payload) and isinstance(value, dict) else value
+    if not isinstance(value, dict):
+        return value
+    if is_event(payload):
+        return value["$event"]
+    for note in _NOTES:
+        value.pop(note, None)
+    return value
 
 
 def decode_reading(kind: str, payload: bytes) -> Any:
@@ -80,7 +112,7 @@ def decode_reading(kind: str, payload: bytes) -> Any:
                 return {"seconds": motion.duration_ms / 1000, "percent": round(motion.area_ppm / 10_000, 2)}
     except (msgspec.DecodeError, UnicodeDecodeError):
         pass  # a custom payload under a built-in kind
-    value = json_value(payload)
+    value = whole_value(payload)
     if isinstance(value, dict) and len(value) > 1 and "value" not in value:
         numbers = [name for name, each in value.items() if isinstance(each, int | float | None)]
         numbers.sort(key=lambda name: looks_like_a_time(value[name]))

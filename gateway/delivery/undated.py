@@ -11,6 +11,9 @@ and the observation, so gateways that notice the same restart agree.
 Two temperatures are often equal, but two photographs never are. So a picture needs no number: it claims
 `retry:{device}:kind:picture:hash:number`. That claim lasts longer, because a camera may retry only when it
 wakes up again, and the upload itself can take an hour.
+
+A `Repeatable` event has a time, but shares it with equal events. These are counted at
+`retry:{device}:kind:equal:hash`, and each arrival claims its number, the copy of `gateway.identity`.
 """
 
 from __future__ import annotations
@@ -24,8 +27,9 @@ from struct import Struct
 
 from edge.observation import Observation
 from gateway.duplicates import RETRY_WINDOW_S
-from gateway.messages import Undated, Unidentified
-from gateway.readings import JPEG_START
+from gateway.identity import content_of
+from gateway.messages import Repeatable, Undated, Unidentified
+from gateway.readings import JPEG_START, Notes, with_notes
 from gateway.store_script import Script, run_script
 from gateway.validation import KIND, NAME
 from kv.client import Client
@@ -34,6 +38,8 @@ from underlay.node import Context
 
 BATCH_MAX = 64
 PICTURE_WINDOW_S = 86_400
+EQUAL_WINDOW_S = 7 * 86_400
+"""An event that arrives this long after the last equal one is taken for a resent one."""
 _CLAIM = Struct(">24sd")
 
 Dated = Callable[[Context, Observation | None], None]
@@ -41,10 +47,10 @@ Dated = Callable[[Context, Observation | None], None]
 
 
 def needs_shared_date(observation: Observation) -> bool:
-    """Whether the sender gave no time, but a retry can be recognised."""
+    """Whether only the store can tell a retry from a new observation."""
     if isinstance(observation, Unidentified):
         return observation.payload.startswith(JPEG_START)
-    return isinstance(observation, Undated)
+    return isinstance(observation, Undated | Repeatable)
 
 
 class SharedDates:
@@ -61,17 +67,20 @@ class SharedDates:
             dated(ctx, observation)  # it will become a dead letter
             return
         series = f"retry:{{{observation.id.device}}}:{observation.kind}".encode()
+        if isinstance(observation, Repeatable):
+            run_script(ctx, self._client, _claim_copy(series, observation), partial(self._on_single, dated))
+            return
         if observation.payload.startswith(JPEG_START):
             script = _claim_picture(series, observation)
-            run_script(ctx, self._client, script, partial(self._on_picture_claimed, dated))
+            run_script(ctx, self._client, script, partial(self._on_single, dated))
             return
         queue = self._queues.setdefault(series, deque())
         queue.append((observation, dated))
         if len(queue) == 1:
             self._start(ctx, series)
 
-    def _on_picture_claimed(self, dated: Dated, ctx: Context, picture: Observation | None) -> None:
-        dated(ctx, picture)
+    def _on_single(self, dated: Dated, ctx: Context, observation: Observation | None) -> None:
+        dated(ctx, observation)
         self._after_batch(ctx)
 
     def _start(self, ctx: Context, series: bytes) -> None:
@@ -124,6 +133,20 @@ def _claim_picture(series: bytes, picture: Observation) -> Script[Observation]:
             _, t_event = _CLAIM.unpack(claim)
     t_gen = picture.t_gen - (picture.t_event - t_event)
     return Observation(picture.id, picture.kind, t_event, t_gen, picture.payload)
+
+
+def _claim_copy(series: bytes, event: Repeatable) -> Script[Observation]:
+    """Return the event with its number among the equal ones. A redelivery gets the same number."""
+    counter = b"%b:equal:%b" % (series, _hash(content_of(event)))
+    claim, window_s = b"%b:%r" % (counter, event.t_gen), b"%d" % EQUAL_WINDOW_S
+    while (count := (yield (b"GET", claim), "")) is None:
+        number = yield (b"INCR", counter), ""
+        commands = (b"SET", claim, b"%d" % number, b"NX", b"EX", window_s), (b"EXPIRE", counter, window_s)
+        yield Transaction(commands).command(series), ""
+    payload = event.payload
+    if count.isdigit() and int(count) > 1:
+        payload = with_notes(payload, Notes(copy=int(count) - 1))
+    return Observation(event.id, event.kind, event.t_event, event.t_event, payload)
 
 
 def _hash(data: bytes) -> bytes:

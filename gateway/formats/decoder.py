@@ -20,11 +20,11 @@ from gateway.formats.documents import (
 from gateway.formats.filters import disjoint
 from gateway.formats.reading import Reading, check_series, device_name, kind_name
 from gateway.formats.senml import ABSOLUTE_S_MIN, SenmlRecord, parse_cbor, read_pack
-from gateway.formats.source import Source, is_json, parse_message
+from gateway.formats.source import Source, is_json, parse_message, repeats_setting
 from gateway.formats.units import stated_unit
 from gateway.formats.values import own_time, scalar, unit_field
-from gateway.messages import Unidentified
-from gateway.readings import JPEG_START
+from gateway.messages import Repeatable, Unidentified
+from gateway.readings import JPEG_START, json_value
 from gateway.times import UNIX_S_MIN, gateway_time
 from gateway.validation import UNNUMBERED
 from underlay.data.meaning import (
@@ -69,6 +69,7 @@ class Decoder:
     def __init__(self, sources: Sequence[Source] = (), own_topics: str = "") -> None:
         self._own_topics = re.compile(own_topics)
         self._sources = sources
+        self._has_distinct = any(source.repeats == "distinct" for source in sources)
         self._arrival_ms = BoundedMap[tuple[str, str], int](_SERIES_MAX)
         """The last time given to a reading of each device and kind."""
         self._last_arrival_s = 0.0
@@ -102,6 +103,21 @@ class Decoder:
 
         Raises Malformed, also for a topic under our prefix that has too few or too many levels.
         """
+        observations = self._decode(topic, body, now, unix_now)
+        if self._has_distinct and repeats_setting(self._sources, topic) == "distinct":
+            return [self._repeatable(observation, unix_now) for observation in observations]
+        return observations
+
+    def _repeatable(self, event: Observation, unix_now: float) -> Observation:
+        """A number or a time of arrival tells events apart already, and equal files are one file."""
+        is_file = isinstance(json_value(event.payload), str)
+        if type(event) is not Observation or event.id.sequence != UNNUMBERED or is_file:
+            return event
+        # The microseconds keep apart what arrives at two endpoints in one millisecond.
+        arrival_s = self._arrival_s((event.id.device, event.kind), unix_now) + unix_now % 0.001
+        return Repeatable(event.id, event.kind, event.t_event, arrival_s, event.payload)
+
+    def _decode(self, topic: str, body: bytes, now: float, unix_now: float) -> list[Observation]:
         if topic_matches(FILTER, topic):
             return self._by_content(topic, body, now, unix_now)
         for source in self._sources:
@@ -118,11 +134,11 @@ class Decoder:
 
         Only what has its own time or number is kept, because the gateway recognises it if it is a repeat.
         """
-        found = self.by_topic(topic, body, now, unix_now)
+        found = self._decode(topic, body, now, unix_now)
         if all(each.id.sequence != UNNUMBERED for each in found):
             return found
         # At the time 0, the readings that take their time from the arrival stand out.
-        at_zero = Decoder(self._sources).by_topic(topic, body, now, 0.0)
+        at_zero = Decoder(self._sources)._decode(topic, body, now, 0.0)
         return [each for each in at_zero if each.t_event >= ABSOLUTE_S_MIN]
 
     def _by_content(self, topic: str, body: bytes, now: float, unix_now: float) -> list[Observation]:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Any, Literal
 
 import msgspec
 
+from edge.mqtt.messages import topic_matches
 from gateway.formats.dialects import DIALECTS, Dialect, Fields, Path
 from gateway.formats.documents import BATCH_MAX, Malformed, parse_json
 from gateway.formats.filters import is_filter, wildcard_values
@@ -53,9 +54,10 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
     `timestamp` that has such a time, or else the time of arrival."""
     timezone: str = ""
     """The zone of times that have none, such as `Europe/Berlin` or `+01:00`."""
-    repeats: Literal["keep", "drop"] | None = None
+    repeats: Literal["keep", "drop", "distinct"] | None = None
     """What `birdhouse serve` does with an MQTT message that equals the last one of its topic. Default: keep
-    it, unless a bridge replays it when it connects."""
+    it, unless a bridge replays it when it connects. Equal messages with one time of their own are one
+    event, unless this is `distinct`."""
 
     @property
     def filter(self) -> str:
@@ -205,6 +207,14 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
 
 
 READY_MADE = tuple(Source(dialect.topic) for dialect in DIALECTS.values())
+
+
+def repeats_setting(sources: Sequence[Source], topic: str) -> str | None:
+    """`repeats` of the first source that matches."""
+    for source in sources:
+        if topic_matches(source.filter, topic):
+            return source.repeats
+    return None
 
 
 def parse_message(body: bytes) -> Any:

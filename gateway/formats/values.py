@@ -9,7 +9,7 @@ from typing import Any
 
 from gateway.times import UNIX_S_MIN
 from gateway.validation import EVENT_S_MAX
-from underlay.data.meaning import TIME_NAMES, UNIT_NAMES, is_one_of, key_of
+from underlay.data.meaning import TIME_NAMES, UNIT_NAMES, is_one_of, key_of, unit_name
 from underlay.data.tables.column_types import is_identifier, type_of
 from underlay.data.times import parse_iso
 
@@ -97,6 +97,14 @@ def _zoned_s(text: str) -> float | None:
         moment = parsedate_to_datetime(text)
         return moment.timestamp() if moment.tzinfo else None
     return None
+
+
+def unit_of(fields: Any) -> str:
+    """The unit that a decoded payload states, or an empty string."""
+    if not isinstance(fields, dict):
+        return ""
+    named = next((name for name in ("celsius", "percent") if name in fields), "")
+    return unit_name(fields.get(unit_field(fields), named))
 
 
 def unit_field(values: dict[str, Any]) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import cache, partial
+from functools import cache
 from math import isfinite
 from typing import Any
 
@@ -11,14 +11,17 @@ import msgspec
 
 from edge.observation import Observation, ObservationId
 from gateway.formats.reading import device_name, kind_name
+from gateway.formats.values import unit_of
 from gateway.imported import storage_problem
+from gateway.imported_tables import ImportedTable, merged
 from gateway.importing.event_times import ToIso, time_fields
+from gateway.importing.remainders import Remainders
 from gateway.importing.results import BadRow
-from gateway.importing.units import unit_of, with_unit
+from gateway.importing.units import with_unit
 from gateway.mapreduce.compute.files import blocks_of, records_of_file
 from gateway.mapreduce.model.inputs import FileSplit, Selection
 from gateway.mapreduce.model.records import Record, Row
-from gateway.readings import decode_reading, event_payload
+from gateway.readings import Notes, decode_reading, event_payload, with_notes
 from gateway.validation import UNNUMBERED
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
@@ -40,12 +43,13 @@ class TableReader:
         """The files' spelling of each stored device and kind."""
         self.units: dict[tuple[str, str], str] = {}
         self.converted: set[str] = set()
+        self._tables: list[ImportedTable] = []
         self._clash = ""
         self.bad_row_count = 0
         self.bad_rows: list[BadRow] = []
 
     def observations(self, table: FileSplit) -> Iterator[Observation]:
-        """Raises InputError for a malformed file."""
+        """The readings, and the remainders of their rows. Raises InputError for a malformed file."""
         layout = table.layout
         if layout is None:  # an empty export
             return iter(())
@@ -54,10 +58,40 @@ class TableReader:
         if layout.wide and layout.unit >= 0 and len(layout.fields) == 1:
             layout = msgspec.structs.replace(layout, named=(layout.columns[layout.unit],))
         times = time_fields(table, layout, self._options) if layout.shape == "events" else {}
-        make = partial(self._of_row, layout.sequence >= 0, layout=layout, times=times)
-        return readings(
-            layout, blocks_of(table), make, lambda line, why: self._on_bad(f"{table.name} line {line}", why)
-        )
+        remainders = Remainders(table.file, layout, self._options)
+        self._tables.append(remainders.table)
+        notes = _notes(layout)
+
+        def make(
+            device: str, sequence: int, kind: str, t_event: float, t_gen: float, fields: dict[str, Any]
+        ) -> Observation:
+            observation = self._of_row(
+                layout.sequence >= 0,
+                device,
+                sequence,
+                kind,
+                t_event,
+                t_gen,
+                fields,
+                layout=layout,
+                times=times,
+            )
+            if notes:
+                observation = msgspec.structs.replace(
+                    observation, payload=with_notes(observation.payload, notes)
+                )
+            remainders.add(kind, observation)
+            return observation
+
+        def on_bad(line: int, reason: str) -> None:
+            remainders.abandon_row()
+            self._on_bad(f"{table.name} line {line}", reason)
+
+        return readings(layout, blocks_of(table), make, on_bad, after_row=remainders.end_row)
+
+    def imported_tables(self) -> tuple[ImportedTable, ...]:
+        """What the catalogue keeps about the tables that have been read."""
+        return merged(table for table in self._tables if table.devices)
 
     def check(self, good_readings: int) -> None:
         """Raise InputError if too many rows were bad, or all, or if two series would become one."""
@@ -121,6 +155,13 @@ class TableReader:
         if series not in self.units and not times and (unit := unit_of(value)):
             self.units[series] = unit
         return observation
+
+
+def _notes(layout: Layout) -> Notes | None:
+    """Marks bookkeeping even if it is no field, because an import by 0.3.0 has stored it as one."""
+    if layout.wide or not layout.bookkeeping:
+        return None
+    return Notes(bookkeeping=tuple(layout.columns[at].name for at in layout.bookkeeping))
 
 
 def _payload(kind: str, fields: dict[str, Any]) -> bytes:

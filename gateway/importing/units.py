@@ -8,7 +8,7 @@ import msgspec
 
 from gateway.api_client import ApiClient, ApiError
 from gateway.formats.reading import CELSIUS_DIGITS, Reading, is_temperature
-from gateway.formats.values import unit_field
+from gateway.formats.values import unit_field, unit_of
 from gateway.importing.results import ImportFailed
 from underlay.data.meaning import key_of, plain_names, unit_name
 from underlay.data.tables.layout import Layout
@@ -36,14 +36,6 @@ def with_unit(layout: Layout, kind: str, fields: dict[str, Any], converted: set[
     if is_bare or (is_temperature(kind) and "celsius" in live and "celsius" not in others):
         return live | others
     return fields | {name: value, unit_key: unit}
-
-
-def unit_of(fields: Any) -> str:
-    """The unit that a decoded payload states, or an empty string."""
-    if not isinstance(fields, dict):
-        return ""
-    named = next((name for name in ("celsius", "percent") if name in fields), "")
-    return unit_name(fields.get(unit_field(fields), named))
 
 
 def check_units(client: ApiClient, units: dict[tuple[str, str], str]) -> None:

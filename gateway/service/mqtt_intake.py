@@ -12,13 +12,12 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import astuple, replace
 
-from edge.mqtt.messages import topic_matches
 from edge.observation import Observation, ObservationId
 from edge.sink import UNREADABLE, Busy, Kept, Unreadable
 from gateway.delivery.undated import needs_shared_date
 from gateway.formats.decoder import Decoder
-from gateway.formats.source import Source
-from gateway.messages import NODE, Ignored, Judged, Offered, Undated, Unidentified
+from gateway.formats.source import Source, repeats_setting
+from gateway.messages import NODE, Ignored, Judged, Offered, Repeatable, Undated, Unidentified
 from gateway.service.mqtt_repeats import Compared, Done, Repeats
 from gateway.validation import Limits, size_error
 from kv.client import Client
@@ -112,15 +111,20 @@ class Contents(NamedTuple):
         )
 
     def stamp(self) -> Stamp:
-        return Stamp(self.digest, tuple(each.t_event for each in self.observations), self.number)
+        times_s = (each.t_gen if isinstance(each, Repeatable) else each.t_event for each in self.observations)
+        return Stamp(self.digest, tuple(times_s), self.number)
 
     def redelivered(self, first: Stamp | None) -> Contents:
         """These contents with the times of `first`, if that is the stamp of the same message."""
         if first is None or (first.digest, len(first.times_s)) != (self.digest, len(self.observations)):
             return self
-        pairs = zip(self.observations, first.times_s, strict=True)
-        observations = tuple(replace(each, t_event=time_s) for each, time_s in pairs)
-        return self._replace(observations=observations, number=first.number)
+        observations: list[Observation] = []
+        for observation, time_s in zip(self.observations, first.times_s, strict=True):
+            if isinstance(observation, Repeatable):
+                observations.append(replace(observation, t_gen=time_s))
+            else:
+                observations.append(replace(observation, t_event=time_s))
+        return self._replace(observations=tuple(observations), number=first.number)
 
 
 class Intake:
@@ -163,14 +167,14 @@ class Intake:
             self.waiting_bytes -= size_bytes
             done(ctx)
 
-        repeats = self._repeats_setting(contents.topic) if contents.topic else None
+        repeats = repeats_setting(self._sources, contents.topic) if contents.topic else None
         if repeats != "drop" and contents.origin in (Origin.LIVE, Origin.SUBSCRIPTION):
             self._store(contents, ctx, finished)
             return
         message = Compared(
             # A dead letter's replay is stored if a corrected source can read it.
             digest=contents.digest + (b"dead" if contents.unreadable else b""),
-            skip_repeat=repeats == "drop" or (repeats is None and contents.origin is Origin.BRIDGE_REPLAY),
+            skip_repeat=repeats == "drop" or (repeats != "keep" and contents.origin is Origin.BRIDGE_REPLAY),
             store=partial(self._store, contents),
             done=finished,
         )
@@ -199,12 +203,6 @@ class Intake:
                 self._offer(ctx, token)
                 return True
         return self._repeats.on_timer(ctx, timer)
-
-    def _repeats_setting(self, topic: str) -> str | None:
-        for source in self._sources:
-            if topic_matches(source.filter, topic):
-                return source.repeats
-        return None
 
     def _store(self, contents: Contents, ctx: Context, done: Done) -> None:
         token = next(self._tokens)

@@ -5,24 +5,29 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from msgspec.structs import replace
 
 from gateway import rules
+from gateway.api_client import ApiClient, ApiError
+from gateway.imported_tables import ImportedTable, merged
+from gateway.importing.upload import fetch_catalogue
 from gateway.mapreduce.api.job_runs import Outcome, outcome_of, run
 from gateway.mapreduce.columnar.scan import obstacle
-from gateway.mapreduce.model.bounds import check_bound
-from gateway.mapreduce.model.inputs import BadFile, InputPlan, plan_inputs
+from gateway.mapreduce.model.bounds import narrowed
+from gateway.mapreduce.model.errors import JobFailed
+from gateway.mapreduce.model.inputs import BadFile, InputPlan, Selection, plan_inputs
 from gateway.mapreduce.model.job import JobSource, expected_input, with_table
-from gateway.mapreduce.model.query import select
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.sql.any_table import plan_source
 from gateway.mapreduce.sql.database import check_query, open_database, run_query, sql_zone
 from gateway.mapreduce.sql.export import export_source
 from gateway.mapreduce.sql.readings import readings_of_export, readings_of_files
-from gateway.mapreduce.sql.source import FILE_COLUMN, source_of_files, source_of_store
+from gateway.mapreduce.sql.source import FILE_COLUMN, source_of_files
+from gateway.mapreduce.sql.stored_source import source_of_store, spell_as_in_query
 from gateway.mapreduce.sql.usage import QueryUsage, without_comments
+from underlay.data.meaning import names_a_unit
 from underlay.data.tables.locations import InputName, input_files
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.schema import embedded
@@ -31,8 +36,10 @@ from underlay.data.times import zone_of
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
-if TYPE_CHECKING:
-    from gateway.api_client import ApiClient
+_COMBINING = (
+    "avg", "mean", "favg", "sum", "fsum", "min", "max", "median", "quantile", "quantile_cont",
+    "quantile_disc", "stddev", "stddev_pop", "stddev_samp", "variance", "var_pop", "var_samp",
+)  # fmt: skip
 
 
 def run_sql(
@@ -48,17 +55,17 @@ def run_sql(
     table = embedded(table)
     try:
         zone_of(table.timezone)
-        selection = select("*", "*", since, until, table.timezone)
-        check_bound("since", since, selection.since_s)
-        check_bound("until", until, selection.until_s)
+        selection = narrowed(Selection(), {"since": since, "until": until}, table.timezone)
     except ValueError as error:
         raise InputError(str(error)) from error
     check_query(query)
     query = without_comments(query)
     usage = QueryUsage(query)
-    paths, export = input_files(inputs), with_table(export_source(selection), table)
+    paths = input_files(inputs)
     has_source = _needs_source(usage)
     has_readings = (not has_source or usage.reads_from("readings")) if paths else needs_data(query)
+    imported = _imported_tables(at) if at and has_readings and not paths else ()
+    export = with_table(export_source(selection, remainders=has_source and bool(imported)), table)
     plan = _plan_readings(paths, export, usage) if has_readings else plan_source(paths, table)
     outcome = Outcome("sql", Result((), 0.0, ()), from_files=True, inputs=plan.paths)
     with open_database(table.timezone) as (database, folder):
@@ -70,7 +77,10 @@ def run_sql(
             found += source_of_files(database, plan, table, selection, names_files=names_files)
             loaded = loaded if has_readings else replace(loaded, records=len(database.view("source")))
         elif has_source:
-            source_of_store(database, table.timezone)
+            source_of_store(database, folder, loaded, imported, usage, table.timezone)
+            loaded = replace(loaded, records=len(database.view("readings")))  # without the remainders
+        spell_as_in_query(database, imported, usage)
+        _check_units(usage, loaded)
         result = run_query(database, query, loaded, table.timezone, _headings(plan))
     found += _about_query(usage, plan, loaded, table.timezone)
     return replace(outcome, result=result, diagnostics=tuple(found), source=None)
@@ -90,6 +100,14 @@ def files_of_query(query: str) -> list[Path]:
 
 def _needs_source(usage: QueryUsage) -> bool:
     return usage.reads_from("source") and not usage.creates("source")
+
+
+def _imported_tables(at: str | ApiClient) -> tuple[ImportedTable, ...]:
+    try:
+        entries = fetch_catalogue(ApiClient([at], "") if isinstance(at, str) else at)
+    except ApiError as error:
+        raise JobFailed(str(error)) from error
+    return merged(table for entry in entries if entry.state != "undone" for table in entry.tables)
 
 
 def _headings(plan: InputPlan) -> Iterator[str]:
@@ -119,6 +137,18 @@ def _load_readings(
     outcome = run(export, "local" if plan.paths else "birdhouse", plan, at=at)
     readings_of_export(database, folder, outcome.result)
     return outcome
+
+
+def _check_units(usage: QueryUsage, loaded: Result) -> None:
+    """Raise InputError if the query computes with values whose units do not convert."""
+    report = loaded.facts.units
+    if report is None or "value" not in usage.names or not any(map(usage.calls, _COMBINING)):
+        return
+    if any(map(names_a_unit, sorted(usage.names | usage.strings))):
+        return
+    report = replace(report, separates="series" if "device" in usage.names else "nothing")
+    if problem := report.problem(usage.strings):
+        raise InputError(problem)
 
 
 def _about_query(usage: QueryUsage, plan: InputPlan, exported: Result, timezone: str) -> Iterator[Diagnostic]:

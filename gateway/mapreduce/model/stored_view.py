@@ -13,11 +13,12 @@ from typing import Any, BinaryIO
 
 from edge.observation import Observation
 from gateway.formats.reading import Reading, kind_name, stored_pattern
-from gateway.formats.values import unit_field
+from gateway.imported_tables import REMAINDER_KIND
 from gateway.mapreduce.model.inputs import Selection
+from gateway.mapreduce.model.payload_units import Converter
 from gateway.mapreduce.model.records import Record
 from gateway.readings import is_event
-from underlay.data.meaning import base_unit, convert, key_of, plain_names, unit_name
+from underlay.data.meaning import key_of, plain_names, unit_name
 from underlay.data.tables.cells import number_of
 from underlay.data.tables.headings import heading_of
 from underlay.data.tables.views import Wanted, columns_called
@@ -39,21 +40,20 @@ def _is_converted(heading: str) -> bool:
     return unit_name(unit) != "°C" and "celsius" in Reading("", kind, 0, unit).with_unit()
 
 
-def _convert(fields: dict[str, Any], target: str) -> None:
-    if key := unit_field({str(name): each for name, each in fields.items()}):
-        name, unit = "value" if "value" in fields else next(iter(fields)), unit_name(fields[key])
-        if type(fields[name]) in (int, float) and base_unit(unit) == base_unit(target):
-            fields[name], fields[key] = convert(fields[name], unit, target), target
-
-
 class StoredView:
     """Gives stored records the kinds and fields that one job names."""
 
     def __init__(
-        self, wanted: Wanted, units: dict[str, str] | None = None, *, counts_rows: bool = False
+        self,
+        wanted: Wanted,
+        convert: Converter | None = None,
+        *,
+        counts_rows: bool = False,
+        remainders: bool = False,
     ) -> None:
-        self._units = units or {}
+        self._convert = convert or Converter()
         self._wanted, self._counts_rows = wanted, counts_rows and bool(wanted.columns)
+        self._remainders = remainders
         self.operands = lru_cache(maxsize=1024)(self._find_operands)
         self._kinds = {kind: each for each in wanted.kinds if (kind := stored_kind(each)) not in wanted.kinds}
         self._sources = lru_cache(maxsize=1024)(self._find_sources)
@@ -70,9 +70,7 @@ class StoredView:
         """The record with its kind as the job spells it, and its value in the job's unit."""
         record = Record.of(observation)
         record.kind = self._kinds.get(record.kind, record.kind)
-        if (target := self._units.get(record.kind)) and not is_event(record.payload):
-            _convert(record.fields, target)
-        return record
+        return self._convert(record)
 
     def with_columns(self, record: Record) -> Record:
         """Add the fields that the job names."""
@@ -90,7 +88,9 @@ class StoredView:
         return record
 
     def is_foreign(self, record: Record) -> bool:
-        """Whether a job that counts a table's rows finds none of its columns in a record."""
+        """Whether a record is a row's remainder, or has none of the columns by which rows are counted."""
+        if record.kind == REMAINDER_KIND:
+            return not self._remainders
         return self._counts_rows and self.with_columns(record).fields.keys().isdisjoint(self._wanted.columns)
 
     def _find_operands(self, kind: str) -> list[str]:

@@ -35,12 +35,15 @@ _PATTERNS = {"BOOLEAN": "(?i)true|false", "TIME": r"([01]?\d|2[0-3]):[0-5]\d(:[0
 
 
 def typed_columns(
-    cells: CellTable, layout: Layout, options: TableOptions
+    cells: CellTable, layout: Layout, options: TableOptions, known: dict[int, str] | None = None
 ) -> tuple[list[str], list[Diagnostic]]:
-    """An expression for each column, named by its heading, and the warnings."""
+    """An expression for each column, named by its heading, and the warnings. `known` has some by place."""
+    known = known or {}
     names = distinct_names(name or f"column{at + 1}" for at, name in enumerate(layout.names))
     columns = [_Column(cells, layout, options, at, name) for at, name in enumerate(names)]
-    expressions = [f"{column.typed()} AS {quoted(column.name)}" for column in columns]
+    expressions = [
+        f"{known.get(at) or column.typed()} AS {quoted(column.name)}" for at, column in enumerate(columns)
+    ]
     return expressions, [each for column in columns for each in column.diagnostics]
 
 

@@ -20,6 +20,7 @@ from gateway.mapreduce.model.sorted_runs import Pair, write_run
 from gateway.mapreduce.output.parquet import literal
 from gateway.mapreduce.output.results import Result, iso_time
 from gateway.mapreduce.sql.usage import QueryUsage
+from gateway.mapreduce.sql.zone_rules import check_zone_rules
 from underlay.data.database import connect
 from underlay.data.times import zone_of
 from underlay.errors import InputError
@@ -76,6 +77,7 @@ def run_query(
 ) -> Result:
     """Run a query that passed `check_query`, and add its rows to `loaded`. Raises InputError."""
     connection.execute("RESET threads")
+    check_zone_rules(connection, timezone)
     try:
         part, types = _packed(connection.sql(query), timezone)
     except (duckdb.BinderException, duckdb.CatalogException) as error:

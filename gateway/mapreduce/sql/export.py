@@ -13,14 +13,15 @@ from typing import Any, BinaryIO
 import msgspec
 from xxhash import xxh3_128_digest
 
+from gateway.imported_tables import REMAINDER_KIND
 from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.inputs import Selection
-from gateway.mapreduce.model.job import Job, JobSource
+from gateway.mapreduce.model.job import Job, JobSource, Plain
 from gateway.mapreduce.model.operators import VALUE_BYTES_MAX, Collector, pack_value
 from gateway.mapreduce.model.sorted_runs import Pair
 from gateway.mapreduce.model.usage import Usage
 from gateway.mapreduce.output.results import Result
-from gateway.readings import is_event, whole_value
+from gateway.readings import is_event, notes_of
 from gateway.validation import UNNUMBERED, UNNUMBERED_MIN
 
 _BATCH_BYTES = 1 << 20
@@ -28,15 +29,22 @@ _PIECE_BYTES = VALUE_BYTES_MAX - 16
 _encode = msgspec.json.Encoder(enc_hook=str).encode
 
 
-def export_source(selection: Selection) -> JobSource:
-    """The job file that exports the records in the time span of `selection`."""
+def export_source(selection: Selection, *, remainders: bool = False) -> JobSource:
+    """The job file that exports the records in the time span of `selection`.
+
+    With `remainders`, it adds those of imported rows. Only a gateway with a catalogue knows this parameter.
+    """
     # As text, because JSON has no infinity.
-    span = {"since": str(selection.since_s), "until": str(selection.until_s)}
-    return JobSource("sql", "sql.py", f"from {__name__} import job\n", dict(span))
+    parameters: dict[str, Plain] = {"since": str(selection.since_s), "until": str(selection.until_s)}
+    if remainders:
+        parameters["remainders"] = True
+    return JobSource("sql", "sql.py", f"from {__name__} import job\n", parameters)
 
 
-def job(since: str, until: str) -> Job:
-    return Job(operator=_Export(), source=Selection(since_s=float(since), until_s=float(until)))
+def job(since: str, until: str, remainders: bool = False) -> Job:
+    return Job(
+        operator=Export(remainders=remainders), source=Selection(since_s=float(since), until_s=float(until))
+    )
 
 
 def write_export(result: Result, file: BinaryIO) -> None:
@@ -58,18 +66,23 @@ def json_line(record: Any) -> bytes:
         line["sequence"] = record.sequence
     if record.t_gen != record.t_event:
         line["t_gen"] = record.t_gen
-    if len(fields) > ("value" in fields):
+    if record.kind == REMAINDER_KIND:
+        line["remainder"] = fields
+    elif len(fields) > ("value" in fields):
         line["fields"] = fields
     if is_event(record.payload):
-        line["iso_times"] = whole_value(record.payload, "$times")
+        line["iso_times"] = notes_of(record.payload).times
     return _encode(line) + b"\n"
 
 
-class _Export:
+class Export:
     """A key is (hash of the batch, piece, pieces). Equal batches share it, so rows count their copies."""
 
     combines = False
     usage = Usage(attributes=frozenset(("device", "kind", "value", "t_event", "t_gen", "sequence", "fields")))
+
+    def __init__(self, *, remainders: bool) -> None:
+        self.remainders = remainders
 
     def collector(self) -> Collector:
         return _Batches()

@@ -1,4 +1,4 @@
-"""The view `source`: the rows of files under their own headings, or the store's records with their fields."""
+"""The view `source`: the rows of files under their own headings."""
 
 from __future__ import annotations
 
@@ -15,9 +15,7 @@ from gateway.mapreduce.sql.bad_rows import BadRows
 from gateway.mapreduce.sql.cell_table import CellTable, load_cells
 from gateway.mapreduce.sql.column_types import typed_columns
 from gateway.mapreduce.sql.database import distinct_names
-from gateway.mapreduce.sql.readings import field_columns
 from underlay.data import rules
-from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
@@ -25,21 +23,6 @@ from underlay.errors import InputError
 FILE_COLUMN = "filename"
 _ABOUT_SERIES = (rules.COLUMN_GUESSED, rules.SINGLE_DEVICE, rules.MIXED_SERIES, rules.SIMILAR_NAMES)
 """`source` has no devices, kinds or values."""
-
-
-def source_of_store(database: Any, timezone: str) -> None:
-    """Create `source` after `readings`. A field keeps its name, even if that is `device`."""
-    own = "coalesce(json_merge_patch(fields, iso_times), fields, json_object('value', value))"
-    rows = f"(SELECT * REPLACE ({own} AS fields) FROM exported)"
-    fields = field_columns(database, rows)
-    names = distinct_names([*fields, "device", "kind", "t_event"])
-    values = [*fields.values(), "device", "kind", "to_timestamp(t_event)"]
-    numbered = ", ".join(f"{each} AS c{at}" for at, each in enumerate(values))
-    database.execute(f"CREATE TABLE source_cells AS SELECT {numbered}, false AS later FROM {rows}")
-    cells = CellTable(database, "source_cells")
-    layout = Layout(container="parquet", names=tuple(names), timezone=timezone)  # the cells have types
-    columns, _ = typed_columns(cells, layout, TableOptions())
-    database.execute(f"CREATE VIEW source AS {cells.select(columns)}")
 
 
 def source_of_files(
@@ -62,7 +45,7 @@ def source_of_files(
         selects.append(f"{cells.select(columns)} WHERE {condition}")
         found += [*_about_files(tables), *warnings]
     found += task_diagnostics(bad.result(rows))
-    database.execute(f"CREATE VIEW source AS {_united(selects)}")
+    database.execute(f"CREATE VIEW source AS {united(selects)}")
     return found
 
 
@@ -97,9 +80,7 @@ def _about_files(tables: list[Table]) -> Iterator[Diagnostic]:
                 yield replace(each, subjects=(table.split.name,))
 
 
-def _united(selects: list[str]) -> str:
+def united(selects: list[str]) -> str:
     """A balanced tree, because DuckDB limits the depth of a query."""
     half = len(selects) // 2
-    return (
-        f"({_united(selects[:half])}) UNION ALL BY NAME ({_united(selects[half:])})" if half else selects[0]
-    )
+    return f"({united(selects[:half])}) UNION ALL BY NAME ({united(selects[half:])})" if half else selects[0]

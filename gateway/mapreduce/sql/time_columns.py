@@ -23,7 +23,7 @@ def time_layout(
     layout: Layout, options: TableOptions, at: int, sample: list[str], days: Callable[[], Iterable[str]]
 ) -> Layout | None:
     """A layout that has the column as its time, if any. Raises InputError if `days` show no day order."""
-    if not sample:
+    if not sample or (at in layout.time and times.is_offset(layout.time_format)):
         return None
     if layout.time == (at,):  # small numbers are years, or the seconds since a start
         is_stated = layout.names[at] == "t_event" or options.time_format

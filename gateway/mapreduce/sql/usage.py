@@ -71,6 +71,21 @@ class QueryUsage:
             names.update(*(QueryUsage(string).names for string in sorted(self.strings)))
         return table in names and not self._binds_without_tables()
 
+    def refers_to(self, column: str) -> bool:
+        """Whether the query has this name, other than to define an alias."""
+        pairs = pairwise(self._tokens)
+        return any(token == _Token("name", column) and previous.text != "as" for previous, token in pairs)
+
+    def fails_to_bind(self, connection: duckdb.DuckDBPyConnection) -> bool:
+        """Whether the query has an unknown name. With several statements, only running them would tell."""
+        if len(connection.extract_statements(self._query)) > 1:
+            return False
+        try:
+            connection.sql(self._query)
+        except duckdb.BinderException:
+            return True
+        return False
+
     def computes_with(self, column: str) -> bool:
         """Whether the arguments of some function start with this column."""
         return any(first == _Token("name", column) for _, first in self._calls())

@@ -1,0 +1,123 @@
+"""Decides whether two observations are one record, whether they were sent or imported.
+
+A record is identified by its series, exact time, sequence number and typed fields. How it is written makes no
+difference: `20` or `20.0`, a nested object or a heading with dots, an empty cell or an absent field. Neither
+do an export's bookkeeping and fields that only repeat the time, the device or the kind.
+
+A file may hold the same record twice, such as two visits within one minute, and a job counts both. So equal
+records of one file are numbered, and that *copy* is part of the identity too. A live source with
+`repeats = "distinct"` numbers its equal events likewise (`gateway.delivery.undated`).
+
+The first record of an instant takes `Observation.key`. Any other takes a key with a hash of its identity.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from hashlib import blake2b
+from typing import Any
+
+from edge.observation import Observation, alternate_key
+from gateway.formats.reading import device_name, kind_name
+from gateway.formats.values import times_in
+from gateway.readings import decode_reading, notes_of, whole_value
+from gateway.validation import UNNUMBERED
+from underlay.data.meaning import key_of, names_a_source, plain_names
+
+_TRUTH = {"true": 1, "false": 0, "True": 1, "False": 0}
+
+
+def content_of(observation: Observation) -> bytes:
+    """What distinguishes records with one key, apart from their copy."""
+    ignored = notes_of(observation.payload).bookkeeping
+    return _content(observation, _identifying_fields(observation, ignored))
+
+
+def says_the_same(one: Observation, other: Observation) -> bool:
+    """Whether two observations with one key have one content. Either may leave out the unit."""
+    ignored = (*notes_of(one.payload).bookkeeping, *notes_of(other.payload).bookkeeping)
+    fields, other_fields = _identifying_fields(one, ignored), _identifying_fields(other, ignored)
+    if "unit" not in fields or "unit" not in other_fields:
+        fields.pop("unit", None)
+        other_fields.pop("unit", None)
+    return _content(one, fields) == _content(other, other_fields)
+
+
+def is_imported_as(row: Observation, stored: Observation) -> bool:
+    """Like `says_the_same`, but a file may also have a built-in sensor's reading in its decoded form."""
+    return says_the_same(row, stored) or _decoded_content(row) == _decoded_content(stored)
+
+
+def repeats(live: Observation, stored: Observation) -> bool:
+    """Whether a message is the record at its usual key."""
+    return notes_of(live.payload).copy == notes_of(stored.payload).copy and says_the_same(live, stored)
+
+
+def own_keys(observation: Observation, copy: int) -> list[bytes]:
+    """The keys that only this record can have: today's, and that of an import by 0.3.0 if it differs."""
+    keys = []
+    for content in dict.fromkeys((content_of(observation), _decoded_content(observation))):
+        digest = blake2b(b"%d %b" % (copy, content), digest_size=12).digest()
+        keys.append(alternate_key(observation.key(), digest))
+    return keys
+
+
+def live_keys(live: Observation) -> list[bytes]:
+    """Where a message may be if another record has its usual key. A new one takes the first."""
+    own = own_keys(live, notes_of(live.payload).copy)[0]
+    if live.id.sequence == UNNUMBERED:
+        return [own, live.alternate_key()]
+    return [live.alternate_key(), own]  # as in an experiment's sink
+
+
+def _identifying_fields(observation: Observation, ignored: Sequence[str]) -> dict[str, Any]:
+    value = whole_value(observation.payload)
+    if not isinstance(value, dict):
+        value = {"value": value}
+    # Only the import knows the zone and the format of an event's time.
+    times = times_in(notes_of(observation.payload).times or {})
+    fields = {}
+    for name, cell in flattened(value):
+        if cell in (None, "") or name in ignored or times.get(name) == observation.t_event:
+            continue
+        if isinstance(cell, str | bool):
+            cell = _TRUTH.get(str(cell), cell)
+        if not _names_its_series(observation, name, cell):
+            fields[name] = cell
+    return fields
+
+
+def flattened(fields: dict[Any, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
+    """The fields as a table of JSON lines has them, where `a.b` is within `a`."""
+    for name, cell in fields.items():
+        if isinstance(cell, dict):
+            yield from flattened(cell, f"{prefix}{name}.")
+        else:
+            yield f"{prefix}{name}", cell
+
+
+def _names_its_series(observation: Observation, name: str, cell: Any) -> bool:
+    if name == "kind":
+        return kind_name(str(cell)) == observation.kind
+    return names_a_source(name) and device_name(str(cell)) == observation.id.device
+
+
+def _decoded_content(observation: Observation) -> bytes:
+    return _content(observation, decode_reading(observation.kind, observation.payload))
+
+
+def _content(observation: Observation, value: object) -> bytes:
+    """A message keeps its time as a field and may call its value `energy`. A row does neither."""
+    fields = value if isinstance(value, dict) else {"value": value}
+    if list(fields) != ["value"]:
+        times = times_in({str(name): each for name, each in fields.items()})
+        fields = {name: each for name, each in fields.items() if times.get(name) != observation.t_event}
+        plain = plain_names(observation.kind)
+        names = [name for name in fields if key_of(str(name)) in plain]
+        if len(names := names or [name for name in ("celsius", "percent") if name in fields]) == 1:
+            fields["value"] = fields.pop(names[0])
+    pairs = sorted(
+        ascii((name, int(each) if isinstance(each, float) and each.is_integer() else each))
+        for name, each in fields.items()
+    )
+    return " ".join([repr(observation.t_event), *pairs]).encode()

@@ -1,0 +1,150 @@
+"""Joins stored records to the rows of the tables that they came from. See `gateway.imported_tables`."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+from typing import Any, NamedTuple
+
+import msgspec
+
+from gateway.identity import flattened
+from gateway.imported_tables import READINGS, REMAINDER_KIND, ImportedTable, checksum
+from underlay.data.meaning import TIME_NAMES, plain_names
+from underlay.data.tables.times import table_zone
+
+VALUE_FIELDS = ("value", "celsius", "percent", "unit")
+"""The fields in which the store has a reading, whatever its heading was."""
+
+
+class Exported(msgspec.Struct, eq=False):
+    """A line of `export.json_line`."""
+
+    device: str
+    kind: str
+    t_event: float
+    sequence: int | None = None
+    value: Any = None
+    text: Any = None
+    fields: dict[str, Any] | None = None
+    iso_times: Any = None
+    remainder: dict[str, Any] = {}
+
+
+class TableRow(NamedTuple):
+    table: int
+    cells: list[str]
+    first: Exported
+    """One of its records."""
+    later: bool
+    """Whether a local time that a clock change repeats means the later moment."""
+
+
+class RowBuilder:
+    """Live records also become rows of a table, if they continue its series and fit its columns."""
+
+    def __init__(self, tables: Sequence[ImportedTable]) -> None:
+        self._of_device = defaultdict[str, list[_Table]](list)
+        for number, table in enumerate(tables):
+            indexed = _Table(number, table)
+            for device in table.devices:
+                self._of_device[device].append(indexed)
+
+    def rows(self, records: list[Exported]) -> Iterator[TableRow | Exported]:
+        """The rows of one device, time and sequence number, and the records that belong to no table."""
+        tables = self._of_device[records[0].device]
+        readings = [record for record in records if record.kind != REMAINDER_KIND]
+        remainders = [record for record in records if READINGS in record.remainder]
+        unused = dict.fromkeys(readings)
+        remainders.sort(key=lambda record: (-len(record.remainder[READINGS]), -len(record.remainder)))
+        for remainder in remainders if tables else ():
+            # Two rows may share a reading, but an unused copy of it comes first.
+            by_checksum = {checksum(each.kind, each.value): each for each in (*readings, *unused)}
+            own = [by_checksum[each] for each in remainder.remainder[READINGS] if each in by_checksum]
+            table, own = _best_table(tables, own, remainder)
+            if remainder.remainder[READINGS] and unused.keys().isdisjoint(own):
+                continue  # its readings were deleted, or another file has the same row
+            for reading in own:
+                unused.pop(reading, None)
+            yield table.row(own, remainder)
+        while tables and unused:
+            table, own = _best_table(tables, list(unused), next(iter(unused)))
+            if not own:
+                break
+            for reading in own:
+                del unused[reading]
+            yield table.row(own, own[0])
+        yield from unused
+
+
+def _best_table(
+    tables: list[_Table], readings: list[Exported], first: Exported
+) -> tuple[_Table, list[Exported]]:
+    """The table for the next row, and the readings in that row."""
+
+    def fit(candidate: tuple[_Table, list[Exported]]) -> tuple[int, ...]:
+        table, own = candidate
+        cells = sum(heading in table.places for heading in first.remainder)
+        return bool(own), cells, table.covers(first.t_event), len(own)
+
+    return max(((table, table.next_row(readings)) for table in tables), key=fit)
+
+
+class _Table:
+    def __init__(self, number: int, table: ImportedTable) -> None:
+        self._number, self._table, self._layout = number, table, table.layout
+        self._zone = table_zone(table.layout.timezone)
+        self._values = table.value_columns()
+        self.places = {heading: at for at, heading in enumerate(table.headings())}
+        self._fields = {} if table.layout.wide else {field.name: field.at for field in table.layout.fields}
+        known = {*self.places, *self._fields, *VALUE_FIELDS, *TIME_NAMES.split()}
+        self._known_fields = {kind: known | plain_names(kind) for kind in table.kinds}
+
+    def covers(self, time_s: float) -> bool:
+        return self._table.first_s <= time_s <= self._table.last_s
+
+    def next_row(self, readings: list[Exported]) -> list[Exported]:
+        """As many of the readings as fit into one row."""
+        by_kind: dict[str, Exported] = {}
+        for reading in readings:
+            known = self._known_fields.get(reading.kind)
+            if known and all(name in known for name, _ in flattened(reading.fields or {})):
+                by_kind.setdefault(reading.kind, reading)
+                if not self._layout.wide:
+                    break
+        return list(by_kind.values())
+
+    def row(self, readings: list[Exported], first: Exported) -> TableRow:
+        """`first` is the row's remainder if it has one."""
+        table, layout = self._table, self._layout
+        written = dict(table.devices[first.device].cells)
+        for reading in readings:
+            written |= table.kinds[reading.kind].cells
+        written |= {self.places[name]: cell for name, cell in first.remainder.items() if name in self.places}
+        cells = [written.get(at, "") for at in range(len(layout.names))]
+
+        values: dict[int, Any] = {layout.sequence: first.sequence}
+        for reading in readings:
+            fields = dict(flattened(reading.fields or {"value": reading.value}))
+            values |= {at: fields.get(name) for name, at in self._fields.items()}
+            if column := self._values.get(reading.kind):
+                value = reading.text if reading.value is None else reading.value
+                values[column.at] = table.written_value(value, reading.fields or {}, column, cells)
+        for at, value in values.items():
+            if at >= 0 and at not in written:
+                cells[at] = self._cell(value)
+
+        moment = datetime.fromtimestamp(first.t_event, self._zone)
+        if table.time_type == "date":
+            cells[layout.time[0]] = moment.date().isoformat()
+        elif table.time_type:
+            cells[layout.time[0]] = repr(first.t_event).removesuffix(".0")
+        return TableRow(self._number, cells, readings[0] if readings else first, later=bool(moment.fold))
+
+    def _cell(self, value: Any) -> str:
+        if value is None or isinstance(value, str):
+            return value or ""
+        if isinstance(value, float):
+            return repr(value).replace(".", self._layout.decimal)
+        return msgspec.json.encode(value).decode()

@@ -1,0 +1,163 @@
+"""The view `source` over the store: the rows of imported tables, and a row for each other record.
+
+Imported rows are rebuilt as text, and get their types from the code that reads files.
+"""
+
+from __future__ import annotations
+
+import glob
+from collections.abc import Iterator, Sequence
+from itertools import groupby
+from operator import attrgetter
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from gateway.imported_tables import REMAINDER_KIND, ImportedTable, kinds_by_heading
+from gateway.mapreduce.output.parquet import literal
+from gateway.mapreduce.output.results import Result
+from gateway.mapreduce.sql.cell_table import CellTable
+from gateway.mapreduce.sql.column_types import typed_columns
+from gateway.mapreduce.sql.database import distinct_names
+from gateway.mapreduce.sql.export import write_export
+from gateway.mapreduce.sql.readings import field_columns
+from gateway.mapreduce.sql.source import united
+from gateway.mapreduce.sql.stored_rows import VALUE_FIELDS, Exported, RowBuilder, TableRow
+from gateway.mapreduce.sql.usage import QueryUsage
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.options import TableOptions
+
+_ADDED = {"device": "device", "kind": "kind", "t_event": "to_timestamp(t_event)"}
+_REBUILT = {
+    "device": "VARCHAR", "kind": "VARCHAR", "t_event": "DOUBLE", "value": "DOUBLE", "fields": "JSON",
+    "iso_times": "JSON", "imported": "INTEGER", "cells": "VARCHAR[]", "later": "BOOLEAN",
+}  # fmt: skip
+"""`imported` is the number of a row's table, and NULL for any other record."""
+_TIMES = {"instant": "to_timestamp(c{}::DOUBLE)", "date": "c{}::DATE"}
+_FETCHED_ROWS = 10_000
+
+
+def source_of_store(
+    database: Any,
+    folder: Path,
+    exported: Result,
+    tables: Sequence[ImportedTable],
+    usage: QueryUsage,
+    timezone: str,
+) -> None:
+    """Create `source` after `readings`."""
+    database.execute(f"DELETE FROM exported WHERE kind = '{REMAINDER_KIND}'")
+    if not tables or any(_asks_for_records(usage, table) for table in tables):
+        database.execute(f"CREATE VIEW source AS {_records(database, 'exported', timezone)}")
+        if not tables or not usage.fails_to_bind(database):
+            return
+    _rebuild(database, folder, exported, tables)
+    selects = [_rows(database, number, table, usage) for number, table in enumerate(tables)]
+    database.execute("CREATE VIEW other_records AS FROM rebuilt WHERE imported IS NULL")
+    if len(database.view("other_records")):
+        selects.append(_records(database, "other_records", timezone))
+    database.execute(f"CREATE OR REPLACE VIEW source AS {united(selects)}")
+
+
+def spell_as_in_query(database: Any, tables: Sequence[ImportedTable], usage: QueryUsage) -> None:
+    """Let a query on `readings` name a device or kind as its file did, such as `'P2'` for `p2`."""
+    names = {"device": {}, "kind": kinds_by_heading(tables)}
+    for table in tables:
+        names["device"] |= {spelling.name: stored for stored, spelling in table.devices.items()}
+        names["kind"] |= {spelling.name: stored for stored, spelling in table.kinds.items()}
+    for column, stored_names in names.items():
+        for name, stored in stored_names.items():
+            if name in usage.strings and stored not in usage.strings:
+                database.execute(
+                    f"UPDATE exported SET {column} = {literal(name)} WHERE {column} = {literal(stored)}"
+                )
+
+
+def _asks_for_records(usage: QueryUsage, table: ImportedTable) -> bool:
+    """Whether a query uses a name that only the table's records have, as one written for 0.3.0 does."""
+    columns = {f"{name}_1" for name in _ADDED}
+    if table.layout.shape == "readings":
+        columns |= {"kind", *VALUE_FIELDS}
+    headings = {name.lower() for name in table.layout.names}
+    if any(map(usage.refers_to, sorted(columns - headings))):
+        return True
+    for column, spellings in (("device", table.devices), ("kind", table.kinds)):
+        renamed = {stored for stored, spelling in spellings.items() if stored != spelling.name}
+        if column in headings and renamed & usage.strings:
+            return True
+    return False
+
+
+def _records(database: Any, records: str, timezone: str) -> str:
+    """Select a row for each record of a table. A field keeps its name, even if that is `device`."""
+    own = "coalesce(json_merge_patch(fields, iso_times), fields, json_object('value', value))"
+    rows = f"(SELECT * REPLACE ({own} AS fields) FROM {records})"
+    fields = field_columns(database, rows)
+    names = distinct_names([*fields, *_ADDED])
+    numbered = ", ".join(f"{each} AS c{at}" for at, each in enumerate([*fields.values(), *_ADDED.values()]))
+    database.execute(f"CREATE TABLE {records}_cells AS SELECT {numbered}, false AS later FROM {rows}")
+    cells = CellTable(database, f"{records}_cells")
+    layout = Layout(container="parquet", names=tuple(names), timezone=timezone)  # the cells have types
+    columns, _ = typed_columns(cells, layout, TableOptions())
+    return cells.select(columns)
+
+
+def _rows(database: Any, number: int, table: ImportedTable, usage: QueryUsage) -> str:
+    """Select the rows of an imported table. They have the columns of `_ADDED` if the query names them."""
+    layout, name = table.layout, f"source_cells{number}"
+    known = {}
+    if table.time_type in _TIMES:
+        known[layout.time[0]] = _TIMES[table.time_type].format(layout.time[0])
+    values = [f"nullif(cells[{at + 1}], '')" for at in range(len(layout.names))]
+    for at, type_ in enumerate(table.parquet_types):
+        if type_ and at not in known:
+            values[at] = f"try_cast({values[at]} AS {database.sqltype(type_)})"
+    numbered = ", ".join(f"{value} AS c{at}" for at, value in enumerate(values))
+    kind = "NULL::VARCHAR" if layout.wide and len(layout.fields) > 1 else f"nullif(kind, '{REMAINDER_KIND}')"
+    database.execute(f"""
+        CREATE TABLE {name} AS SELECT {numbered}, later, device, {kind} AS kind, t_event
+        FROM rebuilt WHERE imported = {number}
+    """)
+    cells = CellTable(database, name)
+    columns, _ = typed_columns(cells, layout, table.options, known)
+    for added, value in _ADDED.items():
+        if usage.refers_to(added) and added not in map(str.lower, layout.names):
+            columns.append(f"{value} AS {added}")
+    return cells.select(columns)
+
+
+def _rebuild(database: Any, folder: Path, exported: Result, tables: Sequence[ImportedTable]) -> None:
+    """Create the table `rebuilt`."""
+    builder, lines = RowBuilder(tables), folder / "rebuilt.jsonl"
+    instants = groupby(
+        _in_time_order(database, folder, exported), attrgetter("t_event", "device", "sequence")
+    )
+    with lines.open("wb") as file:
+        for _, records in instants:
+            file.writelines(map(_json_line, builder.rows(list(records))))
+    database.read_json(glob.escape(str(lines)), format="newline_delimited", columns=_REBUILT).create(
+        "rebuilt"
+    )
+
+
+def _in_time_order(database: Any, folder: Path, exported: Result) -> Iterator[Exported]:
+    lines = folder / "records.jsonl.gz"
+    with lines.open("wb") as file:
+        write_export(exported, file)
+    if not lines.stat().st_size:
+        return
+    decode = msgspec.json.Decoder(Exported).decode
+    database.execute(f"""
+        FROM read_ndjson_objects({literal(glob.escape(str(lines)))})
+        ORDER BY (json ->> 't_event')::DOUBLE, json ->> 'device', (json ->> 'sequence')::BIGINT, json
+    """)
+    while rows := database.fetchmany(_FETCHED_ROWS):
+        yield from (decode(line) for (line,) in rows)
+
+
+def _json_line(row: TableRow | Exported) -> bytes:
+    if isinstance(row, Exported):
+        return msgspec.json.encode(row) + b"\n"
+    line = {name: getattr(row.first, name) for name in _ADDED}
+    return msgspec.json.encode(line | {"imported": row.table, "cells": row.cells, "later": row.later}) + b"\n"
