@@ -15,27 +15,21 @@ import msgspec
 
 from gateway.mapreduce import jobs as ready
 from gateway.mapreduce.compute.examination import examine
+from gateway.mapreduce.duplicates.planning import plan_job
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.model.errors import OBJECT_FILE, JobFailed
-from gateway.mapreduce.model.inputs import InputPlan, Inputs, plan_inputs
+from gateway.mapreduce.model.inputs import InputPlan, Inputs
 from gateway.mapreduce.model.job import (
-    COPY_MINUTES_PARAMETER,
-    SAME_INSTANT_PARAMETER,
     SOURCE_BYTES_MAX,
-    UNIT_PARAMETER,
     Job,
     JobSource,
     Plain,
-    expected_input,
     has_file_options,
     load,
     with_table,
 )
-from gateway.mapreduce.model.once import pack_minutes
-from gateway.mapreduce.output.copies import must_count_once
-from gateway.mapreduce.output.diagnosis import diagnose, explaining_no_output, layouts_as_read, units_of
+from gateway.mapreduce.output.diagnosis import diagnose, explaining_no_output, layouts_as_read
 from gateway.mapreduce.output.results import Result
-from gateway.mapreduce.output.stored_units import unit_targets
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from underlay.data.tables import times
 from underlay.data.tables.options import TableOptions
@@ -58,8 +52,6 @@ class Outcome(msgspec.Struct, frozen=True):
     state: JobState | None = None
     diagnostics: tuple[Diagnostic, ...] = ()
     from_files: bool = False
-    units: dict[str, str] = {}
-    """The units in the files' headers, by kind or field."""
     source: JobSource | None = None
     inputs: tuple[Path, ...] = ()
     columns: str = ""
@@ -135,8 +127,8 @@ def run(
     if executor == "dask" and scheduler and inputs and not isinstance(inputs, InputPlan):
         from gateway.mapreduce.executors.on_dask import plan_on_dask
 
-        inputs = plan_on_dask(inputs, expected_input(source), scheduler)
-    plan = plan_inputs(inputs, expected_input(source))
+        inputs = plan_on_dask(inputs, source, scheduler)
+    plan = plan_job(source, inputs)
     paths = plan.paths
     if not paths and executor != "birdhouse":
         raise InputError(
@@ -178,11 +170,7 @@ def run(
 
 def _corrections(source: JobSource, plan: InputPlan, result: Result) -> dict[str, str]:
     """The parameters for a second run, if only the whole input has shown copies or mixed units."""
-    if result.findings and must_count_once(source, plan.tables, result.findings):
-        minutes = pack_minutes(result.findings.tally.minutes)
-        return {SAME_INSTANT_PARAMETER: "once", COPY_MINUTES_PARAMETER: minutes}
-    targets = {} if plan.paths else unit_targets(source, result)
-    return {UNIT_PARAMETER + kind: unit for kind, unit in targets.items()}
+    return {}
 
 
 def outcome_of(source: JobSource, plan: InputPlan, result: Result, state: JobState | None = None) -> Outcome:
@@ -192,7 +180,6 @@ def outcome_of(source: JobSource, plan: InputPlan, result: Result, state: JobSta
         state,
         diagnostics=diagnose(source, plan, result),
         from_files=bool(plan.paths),
-        units=units_of(plan),
         source=source,
         inputs=plan.paths,
         columns=summary(layouts_as_read(source, plan.tables)),

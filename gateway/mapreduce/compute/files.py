@@ -15,11 +15,13 @@ from gateway.mapreduce.model.inputs import BadFile, ExpectedInput, FileSplit, Se
 from gateway.mapreduce.model.records import AnyRecord, Record, Row, UnnumberedRow
 from gateway.readings import from_cell
 from underlay.data.tables.blocks import BLOCK_BYTES, Block, blocks, text_blocks
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.rows import readings
+from underlay.data.tables.layout import Field, Layout
+from underlay.data.tables.rows import readings, sequence_of
 
 OnSkipped = Callable[[str, str], None]
 """Called with the location and the reason for each skipped row."""
+SEQUENCE_FIELD = "\0sequence"
+"""If the sequence numbers are read as this field, `Record.sequence` tells the line of a row."""
 
 
 def records_of_file(
@@ -33,7 +35,11 @@ def _selected(split: FileSplit, selection: Selection, left_out: OnSkipped) -> It
     layout = layout_of(split)
     if layout is None:
         return lines_of(split.file, split.name, *_extent(split))
-    records = _documents(split, layout) if layout.native else _rows(split, layout, blocks_of(split), left_out)
+    records: Iterator[Record]
+    if layout.native:
+        records = (record for _, record in _documents(split, layout))
+    else:
+        records = _rows(split, layout, blocks_of(split), left_out)
     if selection != Selection():
         records = filter(selection.takes(), records)
     return records
@@ -59,6 +65,27 @@ def records_of_block(split: FileSplit, line: int, data: bytes, left_out: OnSkipp
     return _rows(split, layout, [(line, data)], left_out)
 
 
+def records_by_line(split: FileSplit) -> Iterator[tuple[int, Record]]:
+    """Return all records of one table with their lines, and ignore bad rows."""
+    layout = split.layout
+    assert layout is not None
+    if layout.native:
+        return _documents(split, layout)
+    make, is_numbered = _maker(layout), layout.sequence >= 0
+
+    def with_line(
+        device: str, above: int, kind: str, t_event: float, t_gen: float, fields: dict[str, Any]
+    ) -> tuple[int, Record]:
+        sequence = sequence_of(str(fields.pop(SEQUENCE_FIELD)), layout) if is_numbered else above
+        return above + 1, make(device, sequence, kind, t_event, t_gen, fields)
+
+    named = (
+        (*layout.named, Field(SEQUENCE_FIELD, layout.sequence, text=True)) if is_numbered else layout.named
+    )
+    unnumbered = msgspec.structs.replace(layout, sequence=-1, named=named)
+    return readings(unnumbered, blocks_of(split), with_line, lambda line, why: None)
+
+
 def _extent(split: FileSplit) -> tuple[int, int, int]:
     """Start, end and first line. Only splits with a layout are already cut between lines."""
     if split.layout is not None:
@@ -69,11 +96,16 @@ def _extent(split: FileSplit) -> tuple[int, int, int]:
 
 
 def _rows(split: FileSplit, layout: Layout, found: Iterable[Block], left_out: OnSkipped) -> Iterator[Record]:
+    return readings(
+        layout, found, _maker(layout), lambda line, why: left_out(f"{split.name} line {line}", why)
+    )
+
+
+def _maker(layout: Layout) -> Callable[..., Record]:
     numbered = layout.sequence >= 0
-    make: Callable[..., Record] = Row if numbered else UnnumberedRow
     if layout.payload >= 0 and layout.container not in ("json", "jsonl"):
-        make = partial(_with_payload, numbered)
-    return readings(layout, found, make, lambda line, why: left_out(f"{split.name} line {line}", why))
+        return partial(_with_payload, numbered)
+    return Row if numbered else UnnumberedRow
 
 
 def _with_payload(
@@ -97,14 +129,14 @@ def _with_payload(
     return record
 
 
-def _documents(split: FileSplit, layout: Layout) -> Iterator[Record]:
+def _documents(split: FileSplit, layout: Layout) -> Iterator[tuple[int, Record]]:
     decode = msgspec.json.Decoder(_Document).decode
     with as_bad_file():
         for first, data in text_blocks(split.file, layout, *_extent(split)):
             for number, line in enumerate(data.split(b"\n"), first):
                 try:
-                    if line.strip():
-                        yield decode(line).record()
+                    if line.strip() and not (layout.copies and layout.copies.has(number)):
+                        yield number, decode(line).record()
                 except (msgspec.DecodeError, ValueError) as error:
                     raise BadFile(
                         f"line {number} is not a valid observation: {error}", file=split.path

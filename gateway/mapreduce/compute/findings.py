@@ -20,17 +20,15 @@ from underlay.data.tables.profile import (
     Hashes,
     Indexes,
     Profile,
-    copies_between,
     hashed,
     outliers,
     shared_instants,
-    surplus,
     text_hashes,
 )
 
 ERAS_S = (-inf, -5_364_662_400, 0, 31_536_000, 315_532_800, 4_102_444_800, inf)
 """Times are counted between the years 1800, 1970, 1971, 1980 and 2100."""
-POINT = np.dtype([("series", "u4"), ("file", "u2"), ("minute", "u2"), ("instant", "u8"), ("content", "u8")])
+POINT = np.dtype([("series", "u4"), ("file", "u4"), ("instant", "u8"), ("content", "u8")])
 """A reading on disk. `series` is a row of its split's profile, and `file` an index in `split.files`."""
 _POINTS_MAX = 4_000_000
 """About this many readings are compared at a time."""
@@ -53,8 +51,6 @@ class Tally(msgspec.Struct):
     texts: int = 0
     """Not counted if the job skips them as bad records."""
     files: set[str] = set()
-    minutes: set[int] = set()
-    """Those that may have copies: an instant occurs twice, or a reading has no value to compare."""
     eras: list[int] = msgspec.field(default_factory=lambda: [0] * (len(ERAS_S) - 1))
     era_files: dict[int, str] = {}
     """A file with times in each era."""
@@ -65,7 +61,6 @@ class Tally(msgspec.Struct):
         for name in ("unselected", "empty", "zeros", "texts", "numbering"):
             setattr(self, name, getattr(self, name) + getattr(other, name))
         self.files |= other.files
-        self.minutes |= other.minutes
         self.eras = list(map(sum, zip(self.eras, other.eras, strict=True)))
         self.era_files = other.era_files | self.era_files
 
@@ -76,7 +71,6 @@ class SplitProfile(msgspec.Struct):
     series: list[tuple[str, str]]
     table: bytes
     tally: Tally
-    ignores_devices: bool = False
 
 
 class Findings(msgspec.Struct):
@@ -89,20 +83,13 @@ class Findings(msgspec.Struct):
     """Numbers such as -999 that stand out among the values of their kind."""
     restarts: list[tuple[Numbered, Numbered]]
     repeated: int = 0
-    """Copies of a reading. Events count only if they are in different files."""
+    """Readings that the job got again. Events are not compared."""
     repeated_within_files: int = 0
     conflicting: int = 0
     """Readings whose series has another value at the same instant."""
     examples: list[int] = []
     """The hashes of such instants and their series. The readings are in `example_files`."""
     example_files: list[FileSplit] = []
-    repeated_across_devices: int = 0
-    """A lower bound on the copies in files whose names are their devices, if the job ignores devices."""
-    has_events: bool = False
-    equal_events: int = 0
-    """Events that the job cannot tell from another in the same file. Counted only among several files."""
-    events_across_devices: int = 0
-    """Events that it cannot tell from one in a file that is named as another device."""
 
 
 class InputProfile:
@@ -112,29 +99,12 @@ class InputProfile:
         self._splits, self._profile, self._tally = splits, Profile(), Tally()
         self._files = [file for split in splits for file in split.files]
         self._paths = Coded.of([file.path for file in self._files]).codes.astype(np.uint64)
-        self._has_events = np.array(
-            [bool(each.layout and each.layout.shape == "events") for each in self._files]
-        )
         self._rows: list[Indexes] = []
-        ignores_devices = False
         for part in map(msgspec.msgpack.Decoder(SplitProfile).decode, encoded):
             self._rows.append(self._profile.merge(part.series, np.frombuffer(part.table, ROW)))
             self._tally.merge(part.tally)
-            ignores_devices |= part.ignores_devices
-        self._devices = Coded.of([file.layout and file.layout.device_name for file in self._files])
-        self._pooled = (
-            self._overlapping_files() if ignores_devices else np.zeros(len(self._profile.rows), bool)
-        )
-        is_one_log = self._has_events.all() and not self._paths.any()
-        self.has_suspects = not is_one_log and bool((self._profile.table["suspect"] | self._pooled).any())
-
-    def _overlapping_files(self) -> NDArray[np.bool_]:
-        """Mark the series that are named after a file, if two of their kind overlap in time."""
-        names, table = set(self._devices.values), self._profile.table
-        named = [(kind, row) for (device, kind), row in self._profile.rows.items() if device in names]
-        spans = sorted((kind, table["first_s"][row], table["last_s"][row]) for kind, row in named)
-        kinds = {one[0] for one, later in pairwise(spans) if one[0] == later[0] and later[1] <= one[2]}
-        return np.isin(np.arange(len(table)), [row for kind, row in named if kind in kinds])
+        has_readings = any(file.layout and file.layout.shape == "readings" for file in self._files)
+        self.has_suspects = has_readings and bool(self._profile.table["suspect"].any())
 
     def findings(self, points: Sequence[Path]) -> Findings:
         """`points` has the file of each split. They are needed only if the profile `has_suspects`."""
@@ -144,32 +114,13 @@ class InputProfile:
         steps = pairwise(sorted(self._tally.numbering))
         restarts = [(a, b) for a, b in steps if a[0] == b[0] and starts_again(a[2], b[2])]
         found = Findings(self._files, self._tally, sorted(kinds.values), sorted(odd), restarts)
-        found.has_events = bool(self._has_events.any())
         if self.has_suspects:
             self._compare(points, found)
-            for instants, contents, files, _ in self._rounds(
-                points, self._pooled, kinds.codes.astype(np.uint64)
-            ):
-                devices = self._devices.codes[files].astype(np.uint64)
-                found.repeated_across_devices += copies_between(instants, contents, devices)
-                if found.has_events:
-                    found.events_across_devices += len(
-                        shared_instants(hashed([instants, contents]), devices)[1]
-                    )
         return found
 
     def _compare(self, points: Sequence[Path], found: Findings) -> None:
         series = series_hashes(self._profile.rows)
-        for readings in self._rounds(points, self._profile.table["suspect"], series):
-            instants, contents, files, minutes = readings
-            if self._paths.any():
-                found.tally.minutes.update(minutes[np.isin(instants, surplus(instants))].tolist())
-            if (events := self._has_events[files]).any():
-                identities = hashed([instants[events], contents[events]])
-                equal, copies = shared_instants(identities, self._paths[files[events]])
-                found.equal_events += equal
-                found.repeated += len(copies)
-                instants, contents, files = instants[~events], contents[~events], files[~events]
+        for instants, contents, files in self._rounds(points, self._profile.table["suspect"], series):
             repeated, conflicts = shared_instants(instants, contents)
             found.repeated += repeated
             if repeated and self._paths.any():
@@ -193,7 +144,7 @@ class InputProfile:
     def _read(
         self, paths: Sequence[Path], suspects: NDArray[np.bool_], series: Hashes, low: int, high: int
     ) -> Iterator[tuple[NDArray[Any], ...]]:
-        """The suspects' readings with hashes in a range: hash, content, index in `_files`, and minute."""
+        """The suspects' readings with hashes in a range: hash, content, and index in `_files`."""
         first_file = 0
         for split, path, rows in zip(self._splits, paths, self._rows, strict=True):
             suspect, hashes = suspects[rows], series[rows]
@@ -202,8 +153,8 @@ class InputProfile:
                 points = points.compress(suspect.take(points["series"]))
                 instants = hashed([points["instant"], hashes.take(points["series"])])
                 own = np.flatnonzero((np.uint64(low) <= instants) & (instants <= np.uint64(high)))
-                files = points["file"][own].astype(np.uint32) + first_file
-                yield instants[own], points["content"][own], files, points["minute"][own]
+                files = points["file"][own] + first_file
+                yield instants[own], points["content"][own], files
             first_file += len(split.files)
 
 

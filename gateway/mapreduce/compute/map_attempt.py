@@ -14,15 +14,16 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, MutableSequence
 from contextlib import contextmanager, suppress
-from itertools import islice
+from itertools import chain, islice
 from math import inf
-from typing import Any
+from typing import Any, cast
+
+from msgspec.structs import replace
 
 from gateway.mapreduce.aggregates import Unsuitable
 from gateway.mapreduce.columnar.batch import Batch
 from gateway.mapreduce.columnar.grouping import aggregated, job_obstacle, wanted_by, without_fields
 from gateway.mapreduce.columnar.scan import obstacle, scan
-from gateway.mapreduce.columnar.states import States
 from gateway.mapreduce.columnar.stored import scan_stored
 from gateway.mapreduce.compute.check import SAMPLE_RECORDS, find_violation
 from gateway.mapreduce.compute.files import OnSkipped, records_of_file
@@ -32,16 +33,19 @@ from gateway.mapreduce.compute.profiling import Profiler, profiling
 from gateway.mapreduce.compute.requests import SAMPLES_MAX, BadRecord, Mapped, MapRequest
 from gateway.mapreduce.compute.scratch import NO_RECORD, Scratch
 from gateway.mapreduce.compute.stored_series import StoredSeries
-from gateway.mapreduce.model.counters import SLOW, Counters
+from gateway.mapreduce.compute.unit_watch import UnitWatch
+from gateway.mapreduce.model.counters import Counters
 from gateway.mapreduce.model.errors import JobFailed, describe_error
+from gateway.mapreduce.model.facts import Facts
 from gateway.mapreduce.model.inputs import FOLLOWING, FileSplit, Selection
-from gateway.mapreduce.model.job import COPY_MINUTES_PARAMETER, Job, target_units, wanted_of
+from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, target_units, wanted_of
 from gateway.mapreduce.model.keys import BadKey
-from gateway.mapreduce.model.once import Once, as_unique
 from gateway.mapreduce.model.operators import Collector, Grouping, UserCodeError
+from gateway.mapreduce.model.payload_units import Converter, unit_in_name
 from gateway.mapreduce.model.query import TIMED, VALUE, reading
-from gateway.mapreduce.model.records import AnyRecord
+from gateway.mapreduce.model.records import AnyRecord, Record
 from gateway.mapreduce.model.stored_view import StoredView
+from gateway.mapreduce.sql.export import Export
 from underlay.data.database import connect, has_duckdb
 
 COLUMNAR_BYTES_MIN: float = 1 << 17
@@ -64,11 +68,15 @@ class MapAttempt:
         self._job = job
         self._operator = job.does
         self._globals = JobGlobals(order.job)
+        self._convert = Converter((*target_units(order.job), *order.units))
         self._view = StoredView(
             wanted_of(order.job, job),
-            target_units(order.job),
+            self._convert,
             counts_rows=job.counts_rows and not job.needs_sequence,
+            remainders=isinstance(job.operator, Export) and job.operator.remainders,
         )
+        counts_once = order.job.parameters.get(SAME_INSTANT_PARAMETER) == "once"
+        self._drops_stored_copies = counts_once and isinstance(order.given, str)
         self._scratch = scratch
         self._progress = progress
         self._budget_bytes = budget_of(order, job)
@@ -77,6 +85,7 @@ class MapAttempt:
     def _start(self) -> None:
         self._output = MapOutput(self._job, self._scratch, self._order.output)
         self._series = StoredSeries(self._job)
+        self._units = UnitWatch(self._order.job)
         self._slow = Counter[str]()
         """Records that were read one by one, by reason."""
         self._records = 0
@@ -92,13 +101,13 @@ class MapAttempt:
         files_bytes = sum(map(_file_bytes, files))
         if self._order.checks and (problem := self._checked()):
             raise JobFailed(f"job {self._order.job.name}: {problem}")
-        knows_copies = files and COPY_MINUTES_PARAMETER in self._order.job.parameters
-        grouping = self._job.operator if knows_copies else self._operator
-        if not isinstance(grouping, Grouping):
+        self._units = UnitWatch(self._order.job)  # forget the sample of that check
+        if not isinstance(self._operator, Grouping) or self._drops_stored_copies:
             return self._by_records()
-        mapped = self._aggregate(grouping)
+        mapped = self._aggregate(self._operator)
         if files_bytes >= NOTICE_BYTES_MIN:
-            mapped.counters.update({SLOW + reason: n for reason, n in self._slow.items() if reason})
+            slow = Facts(slow_reads={reason: records for reason, records in self._slow.items() if reason})
+            mapped = replace(mapped, facts=Facts.merged([mapped.facts, slow]).or_none())
         return mapped
 
     def _aggregate(self, grouping: Grouping) -> Mapped:
@@ -129,7 +138,9 @@ class MapAttempt:
             is_stored = isinstance(given, str) or any(
                 each.layout and each.layout.native for each in given.files
             )
-            self._take_all(self._series.watched(records) if is_stored else records, collector, counters)
+            if is_stored:
+                records = self._series.watched(records)
+            self._take_all(records, collector, counters)
         return self._outcome(collector, counters)
 
     def _by_columns(self, grouping: Grouping) -> Mapped:
@@ -144,10 +155,7 @@ class MapAttempt:
                 self._watermark_s = float(batch.t_event.max(initial=self._watermark_s))
                 self._check_time(self._watermark_s)
                 for run in aggregated(database, batch, grouping, self._budget_bytes):
-                    if isinstance(self._operator, Once):
-                        self._output.spill(as_unique(run.pairs() if isinstance(run, States) else run))
-                    else:
-                        self._output.spill(run)
+                    self._output.spill(run)
                 for record in others:
                     self._slow[reason] += 1
                     self._take_single(record, singles, counters)
@@ -169,10 +177,10 @@ class MapAttempt:
                     read = batch if uses_value else batch.take(batch.kind.test(self._view.operands))
                     if len(read) and value_field:
                         self._series.add(read, value_field)
-                    yield batch, self._series.watched(records), ""
+                        name, unit = value_field
+                        self._units.add(read, unit or unit_in_name(name))
+                    yield batch, self._units.watched(self._series.watched(records)), ""
             return
-        if isinstance(self._operator, Once):
-            wanted = wanted._replace(singly=self._operator.may_repeat)
         takes = wanted.selection.takes()
         for piece in scan(database, [given], wanted, self._on_skipped, self._budget_bytes):
             if profiler:
@@ -201,7 +209,9 @@ class MapAttempt:
     def _outcome(self, collector: Collector, counters: Counters) -> Mapped:
         if isinstance(given := self._order.given, str):
             with suppress(FileNotFoundError), Counters(), self._scratch.reading(given + FOLLOWING) as file:
-                self._series.end_piece(self._view.records(file, self._job.source))
+                following = list(self._view.records(file, self._job.source))
+                self._series.end_piece(following)
+                self._units.end_piece(following)
         self._records += sum(bad.index < 0 for bad in self._bad)
         failed = len(self._failing) + len(self._bad)
         if failed > self._job.bad_records_max:
@@ -230,9 +240,19 @@ class MapAttempt:
             self._output.finish(collector.drain()),
             self._records,
             self._watermark_s,
-            counters.totals | self._series.warnings() | self._globals.warnings(),
+            counters.totals,
             tuple(self._bad[:SAMPLES_MAX]),
             len(self._bad),
+            facts=self._facts(counters).or_none(),
+        )
+
+    def _facts(self, counters: Counters) -> Facts:
+        given = self._order.given
+        files = given.files if isinstance(given, FileSplit) else ()
+        return Facts(
+            units=self._units.report(files, tuple(sorted(self._convert.applied))),
+            suspect_series=self._series.warnings(),
+            misuses=counters.misuses | self._globals.misuses(),
         )
 
     def _take_all(self, records: Iterator[AnyRecord], collector: Collector, counters: Counters) -> None:
@@ -305,14 +325,22 @@ class MapAttempt:
     ) -> Iterator[Iterator[AnyRecord]]:
         given, selection = self._order.given, self._job.source
         if isinstance(given, FileSplit):
-            yield (
-                profiled(given, profiler, left_out)
-                if profiler
-                else records_of_file(given, selection, left_out)
+            yield chain.from_iterable(
+                self._records_of(file, number, left_out, profiler) for number, file in enumerate(given.files)
             )
         else:
-            with self._scratch.reading(given) as file:
-                yield self._view.records(file, selection)
+            with self._scratch.reading(given) as stored:
+                yield self._units.watched(self._view.records(stored, selection))
+
+    def _records_of(
+        self, file: FileSplit, number: int, left_out: OnSkipped, profiler: Profiler | None
+    ) -> Iterable[AnyRecord]:
+        records = records_of_file(file, Selection() if profiler else self._job.source, left_out)
+        if profiler:
+            records = profiler.selected(records, number)
+        if file.layout and file.layout.has_payloads:
+            return self._units.watched(map(self._convert, cast("Iterator[Record]", records)))
+        return records
 
     def _checked(self) -> str:
         """Check the job on a sample. Progress is recorded, since a record may kill the process here too."""
@@ -348,7 +376,12 @@ def is_worth_duckdb(given: str | FileSplit, scratch: Scratch) -> bool:
         return False
     if isinstance(given, str):
         return scratch.piece(given, 0, 0)[1] >= 2 * COLUMNAR_BYTES_MIN  # twice the size of a row of CSV
-    return sum(file.size * _expansion(file) for file in given.files) >= COLUMNAR_BYTES_MIN
+    return is_large_enough(given)
+
+
+def is_large_enough(split: FileSplit) -> bool:
+    """Whether DuckDB reads a split faster than the row reader."""
+    return sum(file.size * _expansion(file) for file in split.files) >= COLUMNAR_BYTES_MIN
 
 
 def budget_of(order: MapRequest, job: Job) -> int:

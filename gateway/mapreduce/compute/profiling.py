@@ -22,8 +22,7 @@ from gateway.mapreduce.compute.findings import ERAS_S, POINT, SplitProfile, Tall
 from gateway.mapreduce.compute.requests import MapRequest
 from gateway.mapreduce.compute.scratch import Scratch
 from gateway.mapreduce.model.inputs import FileSplit
-from gateway.mapreduce.model.job import Job, wanted_of
-from gateway.mapreduce.model.once import minute_of
+from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import SEQUENCE, VALUE
 from gateway.mapreduce.model.records import Record
@@ -45,9 +44,6 @@ def profiling(order: MapRequest, job: Job, scratch: Scratch) -> Iterator[Profile
         profiler = Profiler(job, order.given, file)
         yield profiler
         profile = profiler.finish()
-    profile.ignores_devices = (
-        isinstance(job.operator, Grouping) and "device" not in wanted_of(order.job, job).attributes
-    )
     with scratch.writing(f"{order.output}.profile") as file:
         file.write(msgspec.msgpack.encode(profile))
 
@@ -102,8 +98,7 @@ class Profiler:
         value = batch.fields[self._measured[0]] if self._measured else batch.value
         points["series"] = self._profile.add(series_of(batch), batch.t_event, value.numbers)
         points["instant"], points["content"], compared = self.identify(batch)
-        points["file"], points["minute"] = batch.file, minute_of(batch.t_event)
-        self._tally.minutes.update(points["minute"][~compared].tolist())
+        points["file"] = batch.file
         self._points.write((points if compared.all() else points.compress(compared)).data)
 
     def identify(self, batch: Batch) -> tuple[Hashes, Hashes, Mask]:
@@ -121,7 +116,7 @@ class Profiler:
             numbered = hashed([instants, batch.sequence.astype(np.uint64)])
             instants = np.where(self._numbered[batch.file], numbered, instants)
         values = [batch.value, *(batch.fields[name] for name in self._value_fields)]
-        compared = self._has_events.take(batch.file) | np.any([each.present() for each in values], axis=0)
+        compared = ~self._has_events.take(batch.file) & np.any([each.present() for each in values], axis=0)
         if self._skips_texts:
             compared &= batch.value.texts.codes < 0  # a bad record is no second value
         return instants, hashed(map(bits_of, values)), compared

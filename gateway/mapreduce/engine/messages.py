@@ -18,11 +18,14 @@ from typing import Any, Literal
 import msgspec
 
 from gateway.mapreduce.compute.tasks import BadRecord
+from gateway.mapreduce.model.facts import Facts
 from gateway.mapreduce.model.inputs import Split
 from gateway.mapreduce.model.job import JobSource
 from gateway.mapreduce.model.key_ranges import KeyRanges
+from gateway.mapreduce.model.units import Targets
+from gateway.mapreduce.output.released_counters import facts_in, own_counters
 from gateway.mapreduce.output.results import Result
-from underlay.messages import Message
+from underlay.messages import FRAME_BYTES_MAX, Message
 from underlay.node import Address
 
 JOBS = "jobs"
@@ -107,12 +110,19 @@ class DoMap(Message, frozen=True, array_like=True, tag=304):
     """Run a map task."""
 
     transport = "stream"
+    bytes_max = FRAME_BYTES_MAX  # a shuffled file's copies take a bit for each line
     attempt: Attempt
     split: Split
     suspects: tuple[int, ...] = ()
     skip: tuple[int, ...] = ()
     checks: bool = False
     deadline_s: float = 600.0
+
+
+class DoConvertingMap(DoMap, frozen=True, array_like=True, tag=318):
+    """Run a map task in the units that the coordinator has chosen."""
+
+    units: Targets = ()
 
 
 class DoReduce(Message, frozen=True, array_like=True, tag=305):
@@ -155,6 +165,10 @@ class Forget(Message, frozen=True, array_like=True, tag=309):
     job: str
 
 
+Reported = dict[str, int] | tuple[dict[str, int], Facts]
+"""A task's counters, with its facts if it has any. One more field would keep stored runs from replaying."""
+
+
 class MapDone(Message, frozen=True, array_like=True, tag=310):
     """A map task is done, and its output is available on the sender."""
 
@@ -166,7 +180,7 @@ class MapDone(Message, frozen=True, array_like=True, tag=310):
     read_from: Address
     """The replica that served the split. Empty for a file."""
     watermark_s: float
-    counters: dict[str, int]
+    reported: Reported
     bad: tuple[BadRecord, ...]
     bad_count: int
     seconds: float
@@ -182,8 +196,16 @@ class ReduceDone(Message, frozen=True, array_like=True, tag=311):
     chunks: int
     fetched_bytes: int
     """Bytes fetched from other devices."""
-    counters: dict[str, int]
+    reported: Reported
     seconds: float
+
+
+def counters_of(done: MapDone | ReduceDone) -> dict[str, int]:
+    return done.reported if isinstance(done.reported, dict) else done.reported[0]
+
+
+def facts_of(done: MapDone | ReduceDone) -> Facts | None:
+    return None if isinstance(done.reported, dict) else done.reported[1]
 
 
 class Failed(Message, frozen=True, array_like=True, tag=312):
@@ -377,11 +399,14 @@ class JobState(msgspec.Struct, frozen=True):
     column_types: dict[str, str] = {}
     cause: Literal["", "bad-file", "no-output"] = ""
     """Set if the job failed on unreadable input, or had bad records and no output."""
+    facts: Facts = Facts()
 
     def result(self, parts: Iterable[bytes]) -> Result:
         """The result of this finished job, given its partitions."""
         names = (name for name in Result.__struct_fields__ if name in self.__struct_fields__)
         same = {name: getattr(self, name) for name in names}
+        same["counters"] = own_counters(self.counters)
+        same["facts"] = self.facts.or_none() or facts_in(self.counters)
         return Result(parts=tuple(parts), **same)
 
 
@@ -429,7 +454,7 @@ class NotThere(Message, frozen=True, array_like=True, tag=330):
 
 CLIENT_MESSAGES = (Submit, AskJobs, AskOne, Stop, AskRows)
 TO_COORDINATOR = (Here, AskJob, MapDone, ReduceDone, Failed, CannotFetch)
-TO_WORKER = (Welcome, Rest, JobIs, DoMap, DoReduce, Places, Watermark, Cancel, Forget, Noted)
+TO_WORKER = (Welcome, Rest, JobIs, DoMap, DoConvertingMap, DoReduce, Places, Watermark, Cancel, Forget, Noted)
 
 
 def result_key(job: str, part: int, attempt: int, chunk: int) -> bytes:

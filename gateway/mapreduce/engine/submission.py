@@ -7,11 +7,12 @@ import os
 import msgspec
 
 from gateway.mapreduce.compute.isolation import drop_privileges
+from gateway.mapreduce.duplicates.planning import plan_job
 from gateway.mapreduce.engine.job_state import JobLog
 from gateway.mapreduce.engine.messages import Submit
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import FileGroup, FileSplit, split_files
-from gateway.mapreduce.model.job import expected_input, load
+from gateway.mapreduce.model.job import load
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from underlay.data.tables.locations import input_path
 from underlay.data.tables.s3 import S3Path
@@ -53,7 +54,7 @@ def inspect_job(number: int, submit: Submit, split_bytes: int, user: User | None
         return Loaded(number, f"{problem} (let all users read it and its folders, or use --executor local)")
     try:
         job = load(submit.source)
-        splits = split_files(paths, split_bytes, expected_input(submit.source)) if paths else []
+        splits = split_files(plan_job(submit.source, paths), split_bytes) if paths else []
     except JobFailed as error:
         return Loaded(number, str(error))
     return Loaded(

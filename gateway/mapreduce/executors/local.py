@@ -18,9 +18,11 @@ from gateway.mapreduce.compute.tasks import (
     map_with_retries,
     reduce_task,
 )
+from gateway.mapreduce.duplicates.planning import plan_job
 from gateway.mapreduce.executors.limited import check_bad_records, run_limited
-from gateway.mapreduce.model.inputs import SPLIT_BYTES, InputPlan, Inputs, plan_inputs
-from gateway.mapreduce.model.job import JobSource, expected_input, load
+from gateway.mapreduce.model.facts import must_repeat, unit_targets
+from gateway.mapreduce.model.inputs import SPLIT_BYTES, InputPlan, Inputs
+from gateway.mapreduce.model.job import JobSource, load
 from gateway.mapreduce.output.results import Result
 from underlay.kernel.system import cores
 
@@ -38,7 +40,7 @@ def run_local(
 ) -> Result:
     """Run a job over files. Raises JobFailed."""
     job = load(source)
-    plan = plan_inputs(paths, expected_input(source))
+    plan = plan_job(source, paths)
     splits = plan.splits(split_bytes or _split_bytes(source, plan))
     with tempfile.TemporaryDirectory(prefix="birdhouse-job-") as folder:
         scratch = DiskScratch(Path(folder), isolated=False)
@@ -49,6 +51,13 @@ def run_local(
             for number, split in enumerate(splits)
         ]
         maps = run_limited(map_with_retries, map_orders, scratch)
+        units = unit_targets(source.name, (mapped.facts for mapped in maps))
+        repeated = [number for number, mapped in enumerate(maps) if must_repeat(mapped.facts, units)]
+        for number in repeated:
+            scratch.remove(f"m{number}.")
+        orders = [msgspec.structs.replace(map_orders[number], units=units) for number in repeated]
+        for number, mapped in zip(repeated, run_limited(map_with_retries, orders, scratch), strict=True):
+            maps[number] = mapped
         check_bad_records(source, maps)
         watermark_s = max((mapped.watermark_s for mapped in maps), default=-inf)
         reduce_orders = [

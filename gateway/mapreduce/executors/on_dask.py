@@ -25,19 +25,20 @@ from gateway.mapreduce.compute.tasks import (
     map_with_retries,
     reduce_task,
 )
+from gateway.mapreduce.duplicates.planning import plan_job
 from gateway.mapreduce.executors.limited import check_bad_records, check_outcome, run_limited
 from gateway.mapreduce.model.errors import JobFailed
+from gateway.mapreduce.model.facts import must_repeat, unit_targets
 from gateway.mapreduce.model.inputs import (
     CLUSTER_TASKS_MIN,
     SPLIT_BYTES,
     BadFile,
-    ExpectedInput,
     FileSplit,
     InputPlan,
     Inputs,
-    plan_inputs,
 )
 from gateway.mapreduce.model.job import JobSource, expected_input, load
+from gateway.mapreduce.model.units import Targets
 from gateway.mapreduce.output.results import Result
 from underlay.data.tables.locations import InputName, input_files, input_path
 from underlay.data.tables.s3 import S3Path
@@ -66,13 +67,14 @@ def run_on_dask(
         return _run(cluster, source, paths, split_bytes)
 
 
-def plan_on_dask(names: Sequence[InputName], expected: ExpectedInput, scheduler: str) -> InputPlan:
-    """Like `plan_inputs`, but a worker examines objects in S3, because that can take a pass over them."""
+def plan_on_dask(names: Sequence[InputName], source: JobSource, scheduler: str) -> InputPlan:
+    """Like `plan_job`, but a worker examines objects in S3, because that can take a pass over them."""
     if not all(isinstance(input_path(name), S3Path) for name in names):
-        return plan_inputs(names, expected)
+        return plan_job(source, names)
+    expected = expected_input(source)
     paths = input_files(names, text=not expected.records)  # here, so that the user sees the warnings
     with _connected(scheduler) as cluster:
-        plan: InputPlan = cluster.submit(plan_inputs, paths, expected).result()
+        plan: InputPlan = cluster.submit(plan_job, source, paths).result()
     return plan
 
 
@@ -93,13 +95,14 @@ def _run(cluster: DaskCluster, source: JobSource, paths: Inputs, split_bytes: in
     ) -> list[list[FileSplit]]:
         return cluster.gather([cluster.start(divide, each) for each in files])
 
-    splits = plan_inputs(paths, expected_input(source)).splits(
-        split_bytes, on_workers, tasks_min=CLUSTER_TASKS_MIN
-    )
+    splits = plan_job(source, paths).splits(split_bytes, on_workers, tasks_min=CLUSTER_TASKS_MIN)
     mapped = [cluster.start(_map, source, split, number == 0) for number, split in enumerate(splits)]
-    heads: list[Mapped] = cluster.gather([cluster.start(getitem, each, 0) for each in mapped])
-    for head in heads:
-        check_outcome(head)
+    heads = _outcomes(cluster, mapped)
+    if units := unit_targets(source.name, (head.facts for head in heads)):
+        for number, head in enumerate(heads):
+            if must_repeat(head.facts, units):
+                mapped[number] = cluster.start(_map, source, splits[number], number == 0, units)
+        heads = _outcomes(cluster, mapped)
     check_bad_records(source, heads)
     watermark_s = max((head.watermark_s for head in heads), default=-inf)
     reduced = [
@@ -116,16 +119,26 @@ def _run(cluster: DaskCluster, source: JobSource, paths: Inputs, split_bytes: in
     return msgspec.structs.replace(result, findings=findings)
 
 
+def _outcomes(cluster: DaskCluster, mapped: Sequence[object]) -> list[Mapped]:
+    """Wait for map tasks, without fetching their runs. Raises JobFailed."""
+    heads: list[Mapped] = cluster.gather([cluster.start(getitem, each, 0) for each in mapped])
+    for head in heads:
+        check_outcome(head)
+    return heads
+
+
 # --------------------------------------------------------------------------------------------- on the workers
 
 
-def _map(source: JobSource, split: FileSplit, checks: bool) -> Runs:
+def _map(source: JobSource, split: FileSplit, checks: bool, units: Targets = ()) -> Runs:
     with tempfile.TemporaryDirectory(prefix="birdhouse-job-") as folder:
         scratch = DiskScratch(Path(folder), isolated=False)
         try:
             load(source)  # before the fork, so that a worker imports the job's modules once
             (mapped,) = run_limited(
-                map_with_retries, [MapRequest(source, split, "m", checks=checks, fingerprints=True)], scratch
+                map_with_retries,
+                [MapRequest(source, split, "m", checks=checks, fingerprints=True, units=units)],
+                scratch,
             )
         except JobFailed as error:
             return Mapped("m", failure=str(error), bad_file=isinstance(error, BadFile)), (), b""

@@ -18,6 +18,7 @@ from re import compile as pattern_of
 from typing import IO, Any
 
 import msgspec
+from msgspec.structs import replace
 
 from gateway.formats.reading import device_name, kind_name, stored_pattern
 from gateway.mapreduce.model.errors import JobFailed
@@ -25,15 +26,16 @@ from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.records import Record
 from kv.slots import SLOTS, slot_of
 from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.blocks import BLOCK_BYTES, count_lines, parts
+from underlay.data.tables.blocks import BLOCK_BYTES, END, count_lines, parts
 from underlay.data.tables.containers import is_empty, unpacked
+from underlay.data.tables.copies import EACH_FILE
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.locations import InputName, input_files, input_path
+from underlay.data.tables.locations import InputName, input_files, input_path, pinned_name
 from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.data.tables.sniffing import SUFFIXES
 from underlay.data.tables.views import Wanted, view
 from underlay.errors import InputError, RunFailed
-from underlay.messages import MESSAGE_BYTES_MAX
+from underlay.messages import FRAME_BYTES_MAX, MESSAGE_BYTES_MAX
 from underlay.node import Address
 
 SPLIT_BYTES = 16 << 20
@@ -151,6 +153,7 @@ class FileSplit(msgspec.Struct, frozen=True, array_like=True, tag=2):
     """The lines of a file that begin at `start <= byte < end`."""
 
     path: str
+    """A `pinned_name`. Messages show `file`."""
     start: int
     end: int
     line: int = 1
@@ -261,8 +264,7 @@ class ExpectedInput(msgspec.Struct, frozen=True):
                 problem = "has no column of sequence numbers, so no gaps can be counted"
                 hint = "name it with --columns sequence=NAME; `birdhouse data look` shows gaps in time"
                 raise BadFile(problem, file=path, hint=hint)
-        with as_bad_file():
-            return [view(found[path], self.wanted) if path in found else None for path in paths]
+        return list(map(found.get, paths))
 
     def is_table(self, path: Path) -> bool:
         table = bool(SUFFIXES.search(path.name)) if self.records is None else self.records
@@ -276,6 +278,12 @@ class InputPlan(msgspec.Struct, frozen=True):
     """All files, including the empty ones."""
     files: tuple[FileSplit, ...] = ()
     """One split for each file that is read."""
+    layouts: tuple[Layout | None, ...] = ()
+    """Those of `files` before the job's `view`."""
+    files_are_devices: bool = False
+    """Whether the user has said so, with `EACH_FILE`."""
+    is_compared: bool = False
+    """Whether `duplicates.planning` has marked the copies."""
 
     @property
     def tables(self) -> tuple[FileSplit, ...]:
@@ -299,7 +307,7 @@ class InputPlan(msgspec.Struct, frozen=True):
         If `message_bytes` is given, a group's names and layouts must fit into it.
         Grouping leaves at least `tasks_min` splits, because a mapper may be slow even on a small file.
         """
-        files_max = min(len(self.files) // tasks_min, 1 << 16)  # profiles number them with 16 bits
+        files_max = len(self.files) // tasks_min
         large = [each for each in self.files if _is_large(each, split_bytes)]
         divided = iter(mapping(partial(_divided, split_bytes), large))
         groups: list[list[FileSplit]] = []
@@ -335,23 +343,33 @@ def plan_inputs(inputs: Inputs, expected: ExpectedInput | None = None) -> InputP
     if isinstance(inputs, InputPlan):
         return inputs
     expected = expected or ExpectedInput()
+    files_are_devices = expected.options.device == EACH_FILE
+    if files_are_devices:
+        expected = replace(expected, options=replace(expected.options, device=""))
     with as_bad_file():
         paths = input_files(inputs, text=not expected.records)
         read = [path for path in paths if not (expected.is_table(path) and is_empty(path))] or paths[:1]
+        layouts = expected.layouts_of(read)
+        views = [layout and view(layout, expected.wanted) for layout in layouts]
         files = (
-            FileSplit(str(path.absolute()), 0, path.stat().st_size, 1, name, layout)
-            for path, name, layout in zip(read, _distinct_names(read), expected.layouts_of(read), strict=True)
+            FileSplit(pinned_name(path), 0, path.stat().st_size, 1, name, layout)
+            for path, name, layout in zip(read, _distinct_names(read), views, strict=True)
         )
-        return InputPlan(tuple(paths), tuple(files))
+        return InputPlan(tuple(paths), tuple(files), tuple(layouts), files_are_devices)
 
 
 def split_files(
     paths: Inputs, split_bytes: int = SPLIT_BYTES, expected: ExpectedInput | None = None
 ) -> list[FileSplit]:
     """Plan and split in one step, so that each split fits in a message of the engine. Raises BadFile."""
-    return plan_inputs(paths, expected).splits(
+    splits = plan_inputs(paths, expected).splits(
         split_bytes, message_bytes=MESSAGE_BYTES_MAX // 2, tasks_min=CLUSTER_TASKS_MIN
     )
+    for split in splits:
+        if len(msgspec.msgpack.encode(split)) > FRAME_BYTES_MAX - MESSAGE_BYTES_MAX:
+            problem = "has too many scattered copies of other files' rows for a network's workers"
+            raise BadFile(problem, file=split.name, hint="use --executor local or dask")
+    return splits
 
 
 def matcher(pattern: str) -> Callable[[str], Any] | None:
@@ -416,7 +434,18 @@ def _divided(split_bytes: int, whole: FileSplit) -> list[FileSplit]:
                 for start, end in pairwise(whole.size * n // pieces for n in range(pieces + 1)):
                     line += _line_ends(file, start)
                     extents.append((start, end, line))
-    return [FileSplit(whole.path, *extent, whole.label, whole.layout) for extent in extents]
+    last_lines = [*(line for _, _, line in extents[1:]), END]
+    return [
+        FileSplit(whole.path, start, end, line, whole.label, _layout_between(whole.layout, line, last_line))
+        for (start, end, line), last_line in zip(extents, last_lines, strict=True)
+    ]
+
+
+def _layout_between(layout: Layout | None, first_line: int, last_line: int) -> Layout | None:
+    """A part of a text file carries only its own copies. A part of Parquet does not know its lines."""
+    if not layout or not layout.copies or not layout.in_place:
+        return layout
+    return replace(layout, copies=layout.copies.between(first_line, last_line))
 
 
 def _line_ends(file: IO[bytes], until: int) -> int:

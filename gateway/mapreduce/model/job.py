@@ -10,7 +10,6 @@ import inspect
 import linecache
 import re
 import sys
-import zlib
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from types import ModuleType
@@ -21,15 +20,16 @@ import msgspec
 
 from gateway.mapreduce.model.bounds import BOUNDS, narrowed
 from gateway.mapreduce.model.errors import OBJECT_FILE, JobFailed, describe_error
-from gateway.mapreduce.model.filling import Filling
+from gateway.mapreduce.model.filling import Filling, with_bounds
 from gateway.mapreduce.model.inputs import ExpectedInput, Selection, as_bad_file
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.keys import Key
-from gateway.mapreduce.model.once import Once
 from gateway.mapreduce.model.operators import Combiner, Field, Functions, Grouping, Mapper, Operator, Reducer
 from gateway.mapreduce.model.stored_view import stored_kind
+from gateway.mapreduce.model.units import Targets
 from gateway.mapreduce.model.usage import Usage, find_usage, find_wanted, may_read_payloads
+from underlay.data.meaning import unit_name
 from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.data.tables.views import Wanted
 from underlay.errors import suggestion
@@ -43,9 +43,7 @@ TABLE_PARAMETER = "input.table"
 """The parameter that overrides `Job.table`, as JSON. No function can have a parameter of this name."""
 SAME_INSTANT_PARAMETER = "input.same_instant"
 """If it is set, a series in the input files may have several values at one instant. With `keep`, every
-copy of a reading counts, and with `once` only one. `output.copies` decides if it is not set."""
-COPY_MINUTES_PARAMETER = "input.copy_minutes"
-"""Limits `once` to the minutes in which a first run has found copies."""
+copy of a reading counts. With `once`, equal readings count once even within a file. See `duplicates`."""
 UNIT_PARAMETER = "input.unit."
 """Followed by a kind: the unit to which its stored readings are converted."""
 
@@ -149,15 +147,6 @@ class Job:
         return part
 
 
-@dataclass(frozen=True, kw_only=True)
-class _JobCountingOnce(Job):
-    once: Once
-
-    @property
-    def does(self) -> Operator:
-        return self.once
-
-
 class JobSource(msgspec.Struct, frozen=True, array_like=True):
     """A job file's text and parameters, as sent to workers."""
 
@@ -177,7 +166,7 @@ def load(source: JobSource) -> Job:
     job = _loaded.get(digest)
     if job is None:
         own = {name: each for name, each in source.parameters.items() if not name.startswith(UNIT_PARAMETER)}
-        minutes = str(own.pop(COPY_MINUTES_PARAMETER, ""))
+        own.pop("input.copy_minutes", None)  # a hint that clients of release 0.3.0 send
         if (same_instant := own.pop(SAME_INSTANT_PARAMETER, "keep")) not in ("keep", "once"):
             raise JobFailed(f"job {source.name}: {SAME_INSTANT_PARAMETER} can only be set to keep or once")
         try:
@@ -191,13 +180,8 @@ def load(source: JobSource) -> Job:
             job = replace(job, table=TableOptions.updated(job.table, table))
         if bounds:
             job = _bounded(source, job, bounds)
-        if same_instant == "once":
-            if not isinstance(job.operator, Grouping):
-                raise JobFailed(f"job {source.name}: {SAME_INSTANT_PARAMETER}=once needs .aggregate()")
-            try:
-                job = _JobCountingOnce(**vars(job), once=Once(job.operator, minutes))
-            except (ValueError, zlib.error) as error:
-                raise JobFailed(f"job {source.name}: {COPY_MINUTES_PARAMETER}: {error}") from error
+        if same_instant == "once" and not isinstance(job.operator, Grouping):
+            raise JobFailed(f"job {source.name}: {SAME_INSTANT_PARAMETER}=once needs .aggregate()")
         _loaded.put(digest, job)
     return job
 
@@ -210,10 +194,13 @@ def with_table(source: JobSource, table: TableOptions) -> JobSource:
     return msgspec.structs.replace(source, parameters=given)
 
 
-def target_units(source: JobSource) -> dict[str, str]:
-    """The values of `UNIT_PARAMETER`, by kind."""
-    names = (name for name in source.parameters if name.startswith(UNIT_PARAMETER))
-    return {name.removeprefix(UNIT_PARAMETER): str(source.parameters[name]) for name in names}
+def target_units(source: JobSource) -> Targets:
+    """The conversions that the user has chosen with `UNIT_PARAMETER`."""
+    return tuple(
+        (name.removeprefix(UNIT_PARAMETER), unit_name(str(unit)))
+        for name, unit in source.parameters.items()
+        if name.startswith(UNIT_PARAMETER)
+    )
 
 
 def has_file_options(source: JobSource) -> bool:
@@ -312,8 +299,7 @@ def _bounded(source: JobSource, job: Job, bounds: Mapping[str, Plain]) -> Job:
         selection = narrowed(job.source, bounds, job.timezone or job.table.timezone)
     except ValueError as error:
         raise JobFailed(f"job {source.name}: {error}") from error
-    filling = job.filling and replace(job.filling, since_s=selection.since_s, until_s=selection.until_s)
-    return replace(job, source=selection, filling=filling)
+    return with_bounds(job, selection)
 
 
 def _job_of(source: JobSource, module: ModuleType) -> Job:

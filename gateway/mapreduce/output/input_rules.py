@@ -93,7 +93,7 @@ def _about_conflicts(source: JobSource, findings: Findings, keep_flag: str) -> D
         return CONFLICTS(problem, hint)
     remedy = f"To count all values, use {keep_flag}"
     can_count_once = isinstance(job.operator, Grouping) and SAME_INSTANT_PARAMETER in keep_flag
-    if can_count_once and findings.repeated > findings.repeated_within_files:
+    if can_count_once and any(file.layout and file.layout.copies for file in findings.files):
         remedy = f"To count all values but no copies, use --set {SAME_INSTANT_PARAMETER}=once"
     raise BadFile(f"{problem}\n{hint} {remedy}. For detections, use --shape events.")
 

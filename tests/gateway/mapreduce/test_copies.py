@@ -5,10 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from gateway.mapreduce import Count, Max, Observations
+from gateway.mapreduce import Count, Observations
 from gateway.mapreduce.api.job_runs import Outcome, run, source_of
-from gateway.mapreduce.compute import map_attempt
-from gateway.mapreduce.executors.local import run_local
+from gateway.mapreduce.duplicates.once import distinct
+from gateway.mapreduce.model.records import Row
+from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 
@@ -34,8 +35,12 @@ def hints(outcome: Outcome, code: str = "duplicate-readings") -> list[str]:
 
 def test_the_hint_for_overlapping_exports_gives_the_result_of_one_export(tmp_path: Path) -> None:
     files = [export(tmp_path / "a.csv", range(30)), export(tmp_path / "b.csv", map(float, range(20, 50)), 20)]
-    with pytest.raises(InputError, match=r"overlap.*--device NAME.*same_instant=keep"):
+    with pytest.raises(Ambiguous, match=r"a.csv and b.csv overlap") as caught:
         run(source_of("hourly", BY_SITE), "local", files)
+    chosen = [
+        run(source_of("hourly", BY_SITE, each.options), "local", files) for each in caught.value.choices
+    ]
+    assert list(map(counts, chosen)) == [[50], [60]]
     for table in (None, ONE_DEVICE):
         assert counts(run(source_of("hourly", BY_SITE | KEEP, table), "local", files)) == [60]
 
@@ -43,10 +48,6 @@ def test_the_hint_for_overlapping_exports_gives_the_result_of_one_export(tmp_pat
     assert [row for _, row in once.result.rows()] == [{"n": 50, "mean": 24.5, "min": 0, "max": 49}]
     assert hints(once, "copies-dropped")
     assert not hints(once)
-    assert run_local(once.source, files, split_bytes=400, budget_bytes=1000).parts == once.result.parts
-
-    highest = run(source_of(Observations("pm").aggregate(n=Max())), "local", files)
-    assert counts(highest) == [49]
 
 
 def logs(folder: Path, header: str, *files: list[tuple[int, object]]) -> list[Path]:
@@ -59,7 +60,7 @@ def logs(folder: Path, header: str, *files: list[tuple[int, object]]) -> list[Pa
 def test_count_finds_an_overlap_by_columns_that_it_does_not_read(tmp_path: Path) -> None:
     rows = [(n, f"roof,7.5,{n}") for n in range(50)]
     files = logs(tmp_path, "place,humidity,pm", rows[:30], [(n, f"{row}.0") for n, row in rows[20:]])
-    with pytest.raises(InputError, match=r"log0.csv and .*log1.csv overlap.*--device NAME"):
+    with pytest.raises(InputError, match=r"log0.csv and .*log1.csv overlap"):
         run(source_of("count", {"by": "place"}), "local", files)
     assert counts(run(source_of("count", {"by": "place"}, ONE_DEVICE), "local", files)) == [50]
 
@@ -69,15 +70,6 @@ def test_count_adds_up_two_loggers_with_the_same_times(tmp_path: Path, step: int
     rows = ([(n, f"roof,7.5,{n * step * logger}.5") for n in range(30)] for logger in (1, 2))
     files = logs(tmp_path, "place,humidity,pm", *rows)
     assert counts(run(source_of("count", {"by": "place"}), "local", files)) == [60]
-
-
-@pytest.mark.parametrize(("job", "remedy"), [("count", "SELECT DISTINCT"), ("hourly", "=once")])
-def test_equal_rows_within_a_file_are_never_dropped_unasked(tmp_path: Path, job: str, remedy: str) -> None:
-    rows = [(n // 2, "a,1.5") for n in range(20)]
-    rotated = logs(tmp_path, "device,temperature", rows[:11], rows[11:])
-    assert counts(run(source_of(job), "local", rotated)) == [20]
-    with pytest.raises(InputError, match=f"overlap.*{remedy}.*=keep"):
-        run(source_of(job), "local", logs(tmp_path, "device,temperature", rows[:14], rows[8:]))
 
 
 @pytest.mark.parametrize(
@@ -114,10 +106,23 @@ def test_once_keeps_devices_apart_that_the_job_ignores(tmp_path: Path) -> None:
     assert counts(run(source_of("hourly", ONCE), "local", [path])) == [2]
 
 
-@pytest.mark.parametrize("job", ["count", "wordcount"])
-def test_once_is_refused_for_events_and_text(tmp_path: Path, job: str) -> None:
+def test_once_is_refused_for_text() -> None:
     with pytest.raises(InputError, match="once needs"):
-        run(source_of(job, {"input.same_instant": "once"}), "local", [export(tmp_path / "a.csv", range(5))])
+        source_of("wordcount", {"input.same_instant": "once"})
+
+
+def test_once_ignores_the_fields_that_the_job_does_not_read_but_keeps_equal_events(tmp_path: Path) -> None:
+    files = logs(tmp_path, "device,kind,value,rssi", [(0, f"a,temperature,1.5,-{n}") for n in (70, 70, 80)])
+    once = {"input.same_instant": "once"}
+    assert counts(run(source_of("hourly", once), "local", files)) == [1]
+    assert counts(run(source_of("count", once), "local", files)) == [3]
+
+
+def test_once_merges_equal_readings_of_the_store() -> None:
+    stored = [
+        Row("a", 0, "t", time_s, 0, {"value": value}) for time_s, value in ((1, 5), (1, 6), (1, 5.0), (2, 5))
+    ]
+    assert list(distinct(stored)) == [stored[0], stored[1], stored[3]]
 
 
 def test_an_empty_result_has_only_its_key_columns_as_released(tmp_path: Path) -> None:
@@ -147,15 +152,3 @@ def test_exports_that_disagree_once_can_still_be_counted_without_copies(tmp_path
     with pytest.raises(InputError, match="same_instant=once"):
         run(source_of("hourly", BY_SITE, ONE_DEVICE), "local", files)
     assert counts(run(source_of("hourly", ONCE, ONE_DEVICE), "local", files)) == [51]
-
-
-@pytest.mark.parametrize("job", ["hourly", "percentiles", "count"])
-def test_columns_and_the_rows_of_an_overlap_add_up_to_the_whole(tmp_path, monkeypatch, job):
-    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
-    rows = [f"{1_717_200_000 + 20 * n},box{n % 2},{n % 7 if n % 300 else ''}\n" for n in range(1000)]
-    for name, some in {"whole": rows, "a": rows[:620], "b": rows[590:]}.items():
-        (tmp_path / f"{name}.csv").write_text("time,device,temperature\n" + "".join(some))
-    whole = run(source_of(job, {}), "local", [tmp_path / "whole.csv"])
-    parts = run(source_of(job, {}), "local", [tmp_path / "a.csv", tmp_path / "b.csv"])
-    assert parts.result.table() == whole.result.table()
-    assert len(parts.result.findings.tally.minutes) == 11

@@ -14,6 +14,8 @@ import msgspec
 if TYPE_CHECKING:
     from numpy.typing import NDArray
 
+EACH_FILE = "{file}"
+"""As `TableOptions.device`: each file is a device, named as by default, even if it repeats another."""
 WHOLE_ROW = -1
 """Takes the place of a column's index if a record is a whole row."""
 
@@ -44,6 +46,10 @@ class Copies(msgspec.Struct, frozen=True, omit_defaults=True):
         mask: NDArray[Any] = (bitmap.take(lines >> 3, mode="clip") >> (lines & 7) & 1) == 1
         return mask
 
+    def of_rows(self) -> Copies:
+        """Only the rows that are copies as a whole."""
+        return Copies(self.rows, count=int.from_bytes(_bitmap(self.rows)).bit_count())
+
     def between(self, first_line: int, last_line: int) -> Copies:
         """Only what the reader of these lines needs."""
         start, end = first_line // 8, last_line // 8 + 1
@@ -60,7 +66,7 @@ def pack_bitmap(bitmap: bytes) -> bytes:
     return zlib.compress(bitmap) if bitmap else b""
 
 
-@lru_cache(maxsize=64)
+@lru_cache(maxsize=256)
 def _bitmap(packed: bytes) -> bytes:
     """It ends with a zero byte, which stands for all later lines."""
     return (zlib.decompress(packed) if packed else b"") + b"\0"

@@ -20,9 +20,6 @@ SENTINELS = (*_LOW, 999, 999.9, 6999, 7999, 9999, 9999.9, 32767, 65535, 99999)
 """Numbers that loggers commonly write for "no reading"."""
 _SURE_SENTINEL_MAX = -127
 """Those up to this one are suspect even without other values to compare."""
-_VALUES_PER_DISAGREEMENT = 4
-_PAIRS_MAX = 32
-"""Only the pairs of sources that agree most are compared in full."""
 
 Floats = NDArray[np.float64]
 Hashes = NDArray[np.uint64]
@@ -141,28 +138,6 @@ def shared_instants(instants: Hashes, contents: Hashes) -> tuple[int, Hashes]:
         return 0, again
     _, distinct = np.unique(hashed([instants, contents]), return_index=True)
     return len(instants) - len(distinct), surplus(instants[distinct])
-
-
-def copies_between(instants: Hashes, contents: Hashes, sources: Hashes) -> int:
-    """Count the readings that one source repeats from another, as overlapping exports do.
-
-    Two loggers also agree at times, and two rain gauges nearly always. So the evidence for a pair of sources
-    is the number of *different* values on which they agree. It must far exceed their disagreements.
-    """
-    order = np.lexsort((sources, contents, instants))
-    instants, contents, sources = instants[order], contents[order], sources[order]
-    at = np.flatnonzero((instants[1:] == instants[:-1]) & (contents[1:] == contents[:-1]))
-    at = at[sources[at] != sources[at + 1]]
-    pairs = sources[at] << np.uint64(32) | sources[at + 1]
-    _, distinct = np.unique(hashed([pairs, contents[at]]), return_index=True)
-    candidates, values = np.unique(pairs[distinct], return_counts=True)
-    copies = 0
-    for n in np.argsort(-values, kind="stable")[:_PAIRS_MAX]:
-        both = np.isin(sources, divmod(int(candidates[n]), 1 << 32))
-        disagreements = len(shared_instants(instants[both], contents[both])[1])
-        if values[n] >= _VALUES_PER_DISAGREEMENT * (disagreements + 1):
-            copies += int(np.count_nonzero(pairs == candidates[n]))
-    return copies
 
 
 def text_hashes(texts: Iterable[str]) -> Hashes:

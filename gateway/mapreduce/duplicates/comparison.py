@@ -1,0 +1,152 @@
+"""Decides which records of overlapping tables are copies.
+
+Equal records within one file are distinct, such as two visits in one minute. The n-th of them is the same
+as the n-th in another file. So the input holds a record as often as the file that has it most often.
+
+A row of a wide table is compared twice: as a whole, for jobs that read rows, and reading by reading. Of equal
+readings, the one in the fullest row stays. A row whose readings all stay in fuller rows is a copy too, as
+when a later export has another column.
+
+Records go to temporary files, divided into buckets by their time, and few buckets are in memory at once.
+Times are compared exactly, so a hash of 64 bits only has to tell apart the records of one instant.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from functools import partial
+from itertools import pairwise
+from math import ceil
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import numpy as np
+from numpy.typing import NDArray
+
+from gateway.mapreduce.columnar.batch import Batch, Integers, Mask
+from gateway.mapreduce.compute.files import SEQUENCE_FIELD
+from gateway.mapreduce.duplicates.identity import WideColumn, fields_hash, mixed, names_hash, time_bits
+from gateway.mapreduce.duplicates.passes import Task, run_pass
+from gateway.mapreduce.duplicates.spans import Overlap
+from underlay.data.tables.copies import WHOLE_ROW, Copies, pack_bitmap
+from underlay.data.tables.profile import hashed, text_hashes
+
+_ENTRY = np.dtype([("time", "u8"), ("identity", "u8"), ("row", "i8"), ("column", "i4"), ("width", "i4")])
+"""A record on disk. `row` is its file's number and its line, and `width` counts the readings of that row."""
+_LINE_BITS = 40
+_BUCKETS = 4096
+_ENTRIES_MAX = 1 << 19
+"""About this many are compared at a time."""
+
+
+class _Run(NamedTuple):
+    """Entries in the order of their buckets. Bucket `n` lies between `bounds[n]` and `bounds[n + 1]`."""
+
+    path: Path
+    bounds: Integers
+
+    def read(self, first: int, end: int) -> NDArray[Any]:
+        start, stop = int(self.bounds[first]), int(self.bounds[end])
+        return np.fromfile(self.path, _ENTRY, stop - start, offset=start * _ENTRY.itemsize)
+
+
+def find_copies(overlap: Overlap, folder: Path, *, within_files: bool = False) -> dict[int, Copies]:
+    """The copies by table. With `within_files`, equal records of one file are copies too. Raises BadFile."""
+    write = partial(_write_runs, overlap._replace(tables=()))
+    runs = [run for written in run_pass(write, overlap.tables, folder) for run in written]
+    rounds = ceil(sum(int(run.bounds[-1] - run.bounds[0]) for run in runs) / _ENTRIES_MAX)
+    # By file and column, with one bit for each line. A column has the lines in which it differs from its row.
+    marked: dict[int, dict[int, int]] = defaultdict(lambda: defaultdict(int))
+    for first, end in pairwise(np.linspace(0, _BUCKETS, rounds + 1, dtype=int)):
+        entries = np.concatenate([run.read(first, end) for run in runs])
+        for file, column, lines in _bitmaps(_marked(entries, within_files=within_files)):
+            marked[file][column] |= lines
+    return {file: _as_copies(columns) for file, columns in marked.items()}
+
+
+def _write_runs(overlap: Overlap, task: Task) -> list[_Run]:
+    runs, written = [], 0
+    with task.output.open("wb") as file:
+        for batch in task.batches():
+            entries = _entries(batch.take(overlap.covers(batch.t_event)), task.columns)
+            buckets = (mixed([entries["time"]]) % _BUCKETS).astype(np.uint16)
+            order = np.argsort(buckets, kind="stable")
+            file.write(entries.take(order).data)
+            runs.append(_Run(task.output, written + np.searchsorted(buckets[order], np.arange(_BUCKETS + 1))))
+            written += len(entries)
+    return runs
+
+
+def _entries(batch: Batch, columns: Sequence[WideColumn]) -> NDArray[Any]:
+    """One for each row, and in a wide table also one for each reading."""
+    size = len(batch)
+    readings = {column.kind: column.values(batch) for column in columns}
+    sequence = {name: values for name, values in batch.fields.items() if name == SEQUENCE_FIELD}
+    instants = hashed([time_bits(batch), names_hash(batch.device)])
+    rows = np.empty(size, _ENTRY)
+    rows["time"], rows["column"] = time_bits(batch), WHOLE_ROW
+    rows["row"] = batch.file.astype(np.int64) << _LINE_BITS | batch.line
+    rows["identity"] = hashed([instants, names_hash(batch.kind), fields_hash(batch.fields | readings, size)])
+    rows["width"] = sum(values.present() for values in readings.values()) if columns else 1
+    found = [rows]
+    for column in columns:
+        values, cells = readings[column.kind], rows.copy()
+        content = fields_hash({"value": values, **sequence}, size)
+        cells["identity"], cells["column"] = (
+            hashed([instants, text_hashes([column.kind]), content]),
+            column.at,
+        )
+        found.append(cells.compress(values.present()))
+    return np.concatenate(found)
+
+
+def _marked(entries: NDArray[Any], *, within_files: bool) -> NDArray[Any]:
+    """The rows that are copies, and the readings for which the opposite holds as for their row."""
+    entries = entries.take(np.lexsort((entries["row"], entries["identity"])))
+    positions = np.arange(len(entries))
+    record = _first_equal(entries["identity"], entries["time"])
+    if not within_files:
+        record += positions - _first_equal(record, entries["row"] >> _LINE_BITS)  # the n-th of its file
+    order = np.lexsort((-entries["width"], record))
+    entries, original = entries.take(order), _first_equal(record[order])
+    is_copy, is_row = original != positions, entries["column"] == WHOLE_ROW
+    if is_row.all():
+        return entries.compress(is_copy)
+
+    rows, row_of = np.unique(entries["row"], return_inverse=True)
+    in_fuller_row = entries["width"][original] > entries["width"]
+    moved = np.bincount(row_of[in_fuller_row], minlength=len(rows))[row_of]
+    is_copied_row = np.zeros(len(rows), bool)
+    is_copied_row[row_of[is_row & is_copy]] = True
+    is_copied_row[row_of[in_fuller_row & (moved == entries["width"])]] = True
+    return entries.compress(np.where(is_row, is_copied_row[row_of], is_copy != is_copied_row[row_of]))
+
+
+def _first_equal(*columns: NDArray[Any]) -> Integers:
+    """For each position of sorted columns, the first one with the same values."""
+    changes: Mask = np.any([column != np.roll(column, 1) for column in columns], axis=0)
+    return np.maximum.accumulate(np.arange(len(changes)) * changes)
+
+
+def _bitmaps(entries: NDArray[Any]) -> Iterator[tuple[int, int, int]]:
+    """Each file and column with its lines."""
+    entries = entries.take(np.lexsort((entries["column"], entries["row"] >> _LINE_BITS)))
+    files, lines = np.divmod(entries["row"], 1 << _LINE_BITS)
+    for start, end in pairwise([*np.unique(_first_equal(files, entries["column"])), len(entries)]):
+        own = lines[start:end]
+        bitmap = np.zeros(own.max() // 8 + 1, np.uint8)
+        np.add.at(bitmap, own // 8, (1 << own % 8).astype(np.uint8))
+        yield int(files[start]), int(entries["column"][start]), int.from_bytes(bitmap.data, "little")
+
+
+def _as_copies(marked: dict[int, int]) -> Copies:
+    def packed(lines: int) -> bytes:
+        return pack_bitmap(lines.to_bytes(lines.bit_length() // 8 + 1, "little"))
+
+    rows = affected = marked.pop(WHOLE_ROW, 0)
+    columns = {}
+    for column, differences in sorted(marked.items()):
+        columns[column] = packed(rows ^ differences)
+        affected |= differences
+    return Copies(packed(rows), columns, count=affected.bit_count())

@@ -1,0 +1,174 @@
+"""What makes two records equal, as hashes that do not depend on how a file spells or orders its columns.
+
+Equal records have the same device, kind, time, sequence number and typed fields. An empty cell equals a
+missing column, and `Layout.bookkeeping` does not count.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from itertools import islice
+from typing import Any, NamedTuple
+
+import numpy as np
+from msgspec.structs import replace
+from xxhash import xxh3_128_hexdigest
+
+from gateway.mapreduce.columnar.batch import Batch, Texts, Values
+from gateway.mapreduce.columnar.scan import Wanted, scan
+from gateway.mapreduce.compute.files import SEQUENCE_FIELD, records_by_line
+from gateway.mapreduce.compute.map_attempt import input_obstacle, is_large_enough
+from gateway.mapreduce.compute.profiling import RECORDS_MAX, batch_of, bits_of
+from gateway.mapreduce.model.inputs import FileSplit
+from gateway.mapreduce.model.records import Record, Row
+from gateway.validation import UNNUMBERED, UNNUMBERED_MIN
+from underlay.data.database import connect
+from underlay.data.meaning import convert
+from underlay.data.tables.event_logs import EVENT_KIND
+from underlay.data.tables.layout import Field, Layout
+from underlay.data.tables.profile import Hashes, hashed, text_hashes
+from underlay.data.tables.rows import units_of
+
+_BUDGET_BYTES = 16 << 20
+
+
+class WideColumn(NamedTuple):
+    """A column of a wide table. Each of its cells is a reading."""
+
+    kind: str
+    at: int
+    unit: str
+    target_unit: str
+
+    def values(self, batch: Batch) -> Values:
+        """Its cells in the unit of the series."""
+        values = batch.fields[self.kind]
+        if self.unit == self.target_unit:
+            return values
+        numbers, are_numbers = values.numbers.copy(), ~np.isnan(values.numbers)
+        distinct, places = np.unique(numbers[are_numbers], return_inverse=True)
+        converted = [convert(number, self.unit, self.target_unit) for number in distinct.tolist()]
+        numbers[are_numbers] = np.array(converted)[places]
+        return values._replace(numbers=numbers)
+
+
+class Compared(NamedTuple):
+    """A table as it is read for the comparison: one record for each row, with the fields that identify it."""
+
+    number: int
+    """Its index among the input's files."""
+    file: FileSplit
+    layout: Layout
+    columns: tuple[WideColumn, ...] = ()
+
+
+def compared_tables(files: Sequence[FileSplit], layouts: Sequence[Layout | None]) -> list[Compared]:
+    """The tables with times. Without one, nothing shows that two equal rows are the same observation."""
+    timed = {number: layout for number, layout in enumerate(layouts) if layout and layout.time}
+    # A column beside a wide table's readings, such as a place, tells its rows apart if every export has it.
+    labels = [{column.name for column in _other_columns(each)} for each in timed.values() if each.wide]
+    shared = set.intersection(*labels) if labels else set()
+    return [_compared(number, files[number], layout, shared) for number, layout in timed.items()]
+
+
+def _compared(number: int, file: FileSplit, layout: Layout, labels: Collection[str]) -> Compared:
+    if layout.has_payloads:
+        return Compared(number, file, layout)
+    fields = [field for field in layout.fields if field.at not in (*layout.bookkeeping, layout.unit)]
+    others = list(layout.named)
+    if layout.shape == "events":
+        others += _other_columns(layout)
+    elif layout.wide:
+        others += [column for column in _other_columns(layout) if column.name in labels]
+    if layout.sequence not in (-1, *layout.bookkeeping):
+        others.append(Field(SEQUENCE_FIELD, layout.sequence))
+    rows = replace(layout, wide=False, sequence=-1, t_gen=-1, named=tuple(others))
+    if layout.wide and layout.shape == "events":
+        cells = tuple(layout.columns[field.at] for field in fields)
+        return Compared(number, file, replace(rows, fields=cells, kind_name=EVENT_KIND, units={}))
+    has_unit_column = layout.unit >= 0 and len(fields) == 1
+    if layout.wide and not has_unit_column:
+        empty_row = [""] * len(layout.names)
+        columns = [
+            WideColumn(each.name, each.at, *units_of(each.name, each, empty_row, layout)) for each in fields
+        ]
+        return Compared(number, file, replace(rows, fields=tuple(fields), units={}), tuple(columns))
+    if layout.wide:
+        rows = replace(rows, kind_name=fields[0].name)
+    fields = [replace(each, name="value") if layout.wide or each is layout.value else each for each in fields]
+    return Compared(number, file, replace(rows, fields=tuple(fields)))
+
+
+def _other_columns(layout: Layout) -> list[Field]:
+    """The columns that have no role and are no fields."""
+    places = {layout.device, layout.kind, layout.sequence, layout.t_gen, layout.unit}
+    places.update(layout.time, layout.tags, layout.bookkeeping, (field.at for field in layout.fields))
+    names = {"", "value", *(field.name for field in layout.fields)}
+    return [column for column in layout.columns if column.at not in places and column.name not in names]
+
+
+def batches_of(split: FileSplit, *, decodes: bool) -> Iterator[Batch]:
+    """The rows of files that have `Compared` layouts with equal fields. `sequence` is the line minus one.
+
+    Unless it `decodes`, a gateway's records have no fields.
+    Bad rows are left to the job, which reports them. Raises BadFile.
+    """
+    assert split.layout is not None
+    if input_obstacle(split) or not is_large_enough(split):
+        yield from _batched(_rows(split, decodes=decodes))
+        return
+    wanted = Wanted(fields=tuple(field.name for field in (*split.layout.fields, *split.layout.named)))
+    with connect() as database:
+        for piece in scan(database, [split], wanted, lambda where, why: None, _BUDGET_BYTES):
+            if len(piece.batch):
+                yield piece.batch
+            yield from _batched(piece.others)
+
+
+def _rows(split: FileSplit, *, decodes: bool) -> Iterator[tuple[int, Record]]:
+    for number, file in enumerate(split.files):
+        is_export = file.layout and file.layout.has_payloads
+        for line, record in records_by_line(file):
+            if is_export:
+                fields = _exported_fields(record) if decodes else {}
+                record = Row(record.device, line - 1, record.kind, record.t_event, record.t_gen, fields)
+            yield number, record
+
+
+def _exported_fields(record: Record) -> dict[str, Any]:
+    """The fields of a gateway's record, as a plain table would have them."""
+    fields = dict(record.fields) or {"value": xxh3_128_hexdigest(record.payload)}
+    if len(fields) == 1:
+        fields = {"value": fields.popitem()[1]}
+    if record.numbered and not UNNUMBERED_MIN <= record.sequence <= UNNUMBERED:
+        fields[SEQUENCE_FIELD] = record.sequence
+    return fields
+
+
+def _batched(rows: Iterator[tuple[int, Record]]) -> Iterator[Batch]:
+    while some := list(islice(rows, RECORDS_MAX)):
+        files, records = zip(*some, strict=True)
+        names = dict.fromkeys(name for record in records for name in record.fields)
+        yield batch_of(records, list(names), files)
+
+
+def fields_hash(fields: Mapping[str, Values], size: int) -> Hashes:
+    """A sum over each row's filled cells, so that the hashes of separate fields can be added."""
+    total = np.zeros(size, np.uint64)
+    for name, values in zip(text_hashes(map(str, fields)), fields.values(), strict=True):
+        total += mixed([bits_of(values), name]) * values.present()
+    return total
+
+
+def names_hash(names: Texts) -> Hashes:
+    return text_hashes(names.values)[names.codes]
+
+
+def time_bits(batch: Batch) -> Hashes:
+    """-0.0 equals 0."""
+    return (batch.t_event + 0.0).view(np.uint64)
+
+
+def mixed(columns: Iterable[Hashes]) -> Hashes:
+    """Like `hashed`, which merely adds its last column."""
+    return hashed([*columns, np.zeros(1, np.uint64)])

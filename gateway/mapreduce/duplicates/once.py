@@ -1,0 +1,33 @@
+"""`input.same_instant=once`: readings that a job cannot tell apart count once, even within one source."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from itertools import groupby
+from operator import attrgetter
+
+from msgspec.structs import replace
+
+from gateway.mapreduce.model.records import Record
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.views import Wanted
+
+
+def as_read(layout: Layout, view: Layout, wanted: Wanted) -> Layout:
+    """A table's layout, in which the columns that the job does not read identify nothing."""
+    names = (*wanted.columns, *wanted.words)
+    read = {field.at for field in view.named}
+    read |= {field.at for field in view.fields if view.wide or field is view.value or field.name in names}
+    unread = tuple(at for at in range(len(layout.names)) if at not in read)
+    return replace(layout, bookkeeping=unread, named=view.named)
+
+
+def distinct(stored: Iterable[Record]) -> Iterator[Record]:
+    """Leave out the repeated readings of the store, whose keys are adjacent."""
+    for _, records in groupby(stored, attrgetter("device", "kind", "t_event", "sequence")):
+        seen: list[object] = []
+        for record in records:
+            content = record.fields or record.payload
+            if content not in seen:
+                seen.append(content)
+                yield record

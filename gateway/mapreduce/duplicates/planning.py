@@ -1,0 +1,102 @@
+"""Marks the copies in an input before a job reads it, so that every reader and executor leaves them out.
+
+`spans` finds where files overlap, and `comparison` which of the records there are copies, by the `identity`
+that an import uses too. Each file's layout then carries the lines to skip. `devices` finds the overlaps that
+only the user can decide.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from msgspec.structs import replace
+
+from gateway.mapreduce.duplicates.comparison import find_copies
+from gateway.mapreduce.duplicates.devices import same_logger
+from gateway.mapreduce.duplicates.identity import compared_tables
+from gateway.mapreduce.duplicates.once import as_read
+from gateway.mapreduce.duplicates.spans import Overlap, find_overlap
+from gateway.mapreduce.model.errors import JobFailed
+from gateway.mapreduce.model.inputs import AmbiguousFile, FileSplit, InputPlan, Inputs, plan_inputs
+from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, JobSource, expected_input
+from underlay.data.tables.ambiguity import Choice
+from underlay.data.tables.copies import EACH_FILE, Copies
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.views import Wanted
+from underlay.errors import RunFailed
+
+
+def plan_job(source: JobSource, inputs: Inputs) -> InputPlan:
+    """Plan a job's input and mark its copies, as far as that is not done yet. Raises JobFailed."""
+    expected = expected_input(source)
+    plan, rule = plan_inputs(inputs, expected), source.parameters.get(SAME_INSTANT_PARAMETER)
+    if plan.is_compared or rule == "keep":
+        return replace(plan, is_compared=True)
+    if rule == "once" and all(file.layout.shape == "readings" for file in plan.files if file.layout):
+        return _mark_equal_readings(plan, expected.wanted)
+    return mark_copies(plan)
+
+
+def mark_copies(plan: InputPlan) -> InputPlan:
+    """Mark the records that another file has too. Raises JobFailed."""
+    tables = compared_tables(plan.files, plan.layouts)
+    if plan.is_compared or len(tables) < 2:
+        return plan
+    check_devices(plan)
+    with _temporary_folder() as folder:
+        return _marked(plan, find_copies(find_overlap(tables, folder), folder))
+
+
+def check_devices(plan: InputPlan) -> None:
+    """Raise Ambiguous if files that are read as different devices look like exports of one."""
+    if plan.files_are_devices:
+        return
+    with _temporary_folder() as folder:
+        pair = same_logger(compared_tables(plan.files, plan.layouts), folder)
+    if pair:
+        one, other = pair
+        choices = [
+            Choice("all files are from one device", TableOptions(device=one.layout.device_name)),
+            Choice("each file is a different device", TableOptions(device=EACH_FILE)),
+        ]
+        raise AmbiguousFile(
+            f"{one.file.name} and {other.file.name} overlap, but have no device column", choices
+        )
+
+
+def _mark_equal_readings(plan: InputPlan, wanted: Wanted) -> InputPlan:
+    check_devices(plan)
+    layouts = [
+        as_read(layout, file.layout, wanted) if layout and file.layout else None
+        for file, layout in zip(plan.files, plan.layouts, strict=True)
+    ]
+    everything = Overlap(compared_tables(plan.files, layouts))
+    with _temporary_folder() as folder:
+        return _marked(plan, find_copies(everything, folder, within_files=True))
+
+
+def _marked(plan: InputPlan, copies: dict[int, Copies]) -> InputPlan:
+    files = (_skipping(file, copies.get(number)) for number, file in enumerate(plan.files))
+    return replace(plan, files=tuple(files), is_compared=True)
+
+
+def _skipping(file: FileSplit, copies: Copies | None) -> FileSplit:
+    layout = file.layout
+    if not layout or not copies:
+        return file
+    # A record that has other cells of its row as fields, such as a depth, is a copy only with its row.
+    if not layout.wide or layout.named:
+        copies = copies.of_rows()
+    return replace(file, layout=replace(layout, copies=copies))
+
+
+@contextmanager
+def _temporary_folder() -> Iterator[Path]:
+    try:
+        with TemporaryDirectory(prefix="birdhouse-copies-") as folder:
+            yield Path(folder)
+    except (OSError, MemoryError, RunFailed) as error:
+        raise JobFailed(f"the input files could not be compared: {error}") from error

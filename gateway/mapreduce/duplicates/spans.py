@@ -1,0 +1,88 @@
+"""Finds the files and the periods in which copies are possible. It reads only devices, kinds and times.
+
+Every row is read, because a file need not be sorted.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from math import inf
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import numpy as np
+from msgspec.structs import replace
+from numpy.typing import NDArray
+
+from gateway.mapreduce.columnar.batch import Doubles, Mask, Texts
+from gateway.mapreduce.columnar.cells import combinations
+from gateway.mapreduce.duplicates.identity import Compared
+from gateway.mapreduce.duplicates.passes import Task, run_pass
+from underlay.data.tables.profile import hashed, text_hashes
+
+_SPAN = np.dtype([("series", "u8"), ("file", "u4"), ("first_s", "f8"), ("last_s", "f8")])
+"""The times that one file has of one series."""
+
+
+class Overlap(NamedTuple):
+    """Tables, and the periods in which two of them have the same series. Both arrays are sorted."""
+
+    tables: Sequence[Compared]
+    starts_s: Doubles = np.array([-inf])
+    ends_s: Doubles = np.array([inf])
+
+    def covers(self, times_s: Doubles) -> Mask:
+        """Where more periods have started than ended."""
+        return np.searchsorted(self.starts_s, times_s, "right") > np.searchsorted(self.ends_s, times_s)
+
+
+def find_overlap(tables: Sequence[Compared], folder: Path) -> Overlap:
+    """Raises BadFile."""
+    if all(table.layout.device < 0 for table in tables):
+        files_of = Counter(table.layout.device_name for table in tables)
+        tables = [table for table in tables if files_of[table.layout.device_name] > 1]
+    bare = [table._replace(layout=replace(table.layout, fields=(), named=(), units={})) for table in tables]
+    spans = _merged(run_pass(_spans_of, bare, folder))
+
+    # Go through each series in the order of time, and count the open spans. The sort is stable, so at one
+    # instant the starts come first.
+    times_s = np.concatenate([spans["first_s"], spans["last_s"]])
+    order = np.lexsort((times_s, np.tile(spans["series"], 2)))
+    open_spans = np.cumsum(np.where(order < len(spans), 1, -1))
+    shared = np.flatnonzero(open_spans > 1)
+    files = np.tile(spans["file"], 2)[order]
+    numbers = {*files[shared].tolist(), *files[shared - 1].tolist()}
+    return Overlap(
+        [table for table in tables if table.number in numbers],
+        starts_s=np.sort(times_s[order[shared]]),
+        ends_s=np.sort(times_s[order[shared + 1]]),
+    )
+
+
+def _spans_of(task: Task) -> NDArray[Any]:
+    found = []
+    for batch in task.batches(decodes=False):
+        files = Texts(list(map(str, task.numbers)), np.searchsorted(task.numbers, batch.file))
+        keys, codes = combinations([files, batch.device, batch.kind])
+        numbers, devices, kinds = zip(*keys, strict=True)
+        first_s, last_s = np.full(len(keys), inf), np.full(len(keys), -inf)
+        np.minimum.at(first_s, codes, batch.t_event)
+        np.maximum.at(last_s, codes, batch.t_event)
+        for names in [(column.kind,) for column in task.columns] or [kinds]:
+            spans = np.empty(len(keys), _SPAN)
+            spans["series"] = hashed([text_hashes(devices), text_hashes(names)])
+            spans["file"], spans["first_s"], spans["last_s"] = list(map(int, numbers)), first_s, last_s
+            found.append(spans)
+    return _merged(found)
+
+
+def _merged(parts: Sequence[NDArray[Any]]) -> NDArray[Any]:
+    """One span for each file and series."""
+    spans = np.concatenate([np.empty(0, _SPAN), *parts])
+    keys = hashed([spans["series"], spans["file"].astype(np.uint64)])
+    _, firsts, places = np.unique(keys, return_index=True, return_inverse=True)
+    merged = spans[firsts]
+    np.minimum.at(merged["first_s"], places, spans["first_s"])
+    np.maximum.at(merged["last_s"], places, spans["last_s"])
+    return merged

@@ -1,0 +1,147 @@
+"""Several files hold the multiset union of their records, for every reader and any splits."""
+
+import csv
+import json
+from collections import Counter
+from functools import reduce
+from operator import or_
+from random import Random
+
+import duckdb
+import pytest
+
+from gateway.mapreduce import JobSource
+from gateway.mapreduce.api.job_sql import run_sql
+from gateway.mapreduce.compute import map_attempt
+from gateway.mapreduce.compute.files import records_of_file
+from gateway.mapreduce.duplicates import comparison, passes
+from gateway.mapreduce.duplicates.planning import mark_copies
+from gateway.mapreduce.executors.local import run_local
+from gateway.mapreduce.model.inputs import ExpectedInput, Selection, plan_inputs
+from tests.gateway.mapreduce.scene import IMPORT, Scene
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.views import Wanted
+
+START_S = 1_717_200_000
+LONG, WIDE = ("device", "t_event", "kind", "value"), ("device", "t_event", "rain", "wind")
+BY_KIND, BY_ROW = Wanted(), Wanted(rows=True)
+
+
+def write(path, header, rows):
+    with path.open("w", newline="") as file:
+        if path.suffix == ".jsonl":
+            file.writelines(json.dumps(dict(zip(header, row, strict=True))) + "\n" for row in rows)
+        else:
+            csv.writer(file).writerows([header, *rows])
+    if path.suffix == ".parquet":
+        with duckdb.connect() as database:
+            database.read_csv(str(path.rename(path.with_suffix(".tmp")))).to_parquet(str(path))
+    return path
+
+
+def exports(rng, header):
+    """Growing, sliding and scattered parts of a log with coarse times, some of them shuffled."""
+    third = ["rain", "wind"] if header == LONG else [1, 1.0, 2.5, None]
+    log = [
+        (rng.choice("ab"), START_S + n // 6, rng.choice(third), rng.choice([1, 1.0, 2.5])) for n in range(120)
+    ]
+    parts = []
+    for _ in range(rng.randint(2, 4)):
+        start = rng.randrange(100)
+        rows = rng.choice([log[: start + 20], log[start : start + 40], rng.sample(log, 40)])
+        parts.append(rng.choice([rows, rows[::-1], rng.sample(rows, len(rows))]))
+    return parts
+
+
+def readings_of(header, rows):
+    if header == LONG:
+        return rows
+    cells = ((*row[:2], header[at], row[at]) for row in rows for at in (2, 3))
+    return [each for each in cells if each[-1] is not None]
+
+
+def union(parts):
+    return reduce(or_, map(Counter, parts))
+
+
+def planned(paths, wanted=BY_KIND):
+    return mark_copies(plan_inputs(paths, ExpectedInput(records=True, missed_keys="leave", wanted=wanted)))
+
+
+def read(plan, split_bytes=1 << 20):
+    records = (record for split in plan.splits(split_bytes) for record in records_of_file(split, Selection()))
+    return Counter((each.device, each.t_event, each.kind, each.value) for each in records)
+
+
+@pytest.mark.parametrize("header", [LONG, WIDE], ids=["long", "wide"])
+@pytest.mark.parametrize(
+    "seed", [*range(4), *(pytest.param(n, marks=pytest.mark.soak) for n in range(4, 60))]
+)
+def test_generated_exports_give_their_union(seed, header, tmp_path, monkeypatch):
+    rng = Random(seed)
+    monkeypatch.setattr(comparison, "_ENTRIES_MAX", 50)
+    if seed % 4 == 0:
+        monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+    if seed % 5 == 1:
+        monkeypatch.setattr(passes, "SPLIT_BYTES", 300)
+    parts = exports(rng, header)
+    suffixes = [".csv", ".csv", ".jsonl", ".parquet"]
+    paths = [write(tmp_path / f"{n}{rng.choice(suffixes)}", header, rows) for n, rows in enumerate(parts)]
+    assert read(planned(paths), rng.randint(200, 2000)) == union(readings_of(header, rows) for rows in parts)
+
+
+@pytest.mark.parametrize("header", [LONG, WIDE], ids=["long", "wide"])
+def test_aggregates_mappers_workers_and_sql_get_the_union(header, tmp_path, monkeypatch):
+    log = [("a", START_S + n // 2, "rain" if header == LONG else n // 2 + 0.5, n // 2) for n in range(40)]
+    parts = [log[:25], log[:10:-1], log[5:8]]
+    paths = [write(tmp_path / f"{n}.csv", header, rows) for n, rows in enumerate(parts)]
+    expected = Counter(value for *_, value in readings_of(header, log))
+
+    mapper = JobSource("j", "j.py", f"{IMPORT}job = Job(lambda r: [(r.value, 1)], lambda _, ones: sum(ones))")
+    engine = Scene()
+    engine.finished(submitted := engine.submit(mapper, *paths))
+    assert dict(engine.result(submitted).rows()) == expected
+
+    query = "select (select count(*) from source), count(*) from readings"
+    assert run_sql(query, paths, TableOptions()).result.table().rows == ((len(log), expected.total()),)
+
+    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+    grouping = JobSource("j", "j.py", f"{IMPORT}job = Observations().key('value').aggregate(n=Count())")
+    assert {value: row["n"] for (value,), row in run_local(grouping, paths).rows()} == expected
+
+
+@pytest.mark.parametrize(
+    ("one", "other", "readings", "rows"),
+    [
+        ("rain,wind\n1.5,2", "wind,rain\n2.0,1.50", 2, 1),
+        ("rain,wind\n1.5,2", "rain,wind,snow\n1.5,2,3", 3, 1),
+        ("rain\n1.5", "rain,wind\n1.5,2", 2, 1),
+        ("rain,wind\n1.5,2", "rain,snow\n1.5,2", 3, 2),
+        ("rain,wind\n1.5,2", "kind,value\nrain,1.5", 2, 1),
+        ("temp (°C),wind\n10,2", "temp (°F),wind\n50,2", 2, 1),
+        ("sequence,kind,value\n1,rain,2", "sequence,kind,value\n2,rain,2", 2, 2),
+        ("sequence,kind,payload\n1,rain,2", "sequence,kind,value\n1,rain,2", 1, 1),
+        ("species,confidence\nwren,0.5", "species,confidence\nowl,0.5", 2, 2),
+        ("species,confidence\nwren,0.5", "confidence,species\n0.50,wren", 1, 1),
+    ],
+)
+def test_what_makes_two_rows_of_one_instant_equal(one, other, readings, rows, tmp_path):
+    for name, text in {"a.csv": one, "b.csv": other}.items():
+        (tmp_path / name).write_text("device,t_event," + text.replace("\n", f"\nbox,{START_S},") + "\n")
+    assert [read(planned([tmp_path], wanted)).total() for wanted in (BY_KIND, BY_ROW)] == [readings, rows]
+
+
+def test_exports_of_a_gateway_overlap_too(tmp_path):
+    header = ("device", "sequence", "kind", "t_event", "payload")
+    log = [("a", n, "image", START_S, "wcHB") for n in range(9)]
+    paths = [write(tmp_path / "a.jsonl", header, log[:6]), write(tmp_path / "b.jsonl", header, log[3:])]
+    assert read(planned(paths)).total() == 9
+
+
+def test_only_files_that_share_a_series_and_a_period_are_compared(tmp_path, monkeypatch):
+    monkeypatch.delattr(comparison, "_entries")
+    for n, (device, kind, start) in enumerate([("a", "t", 0), ("a", "t", 2), ("b", "t", 0), ("a", "h", 0)]):
+        write(tmp_path / f"{n}.csv", LONG, [(device, START_S + start + step, kind, 1) for step in (1, 0)])
+    assert read(planned([tmp_path])).total() == 8
+    monkeypatch.delattr(passes, "batches_of")
+    assert read(planned([tmp_path / "0.csv"])).total() == 2
