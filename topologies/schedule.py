@@ -86,14 +86,12 @@ class Sleeper(msgspec.Struct, frozen=True):
 
 
 class RateLimit(msgspec.Struct, frozen=True, kw_only=True):
-    """A gateway route that limits arrivals, or else writes to the store. Without patterns, all match."""
+    """A gateway route that limits arrivals, or else writes to the store."""
 
     table: str
     per_s: float
     burst: float
     on_arrival: bool
-    kinds: tuple[str, ...]
-    devices: tuple[str, ...]
 
 
 class RunSchedule(msgspec.Struct, frozen=True, kw_only=True):

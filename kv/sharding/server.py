@@ -93,7 +93,8 @@ class ShardServer(Server):
     ) -> None:
         super().__init__(group, replicate, machine, idle_stretch)
         self._idle_stretch = idle_stretch
-        self._moving_since_s = 0.0
+        self._busy_since_s = 0.0
+        """When it last began to lead, or expected or adopted a configuration."""
         self.shards = machine
         self.timings = timings
         self._controllers = Contacts(controller)
@@ -189,6 +190,7 @@ class ShardServer(Server):
     def expect(self, ctx: Context, configuration: int) -> None:
         """Make a quiet store poll as often as a busy one, until it has settled in this configuration."""
         self._expected = configuration
+        self._busy_since_s = ctx.now
         if self._idle_stretch > 1 and self.replication.leading:
             self._poll(ctx)
 
@@ -219,7 +221,14 @@ class ShardServer(Server):
     def _poll(self, ctx: Context) -> None:
         """Report the settled configuration and ask for the next. A stale read is safe: none ever changes."""
         idle = self._idle_stretch > 1 and self._reported == self.shards.configuration.number >= self._expected
-        ctx.set_timer(_POLL, self.timings.poll_s * (_IDLE_POLLS * self._idle_stretch if idle else 1.0))
+        poll_s = self.timings.poll_s
+        if idle:
+            poll_s *= _IDLE_POLLS * self._idle_stretch
+        else:
+            poll_s = retry_interval_s(
+                ctx.now - self._busy_since_s, shortest_s=poll_s, longest_s=poll_s * self._idle_stretch
+            )
+        ctx.set_timer(_POLL, poll_s)
         if not self.shards.settled or self._adopting:
             return
         number = self.shards.configuration.number
@@ -269,6 +278,7 @@ class ShardServer(Server):
                 break
 
     def _begin_moves(self, ctx: Context) -> None:
+        self._busy_since_s = ctx.now
         if self.shards.settled:
             return
         arriving = self.shards.slots_in(SlotState.ARRIVING)
@@ -276,7 +286,6 @@ class ShardServer(Server):
         self._receivers = {source: Receiver(self, source) for source in sources}
         for receiver in self._receivers.values():
             receiver.pull(ctx)
-        self._moving_since_s = ctx.now
         ctx.set_timer(_MOVE, self.timings.retry_s)
 
     def _move(self, ctx: Context) -> None:
@@ -294,7 +303,7 @@ class ShardServer(Server):
         retry_s = self.timings.retry_s
         longest_s = min(retry_s * self._idle_stretch, self.timings.hold_s)
         ctx.set_timer(
-            _MOVE, retry_interval_s(ctx.now - self._moving_since_s, shortest_s=retry_s, longest_s=longest_s)
+            _MOVE, retry_interval_s(ctx.now - self._busy_since_s, shortest_s=retry_s, longest_s=longest_s)
         )
 
     def _on_ask_taken(self, ctx: Context, sender: Address, asked: AskTaken) -> None:

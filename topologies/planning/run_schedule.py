@@ -127,8 +127,6 @@ def _rate_limits(spec: Spec) -> Iterator[RateLimit]:
                 per_s=route.rate_limit_per_s,
                 burst=route.rate_burst or ceil(route.rate_limit_per_s),
                 on_arrival=on_arrival,
-                kinds=(route.kind,) if isinstance(route.kind, str) else route.kind,
-                devices=(route.device,) if isinstance(route.device, str) else route.device,
             )
 
 

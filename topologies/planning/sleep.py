@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
+from itertools import pairwise
 from math import inf
 
 from edge.sensor import SensorConfig
@@ -15,6 +16,7 @@ from underlay.errors import unknown
 from underlay.hops import hops_of
 from underlay.link import LinkSpec
 from underlay.network import Device
+from underlay.routes import Router
 
 TIMEOUT_S = 10.0
 """An assumption. It leaves time for three retransmissions of TCP's SYN, or two of CoAP."""
@@ -33,10 +35,15 @@ def sleep_configs(
     kinds = sorted({sensor.kind for sensors in sources.values() for sensor in sensors})
     pace = paces(topology.network, sleepers, topology.sinks)
     media = defaultdict[str, list[LinkSpec]](list)
-    for (sender, _), hop in hops_of(topology.network).items():
+    hops, router = hops_of(topology.network), Router(topology.network)
+    for (sender, _), hop in hops.items():
         media[sender].append(hop.spec)
+    onward = {
+        name: [hops[hop].spec for hop in pairwise(router.path(name, topology.sink) or ())][1:]
+        for name in sleepers
+    }
     found = {
-        name: _config(device, sources.get(name, ()), pace[name], media[name])
+        name: _config(device, sources.get(name, ()), pace[name], media[name], onward[name])
         for name, device in sleepers.items()
     }
     for kind in (kind for config in found.values() for kind in config.wake_on):
@@ -46,14 +53,18 @@ def sleep_configs(
 
 
 def _config(
-    device: Device, sensors: Sequence[SensorConfig], pace: Pace, media: Sequence[LinkSpec]
+    device: Device,
+    sensors: Sequence[SensorConfig],
+    pace: Pace,
+    media: Sequence[LinkSpec],
+    onward: Sequence[LinkSpec],
 ) -> SleepConfig:
     sleep = device.sleep
     assert sleep is not None
     period_s = 1 / sum(1 / sensor.period_s for sensor in sensors) if sensors else inf
     batch = sleep.batch or (inf if sleep.interval_s else 1)
     usual_s = min(batch * period_s, sleep.interval_s or inf)
-    timeout_s = sleep.timeout_s or _default_timeout_s(sensors, pace, media)
+    timeout_s = sleep.timeout_s or _default_timeout_s(sensors, pace, media, onward)
     return SleepConfig(
         batch=batch,
         interval_s=sleep.interval_s,
@@ -68,13 +79,17 @@ def _config(
     )
 
 
-def _default_timeout_s(sensors: Sequence[SensorConfig], pace: Pace, media: Sequence[LinkSpec]) -> float:
+def _default_timeout_s(
+    sensors: Sequence[SensorConfig], pace: Pace, media: Sequence[LinkSpec], onward: Sequence[LinkSpec]
+) -> float:
     """Long enough for a few attempts at the first packet.
 
     No peer can answer before it has a whole packet. A duty cycle puts minutes of silence between the
     frames of a large one, so a device that only allowed for round trips would give up in every wake-up.
+    The same silence follows a packet that a peer forwards over the `onward` hops, and delays its answer.
     """
     size_bytes = min(HEADER_BYTES + max(map(observation_bytes, sensors), default=0), _PACKET_BYTES_MAX)
-    fragmenting = [spec for spec in media if spec.fragments(size_bytes) > 1]
-    packet_s = max((spec.airtime_s(size_bytes) / spec.duty_cycle_ratio for spec in fragmenting), default=0.0)
+    pausing = [spec for spec in media if spec.fragments(size_bytes) > 1]
+    pausing += [spec for spec in onward if spec.duty_cycle_ratio < 1]
+    packet_s = max((spec.airtime_s(size_bytes) / spec.duty_cycle_ratio for spec in pausing), default=0.0)
     return max(TIMEOUT_S, _TIMEOUT_ROUND_TRIPS * pace.round_trip_s, _TIMEOUT_PACKETS * packet_s)

@@ -170,7 +170,7 @@ def utilisation_follows_the_radios(case, runs):
             busy_s[record["target"]] += record["received_s"]
             if record["queue_dropped"] and record["t"] > start_s:
                 overflowing_s[record["source"], record["target"]] += spec["usage_interval_s"]
-    utilisation = run.summary.row["link_utilisation_max"]
+    utilisation = run.summary.row["link_utilisation_max"] or 0  # None if no link was used
     if max(overflowing_s.values(), default=0) > (stop_s - start_s) / 2:
         assert utilisation > 0.6
     if utilisation > 0.9:

@@ -311,6 +311,11 @@ def test_stray_lost_frames_do_not_stand_in_for_a_cause_that_the_ledger_cannot_se
     assert [reason.cause for reason in Books(TraceData.of(run.folder)).ledger.reasons] == ["unknown"]
 
 
+def test_a_cut_of_the_way_back_is_not_blamed_if_the_protocol_sends_without_waiting(runs):
+    names = "seconds own-protocol survey wifi photographs narrow-links one-way-cut"
+    assert "was cut" not in headline(runs.of(Case(tuple(names.split()), seed=8998).spec()))
+
+
 def test_a_wrong_cause_breaks_the_law(runs):
     spec = PLANTED["the next listen window of relay1"]
     wrong = harms(runs.of(spec))["missed deadlines"]._replace(findings=[Finding("processor", "relay1")])

@@ -106,6 +106,11 @@ def test_retries_slow_down_during_a_long_outage_of_a_quiet_store(tmp_path, monke
     assert slowed["Greet"] < steady["Greet"] / 3
 
 
+def test_a_sleeper_waits_for_the_duty_cycles_of_its_forwarders(runs):
+    case = Case(("quarter-hours", "caching", "line", "lora", "shared-channel", "sleep"), seed=8440)
+    laws.a_healthy_network_is_safe_and_complete(case, runs)
+
+
 def test_an_evicted_item_that_waits_for_its_broadcast_is_not_lost(runs):
     case = Case(("seconds", "gossip", "survey", "lora", "positions", "small-buffers"), seed=150)
     laws.each_observation_is_delivered_held_or_dropped(case, runs)

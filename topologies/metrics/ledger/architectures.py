@@ -376,7 +376,11 @@ class Protocol(Architecture):
         slowest = max(range(len(path)), key=lambda index: times_s[index + 1] - times_s[index])
         if slowest + 1 < len(path) and (sent := track.came[path[slowest + 1]]).first_s < sent.last_s:
             return (Leg(Host(sent.sender), Host(path[slowest + 1]), answered=False),)
-        return self._onward(Host(path[slowest]), case)
+        legs = self._onward(Host(path[slowest]), case)
+        held_s = track.held_s.get(path[slowest], inf)
+        if 4 * held_s < times_s[slowest + 1] - times_s[slowest]:  # It was sent without waiting for an answer.
+            return tuple(leg._replace(answered=False) for leg in legs)
+        return legs
 
     def claims(self, wait: Wait) -> Iterator[Claim]:
         """It claims no more than it also waits in a healthy network. Beyond that, it waited for a repair."""
