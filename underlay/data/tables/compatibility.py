@@ -17,18 +17,29 @@ from underlay.data import rules
 from underlay.data.tables.devices import with_device_columns
 from underlay.data.tables.distinct import distinct_rows
 from underlay.data.tables.headers import first_rows
-from underlay.data.tables.headings import by_spelling, distinct_fields, former_kinds, heading_key, heading_of
+from underlay.data.tables.headings import (
+    SPELLINGS,
+    by_spelling,
+    distinct_fields,
+    former_kinds,
+    heading_key,
+    heading_of,
+)
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.data.tables.rows import device_of
 from underlay.data.tables.sniffing import device_of_file
 from underlay.data.tables.views import Wanted, columns_called, with_kind_names
 
+_DEFAULT_KIND = "temperature"
+
 
 def with_released_kinds(layout: Layout, options: TableOptions, kind: str, wanted: Wanted) -> Layout:
     """The layout in which `kind`, the one that a job selects, has the readings that it had."""
     if layout.wide:
         layout = _with_units_in_kinds(layout, (kind, *wanted.kinds, *wanted.strings))
+    if not wanted.kinds and _DEFAULT_KIND in wanted.strings and _is_unnamed(layout, wanted):
+        kind = kind or _DEFAULT_KIND  # SQL selects the rows that `hourly` has printed under this kind
     if not kind or options.kind:
         return layout
     if layout.wide:
@@ -57,13 +68,31 @@ def with_released_devices(path: Path, layout: Layout, missed: MissedKeys, wanted
     return former if _selects_former_device(path, layout, former, wanted.devices) else layout
 
 
+def released_kind(heading: str) -> str:
+    """The kind that a heading gave alone. Without its format, `Rain, mm (LGR S/N: 1)` was still `rain`."""
+    kind, _ = heading_of(heading)
+    return kind.rsplit(",_", 1)[0] if "S/N" in heading else kind
+
+
+def _is_unnamed(layout: Layout, wanted: Wanted) -> bool:
+    """Whether the only kind is a word such as `state`, which a job that looks at kinds does not use."""
+    is_generic = layout.kind_name in SPELLINGS["value"].split() and layout.kind_name not in wanted.strings
+    return is_generic and "kind" in wanted.attributes and _DEFAULT_KIND not in wanted.columns
+
+
 def _with_units_in_kinds(layout: Layout, patterns: Iterable[str]) -> Layout:
-    """HOBO's `Rain, mm (LGR S/N: 1)` was the kind `rain,_mm`."""
+    """HOBO's `Rain, mm (LGR S/N: 1)` was the kind `rain,_mm`, and `Ch: 2 - RH (%)` was `ch:_2_-_rh`."""
+
+    def is_renamed(kind: str) -> bool:
+        return "," in kind or ":" in kind
+
     for pattern in filter(None, patterns):
         if not any(fnmatchcase(field.name, pattern) for field in layout.fields):
             former = former_kinds([layout.names[field.at] for field in layout.fields])
             pairs = zip(layout.fields, former, strict=True)
-            names = {field.name: name for field, name in pairs if "," in name and fnmatchcase(name, pattern)}
+            names = {
+                field.name: name for field, name in pairs if is_renamed(name) and fnmatchcase(name, pattern)
+            }
             layout = with_kind_names(layout, names)
     return layout
 
@@ -71,7 +100,7 @@ def _with_units_in_kinds(layout: Layout, patterns: Iterable[str]) -> Layout:
 def _called(kind: str, layout: Layout, fields: Iterable[Field]) -> Field | None:
     """The one field with a kind as its heading, or as the end of a path such as `sensors.temperature`."""
     headings = {field: heading_of(layout.names[field.at])[0] for field in fields}
-    whole = [field for field, heading in headings.items() if heading_key(heading) == heading_key(kind)]
+    whole = [field for field in headings if columns_called(kind, [layout.names[field.at]])]
     nested = [field for field, heading in headings.items() if heading.rpartition(".")[2] == kind]
     if whole or len(nested) == 1:
         return (whole or nested)[0]

@@ -13,12 +13,15 @@ from underlay.data.rules import SINGLE_DEVICE
 from underlay.data.tables.cells import AmbiguousNumber, quantities
 from underlay.data.tables.headers import SAMPLE_ROWS, below_units, first_rows
 from underlay.data.tables.headings import is_known
+from underlay.data.tables.known_formats import recognised
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.notations import evidence_in, with_notations
 from underlay.data.tables.options import TableOptions
+from underlay.data.tables.partial_schemas import labelled, matched, options_with
+from underlay.data.tables.recording_times import format_for_file, is_offset
 from underlay.data.tables.repeated_hours import with_second_pass
 from underlay.data.tables.schema import Schema
-from underlay.data.tables.schema_layouts import pinned
+from underlay.data.tables.schema_layouts import check_day_order, check_times, pinned
 from underlay.data.tables.sniffing import (
     blaming,
     checked,
@@ -41,10 +44,12 @@ def decided(group: list[Alike], options: TableOptions, schema: Schema | None) ->
     """
 
     def decide(files: list[Alike]) -> list[Alike]:
-        if schema:
+        if schema and not schema.partial:
             layouts = [pinned(schema, each.paths[0], each.layout, options) for each in files]
         else:
-            layouts = list(map(below_units, (each.paths[0] for each in files), _detected(files, options)))
+            layouts = list(
+                map(below_units, (each.paths[0] for each in files), _detected(files, options, schema))
+            )
         return [each._replace(layout=layout) for each, layout in zip(files, layouts, strict=True)]
 
     if any(len(each.paths) > 1 for each in group):
@@ -54,7 +59,7 @@ def decided(group: list[Alike], options: TableOptions, schema: Schema | None) ->
             for each in found:
                 numeric = {field.at for field in each.layout.fields if field.numeric}
                 signs |= {sign for at, sign in each.signs if at in numeric}
-            if len(signs) == 1 or (options.decimal and not schema):
+            if len(signs) == 1 or (options.decimal and not options.schema):
                 return found
     return decide([Alike([path], each.layout) for each in group for path in each.paths])
 
@@ -63,12 +68,15 @@ def sniff(path: Path, options: TableOptions) -> Layout:
     """The layout of a table that forms no series, such as a track. Raises InputError."""
     with blaming(path):
         options = checked(options)
-        (layout,) = _detected(grouped([path], options)[0], options)
+        (layout,) = _detected(grouped([path], options)[0], options, None, recognises=False)
         return with_second_pass(path, search(path, layout, options)[0])
 
 
 def renamed(layout: Layout, source: Path, path: Path, options: TableOptions) -> Layout:
-    """The layout of `source` for another file, whose own name may be its device."""
+    """The layout of `source` for another file, whose own name may be its device or its time."""
+    if is_offset(layout.time_format):
+        form = format_for_file(layout.time_format, path.name, time_columns=len(layout.time))
+        layout = replace(layout, time_format=form)
     if layout.device >= 0 or options.device or "device" in partition_roles(path, layout, options):
         return layout
     old, new = device_of_file(source, layout), device_of_file(path, layout)
@@ -81,22 +89,35 @@ def renamed(layout: Layout, source: Path, path: Path, options: TableOptions) -> 
     return replace(layout, device_name=new, diagnostics=tuple(notes))
 
 
-def _detected(files: Sequence[Alike], options: TableOptions) -> list[Layout]:
+def _detected(
+    files: Sequence[Alike], options: TableOptions, partial: Schema | None, *, recognises: bool = True
+) -> list[Layout]:
+    """Detect what a partial schema leaves open. Without one, each file may have a known format."""
     paths = [each.paths[0] for each in files]
     rows_of = lru_cache(maxsize=32)(lambda n: first_rows(paths[n], files[n].layout))
-    layouts = _with_shared_roles(files, rows_of, options)
+    schemas = [partial] * len(files)
+    if recognises and not partial:
+        schemas = [recognised(path, files[n].layout.names, rows_of(n)) for n, path in enumerate(paths)]
+    stated = [options_with(schema, options) if schema else options for schema in schemas]
+    layouts = _with_shared_roles(files, rows_of, stated, schemas)
     evidence = []
     for n, path in enumerate(paths):
         with blaming(path):
-            evidence.append(evidence_in(path, layouts[n], rows_of(n), options))
+            evidence.append(evidence_in(path, layouts[n], rows_of(n), stated[n]))
     for n, path in enumerate(paths):
         with blaming(path):
-            layouts[n] = with_notations(layouts[n], rows_of(n), options, evidence[n], evidence)
+            layouts[n] = with_notations(layouts[n], rows_of(n), stated[n], evidence[n], evidence)
+            if partial and partial.time_format:
+                check_times(layouts[n], rows_of(n))
+                check_day_order(path, layouts[n])
     return layouts
 
 
 def _with_shared_roles(
-    files: Sequence[Alike], rows_of: Callable[[int], list[list[str]]], options: TableOptions
+    files: Sequence[Alike],
+    rows_of: Callable[[int], list[list[str]]],
+    stated: Sequence[TableOptions],
+    schemas: Sequence[Schema | None],
 ) -> list[Layout]:
     """Decide roles and types from the rows of all files. Only what a header leaves open sets files apart."""
     pools: dict[Hashable, dict[int, list[list[str]]]] = {}
@@ -104,16 +125,22 @@ def _with_shared_roles(
     for n, ((path, *_), layout, _) in enumerate(files):
         rows = rows_of(n)
         traits = _traits(layout, rows) if len(files) > 1 else ()
-        pool = pools.setdefault((traits, *partition_roles(path, layout, options).items()), {})
+        pool = pools.setdefault(
+            (traits, id(schemas[n]), *partition_roles(path, layout, stated[n]).items()), {}
+        )
         pool[n] = rows[:share]
     found = {}
     for pool in pools.values():
         (source, *_), first, _ = files[min(pool)]
+        options, schema = stated[min(pool)], schemas[min(pool)]
         longer = [(files[n].paths[0], files[n].layout) for n in pool if len(pool[n]) == share]
         longer += [(path, files[n].layout) for n in pool for path in files[n].paths[1:]]
         with blaming(source):
             rows = [row for each in pool.values() for row in each]
-            shared = with_roles(source, replace(first, diagnostics=()), rows, options, longer)
+            known = matched(schema, first.names, rows) if schema else {}
+            shared = with_roles(source, replace(first, diagnostics=()), rows, options, longer, known=known)
+        if schema:
+            shared = labelled(shared, schema, options)
         for n in pool:
             found[n] = stored_as(files[n].layout, renamed(shared, source, files[n].paths[0], options))
     return [found[n] for n in range(len(files))]

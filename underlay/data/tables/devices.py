@@ -60,6 +60,8 @@ def with_device_columns(layout: Layout, places: Sequence[int]) -> Layout:
 
 def may_name_devices(layout: Layout, at: int) -> bool:
     """Whether a heading is a reason to ask, if its column varies within a series."""
+    if at in layout.series_tags:
+        return True
     heading = layout.names[at].rpartition(".")[2]
     if is_one_of(heading, f"{DEVICE_NAMES} id") or is_one_of(_stem(heading), f"{_INSTRUMENTS} {_PARTS}"):
         return True

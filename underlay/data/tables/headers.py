@@ -10,6 +10,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from underlay.data import rules
+from underlay.data.meaning import unit_name
 from underlay.data.tables.blocks import blocks
 from underlay.data.tables.cells import MISSING_WORDS, QUANTITY, name_of
 from underlay.data.tables.column_types import values_in
@@ -42,7 +43,7 @@ def header_line_of(layout: Layout) -> int:
     """The line of the header, or 0 if the columns only have numbers."""
     if layout.names == tuple(str(at + 1) for at in range(len(layout.names))):
         return 0
-    return layout.first_line - layout.unit_lines - 1 - "".join(layout.names).count("\n")
+    return layout.first_line - layout.unit_lines - layout.header_rows - "".join(layout.names).count("\n")
 
 
 def below_units(path: Path, layout: Layout) -> Layout:
@@ -70,6 +71,11 @@ def has_data(cells: Iterable[str]) -> bool:
     )
 
 
+def is_unit(cell: str) -> bool:
+    """Whether a cell in a line below the header is a unit."""
+    return bool(_UNIT.fullmatch(cell)) or unit_name(cell) != cell
+
+
 def _are_units(cells: list[str], below: list[tuple[int, list[str]]], layout: Layout) -> bool:
     """Words above numbers may be a row, as `wren,ERR` is. They must lack a time, or look like a unit."""
     if len(cells) != len(layout.names) or tuple(cells) == layout.names:
@@ -84,7 +90,9 @@ def _are_units(cells: list[str], below: list[tuple[int, list[str]]], layout: Lay
 
 
 def recurring_heading(layout: Layout) -> str:
-    """The text by which later headers are recognised, or "" if the table has no header."""
+    """The text by which later headers are recognised, or "" if there is none."""
+    if not layout.time or layout.header_rows > 1:
+        return ""
     # A logger that is set to another zone writes another offset into the heading.
     heading = re.sub(r"(?<=GMT|UTC) ?[-+]\d.*", "", layout.names[layout.time[0]])
     return "" if heading.isdecimal() else heading
@@ -98,6 +106,7 @@ def with_sections(path: Path, layout: Layout) -> Layout:
     sections, current, word = [], layout.names, heading.encode()
     unused: dict[str, int] = {}
     repeated = 0
+    needed_tags = () if layout.format_name else layout.tags  # in InfluxDB, each table has its own tags
     for block in (block for block in blocks(path, layout) if word in block[1]):
         for line, cells in cells_of(block, layout.separator):
             if not any(cell.strip() == heading if is_whole else heading in cell for cell in cells):
@@ -107,7 +116,7 @@ def with_sections(path: Path, layout: Layout) -> Layout:
                 continue
             if len(set(names) & set(layout.names)) < 2 and names[0].startswith("#"):
                 continue
-            for at in (layout.device, layout.kind, *layout.tags, *layout.time):
+            for at in (layout.device, layout.kind, *needed_tags, *layout.time):
                 if at >= 0 and layout.names[at] not in names:
                     problem = f"line {line} starts another table, without the column {layout.names[at]!r}"
                     raise InputError(problem, hint="save each table in a file of its own")

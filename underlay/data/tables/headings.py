@@ -25,8 +25,6 @@ SPELLINGS = {
 _UNIT = re.compile(r"(.+?)[\s,]*(?:[(\[](.*)[)\]]|(°\w?|%\w*|℃))")
 _SERIAL_NUMBER = re.compile(r"\s*\([^()]*S/N[^()]*\)")
 _HEADING_LETTERS_MAX = 1000
-_HOBO_SENSOR = re.compile(r"([^()]+?)(?:, ([^,()]+?))?\s*\([^()]*S/N(?:[^()]|\([^()]*\))*\)")
-"""A quantity, its unit, and serial numbers with a label that may have brackets of its own."""
 ROW_COUNTER = re.compile(r"#|no\.?|nr\.?|row|index|record|entry_id|unnamed: 0", re.IGNORECASE)
 
 
@@ -36,15 +34,15 @@ def heading_of(name: str) -> tuple[str, str]:
     >>> heading_of("Air Temperature (°C)")
     ('air_temperature', '°C')
     """
-    if sensor := _HOBO_SENSOR.fullmatch(name):
-        kind, unit = _kind_and_unit(sensor[1])
-        return kind, sensor[2] or unit
-    return _kind_and_unit(name)
+    name = re.sub(r"\s*[(\[](\d+)[)\]]$", r"_\1", _SERIAL_NUMBER.sub("", name))  # neither is a unit
+    match = _UNIT.fullmatch(name)
+    base, unit = (match[1], match[2] or match[3] or "") if match else (name, "")
+    return "_".join(base.lower().split()), unit
 
 
 def former_kinds(names: Sequence[str]) -> list[str]:
-    """The kinds as released jobs may spell them, with a HOBO sensor's unit, as in `rain,_mm`."""
-    fields = [Field(_kind_and_unit(name)[0], at) for at, name in enumerate(names)]
+    """The kinds that headings give without a known format, such as `rain,_mm`. Released jobs name them."""
+    fields = [Field(heading_of(name)[0], at) for at, name in enumerate(names)]
     return [field.name for field in distinct_fields(fields)]
 
 
@@ -66,9 +64,7 @@ def places_of(column: str, names: Sequence[str]) -> list[int]:
         if found := [at for at, name in enumerate(names) if form(name) == form(column)]:
             return found
     return [
-        at
-        for at, kind in enumerate(former_kinds(names))
-        if "," in kind and meaning.key_of(kind) == meaning.key_of(column)
+        at for at, name in enumerate(names) if heading_key(name.partition(", ")[0]) == heading_key(column)
     ]
 
 
@@ -100,10 +96,3 @@ def distinct_fields(fields: Sequence[Field]) -> tuple[Field, ...]:
 
 def listed(names: Sequence[str]) -> str:
     return ", ".join(repr(name[:40]) for name in names[:20])
-
-
-def _kind_and_unit(name: str) -> tuple[str, str]:
-    name = re.sub(r"\s*[(\[](\d+)[)\]]$", r"_\1", _SERIAL_NUMBER.sub("", name))  # neither is a unit
-    match = _UNIT.fullmatch(name)
-    base, unit = (match[1], match[2] or match[3] or "") if match else (name, "")
-    return "_".join(base.lower().split()), unit

@@ -71,6 +71,8 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     """The column with the unit of the value."""
     units: dict[str, dict[str, str]] = {}
     """By kind: the units that are converted, and their targets. The empty kind stands for all."""
+    row_units: tuple[tuple[str, str, str], ...] = ()
+    """Device, kind and unit after conversion, if a column has the units. See `units.units_as_read`."""
     unit_lines: int = 0
     """The lines between the header and `first_line`."""
     strict_width: bool = False
@@ -88,6 +90,8 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     """Further fields of every record, because a job names them. See `views`."""
     added_to_device: tuple[int, ...] = ()
     """Those of the device's columns that are neither stated nor under a usual heading. See `devices`."""
+    series_tags: tuple[int, ...] = ()
+    """Columns that tell series apart according to a partial schema. They need not be part of the device."""
     questions: tuple[Question, ...] = ()
     bookkeeping: tuple[int, ...] = ()
     """Columns that describe the export and not the row, such as row numbers. Copies may differ in them."""

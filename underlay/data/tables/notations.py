@@ -24,6 +24,7 @@ from underlay.data.tables.containers import parquet_zone
 from underlay.data.tables.headers import SAMPLE_ROWS
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
+from underlay.data.tables.recording_times import format_for_file
 from underlay.data.tables.repeated_hours import all_lines_have
 from underlay.data.tables.rows import aligned_cells, cells_of, time_cell
 from underlay.data.tables.short_years import short_dates, year_place
@@ -47,7 +48,9 @@ class Evidence(NamedTuple):
 def evidence_in(path: Path, layout: Layout, rows: list[list[str]], options: TableOptions) -> Evidence:
     """Look at the first rows, and read on if they are ambiguous. Raises InputError."""
     decimal, number = (options.decimal, "") if options.decimal else shown_decimal(path, layout, rows)
-    form, date = options.time_format, ""
+    if not layout.time:
+        return Evidence(decimal, number, time_format="s", date="", zone="", short_dates=())
+    form, date = format_for_file(options.time_format, path.name, time_columns=len(layout.time)), ""
     if rows and not form:
         form = times.format_of(
             [time_cell(row, layout) for row in rows], unix=time_heading(layout) == "t_event"
@@ -93,7 +96,9 @@ def zone_of_times(path: Path, layout: Layout, options: TableOptions) -> str:
     """The zone that the heading, the options or a Parquet file's metadata state, in this order."""
     zone = times.zone_in_heading(time_heading(layout)) or options.timezone
     return zone or (
-        parquet_zone(path, layout.packing, layout.time[0]) if layout.container == "parquet" else ""
+        parquet_zone(path, layout.packing, layout.time[0])
+        if layout.time and layout.container == "parquet"
+        else ""
     )
 
 
@@ -202,6 +207,6 @@ def _without_zone(layout: Layout, heading: str) -> Diagnostic:
         joined = "+".join([*(layout.names[at] for at in layout.time), column])
         hint = f"To apply the column {column!r}, use --columns 't_event={joined}'."
         return rules.AMBIGUOUS_ZONE("the times are read as UTC", hint)
-    if re.search(r"(?i:UTC|GMT)|\([A-Z]{2,3}T\)", heading):
+    if re.search(r"(?i:UTC|GMT)|\([A-Z]{2,3}T\)|(Standard|Daylight) Time", heading):
         return rules.AMBIGUOUS_ZONE(f"the zone in {heading!r} is unclear, so the times are read as UTC", hint)
     return rules.UTC_ASSUMED("the times have no zone and are read as UTC", hint)

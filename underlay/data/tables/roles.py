@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Container, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from itertools import chain, compress
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -13,7 +14,7 @@ from underlay.data import meaning, rules
 from underlay.data.meaning import DEVICE_NAMES, QUANTITIES, UNIT_NAMES, is_one_of
 from underlay.data.tables import event_logs
 from underlay.data.tables.cells import quantities
-from underlay.data.tables.column_types import has_fractions, is_identifier, type_of, values_in
+from underlay.data.tables.column_types import ColumnType, has_fractions, is_identifier, type_of, values_in
 from underlay.data.tables.devices import further_device_columns, with_device_columns
 from underlay.data.tables.event_logs import EVENT_KIND
 from underlay.data.tables.headings import (
@@ -35,6 +36,9 @@ from underlay.data.tables.views import is_short_for, value_question
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError, suggestion
 
+if TYPE_CHECKING:
+    from underlay.data.tables.schema import Column
+
 LaterValues = Callable[[int, list[int]], dict[int, list[str]]]
 """Given the column of times, finds values of other columns beyond the sample."""
 
@@ -47,22 +51,24 @@ def assign(
     strings: Container[str],
     later: LaterValues,
     *,
+    known: Mapping[int, Column],
     timed: bool = True,
 ) -> Layout:
     """Fill in the meaning of the columns. `sample` has some cells of each. Raises InputError.
 
-    `strings` has the headings of the columns that the file itself types as text.
+    `strings` has the headings of the columns that the file itself types as text. `known` has the columns
+    that a partial schema lists.
 
     A table is *long* if each row is one reading, as in `time,device,kind,value`. It is *wide* if each column
     of numbers is a kind, as in `time,temperature,humidity`. A table is wide unless something names the
     kind, the value or the payload.
 
-    Each column gets one meaning, and an earlier step wins: what the user states, then the time, then the
-    usual headings of the other roles. The remaining columns become fields.
+    Each column gets one meaning, and an earlier step wins: what the user states, then the schema, then the
+    time, then the usual headings of the other roles. The remaining columns become fields.
 
     An event log with numbers is wide too, so that each of them can be selected. `views` reads it by row.
     """
-    table = _Table(layout.names, sample, options, later, timed=timed)
+    table = _Table(layout.names, sample, options, later, known, timed=timed)
     table.take_usual_headings()
     if not layout.native:
         table.take_plain_payload(is_json=layout.container in ("json", "jsonl"))
@@ -80,7 +86,7 @@ def assign(
     if only_text and shape != "events":
         hint = "use --columns value=NAME, or count the rows with the job `count`"
         raise InputError(f"found no column of numbers among {listed(layout.names)}", hint=hint)
-    if table.wide and shape == "readings" and "t_event" not in options.column_map():
+    if table.wide and shape == "readings" and not known and "t_event" not in options.column_map():
         notes += table.other_times(fields)
     distinct = distinct_fields(fields)
     if table.wide and len({field.name for field in fields}) < len(fields):
@@ -101,17 +107,20 @@ def assign(
         time=table.time,
         tags=table.tags,
         unit=table.unit,
-        bookkeeping=table.row_counters(fields),
+        bookkeeping=tuple(sorted((*table.known_as("bookkeeping"), *table.row_counters(fields)))),
+        series_tags=table.known_as("tag"),
         fields=distinct,
         wide=table.wide and not only_text,
         device_name="" if "device" in roles else options.device or stem,
         kind_name=EVENT_KIND if only_text else options.kind or table.common_kind(),
         diagnostics=tuple(notes),
     )
-    if table.detector >= 0:
+    if lacks_device and layout.series_tags:
+        layout = with_device_columns(layout, layout.series_tags)
+    elif table.detector >= 0:
         layout = with_device_columns(layout, [table.detector])
     elif shape == "readings" and not (table.has_whole_device or layout.has_payloads):
-        layout = with_device_columns(layout, further_device_columns(layout, sample, table.free))
+        layout = with_device_columns(layout, further_device_columns(layout, sample, table.open))
     if table.wide or "value" in roles or layout.has_payloads:
         return layout
     return _with_value(layout)
@@ -154,7 +163,14 @@ class _Table:
     """
 
     def __init__(
-        self, names: Sequence[str], sample: Columns, options: TableOptions, later: LaterValues, *, timed: bool
+        self,
+        names: Sequence[str],
+        sample: Columns,
+        options: TableOptions,
+        later: LaterValues,
+        known: Mapping[int, Column],
+        *,
+        timed: bool,
     ) -> None:
         self._names, self._sample, self._options, self._kind = names, sample, options, options.kind
         stated = dict(options.column_map())
@@ -171,6 +187,9 @@ class _Table:
         self.tags, self.detector = device[1:], -1
         self.kinds = {kind: self.roles.pop(kind) for kind in stated if kind not in SPELLINGS}
         _check_kinds(self.kinds, self.roles, sample, options)
+        self._known, self._stated = known, (*device, *time, *self.roles.values(), *self.kinds.values())
+        self._take_known_roles()
+        time = time or self.known_as("t_event")
         free = [at for at in range(len(names)) if at not in (*self.roles.values(), *self.kinds.values())]
         self.time = time
         if timed and not time:
@@ -187,9 +206,36 @@ class _Table:
         empty = [at for at, name in enumerate(names) if name and not values[at]]
         found = later(self.time[0], empty) if timed else {}
         self._types = [type_of(name, found.get(at, values[at])) for at, name in enumerate(names)]
+        for at, column in known.items():
+            if at not in self._stated:
+                self._types[at] = _as_stated(self._types[at], column)
         self._numeric = [each.numeric for each in self._types]
-        units = (at for at in self.free if is_one_of(names[at], UNIT_NAMES) and not self._numeric[at])
-        self.unit = next(chain(units, (at for at in self.free if _has_units(sample[at]))), -1)
+        units = (at for at in self.open if is_one_of(names[at], UNIT_NAMES) and not self._numeric[at])
+        self.unit = next(
+            chain(self.known_as("unit"), units, (at for at in self.open if _has_units(sample[at]))), -1
+        )
+
+    @property
+    def open(self) -> list[int]:
+        """The free columns whose roles may be guessed. A tag may turn out to be the device."""
+        return [at for at in self.free if at not in self._known or self._known[at].role == "tag"]
+
+    def known_as(self, role: str) -> tuple[int, ...]:
+        """The columns that have a role in the schema, and none from the user."""
+        return tuple(at for at, each in self._known.items() if each.role == role and at not in self._stated)
+
+    def _take_known_roles(self) -> None:
+        device = self.known_as("device")
+        if device and "device" not in self.roles and not self._options.device:
+            self.roles["device"], self.tags, self.has_whole_device = device[0], device[1:], True
+        overridden = {
+            "kind": self.kinds or self._kind,
+            "value": self.kinds,
+            "payload": self.kinds or "value" in self.roles,
+        }
+        for role in ("kind", "value", "payload", "sequence", "t_gen"):
+            if self.known_as(role) and not overridden.get(role):
+                self.roles.setdefault(role, self.known_as(role)[0])
 
     @property
     def wide(self) -> bool:
@@ -200,13 +246,15 @@ class _Table:
     def take_usual_headings(self) -> None:
         """Give each open role the free column with its name, or with a synonym that fits."""
         settled = {"t_event", *self.roles, *(("kind", "value", "payload") if self.kinds else ())}
+        if self.known_as("reading") and self.wide:
+            settled |= {"kind", "value", "payload"}
         if "value" in self.roles:
             settled.add("payload")
         if self._platform:
             return
         filled = [at for at in self.free if any(map(str.strip, self._sample[at])) or not self._sample[at]]
         for role in SPELLINGS:
-            free = [at for at in self.free if role != "device" or at in filled or self._names[at] == role]
+            free = [at for at in self.open if role != "device" or at in filled or self._names[at] == role]
             at = -1 if role in settled else by_spelling(role, self._names, free)
             if role == "value" and role not in settled and self._takes_named_value(at):
                 continue
@@ -247,7 +295,7 @@ class _Table:
         """Digits are names if the file types them as text, or under a log's heading such as `animal_id`."""
         if "value" in self.roles and self._names[self.roles["value"]] in strings:
             return  # the file types its numbers as text too
-        for at in self.free:
+        for at in self.open:
             name = self._names[at]
             is_typed = name in strings and not has_fractions(self._sample[at])
             if is_typed or (is_log and self.wide and is_identifier(name)):
@@ -256,7 +304,7 @@ class _Table:
     def take_detector(self) -> None:
         """The device of an event is what detected it, such as a camera, and never the animal."""
         for at in event_logs.detectors(list(map(heading_key, self._names))):
-            if at in self.free and any(self._sample[at]):
+            if at in self.open and any(self._sample[at]):
                 if any(field.at != at for field in (self.wide_fields() if self.wide else self.long_fields())):
                     self.detector = at
                 elif self.wide:
@@ -279,12 +327,12 @@ class _Table:
 
     def possible_device(self) -> str:
         """The name or number of the first free column of varying text, or an empty string."""
-        texts = (at for at in self.free if not self._has_readings(at) and at != self.unit)
+        texts = (at for at in self.open if not self._has_readings(at) and at != self.unit)
         texts = (at for at in texts if not ZONE_COLUMN.fullmatch(self._names[at]))
         counts = {
             at: len(set(compress(self._sample[at], self._timed)) - {""})
             for at in texts
-            if not has_dates(self._sample[at])
+            if not has_dates(list(compress(self._sample[at], self._timed)))
         }
         varying = sorted(
             (at for at in counts if counts[at] > 1), key=lambda at: counts[at] == len(self._sample[at])
@@ -294,7 +342,8 @@ class _Table:
     def wide_fields(self) -> list[Field]:
         """The stated kinds, or else every free column of numbers."""
         names = self._names
-        places = [at for at in self.free if names[at] and self._has_readings(at)]
+        places = [at for at in self.free if at not in self._known or self._known[at].role == "reading"]
+        places = [at for at in places if names[at] and self._has_readings(at)]
         places = [at for at in places if any(self._sample[at]) or not is_one_of(names[at], DEVICE_NAMES)]
         places = [at for at in places if not ROW_COUNTER.fullmatch(names[at])] or places
         found = [(self._kind_of(at), at) for at in places]
@@ -305,7 +354,7 @@ class _Table:
     def other_times(self, fields: Sequence[Field]) -> Iterator[Diagnostic]:
         """Warn if there are more times between the columns of values, as with a clock for each channel."""
         places, time = [field.at for field in fields], self.time[0]
-        for at in self.free:
+        for at in self.open:
             is_between = min(places) < at < max(places) and at not in places
             if is_between and has_dates(self._sample[at]) and self._sample[at] != self._sample[time]:
                 hint = f"For those timed by {self._names[at]!r}, use --columns t_event={at + 1},KIND=NUMBER."
@@ -314,8 +363,12 @@ class _Table:
 
     def long_fields(self) -> list[Field]:
         """The value, then every free column with a heading."""
-        fields = [self._field("value", self.roles["value"])] if "value" in self.roles else []
-        fields += [self._field(self._names[at], at) for at in self.free if self._names[at]]
+        names = {self.roles["value"]: "value"} if "value" in self.roles else {}
+        names |= {at: self._names[at] for at in self.free if self._names[at]}
+        for at, column in self._known.items():
+            if column.name and column.role != "reading" and at not in self._stated:
+                names[at] = column.name
+        fields = [self._field(name, at) for at, name in names.items()]
         return fields[:1] + [
             replace(field, numeric=False, text=True) if self._types[field.at].text else field
             for field in fields[1:]
@@ -324,14 +377,24 @@ class _Table:
     def row_counters(self, fields: Sequence[Field]) -> tuple[int, ...]:
         """The columns that number the rows, unless a table has no other values."""
         values = [field.at for field in fields] if self.wide or len(fields) == 1 else []
-        counters = (at for at in self.free if ROW_COUNTER.fullmatch(self._names[at]) and self._numeric[at])
+        counters = (at for at in self.open if ROW_COUNTER.fullmatch(self._names[at]) and self._numeric[at])
         return tuple(at for at in counters if at not in values)
 
     def common_kind(self) -> str:
         """The kind of all rows, if no column gives one."""
         if self.wide or "kind" in self.roles:
             return ""
-        return heading_of(self._names[self.roles["value"]])[0] if "value" in self.roles else "value"
+        return self._heading_of(self.roles["value"])[0] if "value" in self.roles else "value"
+
+    def _heading_of(self, at: int) -> tuple[str, str]:
+        """A column's kind and unit. The schema's unit yields to a line of units, which has no time."""
+        kind, unit = heading_of(self._names[at])
+        if column := self._known.get(at):
+            if column.role == "reading":
+                kind = column.name or kind
+            if all(self._timed[:1]) or not self._sample[at][0].strip():
+                unit = column.unit or unit
+        return kind, unit
 
     def _takes_named_value(self, usual: int) -> bool:
         """Let a column that is named like a kind win over the column with a usual heading of values."""
@@ -352,8 +415,8 @@ class _Table:
 
     def _kind_of(self, at: int) -> str:
         """A nested field loses its path if that is a platform's, or if it hides the stated kind."""
-        kind = heading_of(self._names[at])[0]
-        if self._platform and kind != self._kind:
+        kind = self._heading_of(at)[0]
+        if self._platform and at not in self._known and kind != self._kind:
             return heading_of(self._names[at].removeprefix(self._platform.readings))[0]
         alike = [name for name in self._names if heading_of(name)[0].rpartition(".")[2] == self._kind]
         return self._kind if self._kind and alike == [self._names[at]] else kind
@@ -368,7 +431,7 @@ class _Table:
         return role == "device" or self._numeric[at]
 
     def _field(self, name: str, at: int) -> Field:
-        heading, unit = heading_of(self._names[at])
+        heading, unit = self._heading_of(at)
         found = self._types[at]
         shared = "kind" in self.roles and at == self.roles.get("value")  # one kind's tags, another's numbers
         unit = found.unit or unit or self._unit_in_name(heading)
@@ -379,6 +442,17 @@ class _Table:
         key = heading_key(heading)
         unit = meaning.temperature_unit(heading) if key.startswith("temp") or len(key) > len("degc") else ""
         return unit if unit and f"{key[:-1]}b" not in map(heading_key, self._names) else ""
+
+
+def _as_stated(found: ColumnType, column: Column) -> ColumnType:
+    """The type that a schema gives a column. Only the cells can show a unit."""
+    if column.type == "text":
+        return ColumnType(numeric=False, unit="", has_numbers=False, text=True, identifies=True)
+    if column.type == "mixed":
+        return ColumnType(numeric=False, unit=found.unit, has_numbers=column.role == "reading", text=False)
+    if column.type:
+        return ColumnType(numeric=True, unit=found.unit, has_numbers=True, text=column.type == "digits")
+    return found
 
 
 def _has_units(cells: Sequence[str]) -> bool:

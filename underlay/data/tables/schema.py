@@ -1,7 +1,7 @@
 """A table's schema, and its TOML form. `schema_layouts` converts between schemas and layouts.
 
 A schema holds what all files of one source share. It leaves out the facts of one file, such as its name, its
-compression and the order of its columns.
+compression and the order of its columns. A *partial* schema also leaves out the syntax.
 """
 
 from __future__ import annotations
@@ -23,44 +23,71 @@ from underlay.support.text import decode
 
 VERSION = 1
 Role = Literal[
-    "t_event", "device", "kind", "value", "reading", "unit", "sequence", "t_gen", "payload", "field", "other"
+    "t_event",
+    "device",
+    "kind",
+    "value",
+    "reading",
+    "unit",
+    "sequence",
+    "t_gen",
+    "payload",
+    "field",
+    "other",
+    "bookkeeping",
+    "tag",
 ]
-CellType = Literal["text", "number", "digits", "mixed"]
+CellType = Literal["", "text", "number", "digits", "mixed"]
 Prefix = Literal["", "folder", "file", "folder/file"]
 SINGLE_ROLES: tuple[Role, ...] = ("kind", "unit", "sequence", "t_gen", "payload")
 """The roles that at most one column has, and that are attributes of a `Layout`."""
+OPTIONAL_ROLES: tuple[Role, ...] = ("reading", "field", "other", "bookkeeping", "tag")
+"""The roles that any number of columns can have, and that a record does not need."""
 _CHOICES = {"role": Role, "type": CellType, "format": Container, "shape": Shape, "device_prefix": Prefix}
 
 
 class Column(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """One column. A `reading` is a kind of its own, and an `other` is read only by a job that names it."""
+    """One column. A `reading` is a kind of its own, and an `other` is read only by a job that names it.
+
+    `bookkeeping` describes the export and not the row, as a row number does. Duplicates may differ in it.
+    """
 
     heading: str
     role: Role
-    type: CellType
+    type: CellType = ""
     """`digits`, such as `045`, are a number as a reading, and text as a field."""
     unit: str = ""
     name: str = ""
     """The kind of a `reading`. For any other role, the name of the field that records get."""
     part: int = 0
     """Orders the columns that form the device or the time, if they are not listed in that order."""
+    pattern: bool = False
+    """Whether `heading` is a regular expression. Its groups `name` and `unit` give those keys."""
+    optional: bool = False
+    cells: str = ""
+    """A regular expression that most of the column's first cells must match."""
 
 
 class Schema(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
     """How to read a table. The keys that `TableOptions` also has mean the same."""
 
     version: int
-    format: Container
+    name: str = ""
+    """The known format, as the output calls it."""
+    partial: bool = False
+    """Whether whatever is not stated is detected, including further columns."""
+    format: Container | None = None
     shape: Shape
     gateway_export: bool = False
     encoding: str = ""
     separator: str = ""
     sheet: str = ""
     header_line: Annotated[int, msgspec.Meta(ge=0)] | None = None
+    header_rows: Annotated[int, msgspec.Meta(ge=1, le=3)] = 1
     skip_short_rows: bool = False
     decimal: str = ""
     missing: tuple[str | int | float, ...] = ()
-    time_format: Annotated[str, msgspec.Meta(min_length=1)]
+    time_format: str = ""
     early_times: bool = False
     """Whether Unix times may lie before April 1970, as they do if they count from a logger's start."""
     timezone: str = ""
@@ -73,11 +100,13 @@ class Schema(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """By kind, what a column of units may hold."""
 
     def options(self) -> TableOptions:
-        """The options that this schema states, with defaults in place of detection."""
+        """The options that this schema states. Unless it is partial, defaults replace detection."""
         shared = set(TableOptions.__struct_fields__) & set(self.__struct_fields__) - {"columns", "missing"}
         own = TableOptions(
             **{name: getattr(self, name) for name in sorted(shared)}, missing=tuple(map(str, self.missing))
         )
+        if self.partial:
+            return own
         return TableOptions(encoding="utf-8", separator=",", decimal=".", header_line=1).updated(own)
 
     def toml(self) -> str:
@@ -103,12 +132,23 @@ def embedded(options: TableOptions, folder: Path = Path()) -> TableOptions:
 
 
 def stated(options: TableOptions) -> tuple[Schema | None, TableOptions]:
-    """The schema, if any, and the checked options. Options override the schema's keys. Raises InputError."""
+    """The schema, if any, and the checked options. Options override the schema's keys. Raises InputError.
+
+    The returned options have a `schema` only if nothing is to be detected.
+    """
     if not options.schema:
         return None, checked(options)
+    schema = read_schema(options.schema)
+    if schema.partial:
+        syntax = replace(schema.options(), kind="")  # the option would make a wide table long
+        if "device" in options.column_map():
+            syntax = replace(syntax, device="")
+        if schema.header_line == 0:  # a table without a header is read only if its time is stated
+            time = "+".join(column.heading for column in schema.columns if column.role == "t_event")
+            syntax = replace(syntax, columns=f"t_event={time}" if time else "")
+        return schema, checked(syntax.updated(replace(options, schema="")))
     if options.columns:
         raise InputError("cannot be combined with a schema", key="--columns", hint="edit the schema's roles")
-    schema = read_schema(options.schema)
     options = checked(schema.options().updated(replace(options, schema=schema.toml())))
     _check_roles(replace(schema, device=options.device, kind=options.kind))
     return schema, options
@@ -130,6 +170,8 @@ def read_schema(source: str, folder: Path = Path()) -> Schema:
             raise InputError(f"must be the number {VERSION} for this release of Birdhouse", key="version")
         schema = _converted(raw)
         checked(schema.options())
+        _check_patterns(schema)
+        _check_complete(schema)
         _check_roles(schema)
     except InputError as error:
         key = (error.key or "").removeprefix("--").replace("-", "_")
@@ -155,14 +197,44 @@ def _converted(raw: dict[str, Any]) -> Schema:
         raise InputError(problem, key=key, hint=hint) from error
 
 
+def _check_patterns(schema: Schema) -> None:
+    for n, column in enumerate(schema.columns):
+        try:
+            re.compile(column.cells)
+            if column.pattern:
+                re.compile(column.heading)
+        except re.error as error:
+            problem = f"{error.pattern!r} is not a regular expression: {error.msg}"
+            raise InputError(problem, key=f"columns[{n}]") from error
+
+
+def _check_complete(schema: Schema) -> None:
+    """Only a partial schema may leave something open."""
+    if schema.partial:
+        return
+    if not schema.format:
+        raise InputError("the key 'format' is required")
+    for n, column in enumerate(schema.columns):
+        if column.pattern or column.optional or column.cells or column.role == "tag":
+            problem = "pattern, optional, cells and the role tag need `partial = true`"
+            raise InputError(problem, key=f"columns[{n}]")
+        if not column.type:
+            raise InputError("the key 'type' is required", key=f"columns[{n}]")
+        if column.role == "t_event" and not schema.time_format:
+            raise InputError("the key 'time_format' is required")
+
+
 def _check_roles(schema: Schema) -> None:
     counts = Counter(column.role for column in schema.columns)
-    if not counts["t_event"]:
-        raise InputError("no column has the role t_event", key="columns")
+    if schema.time_format and not counts["t_event"]:
+        hint = "for a table without times, remove time_format"
+        raise InputError("no column has the role t_event", key="columns", hint=hint)
     for role in (*SINGLE_ROLES, "value"):
         if counts[role] > 1:
             hint = "columns that are kinds of their own have the role reading"
             raise InputError(f"several columns have the role {role}", key="columns", hint=hint)
+    if schema.partial:
+        return  # the other roles depend on the file
     if counts["reading"] and any(counts[role] for role in ("kind", "value", "payload", "field")):
         hint = "use the role other for a column that jobs name"
         raise InputError("the role reading excludes kind, value, payload and field", key="columns", hint=hint)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from contextlib import suppress
+from itertools import islice
 from pathlib import Path
 from typing import get_args
 
@@ -12,27 +13,44 @@ from msgspec.structs import replace
 from underlay.data.meaning import UNIX_S_MAX, unit_name
 from underlay.data.tables import times
 from underlay.data.tables.cells import QUANTITY, name_of, value_parser
+from underlay.data.tables.compatibility import released_kind
 from underlay.data.tables.event_logs import EVENT_KIND
-from underlay.data.tables.headers import below_units, first_rows, header_line_of
+from underlay.data.tables.header_rows import joined
+from underlay.data.tables.headers import below_units, filled_rows, first_rows, header_line_of
 from underlay.data.tables.headings import distinct_fields, heading_of
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.notations import shown_day_order, shown_decimal, zone_of_times
 from underlay.data.tables.options import TableOptions, mismatch
+from underlay.data.tables.recording_times import FROM_NAME, format_for_file, is_offset
 from underlay.data.tables.rows import time_cell
-from underlay.data.tables.schema import SINGLE_ROLES, VERSION, CellType, Column, Prefix, Role, Schema
+from underlay.data.tables.schema import (
+    OPTIONAL_ROLES,
+    SINGLE_ROLES,
+    VERSION,
+    CellType,
+    Column,
+    Prefix,
+    Role,
+    Schema,
+)
 from underlay.data.tables.sniffing import SUFFIXES, blaming, device_of_file, partition_roles
 from underlay.errors import InputError
 from underlay.wording import abridged_list
 
+_TIME_HINT = "correct the file, or use --time-format"
 _ERROR_WORDS_MAX = 2
 """A column of numbers may consist mostly of this many different words, such as a failing sensor's `ERR`."""
 
 
 def schema_of(path: Path, layout: Layout, options: TableOptions) -> Schema:
     """The schema of a layout that was found with `options`."""
-    is_text, is_unix = layout.container == "text", layout.time_format in times.PER_SECOND
+    time_format = layout.time_format if layout.time else ""
+    if is_offset(time_format):
+        time_format = FROM_NAME
+    is_text, is_unix = layout.container == "text", time_format in times.PER_SECOND
     return Schema(
         version=VERSION,
+        name=layout.format_name,
         format=layout.container,
         shape=layout.shape,
         gateway_export=layout.native,
@@ -40,12 +58,13 @@ def schema_of(path: Path, layout: Layout, options: TableOptions) -> Schema:
         separator=layout.separator if is_text else "",
         sheet=layout.sheet,
         header_line=header_line_of(layout) if is_text or layout.sheet else None,
+        header_rows=layout.header_rows,
         skip_short_rows=layout.strict_width,
         decimal=layout.decimal,
         missing=layout.missing,
-        time_format=layout.time_format,
+        time_format=time_format,
         early_times=is_unix and not layout.time_range_s,
-        timezone=options.timezone or ("" if layout.timezone or is_unix else "UTC"),
+        timezone=options.timezone or ("" if layout.timezone or is_unix or not layout.time else "UTC"),
         device=options.device if layout.device < 0 else "",
         device_prefix=next(
             (each for each in get_args(Prefix) if prefix_of(path, each) == layout.device_prefix), ""
@@ -61,20 +80,24 @@ def prefix_of(path: Path, prefix: Prefix) -> str:
     return "".join(f"{parts[each]}/" for each in prefix.split("/") if each)
 
 
-def pinned(schema: Schema, path: Path, outline: Layout, options: TableOptions, wanted_kind: str) -> Layout:
+def pinned(schema: Schema, path: Path, outline: Layout, options: TableOptions) -> Layout:
     """The layout of a file whose format and headings are known. Raises InputError if it does not match."""
     with blaming(path):
         is_json = {outline.container, schema.format} <= {"json", "jsonl"}  # a single line is both
         if outline.container != schema.format and not is_json:
             raise mismatch(f"the format is {outline.container}, not {schema.format}")
+        if schema.header_rows > 1:
+            line = header_line_of(outline)
+            header = islice(filled_rows(path, replace(outline, first_line=line)), schema.header_rows)
+            outline = joined(outline, dict(header), line, count=schema.header_rows)
         names = outline.names
         if is_json:  # an absent key is an empty cell
-            optional = (each.heading for each in schema.columns if each.role in ("reading", "field", "other"))
+            optional = (each.heading for each in schema.columns if each.role in OPTIONAL_ROLES)
             names = tuple(dict.fromkeys((*names, *optional)))
         layout = _with_columns(replace(outline, names=names), _placed(schema, names), schema)
         options = replace(options, **partition_roles(path, layout, options))
         has_range = options.time_format in times.PER_SECOND and not schema.early_times
-        kind = options.kind or (EVENT_KIND if schema.shape == "events" and not layout.value else wanted_kind)
+        kind = options.kind or (EVENT_KIND if schema.shape == "events" and not layout.value else "")
         layout = replace(
             layout,
             native=schema.gateway_export,
@@ -83,7 +106,7 @@ def pinned(schema: Schema, path: Path, outline: Layout, options: TableOptions, w
             kind_name="" if layout.wide or layout.kind >= 0 else kind or "value",
             decimal=options.decimal,
             missing=tuple(map(str, options.missing)),
-            time_format=options.time_format,
+            time_format=format_for_file(options.time_format or "s", path.name, time_columns=len(layout.time)),
             timezone=zone_of_times(path, layout, options) or "UTC",
             time_range_s=(times.WRONG_SCALE_S, UNIX_S_MAX) if has_range else None,
             strict_width=schema.skip_short_rows,
@@ -96,18 +119,28 @@ def pinned(schema: Schema, path: Path, outline: Layout, options: TableOptions, w
                 _check_unit(layout, field, found.unit)
         layout = replace(bare, fields=layout.fields)
         check_cells(path, layout, first_rows(path, layout))
-        if layout.time_format in ("dmy", "mdy"):
-            order, cell = shown_day_order(path, layout)
-            if order and not _is_time(cell, layout):
-                raise mismatch(f"the time {cell!r:.50} is {order}, not {layout.time_format}")
+        check_day_order(path, layout)
         return layout
+
+
+def check_day_order(path: Path, layout: Layout) -> None:
+    """Raise InputError if a file shows another order of day and month."""
+    if layout.time_format in ("dmy", "mdy"):
+        order, cell = shown_day_order(path, layout)
+        if order and not _is_time(cell, layout):
+            raise mismatch(f"the time {cell!r:.50} is {order}, not {layout.time_format}", _TIME_HINT)
+
+
+def check_times(layout: Layout, rows: list[list[str]]) -> None:
+    """Raise InputError if most times have another format."""
+    cells = [cell for row in rows if any(map(str.isdecimal, cell := time_cell(row, layout)))]
+    if 2 * len(bad := [cell for cell in cells if not _is_time(cell, layout)]) > len(cells):
+        raise mismatch(f"the time {bad[0]!r:.50} does not fit time_format {layout.time_format!r}", _TIME_HINT)
 
 
 def check_cells(path: Path, layout: Layout, rows: list[list[str]]) -> None:
     """Raise InputError if rows have another type, unit or notation. A few bad rows do not show that."""
-    cells = [cell for row in rows if any(map(str.isdecimal, cell := time_cell(row, layout)))]
-    if 2 * len(bad := [cell for cell in cells if not _is_time(cell, layout)]) > len(cells):
-        raise mismatch(f"the time {bad[0]!r:.50} does not fit time_format {layout.time_format!r}")
+    check_times(layout, rows)
     if layout.has_payloads:
         return
     sign, number = shown_decimal(path, layout, rows)
@@ -145,6 +178,8 @@ def _column_of(layout: Layout, at: int) -> Column:
     role: Role = "other"
     if field:
         role = "reading" if layout.wide else "value" if field is layout.value else "field"
+    if at in layout.bookkeeping and role in ("field", "other"):
+        role = "bookkeeping"
     places: dict[Role, tuple[int, ...]] = {each: (getattr(layout, each),) for each in SINGLE_ROLES}
     places |= {"device": (layout.device, *layout.tags), "t_event": layout.time}
     part = 0
@@ -166,7 +201,7 @@ def _column_of(layout: Layout, at: int) -> Column:
 def _field_name(column: Column, kind: str) -> str:
     """The name under which records have a column, or "". Those of a log without numbers have all columns."""
     if column.name or column.role == "reading":
-        return column.name or heading_of(column.heading)[0]
+        return column.name or released_kind(column.heading)
     if column.role == "field" or (kind == EVENT_KIND and column.role != "other"):
         return column.heading
     return "value" if column.role == "value" else ""
@@ -181,7 +216,10 @@ def _placed(schema: Schema, names: tuple[str, ...]) -> dict[int, Column]:
         if at is not None:
             placed[at] = column
             del free[at]
-        elif column.heading or column.role != "other":  # spreadsheets add and drop empty columns
+        elif column.heading or column.role not in (
+            "other",
+            "bookkeeping",
+        ):  # spreadsheets add and drop empty columns
             absent.append(column.heading)
     differences = {"missing": absent, "unexpected": list(filter(None, free.values()))}
     if problems := [
@@ -222,6 +260,8 @@ def _with_columns(layout: Layout, columns: dict[int, Column], schema: Schema) ->
         device=device,
         tags=tuple(tags),
         time=tuple(places("t_event")),
+        bookkeeping=tuple(sorted(places("bookkeeping"))),
+        format_name=schema.name,
         fields=tuple(fields),
         wide=bool(readings),
         columns=distinct_fields([typed(at, name) for at, name in enumerate(layout.names)]),

@@ -6,11 +6,15 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from underlay.data.tables.event_logs import EVENT_KIND
+from underlay.data.tables.known_formats import known_formats
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.schema import Schema, stated
+from underlay.data.tables.partial_schemas import fits, matched
+from underlay.data.tables.schema import OPTIONAL_ROLES, Schema, stated
 from underlay.data.tables.schema_layouts import schema_of
 from underlay.data.tables.series import layouts_of
+from underlay.data.tables.times import PER_SECOND
 from underlay.data.tables.units import units_in
 from underlay.errors import InputError
 from underlay.support.files import replacing
@@ -49,6 +53,43 @@ def common_schema(files: dict[Path, Layout], options: TableOptions) -> Schema:
         else:
             return schema
     raise InputError(problems[0], hint="save one schema for each kind of file")
+
+
+def for_later_files(schema: Schema) -> Schema:
+    """The partial schema that gives later files of a source the same meaning, whatever their syntax.
+
+    It keeps the notations that one file may not show, such as the order of day and month.
+    """
+    columns = list(schema.columns)
+    if schema.kind == EVENT_KIND and any(each.role == "value" and each.type != "number" for each in columns):
+        # A log without numbers has no value. Its first column only stands in for one.
+        columns = [
+            replace(each, role="other") if each.role in ("value", "field") else each for each in columns
+        ]
+    columns = [replace(column, optional=column.role in OPTIONAL_ROLES) for column in columns]
+    headings = [column.heading for column in columns]
+    for known in known_formats():
+        if known.name == schema.name and fits(known, headings):
+            # Its patterns explain new columns. Tags that were only fields so far are checked again.
+            tags = [at for at, column in matched(known, headings).items() if column.role == "tag"]
+            columns = [column for at, column in enumerate(columns) if not (at in tags and column.optional)]
+            columns += [replace(each, optional=True) for each in known.columns if each.role in OPTIONAL_ROLES]
+            break
+    shows_itself = schema.time_format in ("iso", *PER_SECOND) and not schema.early_times
+    return Schema(
+        version=schema.version,
+        name=schema.name,
+        partial=True,
+        shape=schema.shape,
+        header_line=0 if schema.header_line == 0 else None,
+        missing=schema.missing,
+        time_format="" if shows_itself else schema.time_format,
+        timezone=schema.timezone,
+        device=schema.device,
+        device_prefix=schema.device_prefix,
+        kind=schema.kind,
+        columns=tuple(columns),
+    )
 
 
 def save(schema: Schema, target: Path) -> None:

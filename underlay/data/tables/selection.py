@@ -37,6 +37,8 @@ def layouts_for(
     """The layouts of a job's tables, ready for `view`. It selects `kind`, if given. Raises InputError."""
     layouts = []
     for path, meaning in zip(paths, _meanings(paths, options, needs_time=wanted.time), strict=True):
+        if wanted.time and not meaning.time:
+            raise NoTimeColumn("the schema has no column with the role t_event", file=path)
         layout = compatibility.with_released_kinds(meaning, options, kind, wanted)
         layout = compatibility.with_released_devices(path, layout, missed, wanted)
         for question in layout.questions:

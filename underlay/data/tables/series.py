@@ -69,7 +69,7 @@ def meanings_of(paths: Sequence[Path], options: TableOptions) -> list[Layout]:
     groups = grouped(paths, options)
     filled = [list(filter(_has_rows, group)) for group in groups] if len(paths) > 1 else []
     for group in list(filter(None, filled)) or groups[:1]:
-        found |= _completed(decided(group, options, schema), options, is_detected=not schema)
+        found |= _completed(decided(group, options, schema), options, schema)
     # A logger that saw nothing may not even write its header.
     for each in [each for group in groups for each in group if each.paths[0] not in found]:
         source, model = next(iter(found.items()))
@@ -131,7 +131,10 @@ def _summary(layout: Layout) -> str:
     used |= {layout.kind, layout.unit, layout.sequence, layout.t_gen, layout.payload}
     if unused := [at for at, name in enumerate(layout.names) if name and at not in used]:
         parts.append(f"not used: {named(unused)}")
-    if layout.container in ("text", "workbook") and (above := layout.first_line - layout.unit_lines - 2) > 0:
+    if (
+        layout.container in ("text", "workbook")
+        and (above := layout.first_line - layout.unit_lines - layout.header_rows - 1) > 0
+    ):
         parts.append(f"lines skipped above the header: {above}")
     if layout.format_name:
         parts.append(f"format: {layout.format_name}")
@@ -142,11 +145,13 @@ def _has_rows(files: Alike) -> bool:
     return files.layout.container != "text" or any(filled_rows(files.paths[0], files.layout))
 
 
-def _completed(group: list[Alike], options: TableOptions, *, is_detected: bool) -> dict[Path, Layout]:
+def _completed(group: list[Alike], options: TableOptions, schema: Schema | None) -> dict[Path, Layout]:
     """The layouts of files with one header. They name their devices alike."""
     found: dict[Path, Layout] = {}
     local: list[Path] = []
     is_stated = bool(options.device) or "device" in options.column_map()
+    if schema and not schema.name and any(column.role == "device" for column in schema.columns):
+        is_stated = True
     step = sum(len(each.paths) for each in group) // _SAMPLED_FILES_MAX + 1
     for (first, *others), shared, _ in group:
         with blaming(first):
@@ -156,7 +161,8 @@ def _completed(group: list[Alike], options: TableOptions, *, is_detected: bool) 
             for path in others:
                 with blaming(path):
                     files[path], _ = _searched(path, renamed(model, first, path, options), options)
-        if is_detected and layout.shape == "readings" and not layout.has_payloads and not layout.format_name:
+        has_known_series = layout.format_name and layout.device >= 0 and not layout.series_tags
+        if layout.shape == "readings" and not (options.schema or has_known_series or layout.has_payloads):
             with blaming(first):
                 files[first] = check_series(
                     list(files.items()), rows, whole=whole and not others, stated=is_stated
@@ -217,6 +223,8 @@ def _sample(path: Path, layout: Layout) -> tuple[Rows, bool]:
     else:
         found, whole = sample_blocks(path, layout)
     rows = (cells for block in found for _, cells in aligned_cells(block, layout))
+    if not layout.time:
+        return list(rows), whole
     heading, at = layout.names[layout.time[0]], layout.time[0]
     return [row for row in rows if len(row) > at and row[at] != heading and re.search(r"\d", row[at])], whole
 

@@ -18,6 +18,8 @@ SHORT_DATE = re.compile(r"(?<![\d:./-])\d\d([./-])\d\d\1\d\d(?!\d)")
 _MONTH_DAYS = 28
 """A part with this many different values is not the year."""
 _OTHER_CELLS_MAX = 20
+_OLDER_YEARS_MAX = 10
+"""An assumption: of two readings of a date, one that is older by more than this is implausible."""
 
 
 def short_dates(column: Iterable[str]) -> tuple[str, ...]:
@@ -50,9 +52,24 @@ def year_place(cells: tuple[str, ...]) -> Literal["first", "last", "either", ""]
     if len(set(cells)) >= 3 / 2 * len(first):  # several times a day
         return "first"
     if all(1 in (day.day, (day + timedelta(1)).day) for day in last):
-        return ""  # such as a meter that is read on each 31 December
+        return "last"  # such as a meter that is read on each 31 December
     is_daily = "-" in cells[0] or ":" in cells[0] or len({day.day for day in first}) >= _MONTH_DAYS
     return "first" if is_daily and len(first) > 2 else "either"
+
+
+def may_begin_with_year(cell: str) -> bool:
+    """Whether a date is plausible with the year first, if no other date shows the order.
+
+    It is not if it lies long before the date with the year last. With dots the year is last by convention,
+    unless that is the implausible reading.
+
+    >>> [may_begin_with_year(cell) for cell in ("22/08/04", "13/03/24", "22.08.24", "22.08.04")]
+    [True, False, False, True]
+    """
+    first, last = int(cell[:2]), int(cell[6:8])
+    if cell[2] == ".":
+        return first - last > _OLDER_YEARS_MAX
+    return last - first <= _OLDER_YEARS_MAX
 
 
 def _days(cells: Iterable[str], order: str) -> list[date]:

@@ -13,16 +13,18 @@ from __future__ import annotations
 import codecs
 import re
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import islice
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import msgspec
 from msgspec.structs import replace
 
 from underlay.data import rules
+from underlay.data.meaning import UNIT_NAMES, is_one_of
 from underlay.data.tables import containers, roles, times
 from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.blocks import BLOCK_BYTES, json_objects, json_value, text_blocks
@@ -30,6 +32,7 @@ from underlay.data.tables.cells import QUANTITY, name_of
 from underlay.data.tables.distinct import later_values
 from underlay.data.tables.encodings import encoding_of, foreign_cells, unicode_form
 from underlay.data.tables.event_logs import EVENT_KIND
+from underlay.data.tables.header_rows import with_second_row
 from underlay.data.tables.headers import SAMPLE_ROWS, filled_rows, first_rows, has_data, header_line_of
 from underlay.data.tables.headings import is_known
 from underlay.data.tables.json_lines import objects_with_new_keys
@@ -40,6 +43,9 @@ from underlay.data.tables.rows import cells_of
 from underlay.data.tables.time_columns import NoTimeColumn
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
+
+if TYPE_CHECKING:
+    from underlay.data.tables.schema import Column
 
 ENCODING_BYTES = 64 << 20
 """How far to search text that is no table for a character outside ASCII."""
@@ -232,6 +238,7 @@ def with_roles(
     options: TableOptions,
     longer: Sequence[tuple[Path, Layout]],
     *,
+    known: Mapping[int, Column] | None = None,
     timed: bool = True,
 ) -> Layout:
     """Give the columns their roles and types. The files `longer` have further rows. Raises InputError."""
@@ -240,7 +247,9 @@ def with_roles(
     types = containers.parquet_types(path, layout.packing) if layout.container == "parquet" else {}
     strings = [name for name in types if types[name] == "VARCHAR"]
     later = partial(later_values, () if types or layout.native else longer, options.missing)
-    layout = roles.assign(layout, sample, options, device_of_file(path, layout), strings, later, timed=timed)
+    layout = roles.assign(
+        layout, sample, options, device_of_file(path, layout), strings, later, known=known or {}, timed=timed
+    )
     is_bare = layout.container in ("text", "workbook") and not header_line_of(layout)
     if is_bare and layout.shape != "events" and "t_event" not in options.column_map() and rows:
         raise _no_header(layout, rows[0])  # nothing says what the numbers are
@@ -328,11 +337,15 @@ def _header(path: Path, layout: Layout, options: TableOptions) -> Layout:
         raise InputError(f"line {line} has no column names", key="--header-line")
     if _has_row_names(header, [cells for at, cells in rows if at > line]):
         header = ["", *header]
-    if not options.schema:  # which states the header and the units
-        layout = layout.noting(*_about_lines_above(rows, line, layout.separator, options))
-    return replace(
+    layout = replace(
         layout, names=tuple(map(name_of, header)), first_line=line + 1 + "".join(header).count("\n")
     )
+    if options.schema:  # which states the header and the units
+        return layout
+    both = with_second_row(layout, dict(rows), options)
+    if both.header_rows > 1:
+        return both
+    return layout.noting(*_about_lines_above(rows, line, layout.separator, options))
 
 
 def _has_row_names(header: list[str], rows: list[list[str]]) -> bool:
@@ -361,6 +374,8 @@ def _about_lines_above(rows: Rows, line: int, separator: str, options: TableOpti
     if _is_upper_heading(upper := above.get(line - 1, []), dict(rows)[line]):
         hint = "If it is part of the header, name the columns with --columns KIND=NUMBER."
         yield rules.DATA_SKIPPED(f"line {line - 1}, {separator.join(upper)!r:.60}, is not used", hint)
+    if any(is_one_of(name, UNIT_NAMES) for name in dict(rows)[line]):
+        return
     for at, cells in above.items():
         if _ABOUT_UNITS.search(text := separator.join(filter(None, cells))):
             hint = "Put units in the column names, as in 'temperature (°F)'."

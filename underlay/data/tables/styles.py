@@ -192,4 +192,4 @@ def _form_of(cell: str) -> Hashable:
         return number[2], "E+" in cell, long and (len(long[0]), bool(long[1]))
     if re.search(r"\d[-:/.]\w", cell) and not re.search(r"[a-f]\d|\d[a-f]", cell, re.IGNORECASE):
         return re.sub(r"\d\d?|[^\W\d]+", "0", re.sub(r"(?<=:\d\d)[.,]\d+", "", cell))
-    return bool(cell)
+    return bool(cell), "%" in cell  # only the unit `%RH` shows that an iButton logged humidity

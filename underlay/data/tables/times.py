@@ -11,8 +11,12 @@ from itertools import chain
 from math import inf
 from statistics import median_low
 
+from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.cells import number_of
-from underlay.data.tables.short_years import SHORT_DATE, short_dates, year_place
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.recording_times import FROM_NAME, start_and_offset_s
+from underlay.data.tables.recording_times import is_offset as is_offset  # noqa: PLC0414
+from underlay.data.tables.short_years import SHORT_DATE, may_begin_with_year, short_dates, year_place
 from underlay.data.times import OFFSET, parse_iso, zone_names, zone_of
 from underlay.errors import InputError
 
@@ -27,6 +31,7 @@ FORMATS = {
     "dmy": "day, month, year",
     "mdy": "month, day, year",
     "ymd": "year, month, day",
+    FROM_NAME: "seconds since the time in a file's name",
 }
 FIRST_S, LAST_S = -62_135_596_800, 253_402_300_799
 """The years 1 to 9999."""
@@ -71,6 +76,7 @@ def time_parser(form: str, zone_name: str = "") -> Callable[[str], float]:
     (1717200000.0, 1717200000.5)
     """
     zone, per_second = table_zone(zone_name), PER_SECOND.get(form, 0.0)
+    has_offset = is_offset(form)
 
     def from_number(cell: str) -> float:
         try:
@@ -87,18 +93,18 @@ def time_parser(form: str, zone_name: str = "") -> Callable[[str], float]:
     @lru_cache(maxsize=1024)
     def from_text(cell: str) -> float:
         try:
-            moment = moment_of(cell, form)
+            moment, offset_s = start_and_offset_s(cell, form) if has_offset else (moment_of(cell, form), 0.0)
         except (ValueError, OverflowError):
             raise _invalid(cell, form) from None
         if moment.tzinfo is not None:
-            return moment.timestamp()
+            return moment.timestamp() + offset_s
         first_s = moment.replace(tzinfo=zone).timestamp()
         second_s = first_s if zone is UTC else moment.replace(tzinfo=zone, fold=1).timestamp()
         if second_s > first_s:
-            raise RepeatedTime(first_s, second_s)
+            raise RepeatedTime(first_s + offset_s, second_s + offset_s)
         if second_s < first_s:
             raise ValueError(f"{cell!r} does not exist in {zone_name}, where the clocks went forward")
-        return first_s
+        return first_s + offset_s  # a recording runs on while the clocks change
 
     return from_number if per_second else from_text
 
@@ -110,6 +116,9 @@ def moment_of(cell: str, form: str) -> datetime:
         seconds = _number(text) * 86_400
         # Day numbers are usually saved with too few digits for fractions of a second.
         return datetime(1899, 12, 30) + timedelta(seconds=round(seconds))  # noqa: DTZ001
+    if is_offset(form):
+        start, offset_s = start_and_offset_s(text, form)
+        return start + timedelta(seconds=offset_s)
     if "%" in form:
         return datetime.strptime(text, form)  # noqa: DTZ007
     if text.isdecimal():
@@ -153,13 +162,13 @@ def detect_format(sample: Sequence[str], column: Sequence[str], *, unix: bool) -
 def shown_year_place(dates: tuple[str, ...], others: Iterable[str] = ()) -> str:
     """`first` or `last`, by a file's `short_dates` or else those of all files. Empty without evidence.
 
-    Raises InputError if the evidence fits both.
+    Raises InputError if both are plausible.
     """
     unclear = next((cell for cell in dates if cell[:2] != cell[6:8] and is_date(cell)), "")
     place = year_place(dates) if dates else "last"
     if place in ("", "either"):
         place = year_place(tuple(cell for cell in others if cell[2] == dates[0][2])) or place
-    if unclear and place == "either":
+    if unclear and (place == "either" or (not place and may_begin_with_year(unclear))):
         raise _ambiguous(unclear, ("dmy", "mdy", "ymd"))
     return place if unclear or place == "first" else "last"
 
@@ -168,17 +177,17 @@ def assumed_order(date: str, orders: set[str]) -> str:
     """The order of an ambiguous date, given those of other files. Raises InputError."""
     if len(orders) == 1 or not date:
         return min(orders, default="dmy")
-    advice = "the other files have both orders, so read it separately; " if orders else ""
+    advice = ", and the other files have both orders, so read it separately" if orders else ""
     raise _ambiguous(date, ("dmy", "mdy", "ymd") if SHORT_DATE.match(date) else ("dmy", "mdy"), advice)
 
 
-def _ambiguous(date: str, forms: Sequence[str], advice: str = "") -> InputError:
+def _ambiguous(date: str, forms: Sequence[str], advice: str = "") -> Ambiguous:
     days: dict[str, str] = {}
     for form in forms:
         with suppress(ValueError):
             days.setdefault(f"{moment_of(date, form):%d %B %Y}".lstrip("0"), form)
-    choices = map("--time-format {} for the {}".format, days.values(), ("first", "second", "third"))
-    return InputError(f"{date!r} can be {' or '.join(days)}", hint=f"{advice}use {' or '.join(choices)}")
+    choices = [Choice(day, TableOptions(time_format=form)) for day, form in days.items()]
+    return Ambiguous(f"{date!r} can be {' or '.join(days)}{advice}", choices)
 
 
 def compact_format(sample: Sequence[str]) -> tuple[str, bool]:

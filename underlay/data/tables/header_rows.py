@@ -1,0 +1,64 @@
+"""Joins a header of two rows, as spreadsheets with merged cells and pandas with two levels write it.
+
+    time, north,   , south,
+        , temp,  rh, temp,  rh
+
+has the headings `time`, `north temp`, `north rh`, `south temp` and `south rh`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from msgspec.structs import replace
+
+from underlay.data.tables.cells import MISSING_WORDS, name_of
+from underlay.data.tables.headers import has_data, header_line_of, is_unit
+from underlay.data.tables.headings import places_of
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.options import TableOptions
+
+
+def with_second_row(layout: Layout, rows: Mapping[int, list[str]], options: TableOptions) -> Layout:
+    """Join the header with a line beside it, if only both tell the columns apart. `rows` are by line."""
+    line, width = header_line_of(layout), len(layout.names)
+    if options.header_line or _are_distinct(layout.names[1:]):
+        return layout
+    for first in (line - 1, line):
+        upper, lower = (list(map(name_of, rows.get(at, []))) for at in (first, first + 1))
+        if len(upper) != width or len(lower) != width or not _are_levels(upper, lower):
+            continue
+        # pandas writes the name of the index in a third row.
+        index, *others = rows.get(first + 2, [""])
+        has_index = bool(index.strip()) and not has_data([index]) and not any(others)
+        both = joined(layout, rows, first, count=3 if has_index else 2)
+        stated = options.column_map().values()
+        loses_stated = any(
+            places_of(name, layout.names) and not places_of(name, both.names) for name in stated
+        )
+        if _are_distinct(both.names[1:]) and not loses_stated:
+            return both
+    return layout
+
+
+def joined(layout: Layout, rows: Mapping[int, list[str]], first: int, *, count: int) -> Layout:
+    """The layout whose header is the two or three lines from `first`."""
+    upper, lower, third = (list(map(name_of, rows.get(first + n, [""]))) for n in range(3))
+    names, group = [], ""
+    for above, below in zip(upper, lower, strict=False):
+        names.append(f"{above or group} {below}".strip() if below else above)
+        group = (above or group) if below else ""  # a merged cell has its text in its first column
+    if count == 3:
+        names[0] = third[0]
+    return replace(layout, names=tuple(names), first_line=first + count, header_rows=count)
+
+
+def _are_levels(upper: list[str], lower: list[str]) -> bool:
+    """Whether two lines are headings. A title has one cell, and a line of units stays one."""
+    if has_data([*upper, *lower]) or not any(upper[1:]) or upper[0].startswith("#"):
+        return False
+    return any(cell and not is_unit(cell) and cell.casefold() not in MISSING_WORDS for cell in lower[1:])
+
+
+def _are_distinct(names: Sequence[str]) -> bool:
+    return all(names) and len(set(names)) == len(names)

@@ -1,0 +1,39 @@
+"""Recognises the exports of well-known loggers and services. Each is a partial schema in `known/`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import cache
+from pathlib import Path
+
+from underlay.data.tables.headings import by_spelling
+from underlay.data.tables.partial_schemas import fits, matched
+from underlay.data.tables.recording_times import FROM_NAME, start_in
+from underlay.data.tables.schema import Schema, read_schema
+
+
+@cache
+def known_formats() -> tuple[Schema, ...]:
+    """The shipped schemas. One that requires more columns is more specific, and comes first."""
+    schemas = [read_schema(str(path)) for path in sorted(Path(__file__).with_name("known").glob("*.toml"))]
+    return tuple(sorted(schemas, key=lambda schema: -sum(not column.optional for column in schema.columns)))
+
+
+def recognised(path: Path, names: Sequence[str], rows: Sequence[list[str]]) -> Schema | None:
+    """The format of a table with these headings and first rows, if it is known."""
+    for schema in known_formats():
+        if not fits(schema, names, rows):
+            continue
+        if schema.time_format != FROM_NAME or _is_timed_by_name(schema, path, names, rows):
+            return schema
+    return None
+
+
+def _is_timed_by_name(schema: Schema, path: Path, names: Sequence[str], rows: Sequence[list[str]]) -> bool:
+    """Whether the recordings' names have times, and nobody has added a column of times to the export."""
+    if by_spelling("t_event", names, range(len(names))) >= 0:
+        return False
+    time = [at for at, column in matched(schema, names).items() if column.role == "t_event"]
+    if len(time) == 1:
+        return bool(start_in(path.name))
+    return not rows or any(start_in(row[time[0]]) for row in rows)

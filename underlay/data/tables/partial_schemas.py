@@ -1,0 +1,84 @@
+"""Matches a partial schema with a table. It states what some columns mean, and the rest is detected.
+
+Known formats are partial schemas, and so is what the store remembers of an import. In `roles`, the matched
+columns come after the user's options and before any guess.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from underlay.data.tables.cells import name_of
+from underlay.data.tables.event_logs import EVENT_KIND
+from underlay.data.tables.headings import heading_of
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.options import TableOptions, mismatch
+from underlay.data.tables.schema import OPTIONAL_ROLES, Column, Schema
+
+Columns = dict[int, Column]
+"""By their places in a file. The parts of the device and of the time are in their order."""
+Rows = Sequence[list[str]]
+
+
+def fits(schema: Schema, names: Sequence[str], rows: Rows = ()) -> bool:
+    """Whether a table has the columns that a partial schema requires."""
+    return not _match(schema, names, rows)[1]
+
+
+def matched(schema: Schema, names: Sequence[str], rows: Rows = ()) -> Columns:
+    """The columns that a schema lists, under the table's own headings. Raises InputError."""
+    columns, absent = _match(schema, names, rows)
+    if absent:
+        raise mismatch(f"missing column {absent[0].heading!r:.60}")
+    return dict(sorted(columns.items(), key=lambda item: item[1].part))
+
+
+def options_with(schema: Schema, options: TableOptions) -> TableOptions:
+    """Add a schema's shape, and its notation of times unless the user has chosen other columns for them."""
+    own = TableOptions(shape=schema.shape)
+    if "t_event" not in options.column_map():
+        own = replace(own, time_format=schema.time_format, timezone=schema.timezone)
+    return own.updated(options)
+
+
+def labelled(layout: Layout, schema: Schema, options: TableOptions) -> Layout:
+    """Name the format, and the kind of a table that has only one."""
+    layout = replace(layout, format_name=schema.name)
+    if schema.kind and not options.kind and layout.kind_name not in ("", EVENT_KIND):
+        return replace(layout, kind_name=schema.kind)
+    return layout
+
+
+def _match(schema: Schema, names: Sequence[str], rows: Rows) -> tuple[Columns, list[Column]]:
+    """The columns that were found, and the required ones that were not. An earlier entry wins.
+
+    A pattern takes all columns that match if its role allows any number, and else the first.
+    """
+    columns: Columns = {}
+    absent = []
+    for column in schema.columns:
+        pattern = re.compile(column.heading if column.pattern else re.escape(name_of(column.heading)))
+        count = len(columns)
+        for at, name in enumerate(names):
+            match = pattern.fullmatch(name_of(name))
+            if at in columns or not match or not _has_cells(column, rows, at):
+                continue
+            groups = match.groupdict("")
+            kind, unit = heading_of(groups.get("name", ""))
+            columns[at] = replace(
+                column, heading=name, name=column.name or kind, unit=column.unit or groups.get("unit") or unit
+            )
+            if not column.pattern or column.role not in OPTIONAL_ROLES:
+                break
+        if len(columns) == count and not column.optional:
+            absent.append(column)
+    return columns, absent
+
+
+def _has_cells(column: Column, rows: Rows, at: int) -> bool:
+    if not column.cells:
+        return True
+    return 2 * sum(bool(re.fullmatch(column.cells, row[at].strip())) for row in rows) >= len(rows)
