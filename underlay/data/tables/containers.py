@@ -288,10 +288,12 @@ def parquet_errors(path: Path) -> Iterator[None]:
         reason = str(error).splitlines()[0]
         if isinstance(error, duckdb.OutOfMemoryException) or "MemoryError" in reason:
             raise MemoryError(reason) from error
+        if failed_request := re.search(rf"InputError: {re.escape(str(path))}: (.*)", str(error)):
+            raise InputError(failed_request[1], file=path) from None  # DuckDB quotes the errors of S3Path
         # The decoders raise the base class. So does a failed request to S3, with our own error as its text.
         about_data = (duckdb.InvalidInputException, duckdb.DataError, duckdb.NotSupportedError)
         is_damaged = type(error) is duckdb.Error or isinstance(error, about_data)
-        if is_damaged and InputError.__name__ not in reason:
+        if is_damaged:
             raise InputError(f"is not readable Parquet: {reason}", file=path) from error
         raise RunFailed(f"DuckDB failed while it read {path}: {reason}") from error
 
