@@ -30,6 +30,7 @@ from gateway.mapreduce.aggregates import (
     TopK,
     Variance,
 )
+from gateway.mapreduce.aggregates.time_weighted import TimeWeighted
 from gateway.mapreduce.model.inputs import Selection
 from gateway.mapreduce.model.joining import NearestJoin, Side
 from gateway.mapreduce.model.operators import Field, Functions, Grouping, Operator
@@ -107,7 +108,9 @@ def find_wanted(operator: Operator, selection: Selection, text: str, parameters:
     if "kind" in usage.attributes:  # its code may compare kinds with its parameters
         kinds += given
     aggregated = operator.columns if isinstance(operator, Grouping) else ()
-    operands = (column.value for column in aggregated if isinstance(column.aggregate, _NUMERIC))
+    operands = (
+        column.value for column in aggregated if isinstance(column.aggregate, (*_NUMERIC, TimeWeighted))
+    )
     values = (each for column in aggregated for each in _unwrapped(column.value))
     devices = [selection.device, *(sorted(usage.strings) if "device" in usage.attributes else ())]
     return Wanted(

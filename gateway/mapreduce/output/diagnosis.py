@@ -27,7 +27,6 @@ from gateway.mapreduce.model.job import (
     is_added_bound,
     load,
     takes_parameter,
-    target_units,
     usage_of,
     wanted_of,
 )
@@ -37,7 +36,7 @@ from gateway.mapreduce.model.query import SEQUENCE
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.output.input_rules import check_input
 from gateway.mapreduce.output.results import Result
-from gateway.mapreduce.output.task_diagnostics import stated_units, task_diagnostics
+from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.validation import EVENT_S_MAX
 from underlay.data.rules import NON_NUMERIC, SENTINEL_VALUE
 from underlay.data.tables.ambiguity import Ambiguous, Choice
@@ -77,7 +76,6 @@ def diagnose(
         *sampled,
         *_about_times(source, tables),
         *_about_estimates(source),
-        *_about_units(source, result),
         *task_diagnostics(result),
         *_about_names(source, tables, result),
         *_about_asked_fields(source, tables),
@@ -101,17 +99,6 @@ def layouts_as_read(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[
             kept = tuple(each for each in layout.diagnostics if each.key not in unread)
             layout = replace(layout, wide=True, fields=values, named=tuple(named.values()), diagnostics=kept)
         yield layout
-
-
-def units_of(plan: InputPlan) -> dict[str, str]:
-    """The units on which the files agree, by kind or field."""
-    found: dict[str, set[str]] = {}
-    for layout in filter(None, (table.layout for table in plan.tables)):
-        for field in (*layout.fields, *layout.named):
-            is_value = field is layout.value and not layout.wide
-            for name in (field.name, "value", layout.kind_name) if is_value else (field.name,):
-                found.setdefault(name, set()).add(field.unit)
-    return {name: min(units) for name, units in found.items() if name and len(units) == 1 and all(units)}
 
 
 @contextmanager
@@ -162,12 +149,6 @@ def _about_times(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[Dia
     if zones_differ and job.window_s > 3600:
         hint = f"For local time, write .window(..., timezone={zone!r})."
         yield rules.UTC_WINDOWS("the windows follow UTC", hint)
-
-
-def _about_units(source: JobSource, result: Result) -> Iterator[Diagnostic]:
-    for kind, unit in target_units(source).items():
-        if unit in stated_units(result).get(kind, ()):
-            yield rules.UNITS_CONVERTED(f"readings of {kind!r} in other units are converted to {unit}")
 
 
 def _about_estimates(source: JobSource) -> Iterator[Diagnostic]:

@@ -229,7 +229,9 @@ def test_sensors_that_share_an_id_are_named_although_the_id_separates_others(tmp
         for n in range(30)
         for k, (model, id_, value) in enumerate(sensors)
     )
-    outcome = outcome_of(tmp_path, "hourly", "time,model,id,temperature\n" + "".join(rows))
+    outcome = outcome_of(
+        tmp_path, "hourly", "time,model,id,temperature\n" + "".join(rows), columns="device=id"
+    )
     assert "--columns 'device=id+model'" in text_of(outcome, "mixed-series")
 
 
@@ -248,8 +250,8 @@ def test_rows_between_two_stray_quotes_are_named(tmp_path):
 def test_a_job_without_parameters_is_not_advised_to_set_one(tmp_path):
     job = "Observations('temperature').key('device').aggregate(n=Count())"
     (tmp_path / "job.py").write_text(f"from birdhouse import *\njob = {job}")
-    outcome = outcome_of(tmp_path, str(tmp_path / "job.py"), "time,temp\n1717322400,3\n")
-    assert "did you mean Observations('temp')?" in text_of(outcome, "no-matching-records")
+    outcome = outcome_of(tmp_path, str(tmp_path / "job.py"), "time,temperatur\n1717322400,3\n")
+    assert "did you mean Observations('temperatur')?" in text_of(outcome, "no-matching-records")
 
 
 def test_a_file_without_a_unit_beside_one_with_a_unit_is_reported(tmp_path):
@@ -288,10 +290,10 @@ def test_one_kind_from_unlike_headings_is_reported(tmp_path):
 
 
 def test_a_file_that_gives_no_reading_is_named(tmp_path):
-    outcome = outcome_of_two(tmp_path, ready_made("hourly"), ("temperature", "temp"), (20, 30))
+    outcome = outcome_of_two(tmp_path, ready_made("hourly"), ("temperature", "rain"), (20, 30))
     (warning,) = outcome.diagnostics
     assert warning.code == "no-matching-records"
-    assert warning.message.endswith("b.csv; the kinds there are 'temp'")
+    assert warning.message.endswith("b.csv; the kinds there are 'rain'")
 
 
 @pytest.mark.parametrize(

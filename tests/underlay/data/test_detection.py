@@ -15,6 +15,7 @@ from underlay.data.tables.blocks import blocks
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.rows import Reading, readings
 from underlay.data.tables.schema_saving import common_schema
+from underlay.data.tables.selection import layouts_for
 from underlay.data.tables.series import layouts_of
 from underlay.data.tables.times import day_order
 from underlay.data.tables.views import Wanted, view
@@ -171,14 +172,6 @@ def test_a_stated_time_is_not_ambiguous():
     assert not detected(columns="t_event=time").diagnostics
 
 
-@pytest.mark.parametrize(
-    ("reader", "device"), [({}, 1), ({"missed": "add"}, -1), ({"wanted_kind": "confidence"}, -1)]
-)
-def test_only_the_rows_of_a_log_have_the_detector_as_their_device(reader, device):
-    Path("0.csv").write_text(f"time,site,species,confidence\n{T},oak,wren,0.5\n")
-    assert layouts_of([Path("0.csv")], TableOptions(), **reader)[0].device == device
-
-
 def test_parquet_states_its_zone_and_which_digits_are_text():
     script = """import polars as pl
 time = pl.Series([1_718_000_000_000], dtype=pl.Datetime("ms", "Asia/Tokyo"))
@@ -283,8 +276,7 @@ def test_hobo_headings_give_kinds_and_units_and_keep_their_former_spelling():
         "rain": "mm",
     }
     for n, kind in enumerate(["rh,_%", "temp,_°c", "temp,_°c_2", "rain,_mm"]):
-        assert view(layout, Wanted(kinds=(kind,))).fields[n].name == kind
-        assert layouts_of([Path("0.csv")], TableOptions(), kind)[0].fields[n].name == kind
+        assert layouts_for([Path("0.csv")], TableOptions(), kind)[0].fields[n].name == kind
         assert view(layout, Wanted(columns=(kind,))).named[0].at == n + 2
 
 

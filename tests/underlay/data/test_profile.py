@@ -11,7 +11,7 @@ from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.profile import Coded, Profile, sentinels_in
 from underlay.data.tables.series import layouts_of
-from underlay.data.tables.series_rules import series_keys
+from underlay.data.tables.series_rules import check_series
 
 
 def merged(splits):
@@ -105,12 +105,12 @@ def test_a_rare_channel_does_not_make_a_message_id_part_of_the_device(tmp_path, 
     rows = [[str(T + n), "AB"[n == 9], f"m{n}"] for n in range(10)]
     path.write_text("\n".join(map(",".join, rows)))
     files = [(path, Layout(names=names, time=(0,)))]
-    assert series_keys(files, rows[:5], whole=False, stated=False, strict=True) == ((1,), ())
+    assert check_series(files, rows[:5], whole=False, stated=False).questions[0].likely == (1,)
 
 
-def test_a_sensor_that_is_added_in_a_later_file_is_a_series(tmp_path):
+def test_a_sensor_that_is_added_in_a_later_file_is_a_question(tmp_path):
     paths = [tmp_path / "1.csv", tmp_path / "2.csv"]
     for day, path in enumerate(paths, 1):
         rows = (f"d,{T + 100 * day + n // day},{('air', 'soil')[n % day]},{n}\n" for n in range(8))
         path.write_text("device,time,lage,temperature\n" + "".join(rows))
-    assert {each.tags for each in layouts_of(paths, TableOptions())} == {(2,)}
+    assert {each.questions[0].likely for each in layouts_of(paths, TableOptions())} == {(2,)}

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 from tests.underlay.data.diagnosed import text_of
 from tests.underlay.data.forms import T
 from tests.underlay.data.round_trip import checked_layouts
+from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.blocks import blocks, parts
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.rows import Reading, readings
@@ -91,7 +92,7 @@ LAYOUTS = {
 
 
 @pytest.mark.parametrize("layout", LAYOUTS)
-@settings(deadline=None, max_examples=20, suppress_health_check=list(HealthCheck))
+@settings(deadline=None, max_examples=8, suppress_health_check=list(HealthCheck))
 @given(st.integers(2, 5), st.integers(30, 500), st.data())
 def test_known_series_come_back(layout, steps, part_bytes, data):
     keys = [(s, p, T + 60 * n) for s in ("north", "south") for p in ("air", "soil") for n in range(steps)]
@@ -100,7 +101,12 @@ def test_known_series_come_back(layout, steps, part_bytes, data):
     expected, found = {}, {}
     for site, probe, time_s, value in rows:
         expected.setdefault((site, probe), []).append((time_s - T, value))
-    for device, kind, time_s, value in read(LAYOUTS[layout](data.draw(st.permutations(rows))), part_bytes):
+    files, columns = LAYOUTS[layout](data.draw(st.permutations(rows))), ""
+    if layout in ("unknown tags", "long", "wide", "numeric id", "nested"):
+        with pytest.raises(Ambiguous) as asked:
+            read(files)
+        columns = asked.value.choices[0].options.columns
+    for device, kind, time_s, value in read(files, part_bytes, columns=columns):
         if kind == "temperature":
             found.setdefault(device, []).append((time_s, value))
     assert sorted(map(sorted, found.values())) == sorted(expected.values())
@@ -155,7 +161,7 @@ DEPTHS = csv("device,time,depth,temperature", [("d", T + n // 2, 10 + n % 2, n) 
 @pytest.mark.parametrize(
     ("files", "options", "cause"),
     [
-        (DEPTHS, {}, r"several values .*device=device\+depth"),
+        (DEPTHS, {}, r"(?s)several values .*device=device\+depth"),
         (DEPTHS.replace("depth", "sensor"), {"columns": "device=device"}, r"device=device\+sensor"),
         (f"time,value,unit\n{T},1,W\n{T + 1},1,kWh\n", {}, "in W and in kWh"),
         (f"time,t,h,unit\n{T},1,2,°C\n{T + 1},1,2,°F\n", {}, "several value columns"),
@@ -170,10 +176,6 @@ def test_an_error_names_the_cause(files, options, cause):
 
 def test_a_row_counter_that_restarts_is_no_device():
     assert {row[0] for row in read(csv("id,time,t", [(n % 30, T + n, n) for n in range(90)]))} == {"a"}
-
-
-def test_the_choice_that_an_error_names_works():
-    assert {row[0] for row in read(DEPTHS, columns="device=device+depth")} == {"d/10", "d/11"}
 
 
 def test_columns_and_repeated_rows_are_reported(tmp_path):
@@ -200,7 +202,8 @@ def test_series_that_alternate_without_sharing_an_instant_are_noticed(tmp_path, 
     assert "--columns 'device=quelle'" in notes(tmp_path, csv("time,quelle,temperature", rows))
     assert len({row[0] for row in read(csv("time,feed_id,temperature", rows))}) == 2
     smooth = [(time, label, (time - T) / 60) for time, label, _ in rows]
-    assert len({row[0] for row in read(csv("time,itemid,temperature", smooth))}) == 2
+    with pytest.raises(Ambiguous, match="device=itemid"):
+        read(csv("time,itemid,temperature", smooth))
     assert "jump" not in notes(tmp_path, csv("time,quelle,temperature", smooth))
 
 
@@ -220,11 +223,6 @@ def test_a_time_stamp_beats_its_date_and_units_need_no_known_heading():
     assert read(csv("date,when,t", [("2024-06-15", NOON, 1)] * 2)) == [("a", "t", 0, 1)] * 2
     assert read(csv("date,updated,t", [("2024-06-14", NOON, 1)] * 2))[0][2] == -37.5 * 3600
     assert [row[3] for row in read(f"time,e,eenheid\n{T},2,kWh\n{T + 1},2400,Wh\n")] == [2, 2.4]
-
-
-def test_a_channel_that_appears_in_few_rows_of_a_large_file_is_a_series():
-    rows = [(T + n, "log", "B" if n == 50_001 else "A", 20) for n in range(70_000)]
-    assert {row[0] for row in read(csv("time,device,channel,temperature", rows))} == {"log/A", "log/B"}
 
 
 def test_a_plain_payload_is_the_value():

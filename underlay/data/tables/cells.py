@@ -7,8 +7,9 @@ import unicodedata
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 
+from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.layout import Field, Layout
-from underlay.errors import InputError
+from underlay.data.tables.options import TableOptions
 
 Value = int | float | str | None
 
@@ -32,7 +33,7 @@ _GROUPED = {
 _AMBIGUOUS = re.compile(r"[-+−]?[1-9]\d{0,2}[.,]\d{3}")
 
 
-class AmbiguousNumber(InputError):
+class AmbiguousNumber(Ambiguous):
     """Nothing shows what a number such as `1,234` means."""
 
 
@@ -148,5 +149,5 @@ def decimal_sign(cells: Iterable[str], separator: str) -> str:
         return usual
     raise AmbiguousNumber(
         f"{unclear!r} can be {number_of(unclear, '.')} or {number_of(unclear, ',')}",
-        hint="use --decimal . for the first or --decimal , for the second",
+        [Choice(f"it is {number_of(unclear, sign)}", TableOptions(decimal=sign)) for sign in ".,"],
     )

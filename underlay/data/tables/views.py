@@ -8,7 +8,7 @@ one that groups by `species` wants rows. The table's shape decides only if the j
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from fnmatch import fnmatchcase
 
 import msgspec
@@ -55,9 +55,17 @@ class Wanted(msgspec.Struct, frozen=True):
 
 def with_spellings(layout: Layout, wanted: Wanted) -> Layout:
     """The layout whose kinds are spelled as a job does, which may select them by their headings."""
+    strings = []
+    if "kind" in wanted.attributes and not wanted.kinds:
+        strings = [
+            each for each in wanted.strings if key_of(each) and each not in (*wanted.columns, *wanted.words)
+        ]
     if layout.wide:
-        for pattern in (*wanted.kinds, *_headings_as_kinds(layout, wanted)):
+        spelled = [spelling_in(strings, field.name, layout.names[field.at]) for field in layout.fields]
+        for pattern in (*wanted.kinds, *(each for each in spelled if each in strings)):
             layout = _with_kind(layout, pattern)
+    elif layout.value and layout.kind_name == heading_of(heading := layout.names[layout.value.at])[0]:
+        layout = replace(layout, kind_name=spelling_in(strings, layout.kind_name, heading))
     return layout
 
 
@@ -113,25 +121,31 @@ def value_question(layout: Layout, fields: Sequence[Field]) -> Question:
 
 
 def is_short_for(name: str, kind: str) -> bool:
-    """Whether a name is a quantity or its usual abbreviation.
+    """Whether a name is a kind or its usual abbreviation.
 
     >>> [is_short_for(name, "temperature") for name in ("Temp", "temp_c", "cpu_temp", "value")]
     [True, True, False, False]
     """
+    if _DIGITS.findall(name) != _DIGITS.findall(kind):  # `pm1.0` is not `pm10`
+        return False
     return key_of(name) in plain_names(kind) and key_of(name)[:3] == key_of(kind)[:3]
 
 
-def _headings_as_kinds(layout: Layout, wanted: Wanted) -> Iterator[str]:
-    """The strings with which code or SQL may select a kind, as in `kind = 'P2'`."""
-    for field in layout.fields if "kind" in wanted.attributes else ():
-        if not any(fnmatchcase(field.name, each) for each in (*wanted.kinds, *wanted.strings)):
-            for string in wanted.strings:
-                is_heading = string and columns_called(string, [layout.names[field.at]])
-                if (is_heading or is_short_for(field.name, string)) and string not in (
-                    *wanted.columns,
-                    *wanted.words,
-                ):
-                    yield string
+def spelling_in(strings: Sequence[str], kind: str, heading: str) -> str:
+    """How code or SQL with these string constants spells the kind of a column.
+
+    >>> [spelling_in(strings, "p2", "P2") for strings in (["P2"], ["P2", "p2"], ["P2%"])]
+    ['P2', 'p2', 'p2']
+    """
+    if kind in strings:
+        return kind
+    for string in strings:
+        is_pattern = re.search(r"[%*?]", string)
+        if string == heading or (
+            not is_pattern and (columns_called(string, [heading]) or is_short_for(kind, string))
+        ):
+            return string
+    return kind
 
 
 def _by_row(layout: Layout, wanted: Wanted, named: dict[str, Field]) -> Layout:

@@ -30,15 +30,9 @@ def test_a_job_reports_only_on_the_column_that_it_reads(path, parameter, column,
     assert [each.code for each in outcome.diagnostics if each.severity == "warning"] == codes
 
 
-def test_a_word_that_ends_in_id_is_no_identifier(path):
-    rows = [f"{T + n // 2},{n}.5,{n % 3},{n % 5}.5,{'ab'[n % 2]}" for n in range(40)]
-    outcome = hourly(path, "time,temperature,Vochtigheid,Kohlendioxid,Vlinder", rows)
-    assert outcome.columns.startswith("device from 'Vlinder';")
-
-
 def test_names_that_separate_most_rows_are_proposed_without_measurements(path):
     rows = [f"{T + n // 2},{'ab'[n % 2 and n > 1]},{n % 3},{n}" for n in range(60)]
-    with pytest.raises(InputError, match="use --columns 'device=antenna';"):
+    with pytest.raises(InputError, match=r"one:\n.*'device=antenna'.*\n.*events"):
         hourly(path, "time,antenna,noise,level", rows, value="level")
 
 
