@@ -17,6 +17,22 @@ from tests.waiting import until
 KEY_ID, SECRET = "test-key-id", "test-secret"
 
 
+def use_only(patch: pytest.MonkeyPatch, port: int):
+    """Replace all AWS settings, so that requests can reach only this port on loopback."""
+    settings = {
+        "AWS_ENDPOINT_URL": f"http://127.0.0.1:{port}",
+        "AWS_EC2_METADATA_DISABLED": "true",
+        "AWS_ACCESS_KEY_ID": KEY_ID,
+        "AWS_SECRET_ACCESS_KEY": SECRET,
+        **dict.fromkeys(("AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE", "BOTO_CONFIG"), os.devnull),
+        "no_proxy": "127.0.0.1",
+    }
+    for name in [name for name in os.environ if name.startswith(("AWS_", "FSSPEC_"))]:
+        patch.delenv(name)
+    for name, value in settings.items():
+        patch.setenv(name, value)
+
+
 @contextmanager
 def s3_server(folder: Path):
     """Start a server and point all AWS settings of this process and its children at it.
@@ -49,22 +65,11 @@ def s3_server(folder: Path):
         "s3.config": "users.json",
         "s3.port.iceberg": 0,
     }
-    settings = {
-        "AWS_ENDPOINT_URL": f"http://127.0.0.1:{ports['s3.port']}",
-        "AWS_EC2_METADATA_DISABLED": "true",
-        "AWS_ACCESS_KEY_ID": KEY_ID,
-        "AWS_SECRET_ACCESS_KEY": SECRET,
-        **dict.fromkeys(("AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE", "BOTO_CONFIG"), os.devnull),
-        "no_proxy": "127.0.0.1",
-    }
     command = [weed, "-logtostderr", "server", "-s3", *(f"-{name}={value}" for name, value in flags.items())]
     with pytest.MonkeyPatch.context() as patch, (folder / "log").open("w") as log:
-        for name in [name for name in os.environ if name.startswith(("AWS_", "FSSPEC_"))]:
-            patch.delenv(name)
+        use_only(patch, ports["s3.port"])
         server = subprocess.Popen(command, cwd=folder, stdout=log, stderr=log)
         try:
-            for name, value in settings.items():
-                patch.setenv(name, value)
 
             def listens():
                 assert server.poll() is None, (folder / "log").read_text()

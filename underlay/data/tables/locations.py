@@ -44,6 +44,11 @@ def input_path(name: InputName) -> Path:
     return S3Path.of(url) if is_url else Path(name)
 
 
+def pinned_name(path: Path) -> str:
+    """The name from which `input_path` finds this file in any process. In S3, it includes the version."""
+    return path.pinned_url if isinstance(path, S3Path) else str(path.absolute())
+
+
 def input_files(names: Iterable[InputName], *, text: bool = False) -> list[Path]:
     """Return each file once, and warn of those that are left out but might be data. Raises InputError.
 

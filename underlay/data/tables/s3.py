@@ -2,6 +2,10 @@
 
 Only URLs travel between processes. Each finds its own credentials and endpoint in the AWS variables and
 files. The libraries' messages can quote both, so none of them is passed on.
+
+An object can be replaced while a job reads its ranges, and a mix of two versions would look plausible. So a
+path is pinned to the version that was listed. Its size and ETag travel with its URL, and each request asks
+for that ETag with If-Match. A range of one version never changes, so it can be cached.
 """
 
 from __future__ import annotations
@@ -10,11 +14,14 @@ import io
 import os
 import re
 import stat
+from collections import OrderedDict
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
-from functools import cache, cached_property, lru_cache
+from contextlib import closing, contextmanager, suppress
+from datetime import UTC, datetime
+from functools import cache, cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
+from urllib.parse import quote, unquote
 
 from underlay.errors import InputError
 from underlay.kernel.system import extra_memory
@@ -26,10 +33,13 @@ else:
     _SystemPath = type(Path())  # Python 3.11 cannot subclass Path itself
 
 _REQUEST_BYTES_MIN, _REQUEST_BYTES_MAX = 64 << 10, 4 << 20
+_CACHE_BYTES = 16 << 20
+_PINNED = re.compile(r"(?P<url>.*)#size:(?P<size>\d+),etag:(?P<etag>[^/]*)", re.DOTALL)
 _LIBRARY_MB = 384
 """Address space for s3fs and its threads, which does not count towards a job's `memory_mb`."""
 _DUCKDB_SCHEME = "birdhouse-s3"
 """For `s3`, DuckDB would download an extension with settings of its own."""
+_REPLACED, _AGAIN = "the object was replaced while it was read", "run the command again"
 _CREDENTIALS = "check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
 
 
@@ -43,6 +53,9 @@ class S3Path(_SystemPath):
     def of(cls, url: str, listed: dict[str, Any] | None = None) -> S3Path:
         if not re.match(r"s3://[\w.-]+(/|$)", url):  # not quoted, because it may hold a password
             raise InputError("s3:// must be followed by the name of a bucket", hint="such as s3://birds/2024")
+        if not listed and (pinned := _PINNED.fullmatch(url)):
+            url = pinned["url"]
+            listed = {"type": "file", "size": int(pinned["size"]), "ETag": unquote(pinned["etag"])}
         path = cls(url)
         path._url = url
         if listed:
@@ -53,7 +66,12 @@ class S3Path(_SystemPath):
         return self._url or super().__str__()
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return S3Path.of, (str(self),)
+        return S3Path.of, (str(self), vars(self).get("_info"))
+
+    @property
+    def pinned_url(self) -> str:
+        """The name from which `of` makes this version of the object again."""
+        return f"{self._url}#size:{self._info['size']},etag:{quote(self._info.get('ETag', ''), safe='')}"
 
     def absolute(self) -> S3Path:
         return self
@@ -71,6 +89,8 @@ class S3Path(_SystemPath):
 
     def objects(self) -> list[S3Path]:
         """This object, or else all below this prefix, or else all in or below the matches of this glob."""
+        if "_info" in vars(self) and self.is_file():
+            return [self]
         with _connected(self._url) as store:
             with suppress(FileNotFoundError, PermissionError):  # one object needs no permission to list
                 self._info = store.info(self._url)
@@ -87,7 +107,7 @@ class S3Path(_SystemPath):
         """Let a connection to DuckDB read objects, and return its name for this one."""
         if not connection.filesystem_is_registered(_DUCKDB_SCHEME):
             connection.register_filesystem(_duckdb_filesystem())
-        return f"{_DUCKDB_SCHEME}://{self._url.removeprefix('s3://')}"
+        return f"{_DUCKDB_SCHEME}://{self.pinned_url.removeprefix('s3://')}"
 
     @cached_property
     def _info(self) -> dict[str, Any]:
@@ -99,7 +119,7 @@ class _RangeReader(io.RawIOBase):
     """Requests grow while reading is sequential, so a sample costs few bytes and a scan few requests."""
 
     def __init__(self, url: str, info: dict[str, Any]) -> None:
-        self._url, self._version, self._size_bytes = url, info.get("ETag"), info["size"]
+        self._url, self._version, self._size_bytes = url, info.get("ETag", ""), info["size"]
         self._at = self._data_at = 0
         self._data = b""
 
@@ -119,19 +139,64 @@ class _RangeReader(io.RawIOBase):
         offset = self._at - self._data_at
         if not 0 <= offset < len(self._data):
             wanted = max(len(buffer), _REQUEST_BYTES_MIN, 2 * offset if offset == len(self._data) else 0)
-            end = min(self._at + min(wanted, _REQUEST_BYTES_MAX), self._size_bytes)
-            self._data, self._data_at, offset = _range(self._url, self._version, self._at, end), self._at, 0
+            start = 0 if self._size_bytes <= _REQUEST_BYTES_MIN else self._at
+            end = min(start + min(wanted, _REQUEST_BYTES_MAX), self._size_bytes)
+            self._data, self._data_at = _range(self._url, self._version, start, end), start
+            offset = self._at - start
         piece = memoryview(self._data)[offset : offset + len(buffer)]
         buffer[: len(piece)] = piece
         self._at += len(piece)
         return len(piece)
 
 
-@lru_cache(maxsize=4)
+class _RangeCache:
+    """The latest ranges. Detection reads the start of each file several times, and forks inherit it."""
+
+    def __init__(self) -> None:
+        self.ranges = OrderedDict[object, bytes]()
+        self._size_bytes = 0
+
+    def put(self, key: object, data: bytes) -> None:
+        if self.ranges.setdefault(key, data) is data:  # another thread may have fetched it too
+            self._size_bytes += len(data)
+        while self._size_bytes > _CACHE_BYTES and self.ranges:
+            _, oldest = self.ranges.popitem(last=False)
+            self._size_bytes -= len(oldest)
+
+
+_cache = _RangeCache()
+
+
 def _range(url: str, version: str, start: int, end: int) -> bytes:
-    """Cached, because detection reads the beginning of a file several times."""
+    key = url, version, start, end
+    data = _cache.ranges.get(key)
+    if data is None:
+        data = _fetch(url, version, start, end)
+        if version:
+            _cache.put(key, data)
+    return data
+
+
+def _fetch(url: str, version: str, start: int, end: int) -> bytes:
+    """s3fs has no public call that reads a range of a given ETag."""
+    bucket, _, key = url.removeprefix("s3://").partition("/")
+    request = {"Bucket": bucket, "Key": key, "Range": f"bytes={start}-{end - 1}"}
+    if version:
+        request["IfMatch"] = version
+
+    async def get() -> tuple[str, bytes]:
+        answer = await store._call_s3("get_object", **request)
+        with closing(answer["Body"]) as body:
+            return answer.get("ETag", version), await body.read()
+
     with _connected(url) as store:
-        return bytes(store.cat_file(url, start=start, end=end))
+        from fsspec.asyn import sync
+        from s3fs.core import _error_wrapper
+
+        served, data = sync(store.loop, _error_wrapper, get, retries=store.retries)
+    if version and served.strip('"') != version.strip('"'):  # a server that ignores If-Match
+        raise InputError(_REPLACED, file=url, hint=_AGAIN)
+    return bytes(data)
 
 
 @contextmanager
@@ -163,6 +228,8 @@ def _explained(error: Exception) -> tuple[str, str | None]:
 
     answer = error.__cause__
     code = answer.response["Error"].get("Code") if isinstance(answer, exceptions.ClientError) else ""
+    if code in ("PreconditionFailed", "412", "InvalidRange"):
+        return _REPLACED, _AGAIN
     match error:
         case FileNotFoundError():
             return f"there is no such {'bucket' if code == 'NoSuchBucket' else 'object or prefix'}", None
@@ -190,7 +257,7 @@ def _duckdb_filesystem() -> Any:
             return S3Path.of(f"s3://{self._strip_protocol(name)}")._info
 
         def modified(self, name: str) -> Any:
-            return self.info(name)["LastModified"]
+            return datetime.fromtimestamp(0, UTC)  # the name has the version
 
         def _open(self, name: str, **_: Any) -> Any:
             return S3Path.of(f"s3://{name}").open()
