@@ -8,12 +8,22 @@ from contextlib import suppress
 from datetime import datetime, tzinfo
 from pathlib import Path
 from typing import Any
+from zoneinfo import ZoneInfo
 
+from underlay.data.tables.cells import name_of
 from underlay.data.times import zone_names
 from underlay.errors import InputError
 
 Columns = Mapping[str, tuple[type, list[Any]]]
 """The type and the cells of each column. The type is `object` if the cells differ."""
+_CASTS = {
+    **dict.fromkeys(
+        ("Duration", "duration", "timedelta"), "make_timestamp(({} * 1e6)::BIGINT) - epoch_ms(0)"
+    ),
+    "Int128": "{}::HUGEINT",
+    "UInt128": "{}::UHUGEINT",
+}
+"""By the start of a type's name."""
 
 
 def is_frame(data: object) -> bool:
@@ -30,14 +40,34 @@ def write_frame(frame: Any, path: Path) -> str:
     polars = sys.modules["polars"]
     try:
         frame = frame.lazy().fill_nan(None).collect()
+        frame = polars.DataFrame([_for_parquet(column) for column in frame])
         frame.write_parquet(path)
     except polars.exceptions.PolarsError as error:
         raise InputError(f"the DataFrame cannot be read: {error}", key="data") from error
     return next(filter(None, (getattr(each, "time_zone", "") for each in frame.dtypes)), "")
 
 
+def sql_casts(frame: Any) -> dict[str, str]:
+    """By heading, the SQL that restores a type that `write_frame` has replaced. `{}` is the column."""
+    if _is_instance(frame, "pandas", "Series"):
+        types = {frame.name or "value": frame.dtype}
+    elif _is_instance(frame, "pandas", "DataFrame"):
+        types = dict(frame.dtypes.items())
+    else:
+        types = frame.collect_schema()
+    casts = {}
+    for label, type_ in types.items():
+        for prefix, cast in _CASTS.items():
+            if str(type_).startswith(prefix):
+                casts[name_of(_heading(label))] = cast
+    return casts
+
+
 def pandas_frame(columns: Columns, zone: tzinfo) -> Any:
     import pandas as pd
+
+    if isinstance(zone, ZoneInfo):
+        zone = ZoneInfo(zone.key)  # pandas looks up the key again, and would mix our rules with the system's
 
     def series(kind: type, cells: list[Any]) -> Any:
         if kind in (int, bool) and None in cells:  # NaN would turn them into floats or objects
@@ -69,6 +99,23 @@ def polars_frame(columns: Columns, zone: tzinfo) -> Any:
     return pl.DataFrame({name: series(*column) for name, column in columns.items()})
 
 
+def _for_parquet(column: Any) -> Any:
+    """Polars would write a duration without its unit, and a 128-bit integer as bytes."""
+    polars = sys.modules["polars"]
+    if column.dtype == polars.Duration:
+        return column.dt.total_microseconds() / 1e6
+    if str(column.dtype) in ("Int128", "UInt128"):
+        try:
+            return column.cast(polars.Int64)
+        except polars.exceptions.InvalidOperationError:
+            return column.cast(polars.String)
+    return column
+
+
+def _heading(label: object) -> str:
+    return " ".join(map(str, label)).strip() if isinstance(label, tuple) else str(label)
+
+
 def _write_pandas(frame: Any, path: Path) -> str:
     import duckdb
     import pandas as pd
@@ -83,7 +130,7 @@ def _write_pandas(frame: Any, path: Path) -> str:
     ]
     columns, zone = {}, ""
     for label, cells in (*named, *frame.items()):
-        name = " ".join(map(str, label)).strip() if isinstance(label, tuple) else str(label)
+        name = _heading(label)
         if name in columns:
             raise InputError(f"the DataFrame has two columns {name!r}", key="data", hint="rename one")
         column = pd.Series(cells).reset_index(drop=True)
@@ -91,6 +138,8 @@ def _write_pandas(frame: Any, path: Path) -> str:
             column = column.astype(object)
         elif isinstance(column.dtype, pd.PeriodDtype):
             column = column.dt.start_time
+        elif column.dtype.kind == "m" and label in frame.columns:
+            column = column.dt.total_seconds()  # Parquet's intervals have no sign and no microseconds
         elif column.dtype.kind == "M" and column.dt.tz:
             zone = zone or _zone_name(column.dt.tz)
             column = column.dt.tz_convert("UTC")
