@@ -23,6 +23,7 @@ from gateway.mapreduce.aggregates import Distinct as Distinct
 from gateway.mapreduce.aggregates import First as First
 from gateway.mapreduce.aggregates import Gaps as Gaps
 from gateway.mapreduce.aggregates import Histogram as Histogram
+from gateway.mapreduce.aggregates import Integral as Integral
 from gateway.mapreduce.aggregates import Last as Last
 from gateway.mapreduce.aggregates import Max as Max
 from gateway.mapreduce.aggregates import Mean as Mean
@@ -30,6 +31,7 @@ from gateway.mapreduce.aggregates import Min as Min
 from gateway.mapreduce.aggregates import MinMax as MinMax
 from gateway.mapreduce.aggregates import Quantile as Quantile
 from gateway.mapreduce.aggregates import Sum as Sum
+from gateway.mapreduce.aggregates import TimeWeightedMean as TimeWeightedMean
 from gateway.mapreduce.aggregates import TopK as TopK
 from gateway.mapreduce.aggregates import Variance as Variance
 from gateway.service.serving import serve as serve

@@ -33,6 +33,7 @@ import msgspec
 from edge.observation import Observed
 from gateway.mapreduce import aggregates
 from gateway.mapreduce.aggregates import Quantile, Unsuitable
+from gateway.mapreduce.aggregates.quantile_sketch import QuantileSketch
 from gateway.mapreduce.events import CombinedRows, NotCombined
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.job import JobSource, load
@@ -155,6 +156,8 @@ def combinable(source: JobSource) -> Grouping:
             f"job {source.name}: in-network aggregation does not support windows with a lateness, "
             "because devices do not know the latest event time"
         )
+    if operator.time_weighted:
+        raise JobFailed(f"job {source.name}: in-network aggregation does not weight values by time")
     if load(source).filling is not None:
         raise JobFailed(f"job {source.name}: in-network aggregation does not fill windows; remove fill")
     return _with_small_quantiles(operator)
@@ -166,7 +169,7 @@ def _with_small_quantiles(operator: Grouping) -> Grouping:
     for at, column in enumerate(columns):
         if isinstance(old := column.aggregate, Quantile):
             exact_max = min(old.exact_max, QUANTILE_VALUES_MAX // len(states))
-            columns[at] = replace(column, aggregate=Quantile(old.q, old.relative_error, exact_max=exact_max))
+            columns[at] = replace(column, aggregate=QuantileSketch(old, exact_max))
     return Grouping(operator.key_parts, columns, operator.where, operator.windows)
 
 

@@ -17,6 +17,7 @@ from gateway.mapreduce.aggregates.gaps import Gaps, SharedGaps
 from gateway.mapreduce.aggregates.histogram import Histogram
 from gateway.mapreduce.aggregates.moments import Count, Mean, Sum, Variance
 from gateway.mapreduce.aggregates.quantile import Quantile
+from gateway.mapreduce.aggregates.time_weighted import Integral, TimeWeightedMean
 from gateway.mapreduce.aggregates.topk import TopK
 
 __all__ = [
@@ -26,6 +27,7 @@ __all__ = [
     "First",
     "Gaps",
     "Histogram",
+    "Integral",
     "Last",
     "Max",
     "Mean",
@@ -33,12 +35,26 @@ __all__ = [
     "MinMax",
     "Quantile",
     "Sum",
+    "TimeWeightedMean",
     "TopK",
     "Unsuitable",
     "Variance",
 ]
 
-_OF_NUMBERS = (Sum, Mean, Variance, Min, Max, MinMax, Quantile, Histogram, Gaps, SharedGaps)
+_OF_NUMBERS = (
+    Sum,
+    Mean,
+    Variance,
+    Min,
+    Max,
+    MinMax,
+    Quantile,
+    Histogram,
+    Gaps,
+    SharedGaps,
+    TimeWeightedMean,
+    Integral,
+)
 
 
 def is_built_in(aggregate: object) -> bool:

@@ -105,6 +105,14 @@ def rounded(exact: Fraction) -> float:
         return inf if exact > 0 else -inf
 
 
+def common_fractions(values: NDArray[np.float64]) -> tuple[NDArray[np.object_], int]:
+    """Return finite doubles exactly, as Python integers over one denominator."""
+    mantissas, exponents = np.frexp(values)
+    least = int(exponents.min(initial=0))
+    whole = (mantissas * (1 << _MANTISSA_BITS)).astype(np.int64)
+    return whole.astype(object) << (exponents - least).astype(object), 1 << _MANTISSA_BITS - least
+
+
 def as_finite_doubles(values: Any) -> NDArray[np.float64] | None:
     """Return `values` if it is a NumPy array of finite doubles, otherwise None."""
     if isinstance(values, np.ndarray) and values.dtype == np.float64 and bool(np.isfinite(values).all()):

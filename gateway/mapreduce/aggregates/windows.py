@@ -7,7 +7,7 @@ tumbling windows fixed) and §2.3 (watermarks). Windows in a time zone are defin
 
 from __future__ import annotations
 
-from math import floor
+from math import floor, inf
 from re import fullmatch
 
 import msgspec
@@ -18,6 +18,8 @@ from underlay.data.times import zone_of
 UNITS_S = {"ms": 0.001, "s": 1.0, "min": 60.0, "h": 3600.0, "d": 86_400.0, "w": 604_800.0}
 _MONTH_S = 365.25 / 12 * 86_400
 _OVERLAP_MAX = 1000
+EARLIER = -(1 << 52)
+"""The start of the window of all times before `Windows.since_s`. It has no row in the result."""
 
 
 class Windows(msgspec.Struct, frozen=True, repr_omit_defaults=True):
@@ -34,6 +36,10 @@ class Windows(msgspec.Struct, frozen=True, repr_omit_defaults=True):
     """The length in calendar months, or 0."""
     offset_s: int = 0
     """How much later the windows start on the zone's clock."""
+    gap_max_s: float = inf
+    """The longest gap that is filled, and the longest time for which a time-weighted value holds."""
+    since_s: float = -inf
+    """Earlier times share the window `EARLIER`, which tells a time-weighted job the value that holds."""
 
     @classmethod
     def of(
@@ -86,6 +92,8 @@ class Windows(msgspec.Struct, frozen=True, repr_omit_defaults=True):
         >>> Windows.of("1h").starts(7199.9), Windows.of(10, 5).starts(12)
         ((3600,), (10, 5))
         """
+        if t_s < self.since_s:
+            return (EARLIER,)
         if self.zone:
             return bounds(self.zone, int(self.size_s), self.months, floor(t_s), self.offset_s)[:1]
         index = floor(t_s / self.slide_s)
@@ -99,13 +107,17 @@ class Windows(msgspec.Struct, frozen=True, repr_omit_defaults=True):
 
     def end(self, start_s: float) -> float:
         """The end of the window that starts at `start_s`."""
+        if start_s == EARLIER:
+            return self.since_s
         if self.zone:
             return bounds(self.zone, int(self.size_s), self.months, floor(start_s), self.offset_s)[1]
         return start_s + self.size_s
 
     def next_start(self, start_s: float) -> float:
         """The start of the following window."""
-        return self.end(start_s) if self.zone else (round(start_s / self.slide_s) + 1) * self.slide_s
+        if self.zone or start_s == EARLIER:
+            return self.end(start_s)
+        return (round(start_s / self.slide_s) + 1) * self.slide_s
 
     def is_open(self, start_s: float, watermark_s: float) -> bool:
         """Whether the window can still get events. `watermark_s` is the time of the newest event."""

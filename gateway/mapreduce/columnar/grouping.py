@@ -16,7 +16,7 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
-from gateway.mapreduce.aggregates import First, Gaps, is_built_in, takes_numbers
+from gateway.mapreduce.aggregates import First, Gaps, Last, is_built_in, takes_numbers
 from gateway.mapreduce.aggregates.windows import Windows
 from gateway.mapreduce.columnar.batch import Batch, Doubles, Integers, Mask, Texts, Values
 from gateway.mapreduce.columnar.readings import VALUE as VALUE_NAME
@@ -144,7 +144,8 @@ class _Groups:
             states = States(self._grouping, examples, self._measures(found))
             groups, packed_keys = self._keys(examples)
             if self._listed:
-                yield sorted(zip(packed_keys, self._packed(states, page)[groups], strict=True))
+                by_key = zip(packed_keys, self._packed(states, page)[groups], strict=True)
+                yield sorted((key, piece) for key, pieces in by_key for piece in pieces)
             else:
                 yield States.merged(self._grouping, [replace(states.take(groups), keys=packed_keys)])
 
@@ -210,7 +211,7 @@ class _Groups:
         return groups, np.fromiter(packed, object)
 
     def _packed(self, states: States, page: str) -> NDArray[np.object_]:
-        """Each group's states in the form of the row path."""
+        """The pieces of each group's states, in the form of the row path."""
         rows, groups = self._database.sql(f"SELECT unnest(records), rowid {page}").fetchnumpy().values()
         columns = [
             self._added(column, rows, groups - groups[0])
@@ -218,21 +219,25 @@ class _Groups:
             else states.of_column(column)
             for column in self._grouping.stateful
         ]
-        return np.fromiter(map(self._grouping.pack, zip(*columns, strict=True)), object)
+        return np.fromiter(map(tuple, map(self._grouping.pieces, zip(*columns, strict=True))), object)
 
     def _added(self, column: Column, rows: Integers, groups: Integers) -> Iterator[Any]:
         """Yield each group's state. `groups` ascends from 0, and has the group of each of the `rows`."""
         aggregate, cells = column.aggregate, _cells_of(self._batch, column.value)
         edges, kept = np.arange(groups[-1] + 2), _present(cells)[rows]
         companion: Cells | None = self._batch.kind if column.takes_kinds else None
-        if column.value is TIMED:  # only the values at a group's first or last time can win
-            companion = self._batch.t_event
+        if column.value is TIMED or (column.takes_times and isinstance(aggregate, First | Last)):
+            companion = self._batch.t_event  # only the values at a group's first or last time can win
             ranks = np.where(kept, companion[rows] * (-1 if isinstance(aggregate, First) else 1), -np.inf)
             kept &= ranks == np.maximum.reduceat(ranks, groups.searchsorted(edges[:-1]))[groups]
         rows, groups = rows[kept], groups[kept]
         cells = cells.take(rows)
         as_doubles = takes_numbers(aggregate) and companion is None and not isinstance(aggregate, Gaps)
         numbers = _doubles(cells) if as_doubles else None
+        if column.takes_times and numbers is not None:
+            numbers = np.column_stack([self._batch.t_event[rows], numbers])
+        elif column.takes_times:
+            companion = self._batch.t_event
         values = _objects(cells).tolist() if numbers is None else numbers
         firsts = None if companion is None else _objects(companion.take(rows))
         for start, end in pairwise(groups.searchsorted(edges).tolist()):

@@ -166,7 +166,7 @@ class States:
 def has_columnar_states(operator: Operator) -> TypeGuard[Grouping]:
     """Whether the job's runs may contain blocks."""
     return isinstance(operator, Grouping) and all(
-        type(each.aggregate) in MEASURES for each in operator.columns
+        type(each.aggregate) in MEASURES for each in operator.stateful
     )
 
 

@@ -1,9 +1,22 @@
 """What is the value of each series at regular times, including those without a reading?"""
 
-from gateway.mapreduce import Count, First, Job, Last, Max, Mean, Min, Observations, Sum
+from gateway.mapreduce import (
+    Count,
+    First,
+    Integral,
+    Job,
+    Last,
+    Max,
+    Mean,
+    Min,
+    Observations,
+    Sum,
+    TimeWeightedMean,
+)
 from gateway.mapreduce.model.query import series
 
 METHODS = {"mean": Mean(), "last": Last(), "first": First(), "min": Min(), "max": Max(), "sum": Sum()}
+TIME_WEIGHTED = {"time_weighted_mean": TimeWeightedMean(), "integral": Integral(per="1h")}
 
 
 def job(
@@ -20,8 +33,13 @@ def job(
     value: str = "",
     offset: str = "0h",
 ) -> Job:
-    if how not in METHODS:
-        raise ValueError(f"how must be one of {', '.join(METHODS)}, not {how!r}")
+    methods = METHODS | TIME_WEIGHTED
+    if how not in methods:
+        raise ValueError(f"how must be one of {', '.join(methods)}, not {how!r}")
+    if fill == "previous" and how != "sum":
+        fill = "last"  # the previous reading, not the previous window's mean
+    if how in TIME_WEIGHTED and fill not in ("empty", "last"):
+        raise ValueError(f"with how={how}, each value holds until the next one; remove fill={fill}")
     readings = series(Observations(kind, device, since=since, until=until), by, value)
     windows = readings.window(window, timezone=timezone, offset=offset, fill=fill, gap_max=gap_max)
-    return windows.aggregate(n=(value or "value", Count()), value=METHODS[how])
+    return windows.aggregate(n=(value or "value", Count()), value=methods[how])

@@ -1,4 +1,4 @@
-"""Adds rows for windows without readings.
+"""Adds rows for windows without readings, and carries time-weighted values from window to window.
 
 A *series* is a key without its window. All windows of a series go to one reducer, which sees them in order.
 The added rows are therefore part of the result and of its checksum.
@@ -7,18 +7,25 @@ The added rows are therefore part of the result and of its checksum.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import groupby
 from math import inf, isfinite, nan
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from zlib import crc32
 
-from gateway.mapreduce.aggregates.windows import Windows
+from msgspec import structs
+
+from gateway.mapreduce.aggregates.time_weighted import HeldValue, Span, TimeWeighted
+from gateway.mapreduce.aggregates.windows import EARLIER, Windows
 from gateway.mapreduce.model import keys
-from gateway.mapreduce.model.operators import BadValue, pack_value, unpack_value
+from gateway.mapreduce.model.operators import LAST_READINGS, BadValue, Grouping, pack_value, unpack_value
 from gateway.mapreduce.model.sorted_runs import Pair
 
-METHODS = ("empty", "previous", "linear")
+if TYPE_CHECKING:
+    from gateway.mapreduce.model.inputs import Selection
+    from gateway.mapreduce.model.job import Job
+
+METHODS = ("empty", "previous", "last", "linear")
 GAP_WINDOWS_MAX = 1_000_000
 """A longer gap usually comes from a wrong time, such as 1970, and would fill the disk."""
 
@@ -42,33 +49,76 @@ def partition_by_series(key: Any, reduces: int) -> int:
     return crc32(keys.pack(key[:-1])) % reduces
 
 
+def with_bounds(job: Job, selection: Selection) -> Job:
+    """Narrow a job to a selection. A time-weighted job also reads the earlier values that may still hold."""
+    filling, grouping = job.filling, job.operator
+    if filling is None:
+        return replace(job, source=selection)
+    since_s = max(selection.since_s, filling.since_s)
+    filling = replace(filling, since_s=since_s, until_s=selection.until_s)
+    if not filling.time_weighted:
+        return replace(job, source=selection, filling=filling)
+    assert isinstance(grouping, Grouping)
+    windows = structs.replace(filling.windows, since_s=since_s)
+    return replace(
+        job,
+        source=structs.replace(selection, since_s=since_s - windows.gap_max_s),
+        operator=Grouping(grouping.key_parts, grouping.columns, grouping.where, windows),
+        filling=filling,
+    )
+
+
 @dataclass(frozen=True)
 class Filling:
     """Fills each series from its first to its last window, or from `since_s` to `until_s` if finite.
 
     Args:
-        gap_max_s: the windows of a longer gap stay empty.
         counts: the columns that are 0 in an added row, whatever the method.
+        time_weighted: the columns in which the latest value holds, whatever the method.
     """
 
     windows: Windows
     method: str | float
-    gap_max_s: float = inf
     since_s: float = -inf
     until_s: float = inf
     counts: tuple[str, ...] = ()
+    time_weighted: tuple[tuple[str, TimeWeighted], ...] = ()
 
     def apply(self, rows: Iterable[Pair], watermark_s: float) -> Iterator[Pair]:
         """Yield a reducer's sorted rows and the added ones. Raises BadValue for too long a gap."""
-        unpacked: Iterator[tuple[Any, Pair]] = ((keys.unpack(pair[0]), pair) for pair in rows)
-        for series, windows in groupby(unpacked, lambda each: each[0][:-1]):
-            before: tuple[float, Row | None] = (self.since_s, None)
-            for key, pair in windows:
-                after = key[-1], unpack_value(pair[1])
-                yield from self._gap(series, before, after, watermark_s)
-                yield pair
-                before = after
-            yield from self._gap(series, before, (self.until_s, None), watermark_s)
+        unpacked: Iterator[tuple[Any, Row]] = ((keys.unpack(key), unpack_value(row)) for key, row in rows)
+        for series, keyed_rows in groupby(unpacked, lambda each: each[0][:-1]):
+            windows = self._all_windows(series, keyed_rows, watermark_s)
+            if self.time_weighted:
+                windows = self._weighted(windows)
+            for start, row in windows:
+                yield keys.pack((*series, start)), pack_value(row)
+
+    def _all_windows(
+        self, series: tuple[Any, ...], keyed_rows: Iterable[tuple[Any, Row]], watermark_s: float
+    ) -> Iterator[tuple[float, Row]]:
+        before: tuple[float, Row | None] = (self.since_s, None)
+        for (*_, start), row in keyed_rows:
+            last_readings = row.pop(LAST_READINGS, {})
+            if start != EARLIER:
+                yield from self._gap(series, before, (start, row), watermark_s)
+                before = start, row | last_readings
+            yield start, row
+        # If all readings are earlier than `since_s`, only their row tells which columns there are.
+        template = row if start == EARLIER else None
+        yield from self._gap(series, before, (self.until_s, template), watermark_s)
+
+    def _weighted(self, windows: Iterable[tuple[float, Row]]) -> Iterator[tuple[float, Row]]:
+        """Replace the spans in the rows of one series by their results."""
+        held = {name: HeldValue(aggregate, self.windows.gap_max_s) for name, aggregate in self.time_weighted}
+        for start, row in windows:
+            start_s = max(start, self.since_s)
+            end_s = start_s if start == EARLIER else min(self.windows.end(start), self.until_s)
+            for name, value in held.items():
+                span = Span(*row[name]) if row[name] else None
+                row[name] = value.advance(start_s, end_s, span)
+            if start != EARLIER:
+                yield start, row
 
     def _gap(
         self,
@@ -76,7 +126,7 @@ class Filling:
         before: tuple[float, Row | None],
         after: tuple[float, Row | None],
         watermark_s: float,
-    ) -> Iterator[Pair]:
+    ) -> Iterator[tuple[float, Row]]:
         (left_s, left), (right_s, right) = before, after
         if not isfinite(right_s - left_s):
             return
@@ -87,11 +137,11 @@ class Filling:
                 f"{series} has a gap of {missing:,.0f} windows after t_event {left_s:.0f} (at most "
                 f"{GAP_WINDOWS_MAX:,} are filled); use longer windows, or set since and until"
             )
-        method = self.method if right_s - start <= self.gap_max_s else "empty"
+        method = self.method if right_s - start <= windows.gap_max_s else "empty"
+        unfilled = dict.fromkeys(self.counts, 0) | {name: None for name, _ in self.time_weighted}
         while start < right_s and not windows.is_open(start, watermark_s):
             share = (start - left_s) / (right_s - left_s) if left and right else 0.0
-            row = _filled(method, left, right, share) | dict.fromkeys(self.counts, 0)
-            yield keys.pack((*series, start)), pack_value(row)
+            yield start, _filled(method, left, right, share) | unfilled
             start = windows.next_start(start)
 
 
@@ -100,7 +150,7 @@ def _filled(method: str | float, left: Any, right: Any, share: float) -> Any:
     if isinstance(left, dict) or isinstance(right, dict):
         left, right = (side if isinstance(side, dict) else {} for side in (left, right))
         return {name: _filled(method, left.get(name), right.get(name), share) for name in left | right}
-    if method == "previous":
+    if method in ("previous", "last"):
         return left
     numeric = [type(side) in (int, float) for side in (left, right)]
     if method == "linear" and all(numeric):

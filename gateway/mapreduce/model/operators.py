@@ -11,19 +11,22 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from inspect import isgenerator
-from itertools import chain, islice, repeat
-from math import ceil, isclose, log10
+from itertools import chain, islice, repeat, zip_longest
+from math import isclose
 from operator import call
 from typing import Any, Protocol
 
 import msgspec
 
-from gateway.mapreduce.aggregates import Aggregate, Quantile
+from gateway.mapreduce.aggregates import Aggregate, Last, is_built_in
 from gateway.mapreduce.aggregates.exact import Exact
 from gateway.mapreduce.aggregates.gaps import SharedGaps
+from gateway.mapreduce.aggregates.ordered import OrderedAggregate, SortedPoints
+from gateway.mapreduce.aggregates.quantile_sketch import QuantileSketch
+from gateway.mapreduce.aggregates.time_weighted import TimeWeighted, span_of
 from gateway.mapreduce.aggregates.windows import Windows
 from gateway.mapreduce.model import keys
-from gateway.mapreduce.model.counters import ESTIMATED, MISUSE, Counters, count
+from gateway.mapreduce.model.counters import Counters, report_misuse
 from gateway.mapreduce.model.errors import describe_error
 from gateway.mapreduce.model.keys import Key
 from gateway.mapreduce.model.records import AnyRecord
@@ -38,6 +41,8 @@ VALUE_OVERHEAD_BYTES = 88
 """Approximate memory overhead per packed value in a list."""
 PAIR_BYTES = 120
 """Approximate memory overhead per pair."""
+LAST_READINGS = "\0last"
+"""A cell that `Filling` takes out of a row: the window's last reading, by the name of the column."""
 
 _PROBES, _PROBED_VALUES_MAX = 20, 100
 """A task tries its combiner on so many keys, and looks at so many values of each."""
@@ -91,7 +96,7 @@ class Operator(Protocol):
         """Create the buffer for one map task."""
 
     def combine(self, key: bytes, values: Iterator[bytes]) -> Iterable[bytes]:
-        """Replace values by fewer, equivalent ones."""
+        """Replace values by fewer, equivalent ones, which are sorted if `finish` depends on their order."""
 
     def finish(self, key: bytes, values: Iterator[bytes], watermark_s: float) -> Iterable[bytes]:
         """Return a key's packed rows. `watermark_s` is the latest `t_event` in the job's input."""
@@ -142,7 +147,7 @@ def _close(a: Any, b: Any) -> bool:
 def combined(operator: Operator, pairs: Iterable[Pair]) -> Iterator[Pair]:
     """Combine the values of each key in a sorted sequence of pairs."""
     for key, values in grouped(pairs):
-        for value in sorted(operator.combine(key, values)):
+        for value in operator.combine(key, values):
             yield key, value
 
 
@@ -173,7 +178,7 @@ class Functions:
 
     def combine(self, key: bytes, values: Iterator[bytes]) -> Iterable[bytes]:
         assert self.combiner is not None
-        return self._called(self.combiner, "combiner", key, self._probed(key, values))
+        return sorted(self._called(self.combiner, "combiner", key, self._probed(key, values)))
 
     def finish(self, key: bytes, values: Iterator[bytes], watermark_s: float) -> Iterable[bytes]:
         return self._called(self.reducer, "reducer", key, self._probed(key, values))
@@ -194,7 +199,7 @@ class Functions:
                 parts = [*self._called(self.combiner, "combiner", key, iter(twice)), other]
                 differs = not alike(plain, self._called(self.reducer, "reducer", key, iter(sorted(parts))))
             if differs:
-                count(MISUSE + "its combiner makes the result depend on how the input is split")
+                report_misuse("its combiner makes the result depend on how the input is split")
         return chain(head, values)
 
     def _called(
@@ -261,7 +266,7 @@ class _Pairs:
     def _pairs(self, key: bytes, values: list[bytes]) -> Iterator[Pair]:
         values.sort()
         if values and self._functions.combines:
-            values = sorted(self._functions.combine(key, iter(values)))
+            values = list(self._functions.combine(key, iter(values)))
         return zip(repeat(key), values)
 
 
@@ -285,6 +290,10 @@ class Column:
     name: str
     aggregate: Aggregate[Any, Any, Any]
     value: Callable[[Any], Any]
+    takes_times: bool = False
+    """Whether the aggregate gets each value paired with its `t_event`."""
+    carries_last: bool = False
+    """Whether windows without readings are filled with the last reading."""
 
     @property
     def takes_kinds(self) -> bool:
@@ -294,13 +303,32 @@ class Column:
     @property
     def operand(self) -> Callable[[Any], Any]:
         """The getter of what is added to the aggregate."""
+        if self.takes_times:
+            return self._timed_value
         return (lambda record: (record.kind, self.value(record))) if self.takes_kinds else self.value
 
     def shares_state(self, other: Column) -> bool:
-        """Several quantiles of the same values need only one state."""
-        if type(self.aggregate) is Quantile and type(other.aggregate) is Quantile:
-            return self.value == other.value and self.aggregate.shared == other.aggregate.shared
-        return self is other
+        """Several quantiles of the same values need only one state. So do time-weighted aggregates."""
+        if self is other:
+            return True
+        return self._shared is not None and (self.value, self._shared) == (other.value, other._shared)
+
+    def pieces(self, state: Any) -> Iterator[bytes]:
+        """Yield packed states that merge to this one."""
+        if isinstance(self.aggregate, OrderedAggregate) and isinstance(state, SortedPoints):
+            yield from self.aggregate.pieces(state)
+        else:
+            yield self.aggregate.pack(state)
+
+    @property
+    def _shared(self) -> object:
+        if isinstance(self.aggregate, OrderedAggregate) and is_built_in(self.aggregate):
+            return self.aggregate.shared
+        return self.aggregate.shared if isinstance(self.aggregate, QuantileSketch) else None
+
+    def _timed_value(self, record: Any) -> tuple[float, Any] | None:
+        value = self.value(record)
+        return None if value is None else (record.t_event, value)
 
 
 def key_getter(parts: Sequence[Callable[[Any], Any]]) -> Callable[[Any], tuple[Key, ...]]:
@@ -336,6 +364,16 @@ class Grouping:
         self.stateful = [column for column, owner in zip(columns, owners, strict=True) if column is owner]
         """The columns that keep a state. The others read that of an earlier one."""
         self._state_indexes = list(map(self.stateful.index, owners))
+        self._last_indexes: dict[str, int] = {}
+        for column in columns:
+            if column.carries_last:
+                self._last_indexes[column.name] = len(self.stateful)
+                self.stateful.append(Column(column.name, Last(), column.value, takes_times=True))
+        self.time_weighted = {
+            column.name: column.aggregate for column in columns if isinstance(column.aggregate, TimeWeighted)
+        }
+        """The columns whose cell is a `Span` until `Filling` completes it."""
+        self.ordered_states = sum(isinstance(column.aggregate, OrderedAggregate) for column in self.stateful)
         self.operands = [column.operand for column in self.stateful]
         self._unpackers = [column.aggregate.unpack for column in self.stateful]
         self._mergers = [column.aggregate.merge for column in self.stateful]
@@ -347,17 +385,22 @@ class Grouping:
 
     def combine(self, key: bytes, values: Iterator[bytes]) -> Iterable[bytes]:
         first, second = next(values), next(values, None)
-        return (first if second is None else self.pack(self._merged(chain((first, second), values))),)
+        if second is None:
+            return (first,)
+        return self.pieces(self._merged(chain((first, second), values)))
 
     def finish(self, key: bytes, values: Iterator[bytes], watermark_s: float) -> Iterable[bytes]:
         if self.is_open(key, watermark_s):
             return ()
         states = self._merged(values)
-        row = {}
+        row: dict[str, Any] = {}
         for column, at in zip(self.columns, self._state_indexes, strict=True):
-            row[column.name] = column.aggregate.finish(states[at])
-            if isinstance(column.aggregate, Quantile) and (error := column.aggregate.rank_error(states[at])):
-                count(f"{ESTIMATED}{10.0 ** ceil(log10(error))}")  # rounded up, so that counters are few
+            if self.windows and column.name in self.time_weighted:
+                row[column.name] = span_of(states[at], self.windows.gap_max_s)
+            else:
+                row[column.name] = column.aggregate.finish(states[at])
+        if self._last_indexes:
+            row[LAST_READINGS] = {name: Last().finish(states[at]) for name, at in self._last_indexes.items()}
         return (pack_row(row),)
 
     def is_open(self, key: bytes, watermark_s: float) -> bool:
@@ -376,6 +419,18 @@ class Grouping:
         """Pack the states of the `stateful` columns into one value. Raises BadValue if it is too large."""
         packed = [column.aggregate.pack(state) for column, state in zip(self.stateful, states, strict=True)]
         return self.join(packed)
+
+    def pieces(self, states: Sequence[Any]) -> Iterator[bytes]:
+        """Like `pack`, but the large state of an `OrderedAggregate` is divided among several values."""
+        if not self.ordered_states:
+            yield self.pack(states)
+            return
+        for pieces in zip_longest(*map(Column.pieces, self.stateful, states)):
+            packed = [
+                column.aggregate.pack(column.aggregate.zero()) if piece is None else piece
+                for column, piece in zip(self.stateful, pieces, strict=True)
+            ]
+            yield self.join(packed)
 
     def join(self, packed: Sequence[bytes]) -> bytes:
         """Like `pack`, for states that are already packed."""
@@ -402,8 +457,8 @@ class _States:
         self._grouping = grouping
         self._states: dict[tuple[Key, ...], list[Any]] = {}
         self._state_bytes = PAIR_BYTES + 200 * len(grouping.columns)
-        self._value_bytes = 24 * sum(isinstance(each.aggregate, Quantile) for each in grouping.stateful)
-        """The most by which a record makes the states of quantiles grow."""
+        self._value_bytes = 24 * grouping.ordered_states
+        """The most by which a record makes the states grow."""
         self.size_bytes = 0
 
     def take(self, record: AnyRecord) -> None:
@@ -424,7 +479,7 @@ class _States:
         states, self._states, self.size_bytes = self._states, {}, 0
         grouping = self._grouping
         packed = sorted((keys.pack(key), key) for key in states)
-        return ((data, grouping.pack(states[key])) for data, key in packed)
+        return ((data, piece) for data, key in packed for piece in grouping.pieces(states[key]))
 
     def _add(self, key: tuple[Key, ...], values: list[Any]) -> None:
         states = self._states.get(key)

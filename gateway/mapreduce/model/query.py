@@ -23,24 +23,27 @@ from gateway.mapreduce.aggregates import (
     Distinct,
     First,
     Gaps,
+    Integral,
     Last,
     Max,
     Mean,
     Min,
     Quantile,
     Sum,
+    TimeWeightedMean,
     Variance,
 )
 from gateway.mapreduce.aggregates.gaps import SharedGaps
+from gateway.mapreduce.aggregates.time_weighted import TimeWeighted
 from gateway.mapreduce.aggregates.windows import Windows, duration_s
-from gateway.mapreduce.model.bounds import parse_time
-from gateway.mapreduce.model.counters import MISUSE, count
-from gateway.mapreduce.model.filling import Filling, fill_method, partition_by_series
+from gateway.mapreduce.model.counters import report_misuse
+from gateway.mapreduce.model.filling import Filling, fill_method, partition_by_series, with_bounds
 from gateway.mapreduce.model.inputs import Selection
 from gateway.mapreduce.model.job import REDUCES, Job
 from gateway.mapreduce.model.joining import DIRECTIONS, NearestJoin, Side
 from gateway.mapreduce.model.operators import Column, Combiner, Field, Grouping, Mapper, Reducer, key_getter
 from underlay.data.tables.options import TableOptions
+from underlay.data.times import parse_bound
 
 Getter = Callable[[Any], Any]
 
@@ -71,7 +74,7 @@ class Observations:
         self._where: Getter | None = None
         self._value: Getter = VALUE
         self._windows: Windows | None = None
-        self._filling: Filling | None = None
+        self._fill: str | float | None = None
         self._in_zone: Callable[[Job, str], Job] | None = None
 
     def key(self, *parts: str | Getter, **named: str | Getter) -> Observations:
@@ -109,21 +112,20 @@ class Observations:
             lateness: emit a window only if the latest event is this far past its end. `"0s"` requires any
                 event after its end. By default, every window is emitted.
             timezone: follow the clock of this zone, such as `"Europe/Berlin"`, instead of UTC.
-            fill: give windows without readings a row: `"empty"`, `"previous"`, `"linear"` or a number.
-            gap_max: the windows of a longer gap stay empty.
+            fill: give windows without readings a row: `"empty"`, the `"previous"` row, the `"last"` reading,
+                `"linear"` or a number.
+            gap_max: the windows of a longer gap stay empty. A time-weighted value holds at most this long.
             offset: start the windows this much later. With `"12h"`, days run from noon to noon.
         """
         windows = Windows.of(size, slide, lateness, timezone, offset)
         selection = select(self.selection.kind, self.selection.device, *self._span, timezone)
-        filling = None
         if fill is not None:
-            gap_max_s = inf if gap_max is None else duration_s(gap_max)
-            filling = Filling(windows, fill_method(fill), gap_max_s, selection.since_s, selection.until_s)
-        elif gap_max is not None:
-            raise TypeError('gap_max needs fill, such as fill="linear"')
+            fill = fill_method(fill)
+        if gap_max is not None:
+            windows = structs.replace(windows, gap_max_s=duration_s(gap_max))
         can_move = not timezone and windows.slide_s == windows.size_s and windows.size_s.is_integer()
         in_zone = partial(_in_zone, self._span) if can_move else None
-        return self._with(selection=selection, _windows=windows, _filling=filling, _in_zone=in_zone)
+        return self._with(selection=selection, _windows=windows, _fill=fill, _in_zone=in_zone)
 
     def aggregate(self, *, reduces: int = REDUCES, **columns: Any) -> Job:
         """Build a job with one row per key. Each column is an aggregate or a (value, aggregate) pair."""
@@ -133,13 +135,14 @@ class Observations:
         names = tuple(name for name, _ in self._keys)
         made = [self._column(*each) for each in columns.items()]
         types = {column.name: _TYPES.get(type(column.aggregate), "") for column in made}
-        counts = tuple(column.name for column in made if isinstance(column.aggregate, Count | Distinct))
+        grouping = Grouping(getters, made, self._where, self._windows)
+        filling = self._filling(grouping)
         of_sequence = [
             isinstance(each.aggregate, Gaps | SharedGaps) and each.value is SEQUENCE for each in made
         ]
         by_kind = self.selection.kind != "*" or self._where or set(getters) - {ATTRIBUTES["device"]}
-        return Job(
-            operator=Grouping(getters, made, self._where, self._windows),
+        job = Job(
+            operator=grouping,
             source=self.selection,
             key_names=names if self._windows is None else (*names, "window"),
             window_s=0.0 if self._windows is None else self._windows.size_s,
@@ -147,12 +150,13 @@ class Observations:
             timezone="" if self._windows is None else self._windows.zone,
             column_types=types,
             table=self._table,
-            filling=replace(self._filling, counts=counts) if self._filling else None,
-            partition=partition_by_series if self._filling else None,
+            filling=filling,
+            partition=partition_by_series if filling else None,
             needs_sequence=any(of_sequence),
             counts_rows=all(of_sequence) and any(of_sequence) and not by_kind,
             in_zone=self._in_zone,
         )
+        return with_bounds(job, self.selection)
 
     def join(
         self,
@@ -209,7 +213,7 @@ class Observations:
 
         def of_some(record: Any) -> Any:
             if ignores:
-                count(f"{MISUSE}.map() ignores .key(), .window() and .value(); the mapper must do that")
+                report_misuse(".map() ignores .key(), .window() and .value(); the mapper must do that")
             return mapper(record) if where is None or where(record) else None
 
         return Job(of_some, reducer, combiner, source=self.selection, **options)
@@ -229,11 +233,47 @@ class Observations:
             raise TypeError(f"{name} must be an aggregate such as Mean(), not {given!r}")
         if name in dict(self._keys) or name == "window":
             raise TypeError(f"the column name {name!r} is reserved for the key; choose another")
+        if isinstance(given, TimeWeighted):
+            self._check_time_weighted(name)
+            return Column(name, given, value, takes_times=True)
+        carries_last = self._fill == "last" and not isinstance(given, Count | Distinct | Last)
+        if carries_last and not isinstance(given, Mean | Min | Max | First | Quantile):
+            raise TypeError(f'fill="last" cannot fill {name}, which is not a reading; use "previous" or 0')
         if isinstance(given, First | Last):
+            if carries_last:
+                return Column(name, given, value, takes_times=True, carries_last=True)
             value = TIMED if value is VALUE else _timed(value)
         if type(given) is Gaps and value is SEQUENCE:
             given = SharedGaps(given)
-        return Column(name, given, value)
+        return Column(name, given, value, carries_last=carries_last)
+
+    def _check_time_weighted(self, name: str) -> None:
+        """Each key must be one series. Otherwise a reading of one sensor would end the value of another."""
+        if self._windows is None or self._windows.slide_s != self._windows.size_s:
+            raise TypeError(f'{name} is weighted by time, so it needs windows without a slide: .window("1d")')
+        if not self._windows.gap_max_s > 0:
+            raise ValueError(f"{name} is weighted by time, so gap_max must be above 0")
+        getters = [getter for _, getter in self._keys]
+        for part, pattern in (("device", self.selection.device), ("kind", self.selection.kind)):
+            if ATTRIBUTES[part] not in getters and any(sign in pattern for sign in "*?["):
+                raise TypeError(f"{name} is weighted by time, so group by {part!r} or select one {part}")
+
+    def _filling(self, grouping: Grouping) -> Filling | None:
+        if self._windows is None:
+            return None
+        if self._fill is None and not grouping.time_weighted:
+            if self._windows.gap_max_s < inf:
+                raise TypeError('gap_max needs fill, such as fill="linear"')
+            return None
+        counts = [
+            column.name for column in grouping.columns if isinstance(column.aggregate, Count | Distinct)
+        ]
+        return Filling(
+            self._windows,
+            method="empty" if self._fill is None else self._fill,
+            counts=tuple(counts),
+            time_weighted=tuple(grouping.time_weighted.items()),
+        )
 
     def _with(self, **changes: Any) -> Observations:
         changed = object.__new__(Observations)
@@ -245,7 +285,9 @@ def select(
     kind: str, device: str, since: float | str | None, until: float | str | None, timezone: str = ""
 ) -> Selection:
     """Build a selection from times as users write them. Raises ValueError."""
-    return Selection(kind, device, parse_time(since, -inf, timezone), parse_time(until, inf, timezone))
+    return Selection(
+        kind, device, parse_bound("since", since, timezone), parse_bound("until", until, timezone)
+    )
 
 
 def column_list(names: str) -> list[str]:
@@ -267,14 +309,14 @@ def _in_zone(span: tuple[float | str | None, float | str | None], job: Job, zone
     old, source = job.operator, job.source
     if not isinstance(old, Grouping) or not old.windows:
         return job
+    if job.filling and old.time_weighted:
+        source = structs.replace(source, since_s=job.filling.since_s)
     if source == select(source.kind, source.device, *span):
         source = select(source.kind, source.device, *span, zone)
-    windows = structs.replace(old.windows, zone=zone)
-    filling = job.filling and replace(
-        job.filling, windows=windows, since_s=source.since_s, until_s=source.until_s
-    )
+    windows = structs.replace(old.windows, zone=zone, since_s=-inf)
+    filling = job.filling and replace(job.filling, windows=windows, since_s=-inf)
     operator = Grouping(old.key_parts, old.columns, old.where, windows)
-    return replace(job, operator=operator, source=source, timezone=zone, filling=filling)
+    return with_bounds(replace(job, operator=operator, timezone=zone, filling=filling), source)
 
 
 def _getter(part: str | Getter) -> Getter:
@@ -324,4 +366,5 @@ TIMED = _timed(VALUE)
 _TYPES: dict[type, str] = {
     **dict.fromkeys((Count, Distinct), "BIGINT"),
     **dict.fromkeys((Sum, Mean, Variance, Min, Max, Quantile, First, Last), "DOUBLE"),
+    **dict.fromkeys((TimeWeightedMean, Integral), "DOUBLE"),
 }

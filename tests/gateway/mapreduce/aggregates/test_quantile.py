@@ -1,4 +1,4 @@
-"""Quantiles are exact for few distinct values, and close in rank for many."""
+"""Quantiles are exact. The sketch of in-network aggregation is within its relative error."""
 
 from functools import reduce
 
@@ -7,50 +7,28 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gateway.mapreduce.aggregates import Quantile, Unsuitable
-from gateway.mapreduce.aggregates.quantile import EXACT_MAX
+from gateway.mapreduce.aggregates import Quantile, Unsuitable, ordered
+from gateway.mapreduce.aggregates.quantile_sketch import QuantileSketch
+from gateway.mapreduce.compute import map_attempt
 from gateway.mapreduce.executors.local import run_local
+from gateway.mapreduce.model import operators
 from gateway.mapreduce.model.job import JobSource
-from gateway.mapreduce.output.diagnosis import diagnose
-
-N = 100_000
-SHAPES = {
-    "around zero": lambda rng: rng.normal(0, 1, N),
-    "narrow with a large offset": lambda rng: rng.normal(1e9, 0.1, N),
-    "outliers": lambda rng: np.r_[rng.normal(1013, 3, N), 10 ** rng.uniform(-30, 30, 1000)],
-    "mostly zero": lambda rng: np.r_[np.zeros(N), rng.exponential(1, N)],
-    "a repeated value among others": lambda rng: np.r_[np.full(N, 20.1), rng.normal(20, 3, N)],
-    "heavy tails": lambda rng: rng.standard_cauchy(N),
-}
 
 
-def results(values):
-    """Yield each quantile's rank error and the reported bound, which is 0 for an exact result."""
-    values, state = np.sort(values), Quantile(0).add_many(Quantile(0).zero(), values)
-    for q in np.linspace(0, 1, 101):
-        found = Quantile(q).finish(state)
-        rank = int(q * (len(values) - 1))
-        error = max(0, values.searchsorted(found) - rank, rank + 1 - values.searchsorted(found, "right"))
-        yield error / len(values), Quantile(q).rank_error(state)
-
-
-def test_results_are_exact_up_to_the_limit():
-    values = np.random.default_rng(1).normal(1013, 3, EXACT_MAX + 1)
-    assert set(results(values[1:].repeat(2))) == {(0, 0)}
-    assert any(bound for _, bound in results(values))
-
-
-@pytest.mark.parametrize("shape", SHAPES)
-def test_rank_error_is_small(shape):
-    for error, bound in results(SHAPES[shape](np.random.default_rng(1))):
-        assert error <= min(bound, 0.0002)
-
-
-@pytest.mark.parametrize("decimals", [7, 15])
-def test_rank_error_is_small_in_a_cluster_among_scattered_values(decimals):
+def clustered(n):
+    """A narrow cluster that consists mostly of repeated values, among scattered ones."""
     rng = np.random.default_rng(1)
-    for error, bound in results(np.r_[rng.normal(1013.3, 1e-4, N), rng.normal(0, 1000, N)].round(decimals)):
-        assert error <= min(bound, 0.02)
+    cluster = rng.normal(1013.3, 1e-6, n // 10)
+    return rng.permutation(np.r_[rng.normal(0, 1000, n), cluster, rng.choice(cluster[:4], 2 * n)])
+
+
+@pytest.mark.parametrize("memory_points", [5000, 1 << 20], ids=["on disk", "in memory"])
+def test_clustered_values_are_exact(memory_points, monkeypatch):
+    monkeypatch.setattr(ordered, "MEMORY_POINTS_MAX", memory_points)
+    values = clustered(70_000)
+    state = reduce(Quantile(0).add_many, np.array_split(values, 50), Quantile(0).zero())
+    shares = np.linspace(0, 1, 41)
+    assert [Quantile(q).finish(state) for q in shares] == np.quantile(values, shares, method="lower").tolist()
 
 
 @given(
@@ -62,7 +40,7 @@ def test_rank_error_is_small_in_a_cluster_among_scattered_values(decimals):
     st.integers(2, 12),
 )
 def test_estimates_are_bounded_and_independent_of_splits(parts, q, error, exact_max):
-    quantile = Quantile(q, error, exact_max=exact_max)
+    quantile = QuantileSketch(Quantile(q, error), exact_max)
     values = sorted(value for part in parts for value in part)
     packed = [quantile.pack(reduce(quantile.add, part, quantile.zero())) for part in parts]
     merged = reduce(quantile.merge, map(quantile.unpack, packed))
@@ -78,13 +56,15 @@ def test_add_many_rejects_what_add_rejects(value):
         Quantile(0.5).add_many(Quantile(0.5).zero(), np.array([1.0, value]))
 
 
-@pytest.mark.parametrize(("exact_max", "is_noted"), [(100, False), (10, True)])
-def test_only_an_estimate_gets_a_note(tmp_path, exact_max, is_noted):
-    path = tmp_path / "a.csv"
-    path.write_text(
-        "device,time,pressure\n" + "".join(f"a,{1_700_000_000 + n},1013.{n:02}\n" for n in range(100))
-    )
-    job = f"job = Observations().key('device').aggregate(p=Quantile(0.6, exact_max={exact_max}))"
+@pytest.mark.parametrize("columnar_bytes", [0, 1 << 30], ids=["by columns", "by rows"])
+def test_a_state_beyond_the_size_limit_travels_in_pieces(tmp_path, monkeypatch, columnar_bytes):
+    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", columnar_bytes)
+    monkeypatch.setattr(ordered, "BLOCK_POINTS", 10)
+    monkeypatch.setattr(operators, "STATES_BYTES_MAX", 200)
+    path, values = tmp_path / "a.csv", clustered(100)
+    lines = (f"a,pressure,{n},{value}\n" for n, value in enumerate(values))
+    path.write_text("device,kind,t_event,value\n" + "".join(lines))
+    job = "job = Observations().aggregate(n=Count(), p=Quantile(0.6, exact_max=4))"
     source = JobSource("j", "j.py", f"from gateway.mapreduce import *\n{job}")
-    found = diagnose(source, [path], run_local(source, [path]))
-    assert any(each.code == "approximate-result" for each in found) == is_noted
+    ((_, row),) = run_local(source, [path], split_bytes=5000).rows()
+    assert row == {"n": len(values), "p": np.quantile(values, 0.6, method="lower")}

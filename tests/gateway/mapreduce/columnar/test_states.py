@@ -15,7 +15,6 @@ from gateway.mapreduce.compute import map_attempt, map_output, tasks
 from gateway.mapreduce.compute.scratch import DiskScratch, MemoryScratch
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.model import keys
-from gateway.mapreduce.model.counters import SLOW
 from gateway.mapreduce.model.inputs import FileSplit
 from gateway.mapreduce.model.job import load
 from tests.gateway.mapreduce.scene import IMPORT
@@ -167,7 +166,7 @@ def table(tmp_path, rows):
 )
 def test_a_job_that_needs_the_row_path_is_reported(query, reason, tmp_path):
     result = run_local(source(query), table(tmp_path, ["a,t,1,2\n"] * 50))
-    assert result.counters == ({SLOW + reason: 50} if reason else {})
+    assert result.facts.slow_reads == ({reason: 50} if reason else {})
 
 
 def test_a_column_of_text_fails_with_the_first_record(tmp_path):
@@ -191,7 +190,7 @@ def test_many_keys_fit_in_little_memory(tmp_path):
     paths = table(tmp_path, (f"d{n},t,1,{n}.5\n" for n in range(60_000)))
     result = run_local(source(f"replace({MEAN}, memory_mb=16)"), paths)
     assert dict(result.rows()) == {(f"d{n}",): {"m": n + 0.5} for n in range(60_000)}
-    assert not result.counters
+    assert not result.facts.slow_reads
 
 
 def test_a_batch_with_too_many_groups_for_duckdb_is_divided():
@@ -215,7 +214,7 @@ def test_the_row_path_starts_again_if_duckdb_runs_out_of_memory(tmp_path, monkey
     monkeypatch.setattr(map_attempt, "aggregated", exhausting)
     result = run_local(source(MEAN.replace("Mean", "Sum")), table(tmp_path, ["a,t,1,2\n", "a,t,2,3\n"]))
     assert list(result.rows()) == [(("a",), {"m": 5})]
-    assert result.counters == {f"{SLOW}memory_mb = 512 is too little for whole columns": 2}
+    assert result.facts.slow_reads == {"memory_mb = 512 is too little for whole columns": 2}
 
 
 def test_memory_mb_stops_a_runaway_function_beside_duckdb(tmp_path):

@@ -104,7 +104,8 @@ def test_resampling_agrees_with_numpy(tmp_path, fill):
         means = [values[hours == hour].mean() for hour in known]
         for hour in np.arange(known[0], known[-1] + 1):
             at = np.searchsorted(known, hour)
-            value = {"previous": means[at - 1], "linear": np.interp(hour, known, means), "0": 0}.get(fill)
+            _, last = max((t, v) for device, _, t, v in readings if device == name and t // 3600 <= hour)
+            value = {"previous": last, "linear": np.interp(hour, known, means), "0": 0}.get(fill)
             if known[at] == hour:
                 value = means[at]
             elif known[at] - known[at - 1] > 4:
@@ -165,7 +166,7 @@ def test_the_engine_gives_the_same_bytes(tmp_path):
     [
         ("'1h', timezone='Europe/Berlim'", "did you mean 'Europe/Berlin'"),
         ("'1d', '1h', timezone='UTC'", "sliding window cannot have a time zone"),
-        ("'1h', fill='ffill'", "fill must be empty, previous, linear or a number"),
+        ("'1h', fill='ffill'", "fill must be empty, previous, last, linear or a number"),
         ("'1h', gap_max='2h'", "gap_max needs fill"),
         ("'1s', fill=0", "a gap of 704,067,199 windows after t_event 1"),
     ],

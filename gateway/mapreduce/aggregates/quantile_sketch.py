@@ -1,0 +1,194 @@
+"""Estimates quantiles for in-network aggregation, where a state must fit in a message.
+
+A bucket holds the doubles that differ only in their last bits, and keeps its count and its extremes. A state
+drops the fewest bits with which its buckets fit. More values never need fewer bits, so the state depends only
+on the values, and not on their order or on how they were split. KLL and t-digest lack that property.
+
+An estimate lies in the bucket of the exact value, so its rank is wrong by less than that bucket's count.
+Empty buckets cost nothing: a large offset or a few outliers do not widen the others. A bucket can still be
+heavy, if many equal values or a narrow cluster lie among tens of thousands of scattered ones. So the state
+also counts a sample of the distinct values, which locates a rank within such a bucket. The sample has the
+values with the smallest hashes. These are among the smallest of every split, so their counts are complete.
+"""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Hashable, Iterable
+from dataclasses import dataclass, field
+from math import floor, log2
+
+import numpy as np
+from numpy.typing import ArrayLike, NDArray
+
+from gateway.mapreduce.aggregates.aggregate import Aggregate, Number, Unsuitable, decode, encode, number
+from gateway.mapreduce.aggregates.quantile import PACKED, Quantile
+from underlay.data.tables.profile import hashed
+
+_FRACTION_BITS = 52
+_UNSORTED_MIN = 1024
+"""A state is compacted when it has this many more unsorted values than buckets."""
+_SAMPLED_MIN = 8
+"""With fewer sampled values in a bucket, interpolation is the better estimate."""
+_NO_BUCKETS = np.empty((3, 0))
+
+
+class QuantileSketch(Aggregate["Sketch", Number, "float | None"]):
+    """Exact up to `exact_max` distinct values, each of which takes about 10 bytes.
+
+    Beyond that, it estimates from half as many buckets, or more if the quantile's relative error needs them.
+    """
+
+    def __init__(self, quantile: Quantile, exact_max: int) -> None:
+        self.q = quantile.q
+        self.relative_error = quantile.relative_error
+        self.exact_max = exact_max
+
+    @property
+    def shared(self) -> Hashable:
+        """Equal for quantiles that can use one state."""
+        return type(self), self.relative_error, self.exact_max
+
+    def zero(self) -> Sketch:
+        return Sketch(_NO_BUCKETS)
+
+    def add(self, state: Sketch, value: Number) -> Sketch:
+        try:
+            state.unsorted.append(number(value))
+        except OverflowError:
+            raise Unsuitable("a whole number is too large for a quantile") from None
+        return self._compact(state) if state.is_due else state
+
+    def add_many(self, state: Sketch, values: Iterable[Number]) -> Sketch:
+        if isinstance(values, np.ndarray) and values.dtype == float and np.isfinite(values).all():
+            return self._compact(state, Sketch(_points(values)))
+        return super().add_many(state, values)
+
+    def merge(self, a: Sketch, b: Sketch) -> Sketch:
+        a.unsorted.extend(b.unsorted)
+        if b.buckets[2].sum() > 1:
+            return self._compact(a, b)
+        a.unsorted.extend(b.buckets[0])  # sorting for each single value would take quadratic time
+        return self._compact(a) if a.is_due else a
+
+    def finish(self, state: Sketch) -> float | None:
+        buckets = self._compact(state).buckets
+        if not buckets.size:
+            return None
+        at, below = self._position(state)
+        low, high, held = map(float, buckets[:, at])
+        if not self.rank_error(state):
+            return high if below else low
+        estimate = low + (high - low) * (below / (held - 1))
+        values, _, counts = state.sample[:, (low <= state.sample[0]) & (state.sample[0] <= high)]
+        if len(values) >= _SAMPLED_MIN:
+            estimate = float(values[counts.cumsum().searchsorted(counts.sum() * below / held)])
+        elif 2 * held > buckets[2, max(0, at - 1) : at + 2].sum():
+            estimate = _roundest(low, high)  # a spike is usually one repeated value, such as a set point
+        # The exact value may be at either end, and the estimate must be within the relative error of both.
+        return min(
+            max(estimate, high - abs(high) * self.relative_error), low + abs(low) * self.relative_error
+        )
+
+    def rank_error(self, state: Sketch) -> float:
+        """Bound the error of the result's rank, as a share of all values. It is 0 for an exact result."""
+        if not self._compact(state).dropped_bits:
+            return 0.0
+        at, below = self._position(state)
+        low, high, held = state.buckets[:, at]
+        return 0.0 if low == high or below in (0, held - 1) else float(held / state.buckets[2].sum())
+
+    def pack(self, state: Sketch) -> bytes:
+        lows, highs, counts = self._compact(state).buckets
+        bits = state.dropped_bits
+        sample = [(value, int(count)) for value, _, count in state.sample.T.tolist()]
+        return encode(
+            [bits, lows.tolist(), highs.tolist() if bits else [], counts.astype(np.int64).tolist(), sample]
+        )
+
+    def unpack(self, data: bytes) -> Sketch:
+        bits, lows, highs, counts, sampled = decode(data, PACKED)
+        highs = highs if bits else lows
+        if 0 <= bits <= self._dropped_bits_max and len(lows) == len(highs) == len(counts):
+            buckets = np.array([lows, highs, counts], float)
+            if np.isfinite(buckets).all() and min([*counts, *(n for _, n in sampled)], default=1) >= 1:
+                return Sketch(buckets, bits, np.array(sampled).T[[0, 0, 1]] if sampled else _NO_BUCKETS)
+        raise Unsuitable(f"{data[:20]!r} is not a valid packed Quantile")
+
+    @property
+    def _dropped_bits_max(self) -> int:
+        """A bucket may be twice as wide as the relative error."""
+        return max(0, _FRACTION_BITS + floor(log2(2 * self.relative_error)))
+
+    def _position(self, state: Sketch) -> tuple[int, int]:
+        """The bucket that holds the wanted rank, and the number of its values below that rank."""
+        counts = state.buckets[2]
+        ends = counts.cumsum()
+        rank = int(self.q * (ends[-1] - 1))
+        at = int(ends.searchsorted(rank, "right"))
+        return at, rank - int(ends[at] - counts[at])
+
+    def _compact(self, state: Sketch, *more: Sketch) -> Sketch:
+        """Sort the unsorted values and `more` into the buckets, and drop further bits if they do not fit."""
+        if state.unsorted:
+            more = (*more, Sketch(_points(state.unsorted)))
+            state.unsorted = array("d")
+        if not any(each.buckets.size for each in more):
+            return state
+        parts = (state, *more)
+        points = [each.sample if each.dropped_bits else each.buckets for each in parts]
+        state.dropped_bits = max(each.dropped_bits for each in parts)
+        buckets = np.concatenate([each.buckets for each in parts], axis=1)
+        lows, highs, counts = buckets.take(buckets[0].argsort(), axis=1)
+        bits = lows.view(np.uint64)
+        differences = bits[1:] ^ bits[:-1]  # neighbours share a bucket once all these bits are dropped
+        buckets_max = self.exact_max // 2
+        allowed = buckets_max if state.dropped_bits else self.exact_max
+        if np.count_nonzero(differences >> state.dropped_bits) >= allowed:
+            largest_dropped = int(np.partition(differences, -buckets_max)[-buckets_max])
+            state.dropped_bits = min(largest_dropped.bit_length(), self._dropped_bits_max)
+        (starts,) = np.concatenate([[True], differences >> state.dropped_bits]).nonzero()
+        state.buckets = np.array(
+            [lows[starts], np.maximum.reduceat(highs, starts), np.add.reduceat(counts, starts)]
+        )
+        if state.dropped_bits:
+            state.sample = _sample(np.concatenate(points, axis=1), self.exact_max // 4)
+        return state
+
+
+@dataclass(slots=True, eq=False)
+class Sketch:
+    """The state of a `QuantileSketch`."""
+
+    buckets: NDArray[np.float64]
+    """Three rows: the least value, the greatest value and the count of each bucket, in ascending order."""
+    dropped_bits: int = 0
+    sample: NDArray[np.float64] = field(default_factory=lambda: _NO_BUCKETS)
+    """Once bits are dropped: a bucket for each sampled value."""
+    unsorted: array[float] = field(default_factory=lambda: array("d"))
+    """Values that are not in the buckets yet."""
+
+    @property
+    def is_due(self) -> bool:
+        """Whether it is time to sort the unsorted values."""
+        return len(self.unsorted) > _UNSORTED_MIN + len(self.buckets[0])
+
+
+def _sample(points: NDArray[np.float64], size: int) -> NDArray[np.float64]:
+    """Merge the buckets of equal values, and keep those with the smallest hashes."""
+    values, inverse = np.unique(points[0], return_inverse=True)
+    hashes = hashed([values.view(np.uint64), np.zeros(1, np.uint64)])
+    kept = np.sort(hashes.argpartition(size - 1)[:size]) if len(values) > size else slice(None)
+    return np.array([values[kept], values[kept], np.bincount(inverse, points[2])[kept]])
+
+
+def _roundest(low: float, high: float) -> float:
+    """The number with the fewest decimal digits in a range."""
+    rounded = (float(f"{low + (high - low) / 2:.{digits}e}") for digits in range(17))
+    return next(each for each in rounded if low <= each <= high)
+
+
+def _points(values: ArrayLike) -> NDArray[np.float64]:
+    """One bucket for each value."""
+    floats = np.asarray(values, float) + 0.0  # -0.0 has other bits than 0.0
+    return np.array([floats, floats, np.ones(len(floats))])

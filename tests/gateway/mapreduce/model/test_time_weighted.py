@@ -1,0 +1,145 @@
+"""Time-weighted means and integrals equal exact fractions, for any splits and any order of the rows."""
+
+from fractions import Fraction
+from itertools import pairwise
+from math import inf
+from random import Random
+
+import pytest
+
+from gateway.mapreduce import JobFailed, JobSource
+from gateway.mapreduce.aggregates import ordered
+from gateway.mapreduce.compute import map_attempt
+from gateway.mapreduce.executors.local import run_local
+from gateway.mapreduce.in_network import combinable
+from gateway.mapreduce.jobs import ready_made
+from gateway.mapreduce.model.job import load
+from tests.gateway.mapreduce.scene import Scene, observations, sequential
+
+HOUR_S = 3600
+MIDNIGHT_S = 1_736_467_200  # 10 January 2025
+HEATER = [(0, 0), (6, 2000), (6.25, 2010), (6.5, 1990), (6.75, 2000), (7, 0)]
+"""Hours and watts."""
+
+
+def written(folder, readings):
+    path = folder / "power.csv"
+    lines = (f"{device},power,{time_s},{value}\n" for device, time_s, value in readings)
+    path.write_text("device,kind,t_event,value\n" + "".join(lines))
+    return path
+
+
+def job(query, **parameters):
+    return JobSource("mine", "mine.py", f"from gateway.mapreduce import *\njob = {query}", parameters)
+
+
+def resampled(folder, changes, **parameters):
+    path = written(folder, [("heater", MIDNIGHT_S + int(hours * HOUR_S), watts) for hours, watts in changes])
+    source = ready_made("resample", {"window": "1d", "how": "integral"} | parameters)
+    return [row["value"] for _, row in run_local(source, [path]).rows()]
+
+
+@pytest.mark.parametrize(
+    ("changes", "parameters", "expected"),
+    [
+        pytest.param(HEATER, {"how": "time_weighted_mean"}, [2000 / 24], id="a heater"),
+        pytest.param([(18, 10)], {"how": "time_weighted_mean"}, [10], id="nothing holds before the first"),
+        pytest.param([(0, 10), (1, "unavailable"), (3, 0)], {}, [30], id="a missing value is no reading"),
+        pytest.param([(23, 10), (72, 0)], {"gap_max": "3h"}, [10, 20, None, 0], id="a value expires"),
+        pytest.param([(0, 1), (0, 2), (1, 0)], {}, [2], id="the largest of one time holds"),
+        pytest.param(
+            [(0, 1)],
+            {"timezone": "Europe/Berlin", "since": "2025-03-29", "until": "2025-03-31T06:00"},
+            [24, 23, 6],
+            id="from before since through a short day",
+        ),
+        pytest.param(
+            [(0, 1)],
+            {"timezone": "Europe/Berlin", "since": "2025-10-26", "until": "2025-10-27"},
+            [25],
+            id="a long day",
+        ),
+        pytest.param(
+            [*HEATER, (48, 5)], {"how": "max", "fill": "previous"}, [2010, 0, 5], id="the last value fills"
+        ),
+    ],
+)
+def test_known_answers(tmp_path, changes, parameters, expected):
+    assert resampled(tmp_path, changes, **parameters) == expected
+
+
+def exact_row(changes, start_s, end_s, hold_s):
+    integral = covered_s = 0
+    for (time_s, value), (next_s, _) in pairwise([*sorted(changes), (inf, None)]):
+        until_s = min(next_s, end_s, Fraction(time_s) + hold_s)
+        held_s = max(0, Fraction(until_s) - Fraction(max(time_s, start_s)))
+        integral += Fraction(value) * held_s
+        covered_s += held_s
+    n = sum(start_s <= time_s < end_s for time_s, _ in changes)
+    if not covered_s:
+        return {"n": n, "mean": None, "joules": None}
+    return {"n": n, "mean": float(integral / covered_s), "joules": float(integral)}
+
+
+@pytest.mark.sweep(2, fresh=0)
+def test_any_splits_and_order_give_the_exact_result(seed, tmp_path, monkeypatch):
+    rng, gap_max = Random(seed), [None, 1000][seed % 2]
+    since_s, until_s = MIDNIGHT_S + rng.randrange(9 * HOUR_S), MIDNIGHT_S + 20 * HOUR_S + rng.randrange(9999)
+    readings = []
+    for device in "abc":
+        hours = [0, 10, *rng.sample(range(24), 4)]
+        for _ in range(60):
+            time_s = MIDNIGHT_S + (rng.choice(hours) + rng.random()) * HOUR_S
+            readings.append((device, time_s, rng.uniform(-1, 1) * 10.0 ** rng.randrange(-3, 9)))
+    expected = []
+    for device in "abc":
+        changes = [reading[1:] for reading in readings if reading[0] == device]
+        for start_s in range(since_s - since_s % HOUR_S, until_s, HOUR_S):
+            row = exact_row(changes, max(start_s, since_s), min(start_s + HOUR_S, until_s), gap_max or inf)
+            expected.append(((device, start_s), row))
+    windows = f"Observations('power', since={MIDNIGHT_S}).key('device').window('1h', gap_max={gap_max})"
+    columns = "n=Count(), mean=TimeWeightedMean(), joules=Integral('1s')"
+    source = job(f"{windows}.aggregate({columns})", since=since_s, until=until_s)
+    whole = run_local(source, [written(tmp_path, sorted(readings))])
+    assert list(whole.rows()) == expected
+
+    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+    monkeypatch.setattr(ordered, "BLOCK_POINTS", 3)
+    monkeypatch.setattr(ordered, "MEMORY_POINTS_MAX", 4)
+    rng.shuffle(readings)
+    assert run_local(source, [written(tmp_path, readings)], split_bytes=3000).data == whole.data
+
+
+def test_a_job_over_the_store_reads_the_value_from_before_since(tmp_path):
+    stored, scene = observations(1, devices=2), Scene()
+    scene.store(stored)
+    since_s = max(observation.t_event for observation in stored) + 10
+    source = ready_made("resample", {"how": "integral", "since": since_s, "until": since_s + HOUR_S})
+    state = scene.finished(scene.submit(source))
+    assert state.rows > 0
+    assert scene.result(state.id).data == sequential(source, stored, tmp_path).data
+
+
+def test_moving_a_job_to_a_zone_moves_its_bounds():
+    query = "Observations('t', 'a', since='2025-01-10').window('1d', gap_max=9{}).aggregate(i=Integral())"
+    plain, local = (load(job(query.format(zone))) for zone in ("", ", timezone='Asia/Tokyo'"))
+    moved = plain.in_zone(plain, "Asia/Tokyo")
+    assert moved.source.since_s == MIDNIGHT_S - 9 * HOUR_S - 9
+    assert (moved.filling, moved.operator.windows) == (local.filling, local.operator.windows)
+
+
+@pytest.mark.parametrize(
+    ("query", "problem"),
+    [
+        ("Observations('t').window('1d').aggregate(i=Integral())", "group by 'device'"),
+        ("Observations().key('device').window('1d').aggregate(i=Integral())", "group by 'kind'"),
+        ("Observations('t', 'a').aggregate(i=Integral())", "needs windows"),
+        ("Observations('t', 'a').window('1d', '1h').aggregate(i=Integral())", "without a slide"),
+        ("Observations('t', 'a').window('1d').aggregate(i=Integral(0))", "positive duration"),
+        ("Observations('t', 'a').window('1d').aggregate(i=Integral())", "in-network .* by time"),
+        ("Observations().window('1d', fill='last').aggregate(s=Sum())", "cannot fill s"),
+    ],
+)
+def test_mistakes_are_named(query, problem):
+    with pytest.raises(JobFailed, match=problem):
+        combinable(job(query))
