@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from gateway import rules
-from gateway.mapreduce.aggregates import First, Last, Max, Mean, Min, Quantile, Sum
 from gateway.mapreduce.api.job_outputs import check_folder
 from gateway.mapreduce.api.job_runs import Outcome
+from gateway.mapreduce.compute.unit_watch import KEEP_THE_UNIT
 from gateway.mapreduce.model.job import load
 from gateway.mapreduce.model.operators import Grouping
 from gateway.mapreduce.model.query import TIMED, VALUE
@@ -33,26 +33,17 @@ def check_plot(path: Path | None, columns: Sequence[str] | None = None, unit: st
 def draw(outcome: Outcome, path: Path, columns: Sequence[str] = (), unit: str = "") -> None:
     """Plot a result as lines over time or bars by key."""
     check_plot(path)
-    from edge.datasets import SENSOR_UNITS
     from topologies.reporting.charts.job_chart import job_figure, save_figure
 
-    units = outcome.units if outcome.from_files else SENSOR_UNITS
-    job, result = load(outcome.source) if outcome.source else None, outcome.result
-    if job is not None and job.source.kind in units:
-        units = units | {"value": units[job.source.kind]}
-    reading_columns = [
-        column.name
-        for column in (job.operator.columns if job and isinstance(job.operator, Grouping) else ())
-        if column.value in (VALUE, TIMED)
-        and type(column.aggregate) in (First, Last, Max, Mean, Min, Quantile, Sum)
-    ]
+    result = outcome.result
     figure = job_figure(
         outcome.name,
         result.table(),
         result.window_s,
         columns=columns,
-        units=units,
-        reading_columns=reading_columns,
+        units=result.kind_units,
+        column_units=result.units,
+        reading_columns=_reading_columns(outcome),
         unit=unit,
         timezone=result.timezone,
         heading=str(outcome.source.parameters.get("value", "")) if outcome.source else "",
@@ -62,3 +53,15 @@ def draw(outcome: Outcome, path: Path, columns: Sequence[str] = (), unit: str = 
     with writing(path):
         if problem := save_figure(figure, path):
             report([rules.MISSING_FONT(problem)])
+
+
+def _reading_columns(outcome: Outcome) -> list[str]:
+    """The columns that have the unit of their row's kind."""
+    operator = load(outcome.source).operator if outcome.source else None
+    if not isinstance(operator, Grouping):
+        return []
+    return [
+        column.name
+        for column in operator.columns
+        if column.value in (VALUE, TIMED) and type(column.aggregate) in KEEP_THE_UNIT
+    ]

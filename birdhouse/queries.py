@@ -70,9 +70,11 @@ def query(
     table, executor = embedded(table or TableOptions()), "dask" if scheduler else executor
     bounds = {name: str(time) for name, time in (("since", since), ("until", until)) if time is not None}
     with explaining_imports(), tempfile.TemporaryDirectory(prefix="birdhouse-query-") as folder:
+        casts = {}
         if job_frames.is_frame(data):
             frame, data = data, Path(folder, "data.parquet")
             zone = job_frames.write_frame(frame, data)
+            casts = job_frames.sql_casts(frame)
             table = replace(table, timezone=table.timezone or zone)
         client = _gateway(data, token, Path(ca) if ca else None)
         names = [] if client else _file_names(data)
@@ -81,7 +83,7 @@ def query(
                 raise InputError("SQL takes no parameters, and runs on this machine", key="job")
             from gateway.mapreduce.api.job_sql import run_sql  # jobs work without DuckDB
 
-            run = partial(run_sql, job, names, table, **bounds)
+            run = partial(run_sql, job, names, table, casts=casts, **bounds)
         else:
             source = job_runs.source_of(job, {**(parameters or {}), **bounds}, table, reads_files=bool(names))
             where = executor if names or executor != "local" else "birdhouse"
@@ -102,6 +104,16 @@ class QueryResult(Displayed):
     def columns(self) -> tuple[str, ...]:
         """The names of the columns."""
         return tuple(self._columns)
+
+    @property
+    def units(self) -> dict[str, str]:
+        """The unit of each column that is known to have one, such as `{"mean": "°F"}`."""
+        return self._outcome.result.units
+
+    @property
+    def kind_units(self) -> dict[str, str]:
+        """The unit in which the job or query read each kind, such as `{"power": "W"}`."""
+        return self._outcome.result.kind_units
 
     @cached_property
     def rows(self) -> list[dict[str, Any]]:

@@ -9,6 +9,7 @@ from pathlib import Path
 import msgspec
 
 from edge.datasets import RegularTrack, Sample
+from underlay.data.meaning import convert
 from underlay.data.tables.blocks import blocks
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.rows import Reading, readings
@@ -40,6 +41,9 @@ class RecordedSeries(msgspec.Struct, frozen=True):
     recording: Recording
     kind: str
     device: str
+    unit: str = ""
+    sent_unit: str = ""
+    """If it is set, the values are converted from `unit`, and the payloads state it."""
 
 
 class RecordedTrack(RegularTrack):
@@ -54,7 +58,10 @@ class RecordedTrack(RegularTrack):
         span_s = points[-1][0] - points[0][0]
         lap_s = span_s + (span_s / (len(points) - 1) if span_s else step_s)
         time_s, value = points[at]
-        return Sample(time_s + lap * lap_s, msgspec.msgpack.encode(value), is_large=False)
+        payload: object = value
+        if sent_unit := self._series.sent_unit:
+            payload = {"value": convert(value, self._series.unit, sent_unit), "unit": sent_unit}
+        return Sample(time_s + lap * lap_s, msgspec.msgpack.encode(payload), is_large=False)
 
     @cached_property
     def _points(self) -> Points:

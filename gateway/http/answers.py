@@ -7,6 +7,7 @@ from typing import Any, Literal
 import msgspec
 
 from gateway.mapreduce.engine import messages
+from gateway.mapreduce.output.released_counters import as_counters
 from gateway.mapreduce.output.results import Table
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.messages import DestinationState, HealthState, IgnoredTopic, OutcomeName, RouteState
@@ -227,7 +228,8 @@ class JobState(messages.JobState, frozen=True):
 
     @classmethod
     def of(cls, state: messages.JobState) -> JobState:
-        return cls(**msgspec.structs.asdict(state), diagnostics=tuple(task_diagnostics(state.result(()))))
+        fields = msgspec.structs.asdict(state) | {"counters": state.counters | as_counters(state.facts)}
+        return cls(**fields, diagnostics=tuple(task_diagnostics(state.result(()))))
 
 
 class DashboardDevice(Device):
@@ -296,3 +298,7 @@ class JobResult(Table, frozen=True, kw_only=True):
     """A job's rows. The first `keys` columns form the key. Equal results have the same `digest`."""
 
     digest: str
+    units: dict[str, str]
+    """By column."""
+    kind_units: dict[str, str]
+    """The units of the readings that the job was given, by kind."""

@@ -11,11 +11,12 @@ from gateway.http.answers import JobState
 from gateway.http.body_reader import BodyReader
 from gateway.http.errors import Problem, json_response, tagged_response
 from gateway.http.job_client import JobClient
-from gateway.http.node_client import NodeError
+from gateway.http.node_client import NodeClient, NodeError
+from gateway.imported_tables import kinds_by_heading, tables_of
 from gateway.mapreduce import jobs as ready
 from gateway.mapreduce.engine.replies import unreachable_problem
 from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.job import SOURCE_BYTES_MAX, JobSource, Plain
+from gateway.mapreduce.model.job import SOURCE_BYTES_MAX, JobSource, Plain, with_stored_kinds
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.output.results import Result
 from kv.slots import SLOTS
@@ -44,7 +45,7 @@ class JobRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return JobSource(name, self.file or f"{name}.py", self.source, self.parameters)
 
 
-def add_jobs(app: FastAPI, coordinator: JobClient, bodies: BodyReader) -> None:
+def add_jobs(app: FastAPI, coordinator: JobClient, node: NodeClient, bodies: BodyReader) -> None:
     """Register the job endpoints."""
 
     @app.post("/api/v1/jobs", status_code=201)
@@ -56,7 +57,10 @@ def add_jobs(app: FastAPI, coordinator: JobClient, bodies: BodyReader) -> None:
             except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
                 raise Problem(400, str(error).replace("`", "")) from error
         try:
-            return json_response(await coordinator.submit(job_request.job(), job_request.paths), 201)
+            source = job_request.job()
+            if (job_request.source or job_request.parameters) and not job_request.paths:
+                source = with_stored_kinds(source, kinds_by_heading(tables_of(await node.catalogue("list"))))
+            return json_response(await coordinator.submit(source, job_request.paths), 201)
         except (JobFailed, NodeError) as error:
             raise Problem(422, str(error)) from error
 
@@ -140,4 +144,5 @@ def _formatted(request: Request, result: Result, form: str) -> Response:
         return Response(table.csv(), media_type="text/csv; charset=utf-8")
     if form == "ndjson":
         return Response(table.json_lines(), media_type="application/x-ndjson")
-    return json_response({**msgspec.to_builtins(table), "digest": result.digest})
+    units = {"units": result.units, "kind_units": result.kind_units}
+    return json_response({**msgspec.to_builtins(table), "digest": result.digest, **units})

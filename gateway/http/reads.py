@@ -36,8 +36,8 @@ from gateway.messages import (
     TimeRange,
 )
 from gateway.readings import JPEG_START, to_cell
-from gateway.times import parse_time
 from gateway.validation import EVENT_S_MAX
+from underlay.data.times import parse_bound
 from underlay.kernel.dilation import unix_s
 
 EXPORT_PAGE = 500
@@ -202,7 +202,7 @@ def _bound(text: str, where: str, default_s: float) -> float:
     if not text:
         return default_s
     try:
-        seconds = parse_time(_UNESCAPED_PLUS.sub(r"\1+\2", text))
+        seconds = parse_bound(where, _UNESCAPED_PLUS.sub(r"\1+\2", text))
     except ValueError as error:
         raise Problem(422, str(error), where=where) from error
     return min(max(0.0, seconds), EVENT_S_MAX + 1)

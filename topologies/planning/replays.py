@@ -18,7 +18,6 @@ from gateway.validation import EVENT_S_MAX
 from topologies.rules.workloads import SENSOR_UNITS_DIFFER
 from topologies.spec.model import SensorSettings
 from underlay.data.rules import DATA_SKIPPED
-from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.blocks import blocks
 from underlay.data.tables.options import TableOptions, as_spec_keys
 from underlay.data.tables.schema import embedded
@@ -37,7 +36,7 @@ class Replay(msgspec.Struct, frozen=True):
     """By the kind that the observations get."""
     diagnostics: tuple[Diagnostic, ...]
     units: dict[str, str] = {}
-    """By kind; empty text if the file does not say. The values are replayed as they are."""
+    """By kind; empty text if the file does not say."""
     readings: tuple[int, int] = (0, 0)
     """The lengths of the shortest and the longest series."""
 
@@ -64,11 +63,6 @@ def load_replay(sensor: SensorSettings, key: str, folder: Path) -> Replay:
         raise InputError(str(error), key=f"{key}.table.schema") from error
     try:
         return _replay(Recording(str(path), options, sensor.kind), sensor.file or "")
-    except Ambiguous as error:
-        hint = " or ".join(
-            f'columns = "{each.options.columns}"' for each in error.choices if each.options.columns
-        )
-        raise InputError(f"{sensor.file}: {error.problem}", key=f"{key}.file", hint=f"use {hint}") from error
     except InputError as error:
         where = ": ".join(filter(None, (sensor.file, as_spec_keys(error.key or ""))))
         raise InputError(
@@ -79,7 +73,7 @@ def load_replay(sensor: SensorSettings, key: str, folder: Path) -> Replay:
 def unit_diagnostics(
     sensors: Sequence[SensorSettings], replays: Mapping[int, Replay]
 ) -> Iterator[Diagnostic]:
-    """An observation has no unit, so nothing after the sensors can notice that they disagree."""
+    """Name the sensors whose units cannot be converted, or are not stated."""
     senders: dict[str, dict[str, int]] = {}
     for n, sensor in enumerate(sensors):
         own = {} if sensor.payload_bytes else {sensor.kind: SENSOR_UNITS.get(sensor.kind, "")}

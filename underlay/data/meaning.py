@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from decimal import Decimal
 from fractions import Fraction
 from functools import lru_cache
@@ -234,6 +234,16 @@ def unit_name(text: str) -> str:
 def base_unit(unit: str) -> str:
     """The preferred unit among those to which a unit converts exactly."""
     return next((next(iter(group)) for group in _SCALES if unit in group), unit)
+
+
+def common_unit(units: Collection[str]) -> str:
+    """The unit for readings in these convertible units: the base unit if it occurs, else the first by name.
+
+    >>> common_unit(["kW", "W"]), common_unit(["mm", "cm"]), common_unit(["°F"])
+    ('W', 'cm', '°F')
+    """
+    base = base_unit(min(units))
+    return base if base in units else min(units)
 
 
 def convert(value: float, unit: str, target: str) -> float:

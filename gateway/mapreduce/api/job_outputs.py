@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 from pathlib import Path
 
 from gateway.mapreduce.api.job_runs import Outcome
 from gateway.mapreduce.model.sorted_runs import pairs_of
 from gateway.mapreduce.output.results import Result
-from gateway.mapreduce.output.task_diagnostics import user_counters
 from underlay.diagnostics import visible
 from underlay.errors import InputError
 from underlay.support.files import replacing, writing
-from underlay.wording import counted, size
+from underlay.wording import abridged_list, counted, size
 
 _FORMS = {".csv": "csv", ".jsonl": "jsonl", ".ndjson": "jsonl", ".parquet": "parquet"}
 
@@ -28,7 +28,9 @@ def summary_lines(outcome: Outcome) -> list[str]:
             f"read {size(state.read_bytes)}, of which {size(state.read_far_bytes)} from other hosts; "
             f"{size(state.shuffled_bytes)} between workers; result {size(state.result_bytes)}"
         )
-    if counters := user_counters(result):
+    if units := _units_text(result):
+        lines.append(f"units: {units}")
+    if counters := result.counters:
         lines.append("counters: " + ", ".join(f"{name} {total}" for name, total in counters.items()))
     return lines + [each.labelled() for each in visible(outcome.diagnostics) if each.severity != "warning"]
 
@@ -74,12 +76,24 @@ def write(outcome: Outcome, path: Path, form: str) -> str:
         summary = summary_lines(outcome)
         summary += [each.labelled() for each in visible(outcome.diagnostics) if each.severity == "warning"]
         metadata = {"birdhouse.sha256": result.digest, "birdhouse.summary": "\n".join(summary)}
+        for name, units in (("birdhouse.units", result.units), ("birdhouse.kind_units", result.kind_units)):
+            if units:
+                metadata[name] = json.dumps(units, ensure_ascii=False)
         types = write_parquet(table, path, column_types(result), metadata)
         return f"{path} ({', '.join(map(' '.join, types.items()))})"
     text = table.csv() if form == "csv" else table.json_lines()
     with writing(path), replacing(path, durable=False) as partial:
         partial.write_bytes(text.encode())
     return str(path)
+
+
+def _units_text(result: Result) -> str:
+    """Such as "mean, max in °F". If the columns' units are not known, it names those of the readings."""
+    names: dict[str, list[str]] = {}
+    for name, unit in (result.units or result.kind_units).items():
+        names.setdefault(unit, []).append(name)
+    verb = "in" if result.units else "read in"
+    return "; ".join(f"{abridged_list(alike, 8)} {verb} {unit}" for unit, alike in names.items())
 
 
 def _form_of(path: Path, form: str) -> str:

@@ -11,14 +11,16 @@ from msgspec.structs import replace
 
 from gateway import rules
 from gateway.api_client import ApiClient, ApiError
-from gateway.imported_tables import ImportedTable, merged
+from gateway.imported_tables import ImportedTable, tables_of
 from gateway.importing.upload import fetch_catalogue
 from gateway.mapreduce.api.job_runs import Outcome, outcome_of, run
 from gateway.mapreduce.columnar.scan import obstacle
+from gateway.mapreduce.duplicates.planning import mark_copies
 from gateway.mapreduce.model.bounds import narrowed
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import BadFile, InputPlan, Selection, plan_inputs
 from gateway.mapreduce.model.job import JobSource, expected_input, with_table
+from gateway.mapreduce.output.copies import dropped_copies
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.sql.any_table import plan_source
 from gateway.mapreduce.sql.database import check_query, open_database, run_query, sql_zone
@@ -50,8 +52,12 @@ def run_sql(
     since: str | None = None,
     until: str | None = None,
     at: str | ApiClient = "",
+    casts: dict[str, str] | None = None,
 ) -> Outcome:
-    """Query files, or without `inputs` a snapshot of the store. Raises InputError or JobFailed."""
+    """Query files, or without `inputs` a snapshot of the store. Raises InputError or JobFailed.
+
+    `casts` are those of `job_frames.sql_casts`, if the file was written from a DataFrame.
+    """
     table = embedded(table)
     try:
         zone_of(table.timezone)
@@ -67,6 +73,7 @@ def run_sql(
     imported = _imported_tables(at) if at and has_readings and not paths else ()
     export = with_table(export_source(selection, remainders=has_source and bool(imported)), table)
     plan = _plan_readings(paths, export, usage) if has_readings else plan_source(paths, table)
+    plan = mark_copies(plan)
     outcome = Outcome("sql", Result((), 0.0, ()), from_files=True, inputs=plan.paths)
     with open_database(table.timezone) as (database, folder):
         if has_readings:
@@ -74,8 +81,10 @@ def run_sql(
         loaded, found = outcome.result, list(outcome.diagnostics)
         if has_source and paths:
             names_files = len(paths) > 1 or FILE_COLUMN in usage.names
-            found += source_of_files(database, plan, table, selection, names_files=names_files)
-            loaded = loaded if has_readings else replace(loaded, records=len(database.view("source")))
+            found += source_of_files(database, plan, table, selection, casts or {}, names_files=names_files)
+            if not has_readings:
+                found += dropped_copies(plan.files)
+                loaded = replace(loaded, records=len(database.view("source")))
         elif has_source:
             source_of_store(database, folder, loaded, imported, usage, table.timezone)
             loaded = replace(loaded, records=len(database.view("readings")))  # without the remainders
@@ -107,7 +116,7 @@ def _imported_tables(at: str | ApiClient) -> tuple[ImportedTable, ...]:
         entries = fetch_catalogue(ApiClient([at], "") if isinstance(at, str) else at)
     except ApiError as error:
         raise JobFailed(str(error)) from error
-    return merged(table for entry in entries if entry.state != "undone" for table in entry.tables)
+    return tables_of(entries)
 
 
 def _headings(plan: InputPlan) -> Iterator[str]:

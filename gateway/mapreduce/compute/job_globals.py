@@ -5,7 +5,6 @@ from __future__ import annotations
 import sys
 from collections import deque
 
-from gateway.mapreduce.model.counters import MISUSE
 from gateway.mapreduce.model.job import JobSource, module_name
 
 _COPIED_MAX = 1000
@@ -20,11 +19,11 @@ class JobGlobals:
         self._variables = vars(module) if module else {}
         self._before = self._states()
 
-    def warnings(self) -> dict[str, int]:
-        """A counter for a variable that has changed since."""
+    def misuses(self) -> dict[str, int]:
+        """Name a variable that has changed since, for `Facts.misuses`."""
         changed = [name for name, state in self._states().items() if self._before.get(name, state) != state]
         return {
-            f"{MISUSE}its mapper changes the variable {name!r:.24}, which splits and reducers do not share": 1
+            f"its mapper changes the variable {name!r:.24}, which splits and reducers do not share": 1
             for name in changed[:1]
         }
 

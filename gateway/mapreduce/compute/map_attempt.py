@@ -74,6 +74,7 @@ class MapAttempt:
             self._convert,
             counts_rows=job.counts_rows and not job.needs_sequence,
             remainders=isinstance(job.operator, Export) and job.operator.remainders,
+            stored_kinds=job.stored_kinds,
         )
         counts_once = order.job.parameters.get(SAME_INSTANT_PARAMETER) == "once"
         self._drops_stored_copies = counts_once and isinstance(order.given, str)
@@ -85,7 +86,7 @@ class MapAttempt:
     def _start(self) -> None:
         self._output = MapOutput(self._job, self._scratch, self._order.output)
         self._series = StoredSeries(self._job)
-        self._units = UnitWatch(self._order.job)
+        self._units = UnitWatch(self._order.job, self._job)
         self._slow = Counter[str]()
         """Records that were read one by one, by reason."""
         self._records = 0
@@ -101,7 +102,7 @@ class MapAttempt:
         files_bytes = sum(map(_file_bytes, files))
         if self._order.checks and (problem := self._checked()):
             raise JobFailed(f"job {self._order.job.name}: {problem}")
-        self._units = UnitWatch(self._order.job)  # forget the sample of that check
+        self._units = UnitWatch(self._order.job, self._job)  # forget the sample of that check
         if not isinstance(self._operator, Grouping) or self._drops_stored_copies:
             return self._by_records()
         mapped = self._aggregate(self._operator)

@@ -6,8 +6,10 @@ from math import inf
 
 import msgspec
 
+from gateway.mapreduce.model.facts import Facts
 from gateway.mapreduce.model.inputs import FileSplit
 from gateway.mapreduce.model.job import JobSource
+from gateway.mapreduce.model.units import Targets
 from underlay.messages import Message
 
 BUDGET_BYTES = 64 << 20
@@ -40,6 +42,7 @@ class MapRequest(msgspec.Struct, frozen=True):
     """Whether to check the combiner or aggregates on a sample first."""
     fingerprints: bool = False
     """Whether to write a table's profile; see `profiling`."""
+    units: Targets = ()
 
 
 class Mapped(Message, frozen=True, array_like=True, tag=370):
@@ -63,6 +66,7 @@ class Mapped(Message, frozen=True, array_like=True, tag=370):
     """Whether a retry would fail in the same way."""
     bad_file: bool = False
     """Whether the failure is that of a malformed input file."""
+    facts: Facts | None = None
 
 
 class ReduceRequest(msgspec.Struct, frozen=True):
@@ -86,3 +90,4 @@ class Reduced(Message, frozen=True, array_like=True, tag=371):
     counters: dict[str, int] = msgspec.field(default_factory=dict)
     failure: str = ""
     fatal: bool = False
+    facts: Facts | None = None

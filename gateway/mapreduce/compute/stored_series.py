@@ -2,13 +2,13 @@
 
 The gateway sees one message at a time and stores it as it came. Only a job sees a series: all keys of a
 device are in one slot, and so in one split or in adjoining pieces. A task profiles each series by the traits
-of its readings, such as their unit. What the rules find becomes counters, which every executor returns.
+of its readings, such as their unit. What the rules find becomes `Facts.suspect_series`.
 """
 
 from __future__ import annotations
 
 import re
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from enum import IntEnum
 from functools import lru_cache
@@ -22,7 +22,6 @@ from gateway.formats.values import times_in
 from gateway.mapreduce.aggregates import takes_numbers
 from gateway.mapreduce.columnar.batch import Batch
 from gateway.mapreduce.compute.profiling import RECORDS_MAX, series_of
-from gateway.mapreduce.model.counters import UNIT, UNIT_CHANGE, WARNING
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import ATTRIBUTES, VALUE, has_reading
@@ -69,8 +68,6 @@ class StoredSeries:
         self._takes_all = isinstance(job.operator, Grouping) and job.operator.where in (None, has_reading)
         self._is_piece = False
         self._empty = 0
-        self._stated = Counter[str]()
-        """Other splits may have devices with other units, so only the whole job's counters can tell."""
         self._profile = Profile()
         self._waiting: list[tuple[tuple[_Series, _Trait | str, Any], float, float]] = []
         self._followed = defaultdict[_Series, dict[_Trait | str, set[Any]]](dict)
@@ -92,8 +89,6 @@ class StoredSeries:
         again = (np.diff(codes) == 0) & (np.diff(batch.t_event) == 0) & (np.diff(batch.sequence) == 0)
         for at in np.flatnonzero(again & (numbers[1:] != numbers[:-1])):
             self._waiting.append(((series[codes[at]], _Trait.CONFLICT, ""), batch.t_event[at], nan))
-        for (_, kind), readings in zip(pairs, np.bincount(codes), strict=True) if unit else ():
-            self._stated[f"{UNIT}{kind} in {unit:.20}"] += int(readings)
         for trait in ((_Trait.READING, ""), (_Trait.FIELD, name), (_Trait.UNIT, unit or _unit_in(name))):
             self._profile.add(Coded([(each, *trait) for each in series], codes), batch.t_event, numbers)
 
@@ -116,21 +111,16 @@ class StoredSeries:
             traits_of[series][trait][label] = row
         readings = {series: _total(traits[_Trait.READING]) for series, traits in traits_of.items()}
         found = [
-            (f"{WARNING}the series {series[0]!r}, {series[1]!r} {problem}", readings[series])
+            (f"the series {series[0]!r}, {series[1]!r} {problem}", readings[series])
             for series, traits in traits_of.items()
             for problem in _problems(series[1], traits, counted=not self._is_piece)
         ]
         if rest := sum(count for _, count in found[_NAMED_MAX:]):
-            found[_NAMED_MAX:] = [(f"{WARNING}further series have such problems", rest)]
+            found[_NAMED_MAX:] = [("further series have such problems", rest)]
         if self._mixes_kinds and len(kinds := sorted({series[1] for series in readings})) > 1:
-            found.append((WARNING + about_kinds(kinds), sum(readings.values())))
-        found += list(self._stated.items())[:_FIELDS_MAX]
-        mixed = (
-            series[1] for series, traits in traits_of.items() if len(traits[_Trait.UNIT].keys() - {""}) > 1
-        )
-        found += Counter(UNIT_CHANGE + kind for kind in mixed).most_common(_FIELDS_MAX)
+            found.append((about_kinds(kinds), sum(readings.values())))
         if self._empty:
-            found.append((f"{WARNING}some records have no value", self._empty))
+            found.append(("some records have no value", self._empty))
         return dict(found)
 
     def _add_record(self, record: Record, *, own: bool = True) -> None:
@@ -143,7 +133,7 @@ class StoredSeries:
         if value is None and record.payload.startswith(JPEG_START):
             return
         series = (record.device, record.kind, *(repr(part(record)) for part in self._key_fields))
-        traits = _traits(record, self._stated if own else Counter())
+        traits = _traits(record)
         if own:
             traits[_Trait.READING] = ""
         last, self._last[series] = self._last.get(series), (record.t_event, record.sequence, value)
@@ -180,8 +170,8 @@ def about_kinds(kinds: Sequence[str]) -> str:
     )
 
 
-def _traits(record: Record, stated: Counter[str]) -> dict[_Trait | str, Any]:
-    """A reading's traits, and its fields that could separate series. Counts a unit's field in `stated`."""
+def _traits(record: Record) -> dict[_Trait | str, Any]:
+    """A reading's traits, and its fields that could separate series."""
     if not (fields := {str(name): each for name, each in record.fields.items()}):
         is_list = not is_large_file(record.payload) and isinstance(json_value(record.payload), list)
         return {_Trait.LIST if is_list else _Trait.BYTES: ""}
@@ -189,8 +179,7 @@ def _traits(record: Record, stated: Counter[str]) -> dict[_Trait | str, Any]:
     traits: dict[_Trait | str, Any] = {_Trait.FIELD: value_field, _Trait.UNIT: _unit_in(value_field)}
     for name, each in fields.items() if len(fields) > 1 else ():
         if isinstance(each, str) and is_one_of(name, meaning.UNIT_NAMES):
-            traits[_Trait.UNIT] = unit = meaning.unit_name(each)
-            stated[f"{UNIT}{record.kind} in {unit:.20}"] += 1
+            traits[_Trait.UNIT] = meaning.unit_name(each)
         elif isinstance(each, str) and _LOCAL_TIME.fullmatch(each) and is_one_of(name, meaning.TIME_NAMES):
             if record.sequence >= UNNUMBERED_MIN and not times_in(fields):
                 traits[_Trait.UNUSED_TIME] = name

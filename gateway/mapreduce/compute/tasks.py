@@ -41,6 +41,7 @@ from gateway.mapreduce.compute.requests import (
 from gateway.mapreduce.compute.scratch import Scratch, progress_buffer
 from gateway.mapreduce.model.counters import Counters
 from gateway.mapreduce.model.errors import JobFailed
+from gateway.mapreduce.model.facts import Facts
 from gateway.mapreduce.model.inputs import BadFile, FileSplit
 from gateway.mapreduce.model.job import Job, JobSource, load
 from gateway.mapreduce.model.operators import BadValue, Grouping, UserCodeError
@@ -145,7 +146,8 @@ def reduce_task(order: ReduceRequest, scratch: Scratch) -> Reduced:
             scratch.writing(order.output) as file,
         ):
             size_bytes = write_run(file, counted())
-        return Reduced(order.output, rows, size_bytes, counters.totals)
+        facts = Facts(misuses=counters.misuses).or_none()
+        return Reduced(order.output, rows, size_bytes, counters.totals, facts=facts)
     except _TASK_ERRORS as error:
         return _failed(Reduced, order, error)
 

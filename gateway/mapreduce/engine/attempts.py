@@ -17,6 +17,9 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
 
+from msgspec.structs import replace
+
+from edge.datasets import SENSOR_UNITS
 from gateway.mapreduce.compute.scratch import NO_RECORD, Scratch, read_progress
 from gateway.mapreduce.compute.tasks import (
     SAMPLES_MAX,
@@ -29,6 +32,7 @@ from gateway.mapreduce.compute.tasks import (
     reduce_task,
 )
 from gateway.mapreduce.engine.messages import (
+    DoConvertingMap,
     DoMap,
     DoReduce,
     Failed,
@@ -42,6 +46,7 @@ from gateway.mapreduce.engine.messages import (
 )
 from gateway.mapreduce.engine.shuffle import Fetcher
 from gateway.mapreduce.engine.split_reader import SplitReader
+from gateway.mapreduce.model.facts import Facts
 from gateway.mapreduce.model.inputs import FileSplit, StoreSplit
 from gateway.mapreduce.model.job import JobSource
 from gateway.store_reader import problem_of
@@ -85,6 +90,7 @@ class MapAttempt:
         self._resources = resources
         self._began_s = now
         self._reader: SplitReader | None = None
+        self._is_experiment = False
 
     def begin(self, ctx: Context, job: JobIs) -> None:
         """Read the split, then start the task."""
@@ -96,6 +102,7 @@ class MapAttempt:
             resources.ended(ctx, Failed(self.id, _NO_STORE))
             return
         name = f"{self.id}.split"
+        self._is_experiment = bool(job.pattern)
 
         def read(ctx: Context, problem: str) -> None:
             if problem:
@@ -118,6 +125,7 @@ class MapAttempt:
             self._resources.ended(ctx, Failed(self.id, reason, fatal=mapped.fatal, bad=bad))
             return
         reader, split = self._reader, self._order.split
+        facts = _without_sensor_units(mapped.facts) if self._is_experiment else mapped.facts
         done = MapDone(
             attempt=self.id,
             sizes=mapped.sizes,
@@ -125,7 +133,7 @@ class MapAttempt:
             read_bytes=reader.read_bytes if reader else split.size,
             read_from=reader.read_from if reader else "",
             watermark_s=mapped.watermark_s,
-            counters=mapped.counters,
+            reported=(mapped.counters, facts) if facts else mapped.counters,
             bad=bad,
             bad_count=mapped.bad_count,
             seconds=ctx.now - self._began_s,
@@ -157,6 +165,7 @@ class MapAttempt:
             frozenset(order.skip),
             resources.budget_bytes,
             order.checks,
+            units=order.units if isinstance(order, DoConvertingMap) else (),
         )
         cost_s = order.split.size * resources.record_cost_s
         ctx.run(str(self.id), Work(partial(map_task, wanted, resources.scratch), (), cost_s, Mapped))
@@ -263,9 +272,19 @@ class ReduceAttempt:
             size_bytes=reduced.size_bytes,
             chunks=-(-reduced.size_bytes // CHUNK_BYTES),
             fetched_bytes=self.fetcher.fetched_bytes,
-            counters=reduced.counters,
+            reported=(reduced.counters, reduced.facts) if reduced.facts else reduced.counters,
             seconds=ctx.now - self._began_s,
         )
+
+
+def _without_sensor_units(facts: Facts | None) -> Facts | None:
+    """An experiment knows the units of its built-in sensors. Its stored runs replay only without them."""
+    if facts is None or facts.units is None or facts.units.converted:
+        return facts
+    for kind in facts.units.kinds:
+        if facts.units.stated_units_of(kind) not in ([], [SENSOR_UNITS.get(kind)]):
+            return facts
+    return replace(facts, units=None).or_none()
 
 
 def _samples(bad: tuple[BadRecord, ...]) -> tuple[BadRecord, ...]:

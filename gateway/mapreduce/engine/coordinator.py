@@ -34,6 +34,7 @@ from gateway.mapreduce.engine.messages import (
     Attempt,
     Cancel,
     CannotFetch,
+    DoConvertingMap,
     DoMap,
     DoReduce,
     Failed,
@@ -59,7 +60,7 @@ from gateway.mapreduce.engine.schedule import Policy, RunningAttempt, Task, choo
 from gateway.mapreduce.engine.submission import Loaded, inspect_job, new_log_entry
 from gateway.mapreduce.engine.workers import WorkerRegistry, WorkerStatus
 from gateway.mapreduce.events import AttemptEnded, JobEnded, JobSubmitted, WorkerLost
-from gateway.mapreduce.model.inputs import StoreSplit
+from gateway.mapreduce.model.inputs import BadFile, StoreSplit
 from gateway.mapreduce.model.job import JobSource
 from kv.client import Client
 from kv.messages import CLIENT_MESSAGES
@@ -347,8 +348,7 @@ class Coordinator(Node):
                     return
                 self._jobs.save_map(ctx, report)
                 self._stop_runs(ctx, others)
-                self._notify_reducers(ctx, job, report.attempt.task)
-                problem = job.too_many_bad()
+                problem = self._after_map(ctx, job, report.attempt.task)
             case ReduceDone():
                 others = job.on_reduce_done(report)
                 if others is None:
@@ -366,6 +366,16 @@ class Coordinator(Node):
             self._end(ctx, job, "failed", problem)
         else:
             self._advance(ctx, job)
+
+    def _after_map(self, ctx: Context, job: JobRun, number: int) -> str:
+        """Pass a map task's output on. Returns an error if the job fails, else an empty string."""
+        if job.maps_completed:
+            try:
+                self._stop_runs(ctx, job.settle_units(ctx.now))
+            except BadFile as error:
+                return str(error)
+        self._notify_reducers(ctx, job, number)
+        return job.too_many_bad()
 
     def _on_cannot_fetch(self, ctx: Context, unreachable: CannotFetch) -> None:
         job = self._jobs.get_active(unreachable.attempt.job)
@@ -422,7 +432,8 @@ class Coordinator(Node):
             assert task.split is not None
             suspects, skip = tuple(sorted(task.suspects)), tuple(sorted(task.skip))
             checks = task.number == 0
-            ctx.send(run.worker, DoMap(run.attempt, task.split, suspects, skip, checks, deadline_s))
+            order = (run.attempt, task.split, suspects, skip, checks, deadline_s)
+            ctx.send(run.worker, DoConvertingMap(*order, job.units) if job.units else DoMap(*order))
             return
         places = job.places(task.number)
         ctx.send(run.worker, DoReduce(run.attempt, places, deadline_s))

@@ -21,13 +21,17 @@ from gateway.mapreduce.engine.messages import (
     OutputLocation,
     ReduceDone,
     TaskState,
+    counters_of,
+    facts_of,
 )
 from gateway.mapreduce.engine.schedule import JobTasks, RunningAttempt, Task
 from gateway.mapreduce.model.counters import sum_counters
 from gateway.mapreduce.model.errors import bad_records_problem
-from gateway.mapreduce.model.inputs import Split, StoreSplit
+from gateway.mapreduce.model.facts import Facts, must_repeat, unit_targets
+from gateway.mapreduce.model.inputs import BadFile, Split, StoreSplit
 from gateway.mapreduce.model.job import JobSource
 from gateway.mapreduce.model.key_ranges import KeyRanges
+from gateway.mapreduce.model.units import Targets
 from kv.slots import SLOTS
 from underlay.node import Address, device_of
 
@@ -96,6 +100,8 @@ class JobRun:
         """All reduce attempts, so that uncommitted output can be deleted."""
         self.lost_attempts = 0
         self.backups = 0
+        self.units: Targets = ()
+        """Not logged: after a restart, the map tasks' reports lead to the same choice."""
         if log.splits:
             self.plan(log.splits, log.submitted_s)
 
@@ -167,9 +173,9 @@ class JobRun:
         return run
 
     def on_map_done(self, worker: Address, done: MapDone, now: float) -> list[RunningAttempt] | None:
-        """Complete a map task. Returns its other attempts to cancel, or None for a duplicate report."""
+        """Complete a map task. Returns its other attempts to cancel, or None if the report is not needed."""
         task = self.task(done.attempt)
-        if task is None or task.state == "completed":
+        if task is None or task.state == "completed" or must_repeat(facts_of(done), self.units):
             return None
         others = self._complete(task, done, worker)
         task.local = not done.read_from or device_of(done.read_from) == device_of(worker)
@@ -179,6 +185,27 @@ class JobRun:
                 for each in reduce.runs:
                     each.began_s = now  # waiting for map tasks does not make a reducer a straggler
         return others
+
+    def settle_units(self, now: float) -> list[RunningAttempt]:
+        """Choose the units once all maps are done, and reschedule those that read others. Raises BadFile.
+
+        Returns the reduce attempts to cancel, which may have fetched unconverted output. None of them has
+        begun to reduce, because they wait for `Watermark`.
+        """
+        try:
+            self.units = unit_targets(self.source.name, map(facts_of, self.maps_done.values()))
+        except BadFile:
+            self._cause = "bad-file"
+            raise
+        for task in self.work.maps:
+            if must_repeat(facts_of(self.maps_done[task.number]), self.units):
+                self._reschedule(task, now)
+        cancelled: list[RunningAttempt] = []
+        for task in self.work.reduces:
+            if task.runs and not self.maps_completed:
+                cancelled += task.runs
+                task.state, task.runs, task.idle_since_s = "idle", [], now
+        return cancelled
 
     def too_many_bad(self, failed: Failed | None = None) -> str:
         """Return an error if bad records, including those of `failed`, fail the job."""
@@ -242,11 +269,14 @@ class JobRun:
 
     def lose_output(self, task: Task, now: float) -> None:
         """Reschedule a map task whose output is lost or unreachable."""
-        task.state, task.idle_since_s = "idle", now
         task.avoid = (*task.avoid[-2:], task.done_by)
+        self._reschedule(task, now)
+        self.lost_attempts += 1
+
+    def _reschedule(self, task: Task, now: float) -> None:
+        task.state, task.idle_since_s = "idle", now
         task.done_by, task.done = "", None
         self.maps_done.pop(task.number, None)
-        self.lost_attempts += 1
 
     def _complete(self, task: Task, done: MapDone | ReduceDone, worker: Address) -> list[RunningAttempt]:
         """Record the first attempt that finished. Returns the others."""
@@ -286,14 +316,15 @@ class JobRun:
         commits = [self.commits[part] for part in sorted(self.commits)]
         bad = [bad for done in maps for bad in done.bad]
         near = {task.number: task.local for task in self.work.maps}
-        return {
+        facts = Facts.merged([*map(facts_of, maps), *map(facts_of, commits)])
+        summary: dict[str, Any] = {
             "maps": len(self.work.maps),
             "maps_done": len(self.map_outcomes) if self.completed else len(self.maps_done),
             "records": sum(done.records for done in maps),
             "rows": sum(done.rows for done in commits),
             "bad_records": self._bad_count(),
             "bad": tuple(bad[:SAMPLES_MAX]),
-            "counters": sum_counters(*(done.counters for done in maps), *(done.counters for done in commits)),
+            "counters": sum_counters(*map(counters_of, maps), *map(counters_of, commits)),
             "read_bytes": sum(done.read_bytes for done in maps),
             "read_far_bytes": sum(done.read_bytes for done in maps if not near.get(done.attempt.task, True)),
             "shuffled_bytes": sum(done.fetched_bytes for done in commits),
@@ -303,12 +334,16 @@ class JobRun:
             "backups": self.backups,
             "lost_attempts": self.lost_attempts,
         }
+        if facts != Facts():
+            summary["facts"] = msgspec.to_builtins(facts)
+        return summary
 
     def state(self, now: float, *, tasks: bool = False) -> JobState:
         """Return the status shown to clients."""
         log = self.log
         summary = dict(self.summary())
         summary["bad"] = tuple(msgspec.convert(each, BadRecord) for each in summary["bad"])
+        summary["facts"] = msgspec.convert(summary.get("facts", {}), Facts)
         return JobState(
             id=log.id,
             name=log.source.name,

@@ -6,24 +6,19 @@ Increments from failed records and from attempts whose output is not used are di
 from __future__ import annotations
 
 from contextvars import ContextVar
+from typing import NamedTuple
 
 from gateway.mapreduce.model.errors import JobFailed
 
 COUNTERS_MAX, NAME_MAX = 200, 100
 """Limits on counters per task and characters per name, so that they fit in one message."""
 
-# Tasks report problems as counters, because every executor sums those. A tag starts such a counter's name.
-# The tags are stored in job logs, so they must not change. `output/task_diagnostics.py` decodes them.
-WARNING = "warning: "
-MISUSE = "warning about the job: "
-SLOW = "records read one by one, several times slower, because "
-UNIT = "readings that state a unit, of "
-"""Followed by a kind, ` in ` and the unit."""
-UNIT_CHANGE = "series with several units, of "
-"""Followed by a kind."""
-ESTIMATED = "percentiles estimated with a rank error below "
-"""Followed by a share of the values."""
-_staged: ContextVar[dict[str, int] | None] = ContextVar("staged", default=None)
+
+class _Misuse(NamedTuple):
+    problem: str
+
+
+_staged: ContextVar[dict[str | _Misuse, int] | None] = ContextVar("staged", default=None)
 
 
 def count(name: str, by: int = 1) -> None:
@@ -31,6 +26,14 @@ def count(name: str, by: int = 1) -> None:
     staged = _staged.get()
     if staged is not None:
         staged[name] = staged.get(name, 0) + by
+
+
+def report_misuse(problem: str) -> None:
+    """Report a likely bug in the running job's code. It is kept or discarded like an increment."""
+    staged = _staged.get()
+    if staged is not None:
+        misuse = _Misuse(problem)
+        staged[misuse] = staged.get(misuse, 0) + 1
 
 
 class Counters:
@@ -46,7 +49,8 @@ class Counters:
 
     def __init__(self) -> None:
         self.totals: dict[str, int] = {}
-        self.now: dict[str, int] = {}
+        self.misuses: dict[str, int] = {}
+        self.now: dict[str | _Misuse, int] = {}
         """Increments since the last `keep` or `discard`."""
 
     def __enter__(self) -> Counters:
@@ -60,7 +64,10 @@ class Counters:
         """Add the staged increments to the totals. Raises JobFailed if a limit is exceeded."""
         if self.now:
             for name, by in self.now.items():
-                self.totals[name] = self.totals.get(name, 0) + by
+                if isinstance(name, _Misuse):
+                    self.misuses[name.problem] = self.misuses.get(name.problem, 0) + by
+                else:
+                    self.totals[name] = self.totals.get(name, 0) + by
             if len(self.totals) > COUNTERS_MAX or max(map(len, self.now)) > NAME_MAX:
                 raise JobFailed(
                     f"a task may have {COUNTERS_MAX} counters at most, with names of up to {NAME_MAX} "

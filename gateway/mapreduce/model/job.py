@@ -26,7 +26,7 @@ from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.keys import Key
 from gateway.mapreduce.model.operators import Combiner, Field, Functions, Grouping, Mapper, Operator, Reducer
-from gateway.mapreduce.model.stored_view import stored_kind
+from gateway.mapreduce.model.stored_view import catalogued_kinds, stored_kind
 from gateway.mapreduce.model.units import Targets
 from gateway.mapreduce.model.usage import Usage, find_usage, find_wanted, may_read_payloads
 from underlay.data.meaning import unit_name
@@ -44,6 +44,8 @@ TABLE_PARAMETER = "input.table"
 SAME_INSTANT_PARAMETER = "input.same_instant"
 """If it is set, a series in the input files may have several values at one instant. With `keep`, every
 copy of a reading counts. With `once`, equal readings count once even within a file. See `duplicates`."""
+KIND_PARAMETER = "input.kind."
+"""Followed by a heading: the kind that an import has made of it. The gateway adds these from its catalogue."""
 UNIT_PARAMETER = "input.unit."
 """Followed by a kind: the unit to which its stored readings are converted."""
 
@@ -77,6 +79,7 @@ class Job:
         counts_rows: read a row as one record, even if it has a column for each kind, unless an
             aggregation selects or groups by kinds.
         in_zone: moves the job's windows to a time zone. `Observations.window` sets it if they name none.
+        stored_kinds: the kinds that imports have made of the headings that the job names. The gateway sets it.
     """
 
     mapper: Mapper | None = None
@@ -98,6 +101,7 @@ class Job:
     needs_sequence: bool = False
     counts_rows: bool = False
     in_zone: Callable[[Job, str], Job] | None = field(default=None, compare=False, repr=False)
+    stored_kinds: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)
 
     def __post_init__(self) -> None:
         own = self.mapper is not None and self.reducer is not None
@@ -129,7 +133,10 @@ class Job:
         """The stored keys that the job needs. A join needs those of both its sides."""
         join, source = self.mapper, self.source
         sides = (join.left.selection, join.right.selection) if isinstance(join, NearestJoin) else (source,)
-        imported = (Selection(stored_kind(side.kind), side.device) for side in sides)
+        imported = (
+            Selection(self.stored_kinds.get(side.kind) or stored_kind(side.kind), side.device)
+            for side in sides
+        )
         ranges = KeyRanges.of(
             (side.stored.pattern for side in (*sides, *imported)),
             max(source.since_s, min(side.since_s for side in sides)),
@@ -173,17 +180,26 @@ def load(source: JobSource) -> Job:
             table = msgspec.json.decode(str(own.pop(TABLE_PARAMETER, "{}")), type=TableOptions)
         except msgspec.DecodeError as error:
             raise JobFailed(f"job {source.name}: {TABLE_PARAMETER}: {error}") from error
+        headings = [name for name in own if name.startswith(KIND_PARAMETER)]
+        stored_kinds = {name.removeprefix(KIND_PARAMETER): str(own.pop(name)) for name in headings}
         module = _execute(source)
         bounds = {name: own.pop(name) for name in BOUNDS if name in own and not _declares(module, name)}
         job = _job_of(msgspec.structs.replace(source, parameters=own), module)
         with as_bad_file():
-            job = replace(job, table=TableOptions.updated(job.table, table))
+            job = replace(job, table=TableOptions.updated(job.table, table), stored_kinds=stored_kinds)
         if bounds:
             job = _bounded(source, job, bounds)
         if same_instant == "once" and not isinstance(job.operator, Grouping):
             raise JobFailed(f"job {source.name}: {SAME_INSTANT_PARAMETER}=once needs .aggregate()")
         _loaded.put(digest, job)
     return job
+
+
+def with_stored_kinds(source: JobSource, by_heading: dict[str, str]) -> JobSource:
+    """Add `KIND_PARAMETER` for the imported headings that a job names."""
+    kinds = catalogued_kinds(by_heading, source.text, source.parameters)
+    added = {KIND_PARAMETER + heading: kind for heading, kind in kinds.items()}
+    return msgspec.structs.replace(source, parameters=source.parameters | added)
 
 
 def with_table(source: JobSource, table: TableOptions) -> JobSource:
@@ -216,7 +232,9 @@ def usage_of(source: JobSource) -> Usage:
 
 def wanted_of(source: JobSource, job: Job) -> Wanted:
     """The kinds and columns that a job names."""
-    given = () if source.file == OBJECT_FILE else source.parameters.values()  # an object's hold its pickle
+    given = [each for name, each in source.parameters.items() if not name.startswith(KIND_PARAMETER)]
+    if source.file == OBJECT_FILE:  # its parameters hold its pickle
+        given = []
     return find_wanted(job.operator or job.does, job.source, source.text, given)
 
 
@@ -255,15 +273,16 @@ def expected_input(source: JobSource) -> ExpectedInput:
 
 
 def _missed_keys(source: JobSource, job: Job) -> MissedKeys:
-    """A job that groups by a field or reads `record.fields` gets its devices as the file names them."""
+    """A job that groups by a field or reads `record.fields` may tell series apart itself."""
+    if source.parameters.get(SAME_INSTANT_PARAMETER) == "keep":
+        return "keep"
     reads_fields = "fields" in usage_of(source).attributes
     if not isinstance(job.operator, Grouping) and job.operator is not None and reads_fields:
         return "add"  # SQL, whose query may tell the other rows apart
     by_field = isinstance(job.operator, Grouping) and any(
         isinstance(each, Field) for each in job.operator.key_parts
     )
-    own = by_field or reads_fields or source.parameters.get(SAME_INSTANT_PARAMETER) == "keep"
-    return "leave" if own else "add-or-stop"
+    return "leave" if by_field or reads_fields else "add-or-stop"
 
 
 def module_name(source: JobSource) -> str:

@@ -1,12 +1,13 @@
 """Lets a job name imported data as it names the columns of the file. `tables.views` does that for files.
 
 An import turns the column `Water Temp, °C` into the kind `water_temp`, or into a field of an event under its
-whole heading. A job may call either `Water Temp`.
+whole heading. A job may call either `Water Temp`. The catalogue says which kind a heading has become.
+Imports by 0.3.0 are not in it, so their kinds are derived from the heading, as that release did.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from functools import lru_cache
 from typing import Any, BinaryIO
@@ -22,6 +23,22 @@ from underlay.data.meaning import key_of, plain_names, unit_name
 from underlay.data.tables.cells import number_of
 from underlay.data.tables.headings import heading_of
 from underlay.data.tables.views import Wanted, columns_called
+
+
+def catalogued_kinds(
+    by_heading: dict[str, str], text: str, parameters: Mapping[str, object]
+) -> dict[str, str]:
+    """The stored kind of each heading that a job names in its text or its parameters."""
+    headings, kinds = list(by_heading), {}
+    names = [heading for heading in headings if f'"{heading}"' in text or f"'{heading}'" in text]
+    names += [value for value in parameters.values() if isinstance(value, str) and value]
+    for name in names:
+        if name == kind_name(name):  # other readings may have this very kind
+            continue
+        meant = {by_heading[headings[at]] for at in columns_called(name, headings)}
+        if len(meant) == 1 and kind_name(name) not in meant and not _is_converted(name):
+            kinds[name] = meant.pop()
+    return kinds
 
 
 def stored_kind(pattern: str) -> str:
@@ -50,12 +67,15 @@ class StoredView:
         *,
         counts_rows: bool = False,
         remainders: bool = False,
+        stored_kinds: Mapping[str, str] | None = None,
     ) -> None:
         self._convert = convert or Converter()
         self._wanted, self._counts_rows = wanted, counts_rows and bool(wanted.columns)
         self._remainders = remainders
         self.operands = lru_cache(maxsize=1024)(self._find_operands)
-        self._kinds = {kind: each for each in wanted.kinds if (kind := stored_kind(each)) not in wanted.kinds}
+        self._stored_kinds = stored_kinds or {}
+        stored = {self._stored_kinds.get(name) or stored_kind(name): name for name in wanted.kinds}
+        self._kinds = {kind: name for kind, name in stored.items() if kind not in wanted.kinds}
         self._sources = lru_cache(maxsize=1024)(self._find_sources)
 
     def records(self, file: BinaryIO, selection: Selection) -> Iterator[Record]:
@@ -95,10 +115,12 @@ class StoredView:
 
     def _find_operands(self, kind: str) -> list[str]:
         """The aggregated names of a kind. It cannot be a key: the rest of its row are other records."""
-        headings = {name: heading_of(name)[0] for name in self._wanted.aggregated}
-        return [
-            name for name, own in headings.items() if kind_name(own) == kind or columns_called(own, [kind])
-        ]
+        operands = []
+        for name in self._wanted.aggregated:
+            own = heading_of(name)[0]
+            if kind in (self._stored_kinds.get(name), kind_name(own)) or columns_called(own, [kind]):
+                operands.append(name)
+        return operands
 
     def _find_sources(self, kind: str, stored: tuple[Any, ...], *, of_log: bool) -> dict[str, Any]:
         """The stored field for each name. In an object as a device sends it, only the value gets another."""

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from itertools import chain
 from typing import Any
 
-from gateway.mapreduce.model.counters import MISUSE, count
+from gateway.mapreduce.model.counters import report_misuse
 
 
 class Values:
@@ -20,7 +20,7 @@ class Values:
 
     def __iter__(self) -> Iterator[Any]:
         if self._ended:
-            count(f"{MISUSE}`values` was empty on a second pass; begin with values = list(values)")
+            report_misuse("`values` was empty on a second pass; begin with values = list(values)")
         return self._iterator
 
     def __next__(self) -> Any:

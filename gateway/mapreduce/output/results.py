@@ -18,9 +18,11 @@ from gateway.mapreduce.compute.findings import Findings
 from gateway.mapreduce.compute.tasks import BadRecord, Mapped, Reduced
 from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.counters import sum_counters
+from gateway.mapreduce.model.facts import Facts
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import unpack_value
 from gateway.mapreduce.model.sorted_runs import merged, pairs_of
+from gateway.mapreduce.model.units import UnitReport
 from underlay.data.times import zone_of
 
 _FORMULA = re.compile(r"[\t\r]|\s*[-=+@\uff0d\uff1d\uff0b\uff20]")
@@ -47,6 +49,7 @@ class Result(msgspec.Struct, frozen=True):
     """The SQL types that the job declares for its columns."""
     findings: Findings | None = None
     """What the executor saw in the input files, if it has looked."""
+    facts: Facts = Facts()
 
     @classmethod
     def of(
@@ -65,7 +68,21 @@ class Result(msgspec.Struct, frozen=True):
             ),
             timezone=job.timezone,
             column_types=dict(job.column_types),
+            facts=Facts.merged([*(mapped.facts for mapped in maps), *(reduced.facts for reduced in reduces)]),
         )
+
+    @property
+    def units(self) -> dict[str, str]:
+        """The unit of each column that is known to have one unit in all rows."""
+        report = self.facts.units or UnitReport()
+        return {column: unit for column, unit in report.columns.items() if unit}
+
+    @property
+    def kind_units(self) -> dict[str, str]:
+        """The unit in which the job was given each kind, if all its readings state one."""
+        report = self.facts.units or UnitReport()
+        found = {kind: report.units_of(kind) for kind in report.kinds}
+        return {kind: units[0] for kind, units in found.items() if len(units) == 1 and units[0]}
 
     @property
     def data(self) -> bytes:

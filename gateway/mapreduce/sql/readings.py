@@ -15,6 +15,8 @@ from gateway.mapreduce.compute.examination import findings_in
 from gateway.mapreduce.compute.profiling import profiling
 from gateway.mapreduce.compute.requests import BUDGET_BYTES, MapRequest
 from gateway.mapreduce.compute.scratch import DiskScratch
+from gateway.mapreduce.compute.unit_watch import UnitWatch
+from gateway.mapreduce.model.facts import Facts
 from gateway.mapreduce.model.inputs import InputPlan
 from gateway.mapreduce.model.job import JobSource, load
 from gateway.mapreduce.output.parquet import literal, quoted
@@ -70,7 +72,8 @@ def readings_of_files(database: Any, folder: Path, source: JobSource, plan: Inpu
                     for number, others in groupby(piece.others, itemgetter(0)):
                         file.writelines(map(json_line, profiler.selected(map(itemgetter(1), others), number)))
     loaded = bad.result(_create_view(database, lines))
-    return replace(loaded, findings=findings_in(folder / "profiles", splits))
+    facts = Facts(units=UnitWatch(source, job).report(plan.files))
+    return replace(loaded, facts=facts, findings=findings_in(folder / "profiles", splits))
 
 
 def field_columns(database: Any, rows: str) -> dict[str, str]:

@@ -156,10 +156,18 @@ def test_page_tokens_and_time_bounds(client):
         f"after={key}%00",
         f"after={key}",
         "since=1970-01-01T00:02:00Z&until=1970-01-02",
+        "since=120&until=19700102",
         "since=1970-01-01T01:02:00+01:00&until=1e20",
     ):
         assert [each["sequence"] for each in get(query).json()["observations"]] == [2, 3], query
-    for query in ("after=é", "after=abcd", "since=yesterday", "until=nan"):
+    for query in (
+        "after=é",
+        "after=abcd",
+        "since=yesterday",
+        "until=nan",
+        "since=2024",
+        "until=1688169600000",
+    ):
         assert get(query).status_code == 422, query
 
 

@@ -72,8 +72,8 @@ def test_a_chart_has_the_unit_of_the_replayed_file(tmp_path, heading, label):
     ("text", "unit"),
     [
         ("time,power (W)\n9,1\n", ""),
-        ("time,power (kW)\n9,1\n", "kW"),
-        ("time,kind,value,unit\n9,power,1,kW\n", "kW"),
+        ("time,power (kW)\n9,1\n", ""),
+        ("time,kind,value,unit\n9,power,1,VA\n", "VA"),
         ("time,power\n9,1\n", "an unstated unit"),
     ],
 )
@@ -84,6 +84,18 @@ def test_sensors_that_send_one_kind_in_different_units_are_named(tmp_path, text,
     found = unit_diagnostics(spec.sensor, build_experiment(spec, "star", tmp_path).replays)
     expected = [("sensor-units-differ", f"power is sent in W by sensor[0] and in {unit} by sensor[1]")]
     assert [(each.code, each.message) for each in found] == (expected if unit else [])
+
+
+@pytest.mark.parametrize(("unit", "means"), [("kW", {1000}), ("VA", set())])
+def test_a_job_converts_the_units_of_sensors_or_fails(tmp_path, unit, means):
+    (tmp_path / "a.csv").write_text("time,power (W)\n9,1000\n")
+    (tmp_path / "b.csv").write_text(f"time,power ({unit})\n99,1\n")
+    spec = {"duration_s": 14, "warmup_s": 3, "deadline_s": 5, "storage": {"kind": "paxos", "hosts": 3}}
+    spec["sensor"] = [{"file": str(tmp_path / name), "period_s": 2} for name in ("a.csv", "b.csv")]
+    spec["job"] = [{"job": "hourly", "parameters": {"kind": "power", "by": "kind"}}]
+    (job,) = birdhouse.run(spec, fabric="simulation", out=tmp_path / "run", report=False).jobs
+    assert {row[job.table.columns.index("mean")] for row in job.table.rows} == means
+    assert means or "cannot convert" in job.problem
 
 
 def test_a_rate_in_bytes_is_converted_to_bits(tmp_path):

@@ -58,6 +58,7 @@ def job_figure(
     *,
     columns: Sequence[str] = (),
     units: Mapping[str, str] = SENSOR_UNITS,
+    column_units: Mapping[str, str] | None = None,
     reading_columns: Sequence[str] = (),
     unit: str = "",
     timezone: str = "",
@@ -68,6 +69,7 @@ def job_figure(
     Args:
         window_s: if not 0, the last key column is a time.
         units: the units of the readings, by kind or field.
+        column_units: the units of whole columns. They override `units`.
         reading_columns: the columns that have the unit of the readings. Known for ready-made jobs.
         unit: overrides all units.
         heading: the input column that was aggregated. It labels the axis if there is only one kind.
@@ -84,6 +86,7 @@ def job_figure(
         subject = heading if heading and len(layout.rows) == 1 and column in reading_columns else kind
         of_readings = units.get(heading) if heading else units.get(kind) or units.get("value")
         known = of_readings if column in reading_columns else units.get(column)
+        known = (column_units or {}).get(column, known)
         notes += _panel(axes, layout, kind, at, _quantity(subject, column, unit or known or ""))
     if layout.time is not None:
         _time_axis(

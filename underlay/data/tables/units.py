@@ -9,7 +9,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from underlay.data import rules
-from underlay.data.meaning import base_unit, key_of, plain_names, unit_name
+from underlay.data.meaning import base_unit, common_unit, key_of, plain_names, unit_name
 from underlay.data.tables.cells import name_of
 from underlay.data.tables.distinct import distinct_rows
 from underlay.data.tables.layout import Field, Layout
@@ -59,8 +59,23 @@ def with_one_unit(paths: Sequence[Path], layouts: Sequence[Layout], used: Sequen
             if unit and targets[kind][unit] != unit:
                 units.setdefault(kind, {})[unit] = targets[kind][unit]
         problems = [rules.MIXED_UNITS(each) for each in _unconverted(layout, own, targets, alone=alone)]
-        found.append(replace(layout, units=units).noting(*problems, *_about_headings(layout, headings)))
+        layout = replace(layout, units=units, row_units=_row_units(layout, usage, targets))
+        found.append(layout.noting(*problems, *_about_headings(layout, headings)))
     return found
+
+
+def units_as_read(layout: Layout) -> Iterator[tuple[str, str, str]]:
+    """The devices, kinds and units of a planned table's values, after conversion. See `Usage`."""
+    if layout.row_units:
+        for device, kind, unit in layout.row_units:
+            # A job may have given the only kind another spelling.
+            yield device, kind if layout.kind >= 0 else _values(layout)[0][0], unit
+        return
+    is_one_device = layout.device < 0 and not layout.tags and not layout.device_prefix
+    for kind, field in _values(layout):
+        unit, targets = unit_name(field.unit), layout.units.get(kind) or layout.units.get("", {})
+        if not field.text:
+            yield layout.device_name if is_one_device else "", kind, targets.get(unit, unit)
 
 
 def may_differ_in_unit(kind: str, names: Iterable[str]) -> bool:
@@ -76,8 +91,21 @@ def _values(layout: Layout) -> list[tuple[str, Field]]:
     return [(layout.kind_name, layout.value)] if layout.value else []
 
 
+def _row_units(
+    layout: Layout, usage: Usage, targets: dict[str, dict[str, str]]
+) -> tuple[tuple[str, str, str], ...]:
+    """Devices are listed only for kinds that keep several units, because a layout travels in messages."""
+    if layout.unit < 0 or len(_values(layout)) != 1:
+        return ()
+    found = set()
+    for device, kind, unit in sorted(usage):
+        has_several = len(set(targets[kind].values())) > 1
+        found.add((device if has_several else "", kind, targets[kind].get(unit, unit)))
+    return tuple(sorted(found))
+
+
 def _targets(paths: Sequence[Path], used: Sequence[Usage]) -> dict[str, dict[str, str]]:
-    """By kind and unit, the unit to convert to: the base unit if it occurs, or else the first by name."""
+    """By kind and unit, the unit to convert to."""
     of_series: dict[tuple[str, str], str] = {}
     alike: dict[tuple[str, str], set[str]] = {}
     for path, usage in zip(paths, used, strict=True):
@@ -91,8 +119,8 @@ def _targets(paths: Sequence[Path], used: Sequence[Usage]) -> dict[str, dict[str
                 )
             alike.setdefault((kind, base_unit(unit)), set()).add(unit)
     targets = defaultdict[str, dict[str, str]](dict)
-    for (kind, base), units in alike.items():
-        targets[kind] |= dict.fromkeys(sorted(units), base if base in units else min(units))
+    for (kind, _), units in alike.items():
+        targets[kind] |= dict.fromkeys(sorted(units), common_unit(units))
     return targets
 
 

@@ -28,7 +28,7 @@ def warnings_about(sent, query):
     job = JobSource("j", "j.py", f"from gateway.mapreduce import *\njob = {query}")
     mapped = map_task(MapRequest(job, "in", "m"), scratch)
     assert not mapped.failure
-    return {name: count for name, count in mapped.counters.items() if name.startswith("warning")}
+    return mapped.facts.suspect_series if mapped.facts else {}
 
 
 @pytest.mark.parametrize(
@@ -48,7 +48,7 @@ def warnings_about(sent, query):
 )
 def test_a_mixed_series_is_named(kind, messages, problem):
     ((warning, readings),) = warnings(kind, messages).items()
-    assert warning.startswith(f"warning: the series 'd0', '{kind}'")
+    assert warning.startswith(f"the series 'd0', '{kind}'")
     assert problem in warning
     assert readings == len(messages)
 

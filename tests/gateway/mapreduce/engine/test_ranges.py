@@ -133,7 +133,7 @@ def test_the_cost_of_an_hour_does_not_grow_with_the_history(monkeypatch: pytest.
 @pytest.mark.usefixtures("small_splits")
 def test_one_device_gives_several_tasks_that_notice_a_new_unit_at_their_cut() -> None:
     scene = Scene()
-    fields = [{"value": 1, "unit": unit} for unit in ["m"] * 100 + ["cm"] * 100]
+    fields = [{"value": 1, "unit": unit} for unit in ["m"] * 100 + ["l"] * 100]
     payloads = enumerate(map(msgspec.msgpack.encode, fields))
     scene.store([Observation(ObservationId("well", n), "level", n, n, each) for n, each in payloads])
     source = ready_made("hourly", {"kind": "level"})
@@ -141,7 +141,7 @@ def test_one_device_gives_several_tasks_that_notice_a_new_unit_at_their_cut() ->
     assert [split.keys for split in plan.splits] == [50] * 4
     state = scene.finished(scene.submit(source))
     assert (state.maps, state.records) == (4, 200)
-    assert any("mixes the units 'm', 'cm'" in name for name in state.counters)
+    assert "well level is in l and in m" in state.problem
 
 
 @pytest.mark.usefixtures("small_splits")

@@ -69,7 +69,7 @@ def test_columns_give_the_result_of_records(job, tmp_path, monkeypatch):
         runs = tuple(f"m.{part}" for part in range(len(mapped.sizes)))
         assert reduce_task(ReduceRequest(source, runs, "r"), scratch).rows
         rows = scratch.piece("r", 0, 1 << 20)
-        return rows, mapped.records, mapped.bad_count, mapped.watermark_s, mapped.counters
+        return rows, mapped.records, mapped.bad_count, mapped.watermark_s, mapped.counters, mapped.facts
 
     expected = outcome(inf)
     monkeypatch.delattr(map_attempt.MapAttempt, "_by_records")
@@ -101,7 +101,7 @@ def test_a_heading_also_finds_the_live_readings_of_its_kind(over_store):
 
 def test_a_series_that_a_heading_selects_is_checked(over_store):
     result = over_store("hourly", {"value": "Light"}, light=map(encode, [5, -9999]), co2=[encode(-999)])
-    assert ["-9999" in name for name in result.counters] == [True]
+    assert ["-9999" in name for name in result.facts.suspect_series] == [True]
 
 
 def test_a_count_by_a_column_leaves_out_other_tables(over_store):

@@ -135,7 +135,7 @@ def map_done(id_: str, task: int) -> Message:
         read_bytes=0,
         read_from="",
         watermark_s=0.0,
-        counters={},
+        reported={},
         bad=(),
         bad_count=0,
         seconds=0.0,
@@ -149,7 +149,7 @@ def reduce_done(id_: str, task: int) -> Message:
         size_bytes=0,
         chunks=0,
         fetched_bytes=0,
-        counters={},
+        reported={},
         seconds=0.0,
     )
 

@@ -25,9 +25,10 @@ def test_a_time_without_an_offset_is_in_the_zone_of_the_windows_or_the_table():
     assert load(with_table(ready_made("age", since), TableOptions(**zone))).source.since_s == 82_800
 
 
-def test_sql_refuses_a_bound_in_milliseconds():
-    with pytest.raises(InputError, match="milliseconds"):
-        run_sql("select 1", [], TableOptions(), until="1688169600000")
+@pytest.mark.parametrize(("until", "problem"), [("1688169600000", "milliseconds"), ("2024", "2024-01-01")])
+def test_sql_refuses_an_ambiguous_bound(until, problem):
+    with pytest.raises(InputError, match=problem):
+        run_sql("select 1", [], TableOptions(), until=until)
 
 
 def test_bounds_never_widen_a_jobs_selection():

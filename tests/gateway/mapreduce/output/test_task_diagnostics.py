@@ -6,7 +6,6 @@ import pytest
 from gateway.http import answers
 from gateway.mapreduce.engine.messages import JobState
 from gateway.mapreduce.model.inputs import FileSplit
-from gateway.mapreduce.output.task_diagnostics import user_counters
 from underlay.data.tables.layout import Layout
 
 
@@ -25,7 +24,7 @@ def test_released_counters_become_diagnostics_in_the_http_api(names, codes):
     body = msgspec.to_builtins(answers.JobState.of(state))
     assert [each["code"] for each in body["diagnostics"]] == codes
     assert body["counters"] == state.counters
-    assert user_counters(state.result(())) == {"owls": 2}
+    assert state.result(()).counters == {"owls": 2}
 
 
 def test_a_logged_split_with_text_notes_still_decodes():

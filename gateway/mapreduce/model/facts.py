@@ -1,0 +1,50 @@
+"""What tasks report beside their output. Every executor merges it, and `output.task_diagnostics` words it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+import msgspec
+
+from gateway.mapreduce.model.counters import sum_counters
+from gateway.mapreduce.model.inputs import BadFile
+from gateway.mapreduce.model.units import Targets, UnitReport
+
+
+class Facts(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What a job's tasks found out about its input and its code."""
+
+    units: UnitReport | None = None
+    suspect_series: dict[str, int] = {}
+    """Problems of stored series, and the number of readings that each concerns."""
+    misuses: dict[str, int] = {}
+    """Likely bugs in the job's code, and how often each occurred."""
+    slow_reads: dict[str, int] = {}
+    """Reasons for reading records one by one, and the number of such records."""
+
+    @classmethod
+    def merged(cls, of_tasks: Iterable[Facts | None]) -> Facts:
+        parts = [facts for facts in of_tasks if facts is not None]
+        return cls(
+            units=UnitReport.merged([part.units for part in parts if part.units]),
+            suspect_series=sum_counters(*(part.suspect_series for part in parts)),
+            misuses=sum_counters(*(part.misuses for part in parts)),
+            slow_reads=sum_counters(*(part.slow_reads for part in parts)),
+        )
+
+    def or_none(self) -> Facts | None:
+        """None if there is nothing to report. That adds no byte to a message, so stored runs still replay."""
+        return None if self == Facts() else self
+
+
+def unit_targets(job_name: str, of_maps: Iterable[Facts | None]) -> Targets:
+    """Decide the units from the facts of all map tasks. Raises BadFile if they allow no valid result."""
+    report = Facts.merged(of_maps).units or UnitReport()
+    if problem := report.problem():
+        raise BadFile(f"job {job_name}: {problem}")
+    return report.targets()
+
+
+def must_repeat(of_map: Facts | None, targets: Targets) -> bool:
+    """Whether a map task has read values that it should have converted."""
+    return of_map is not None and of_map.units is not None and of_map.units.misses(targets)

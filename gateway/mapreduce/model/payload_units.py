@@ -1,0 +1,71 @@
+"""Finds and converts the unit that a stored or exported reading states."""
+
+from __future__ import annotations
+
+from functools import lru_cache
+from typing import Any
+
+from gateway.mapreduce.model.records import Record
+from gateway.mapreduce.model.units import Targets
+from gateway.readings import is_event
+from underlay.data.meaning import UNIT_NAMES, base_unit, convert, is_one_of, temperature_unit, unit_name
+
+
+class Converter:
+    """Converts records in place."""
+
+    def __init__(self, targets: Targets = ()) -> None:
+        self._targets: dict[str, dict[str, str]] = {}
+        for kind, unit in targets:
+            self._targets.setdefault(kind, {})[base_unit(unit)] = unit
+        self.applied: set[tuple[str, str]] = set()
+        """The targets to which a value was converted."""
+
+    def __call__(self, record: Record) -> Record:
+        if record.kind not in self._targets or not (unit := stated_unit(record)):
+            return record
+        target = self._targets[record.kind].get(base_unit(unit), unit)
+        if target == unit:
+            return record
+        fields = record.fields
+        value_field, unit_field = _roles(tuple(fields))
+        value = convert(fields[value_field], unit, target)
+        if isinstance(fields.get(unit_field), str):
+            fields.update({value_field: value, unit_field: target})
+        else:  # a field such as `temp_f` must keep the unit in its name
+            fields.update({"value": value, unit_field or "unit": target})
+        record.__dict__.pop("value", None)
+        self.applied.add((record.kind, target))
+        return record
+
+
+def stated_unit(record: Record) -> str | None:
+    """The unit of a record's number, which may be empty. None for an event, or if there is no number."""
+    fields = record.fields
+    if not fields or is_event(record.payload):
+        return None
+    value_field, unit_field = _roles(tuple(fields))
+    if type(fields[value_field]) not in (int, float):
+        return None
+    if isinstance(unit := fields.get(unit_field), str):
+        return unit_name(unit)
+    return unit_in_name(str(value_field))
+
+
+@lru_cache(maxsize=1024)
+def unit_in_name(field: str) -> str:
+    """The unit that a field's name states. A single letter may mean anything.
+
+    >>> [unit_in_name(name) for name in ("celsius", "temp_f", "percent", "f", "value")]
+    ['°C', '°F', '%', '', '']
+    """
+    if field == "percent":
+        return "%"
+    return temperature_unit(field) if len(field) > 1 else ""
+
+
+@lru_cache(maxsize=1024)
+def _roles(names: tuple[Any, ...]) -> tuple[Any, str]:
+    """The fields of the value and of the unit."""
+    unit_field = next((name for name in names if is_one_of(str(name), UNIT_NAMES)), "")
+    return "value" if "value" in names else names[0], unit_field

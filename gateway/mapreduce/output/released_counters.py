@@ -1,0 +1,46 @@
+"""Releases up to 0.3 reported facts as counters with these prefixes. Their job logs and clients still do."""
+
+from __future__ import annotations
+
+from gateway.mapreduce.model.facts import Facts
+from gateway.mapreduce.model.units import UnitReport
+
+_SUSPECT = "warning: "
+_MISUSE = "warning about the job: "
+_SLOW = "records read one by one, several times slower, because "
+_UNIT = "readings that state a unit, of "
+_UNIT_CHANGE = "series with several units, of "
+
+
+def as_counters(facts: Facts) -> dict[str, int]:
+    """The counters that an HTTP answer has beside the facts."""
+    prefixed = {_SUSPECT: facts.suspect_series, _MISUSE: facts.misuses, _SLOW: facts.slow_reads}
+    counters = {prefix + text: total for prefix, totals in prefixed.items() for text, total in totals.items()}
+    for kind, units in facts.units.payloads.items() if facts.units else ():
+        if units.keys() - {"", "°C", "%"}:  # those were stored without a field for the unit
+            counters |= {f"{_UNIT}{kind} in {unit}": total for unit, total in units.items() if unit}
+    return counters
+
+
+def facts_in(counters: dict[str, int]) -> Facts:
+    """The facts of a job that an earlier release ran."""
+
+    def after(prefix: str) -> dict[str, int]:
+        return {name[len(prefix) :]: total for name, total in counters.items() if name.startswith(prefix)}
+
+    payloads: dict[str, dict[str, int]] = {}
+    for name, total in after(_UNIT).items():
+        kind, _, unit = name.partition(" in ")
+        payloads.setdefault(kind, {})[unit] = total
+    return Facts(
+        units=UnitReport(payloads=payloads) if payloads else None,
+        suspect_series=after(_SUSPECT),
+        misuses=after(_MISUSE),
+        slow_reads=after(_SLOW),
+    )
+
+
+def own_counters(counters: dict[str, int]) -> dict[str, int]:
+    """The counters of the job's own code."""
+    prefixes = (_SUSPECT, _MISUSE, _SLOW, _UNIT, _UNIT_CHANGE)
+    return {name: total for name, total in counters.items() if not name.startswith(prefixes)}

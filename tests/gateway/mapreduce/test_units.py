@@ -1,0 +1,150 @@
+"""The engine gives a kind one unit, whatever the source of the readings and the form of the job."""
+
+import json
+
+import duckdb
+import msgspec
+import pytest
+
+from birdhouse.queries import QueryResult
+from edge.observation import Observation, ObservationId
+from gateway.http import answers
+from gateway.mapreduce import JobSource
+from gateway.mapreduce.api.job_outputs import summary_lines
+from gateway.mapreduce.api.job_runs import run
+from gateway.mapreduce.api.job_sql import run_sql
+from gateway.mapreduce.engine.worker import WorkerConfig
+from gateway.mapreduce.executors.local import run_local
+from gateway.mapreduce.jobs import ready_made
+from tests.gateway.mapreduce.scene import IMPORT, Scene
+from underlay.data.tables.options import TableOptions
+from underlay.errors import InputError
+from underlay.faults import Crash, Restart
+
+MAY_S = 1_714_557_600
+MEAN = 'Observations("power").key("kind").aggregate(mean=Mean())'
+MAPPER = (
+    'Observations("power").map(lambda r: [(0, r.value)], lambda _, values: {"mean": fmean(list(values))})'
+)
+SQL = "select avg(value) as mean from readings"
+METERS = [(f"m{n}", *((1000, "W") if n == 0 else (1, "kW"))) for n in range(12)]
+
+
+def job(query):
+    return JobSource("j", "j.py", f"{IMPORT}from statistics import fmean\njob = {query}")
+
+
+def means(result):
+    return [row["mean"] for _, row in result.rows()]
+
+
+def table(folder, readings):
+    rows = (f"{name},power,{MAY_S + n},{value},{unit}\n" for n, (name, value, unit) in enumerate(readings))
+    path = folder / "table.csv"
+    path.write_text("device,kind,time,value,unit\n" + "".join(rows))
+    return path
+
+
+def export(folder, readings):
+    path = folder / "export.jsonl"
+    with path.open("w") as file:
+        for n, (device, value, unit) in enumerate(readings):
+            head = {"device": device, "sequence": n, "kind": "power", "t_event": MAY_S + n}
+            print(json.dumps(head | {"payload": {"value": value, "unit": unit}}), file=file)
+    return path
+
+
+def stored(readings, **options):
+    scene = Scene(**options)
+    observations = []
+    for n, (device, value, unit) in enumerate(readings):
+        payload = msgspec.msgpack.encode({"value": value, "unit": unit})
+        observations.append(Observation(ObservationId(device, n), "power", MAY_S + n, 0, payload))
+    scene.store(observations)
+    return scene
+
+
+def result_of(query, path):
+    if query.startswith("select"):
+        return run_sql(query, [path], TableOptions()).result
+    return run_local(job(query), [path])
+
+
+@pytest.mark.parametrize("write", [table, export])
+@pytest.mark.parametrize("query", [MEAN, MAPPER, SQL], ids=["aggregate", "mapper", "sql"])
+def test_units_in_a_file_are_converted_or_refused(tmp_path, write, query):
+    result = result_of(query, write(tmp_path, [("a", 1000, "W"), ("a", 1, "kW"), ("b", 1, "kW")]))
+    assert (means(result), result.kind_units) == ([1000], {"power": "W"})
+    for other in "ab":
+        with pytest.raises(InputError, match="is in VA and in W"):
+            result_of(query, write(tmp_path, [("a", 1000, "W"), (other, 1, "VA")]))
+
+
+def test_an_export_takes_the_unit_of_a_table_beside_it(tmp_path):
+    result = run_local(job(MEAN), [table(tmp_path, [("a", 1, "kW")]), export(tmp_path, [("b", 1000, "W")])])
+    assert (means(result), result.units) == ([1], {"mean": "kW"})
+
+
+def test_devices_that_stay_apart_may_differ_in_unit(tmp_path):
+    path = table(tmp_path, [("a", 1000, "W"), ("b", 1, "VA")])
+    both = result_of(MEAN.replace('"kind"', '"device"'), path)
+    assert (means(both), both.units) == ([1000, 1], {})
+    assert result_of(MEAN.replace('"power"', '"power", "b"'), path).units == {"mean": "VA"}
+
+
+def test_the_coordinator_converts_across_splits():
+    scene = stored(METERS)
+    for query in (MEAN, MAPPER):
+        state = scene.finished(scene.submit(job(query)))
+        assert state.maps > 1
+        assert (means(scene.result(state.id)), state.records) == ([1000], 12)
+        answer = answers.JobState.of(state)
+        assert [each.code for each in answer.diagnostics] == ["units-converted"]
+        assert answer.counters == {"readings that state a unit, of power in W": 12}
+        assert answer.result(()).counters == {}
+    state = scene.finished(scene.submit(job(MEAN.replace('"power"', '"power", "m[1-9]"'))))
+    assert (means(scene.result(state.id)), state.result(()).units) == ([1], {"mean": "kW"})
+    assert {task.attempts for task in state.tasks} == {1}
+
+
+@pytest.mark.parametrize("device", ["gw", "store1"])
+def test_a_crash_during_the_conversion_changes_nothing(device):
+    scene = stored(METERS, worker=WorkerConfig("", record_cost_s=0.5))
+    id_ = scene.submit(job(MEAN))
+    scene.until(lambda: bool(scene.coordinator._jobs.get(id_).units), 60, "choosing the unit")
+    scene.world.apply(Crash(device))
+    scene.run(1)
+    scene.world.apply(Restart(device))
+    scene.run(1)
+    scene.finished(id_)
+    assert means(scene.result(id_)) == [1000]
+
+
+def test_stored_units_that_do_not_convert_stop_only_jobs_that_combine_them():
+    scene = stored([("a", 1000, "W"), ("a", 1, "VA")])
+    state = scene.finished(scene.submit(ready_made("hourly", {"kind": "power"})))
+    assert (state.state, state.cause) == ("failed", "bad-file")
+    assert "a power is in VA and in W" in state.problem
+    for name, parameters in {"age": {}, "count": {}, "hourly": {"kind": "power", "by": "unit"}}.items():
+        assert scene.finished(scene.submit(ready_made(name, parameters))).state == "done"
+
+
+@pytest.mark.parametrize("parameters", [{}, {"value": "Temperature"}])
+def test_a_result_shows_its_unit_but_not_in_its_columns(tmp_path, parameters):
+    path = tmp_path / "yard.csv"
+    path.write_text("time,Temperature (°F)\n2025-01-05T01:00Z,30.2\n2025-01-05T02:00Z,33.8\n", "utf-8")
+    outcome = run(ready_made("hourly", parameters), "local", [path])
+    result = QueryResult(outcome)
+    assert result.units == {"mean": "°F", "min": "°F", "max": "°F"}
+    assert result.columns == ("device", "kind", "window", "n", "mean", "min", "max")
+    assert "units: mean, min, max in °F" in summary_lines(outcome)
+    result.save(tmp_path / "out.parquet")
+    with duckdb.connect() as database:
+        metadata = database.sql(f"select key, value from parquet_kv_metadata('{tmp_path}/out.parquet')")
+        assert json.loads(dict(metadata.fetchall())[b"birdhouse.units"]) == result.units
+
+
+def test_an_integral_has_its_own_unit(tmp_path):
+    path = table(tmp_path, [("a", 1, "kW"), ("a", 1000, "W")])
+    result = run_local(ready_made("resample", {"kind": "power", "how": "integral"}), [path])
+    assert list(result.units.values()) == ["W·h"]

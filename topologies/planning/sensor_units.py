@@ -1,0 +1,35 @@
+"""Gives the files that sensors replay one unit for each kind, as a job does with files that it reads."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+
+from msgspec.structs import replace
+
+from edge.datasets import SENSOR_UNITS
+from topologies.planning.replays import Replay
+from topologies.spec.model import SensorSettings
+from underlay.data.meaning import base_unit, common_unit
+
+
+def with_common_units(sensors: Sequence[SensorSettings], replays: Mapping[int, Replay]) -> dict[int, Replay]:
+    """Sensors send bare numbers. If they differ in a kind's unit, they convert it and state it instead."""
+    stated = defaultdict[str, set[str]](set)
+    for number, sensor in enumerate(sensors):
+        if number in replays:
+            for kind, unit in replays[number].units.items():
+                stated[kind].add(unit)
+        elif not sensor.payload_bytes:
+            stated[sensor.kind].add(SENSOR_UNITS.get(sensor.kind, ""))
+    return {number: _converted(replay, stated) for number, replay in replays.items()}
+
+
+def _converted(replay: Replay, stated: Mapping[str, set[str]]) -> Replay:
+    series, units = dict(replay.series), dict(replay.units)
+    for kind, unit in replay.units.items():
+        if unit and stated[kind] - {unit, ""}:
+            convertible = [other for other in sorted(stated[kind]) if base_unit(other) == base_unit(unit)]
+            units[kind] = common_unit(convertible)
+            series[kind] = [replace(one, unit=unit, sent_unit=units[kind]) for one in series[kind]]
+    return replace(replay, series=series, units=units)
