@@ -16,12 +16,12 @@ from msgspec.structs import asdict, replace
 from gateway.imported_tables import ImportedTable
 from gateway.store_script import Script, read_range
 from kv.transactions import Transaction
+from underlay.data.tables.options import TableOptions
 from underlay.messages import Message
 from underlay.store import prefix_end
 
 ROUTE = "/api/v1/imports"
 ID_PATTERN = "^[0-9a-f]{8}$"
-FILES_MAX = 20
 _DESCRIPTION = b"catalogue:{imports}:description:"
 _STATUS = b"catalogue:{imports}:status:"
 
@@ -39,18 +39,25 @@ class ImportedSource(msgspec.Struct, frozen=True, kw_only=True):
     kinds: tuple[str, ...]
     name: str = ""
     """From `--source`. A source without a name is recognised by its headings."""
+    files: dict[str, str] = {}
+    """Each path as it was given, with the part of its devices' names that no column has."""
+    options: TableOptions = TableOptions()
+    """What the user has stated, in this import or an earlier one."""
+    units: dict[str, list[str]] = {}
+    """By the files' kind, the units to which its values were converted."""
 
 
 class ImportDescription(msgspec.Struct, frozen=True, kw_only=True):
     """What an import is about to store."""
 
-    files: tuple[str, ...]
-    """The first 20."""
-    file_count: int
     readings: int
     sources: tuple[ImportedSource, ...]
     tables: tuple[ImportedTable, ...] = ()
     """For SQL's `source`."""
+
+    @property
+    def files(self) -> list[str]:
+        return [file for source in self.sources for file in source.files]
 
     @property
     def devices(self) -> list[str]:
@@ -119,16 +126,16 @@ def read_description(import_id: str) -> Script[ImportDescription | None]:
 
 
 def begin(import_id: str, description: bytes, unix_s: float) -> Script[State | None]:
-    """Add an import, or resume it. Return None if it was undone, or if another import has this id."""
+    """Add an import, or resume it. Return None if it was undone, or if it began with other devices."""
     number = yield (b"INCR", b"catalogue:{imports}:count"), ""
     initial = msgspec.msgpack.encode(Status(number=number, started_s=unix_s))
     suffix = import_id.encode()
     yield (b"MSETNX", _DESCRIPTION + suffix, description, _STATUS + suffix, initial), ""
     status = yield from read_status(import_id)
-    stored = yield from read_description(import_id)
-    if status is None or not status.accepts_readings or stored != _description(description):
-        return None
-    return status.state
+    stored, given = (yield from read_description(import_id)), _description(description)
+    if status and status.accepts_readings and stored and given and stored.devices == given.devices:
+        return status.state
+    return None
 
 
 def complete(import_id: str) -> Script[State | None]:

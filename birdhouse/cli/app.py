@@ -98,6 +98,7 @@ app.command(rich_help_panel=_FAILURES)(lifetime.lifetime)
 
 app.command(rich_help_panel=_DATA)(serve.serve)
 app.command("import", rich_help_panel=_DATA)(importing.import_)
+app.add_typer(importing.app, name="imports", rich_help_panel=_DATA)
 app.add_typer(data.app, name="data", rich_help_panel=_DATA)
 app.add_typer(job.app, name="job", rich_help_panel=_DATA)
 app.add_typer(routes.app, name="routes", rich_help_panel=_DATA)

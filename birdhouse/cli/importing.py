@@ -1,4 +1,4 @@
-"""`birdhouse import`: the command line of `gateway.importing`."""
+"""`birdhouse import` and `birdhouse imports`: the command line of `gateway.importing`."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ import typer
 
 from birdhouse.cli.data import with_table_options
 from birdhouse.cli.diagnostics import print_json_result, print_notes, with_diagnostics
+from birdhouse.cli.group import Commands
 from birdhouse.cli.options import JsonOption
 from birdhouse.cli.startup import loading
 from birdhouse.cli.tokens import AtOption, CaOption, DirOption, TokenFileOption, TokenOption, api_client
@@ -19,9 +20,12 @@ from underlay.data.tables.options import TableOptions
 from underlay.wording import abridged_list, counted
 
 if TYPE_CHECKING:
+    from gateway.catalogue import ImportEntry
     from gateway.importing.results import ImportResult, OnProgress, Progress
 
 LOG_INTERVAL_S = 10.0
+
+app = typer.Typer(name="imports", cls=Commands, help="List and undo imports.", no_args_is_help=True)
 
 
 @with_diagnostics
@@ -36,6 +40,9 @@ def import_(
     token: TokenOption = "",
     token_file: TokenFileOption = None,
     ca: CaOption = None,
+    source: Annotated[
+        str, typer.Option(metavar="NAME", help="Remember all options under this name, or use them again.")
+    ] = "",
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Read and check, but store nothing.")] = False,
     bad_rows_max: Annotated[
         int, typer.Option(metavar="N", min=0, help="Store nothing if there are more bad rows.")
@@ -55,14 +62,25 @@ def import_(
     Repeating an import adds only what is missing. For example: birdhouse import garden.csv
     """
     with loading():
-        from gateway.importing.checking import InputFiles
         from gateway.importing.files import run_import
+        from gateway.service.cluster import DEFAULT_FOLDER
         from underlay.security.credentials import Role
 
-    client = None if dry_run else api_client(at, directory, token, token_file, ca, Role.ADMIN)
-    inputs = InputFiles(files, table, keep_conflicts=keep_conflicts)
+    client = None
+    if not dry_run or at or (directory or DEFAULT_FOLDER).is_dir():
+        client = api_client(at, directory, token, token_file, ca, Role.ADMIN)
     with _progress() as on_progress:
-        result = run_import(inputs, client, bad_rows_max, on_progress, allow_deletions=allow_deletions)
+        result = run_import(
+            files,
+            client,
+            table=table,
+            source=source,
+            bad_rows_max=bad_rows_max,
+            keep_conflicts=keep_conflicts,
+            allow_deletions=allow_deletions,
+            dry_run=dry_run,
+            on_progress=on_progress,
+        )
     if as_json:
         print_json_result(result)
     else:
@@ -70,14 +88,74 @@ def import_(
         print(_text(result, dry_run=dry_run))
 
 
+@app.command("list")
+@with_diagnostics
+def list_(
+    directory: DirOption = None,
+    at: AtOption = "",
+    token: TokenOption = "",
+    token_file: TokenFileOption = None,
+    ca: CaOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """List the imports, oldest first. --json adds their schemas."""
+    with loading():
+        from birdhouse.cli.tables import print_json
+        from gateway.importing.history import read_history
+        from underlay.security.credentials import Role
+
+    entries = read_history(api_client(at, directory, token, token_file, ca, Role.ADMIN))
+    if as_json:
+        print_json(entries)
+    else:
+        print("\n".join(map(_entry_line, entries)) or "no imports")
+
+
+@app.command()
+@with_diagnostics
+def undo(
+    import_id: Annotated[str, typer.Argument(metavar="ID", help="As `birdhouse imports list` shows it.")],
+    directory: DirOption = None,
+    at: AtOption = "",
+    token: TokenOption = "",
+    token_file: TokenFileOption = None,
+    ca: CaOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Remove an import's readings, except those that also came live or by another import."""
+    with loading():
+        from gateway.importing.history import run_undo
+        from gateway.importing.results import Progress
+        from underlay.security.credentials import Role
+
+    client = api_client(at, directory, token, token_file, ca, Role.ADMIN)
+    with _progress() as on_progress:
+        removed = run_undo(client, import_id, lambda count: on_progress(Progress("removing", count)))
+    if as_json:
+        print_json_result({"id": import_id, "removed": removed})
+    else:
+        print(f"import {import_id} is undone: removed {counted(removed, 'reading')} that only it had brought")
+
+
+def _entry_line(entry: ImportEntry) -> str:
+    started = time.strftime("%Y-%m-%d %H:%MZ", time.gmtime(entry.started_s))
+    line = f"{entry.id}  {started}  {entry.state:10}  {counted(entry.readings, 'reading')}"
+    line += f" of {abridged_list(entry.devices, 3)} from {abridged_list(entry.files, 3)}"
+    if entry.sources and entry.sources[0].name:
+        line += f" (source {entry.sources[0].name})"
+    return line
+
+
 def _text(result: ImportResult, *, dry_run: bool) -> str:
     stored = "none stored (dry run)" if dry_run else f"{result.new:,} new, {result.known:,} already stored"
     if result.resent:
         stored += f", {result.resent:,} confirmed after a retry"
+    id_line = f"import: {result.id}\n" if result.id else ""
     return (
         f"columns: {result.columns}\n"
         f"devices: {abridged_list(result.devices, 8)}\n"
         f"kinds: {abridged_list(result.kinds, 8)}\n"
+        f"{id_line}"
         f"{counted(result.readings, 'reading')}: {stored}; {counted(result.bad_row_count, 'bad row')}"
     )
 

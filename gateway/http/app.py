@@ -71,7 +71,7 @@ def make_app(
     add_imports(app, desk, bodies)
     add_reads(app, desk)
     add_network(app, running, feed, bodies)
-    add_jobs(app, jobs, bodies)
+    add_jobs(app, jobs, desk, bodies)
     add_health(app, desk, host_reports)
     _add_dashboard(app)
     add_openapi_schemas(app)

@@ -54,7 +54,7 @@ def add_imports(app: FastAPI, node: NodeClient, bodies: BodyReader) -> None:
         async with bodies.read(request, LIMITS.message_bytes_max) as body:
             state = await node.catalogue("begin", id_, _encoded_description(body))
         if state is None:
-            raise Problem(409, f"import {id_} was undone, or has another description")
+            raise Problem(409, f"import {id_} was undone, or began with other devices")
         return json_response(state)
 
     @app.post("/api/v1/imports/{id_}/readings")

@@ -3,26 +3,36 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from gateway import rules
+from gateway.catalogue import ImportEntry
 from gateway.importing.losses import check_losses
+from gateway.importing.sources import Remembered, SourceMemory, stated_options
 from gateway.mapreduce.aggregates import Count
 from gateway.mapreduce.compute.examination import examine
-from gateway.mapreduce.model.inputs import BadFile, FileSplit, plan_inputs
+from gateway.mapreduce.duplicates.planning import check_devices
+from gateway.mapreduce.model.inputs import BadFile, FileSplit, InputPlan, as_bad_file, plan_inputs
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource, expected_input, with_table
 from gateway.mapreduce.model.query import Observations
 from gateway.mapreduce.output.diagnosis import diagnose
 from gateway.mapreduce.output.results import Result
 from underlay.data.meaning import QUANTITIES, is_one_of
 from underlay.data.rules import COLUMN_GUESSED, DUPLICATES, NON_NUMERIC, YEAR_GUESSED
-from underlay.data.tables.locations import InputName
+from underlay.data.tables.ambiguity import Ambiguous
+from underlay.data.tables.containers import is_empty
+from underlay.data.tables.locations import InputName, input_files
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.schema import embedded
+from underlay.data.tables.schema_saving import schemas_of
 from underlay.data.tables.survey import about_duplicates
 from underlay.data.tables.views import as_rows
 from underlay.diagnostics import Diagnostic
+from underlay.wording import abridged_list
 
 
 def job() -> Job:
@@ -30,29 +40,89 @@ def job() -> Job:
     return Observations().key("device", "kind").aggregate(n=Count())
 
 
-class InputFiles:
-    """The files of one import; `tables` has one split for each. Raises BadFile."""
+class InputFile(NamedTuple):
+    """One table of an import."""
 
-    def __init__(self, names: Sequence[InputName], options: TableOptions, *, keep_conflicts: bool) -> None:
+    path: Path
+    table: FileSplit
+    options: TableOptions
+    """With the remembered schema, if any."""
+    schema: str
+    """The text of the exact schema with which it is read."""
+
+
+class InputFiles:
+    """The files of one import, read like the earlier ones in `entries`. Raises InputError."""
+
+    def __init__(
+        self,
+        names: Sequence[InputName],
+        options: TableOptions,
+        *,
+        keep_conflicts: bool,
+        entries: Sequence[ImportEntry] = (),
+        source_name: str = "",
+    ) -> None:
         if not names:
             raise BadFile("there are no files to import")
         text = f"from {__name__} import job\n"
         source = JobSource(
             "import", "import.py", text, {SAME_INSTANT_PARAMETER: "keep"} if keep_conflicts else {}
         )
-        self._source = with_table(source, embedded(options))
-        self.options = options
-        plan = plan_inputs(names, expected_input(self._source))
-        self._plan = replace(plan, files=tuple(map(_as_stored, plan.files)))
+        self._memory = SourceMemory(entries, source_name, embedded(options))
+        self._source = with_table(source, self._memory.options)
+        self._plan = InputPlan()
+        self.files: list[InputFile] = []
+        self.remembered: dict[Remembered, list[Path]] = {}
+        with as_bad_file():
+            paths = input_files(names, text=False)
+            paths = [path for path in paths if path.stat().st_size and not is_empty(path)] or paths[:1]
+            divided = self._memory.divide(paths)
+        for earlier, own_paths in divided.items():
+            self._add(own_paths, earlier)
+        check_devices(self._plan)
         self.tables = self._plan.tables
-        check_losses(self.tables, options)
         for table in self.tables:
             for each in table.layout.diagnostics if table.layout else ():
                 if each.code == YEAR_GUESSED.code:  # a second import would not replace the wrong dates
                     raise BadFile(f"{each.message}. {each.hint}", file=table.name)
 
+    def _add(self, paths: list[Path], earlier: Remembered | None) -> None:
+        given = self._memory.options
+        options = earlier.options_for(given) if earlier else given
+        with _explaining(earlier):
+            plan = plan_inputs(paths, replace(expected_input(self._source), options=options))
+        tables, layouts = {}, {}
+        for path, table, layout in zip(plan.paths, plan.files, plan.layouts, strict=True):
+            if layout is None or table.layout is None:  # an empty export
+                continue
+            if earlier:
+                layout = earlier.aligned(path, layout, given)
+                self._memory.check(path, layout)
+                self.remembered.setdefault(earlier, []).append(path)
+            as_read = replace(
+                table.layout,
+                units=layout.units,
+                device_name=layout.device_name,
+                device_prefix=layout.device_prefix,
+            )
+            tables[path], layouts[path] = _as_stored(replace(table, layout=as_read)), layout
+        check_losses(tables.values(), options)
+        if plan.files_are_devices:
+            options = replace(options, device="")
+        for schema, alike in schemas_of(layouts, options):
+            text = schema.toml()
+            self.files += [InputFile(path, tables[path], options, text) for path in alike]
+        self._plan = replace(
+            plan,
+            paths=(*self._plan.paths, *plan.paths),
+            files=(*self._plan.files, *tables.values()),
+            layouts=(*self._plan.layouts, *layouts.values()),
+        )
+
     def diagnostics(self, readings: int) -> Iterator[Diagnostic]:
         """Examine all rows. Raises BadFile if the files mix two series."""
+        yield from self._about_remembered()
         findings = examine(self._source, self._plan.splits())
         result = Result((), 0.0, (), readings, findings=findings)
         found = diagnose(self._source, self._plan, result, keep_flag="--keep-conflicts")
@@ -68,18 +138,41 @@ class InputFiles:
             yield NON_NUMERIC(f"{texts:,} of {readings:,} values are text", hint)
         yield from self._unnamed_kinds()
 
+    def _about_remembered(self) -> Iterator[Diagnostic]:
+        for earlier, paths in self.remembered.items():
+            files = abridged_list([path.name for path in paths], 3)
+            message = f"read {files} with the schema of import {earlier.import_id}"
+            zone = self._memory.options.timezone or earlier.source.options.timezone
+            if zone:
+                message += f", in the time zone {zone}"
+            yield rules.SCHEMA_REMEMBERED(message, "Options override it, and a new --source NAME ignores it.")
+
     def _unnamed_kinds(self) -> Iterator[Diagnostic]:
         """A job takes such a table for the kind that it selects. An import cannot know that kind."""
         files: dict[str, list[str]] = {}
-        for table in () if self.options.kind else self.tables:
+        for _, table, options, _ in self.files:
             layout = table.layout
             kind = layout.kind_name if layout and not layout.native and layout.shape == "readings" else ""
-            if kind and not is_one_of(kind, QUANTITIES):
+            if kind and not is_one_of(kind, QUANTITIES) and not stated_options(options).kind:
                 files.setdefault(kind, []).append(table.name)
         for kind, names in files.items():
             others = f" in this file and {len(names) - 1:,} more" if names[1:] else ""
             problem = f"there is no kind column{others}, so the readings get the kind {kind!r}"
             yield rules.UNNAMED_KIND(problem, "Name it, as with --kind temperature.", file=names[0])
+
+
+@contextmanager
+def _explaining(earlier: Remembered | None) -> Iterator[None]:
+    """The user has given no schema, and must learn that one is involved."""
+    try:
+        yield
+    except BadFile as error:
+        if earlier is None or isinstance(error, Ambiguous):
+            raise
+        hint = f"it was read like import {earlier.import_id}; if it is from another source, add --source NAME"
+        if error.hint:
+            hint = f"{error.hint}; {hint}"
+        raise BadFile(error.problem, file=error.file, key=error.key, hint=hint) from error
 
 
 def _as_stored(table: FileSplit) -> FileSplit:

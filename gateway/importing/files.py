@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import os
 import tempfile
-from collections.abc import Iterable
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
 from contextlib import closing
 from pathlib import Path
 
@@ -12,24 +13,30 @@ from msgspec.structs import replace
 
 from gateway import rules
 from gateway.api_client import ApiClient
+from gateway.catalogue import ImportDescription, ImportedSource, ImportEntry
+from gateway.imported_tables import REMAINDER_KIND
 from gateway.importing.checking import InputFiles
+from gateway.importing.history import admin_client, read_history
 from gateway.importing.results import ImportFailed, ImportResult, OnProgress, Progress
 from gateway.importing.room import check_room
 from gateway.importing.sorting import SortedReadings
+from gateway.importing.sources import stated_options
 from gateway.importing.tables import TableReader
 from gateway.importing.units import check_units
-from gateway.importing.upload import check_access, upload
+from gateway.importing.upload import begin, upload
 from gateway.mapreduce.model.job import BAD_RECORDS_MAX
-from gateway.service.client import client_of
 from gateway.service.cluster import DEFAULT_FOLDER
+from underlay.data.tables.locations import InputName
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.series import summary
+from underlay.data.tables.units import units_as_read
 from underlay.diagnostics import Diagnostic, report
-from underlay.security.credentials import Role
 from underlay.wording import counted
 
 _PROGRESS_READINGS = 10_000
 _SHOWN_MAX = 5
+_SeriesBySchema = defaultdict[str, set[tuple[str, str]]]
+"""The stored devices and kinds."""
 
 
 def import_files(
@@ -40,6 +47,7 @@ def import_files(
     token: str = "",
     ca: str | Path | None = None,
     table: TableOptions | None = None,
+    source: str = "",
     bad_rows_max: int = BAD_RECORDS_MAX,
     keep_conflicts: bool = False,
     allow_deletions: bool = False,
@@ -55,69 +63,94 @@ def import_files(
         directory: the folder of `birdhouse serve` or of a cluster. Default: `birdhouse-data`.
         at, token, ca: instead of the folder, a gateway's URL, the admin token and the CA certificate.
         table: how to read the tables.
+        source: a name under which the store remembers all of `table`. Default: recognise the headings.
         bad_rows_max: refuse the files if they have more bad rows.
         keep_conflicts: accept a series with several values at one instant.
         allow_deletions: import even if retention then deletes readings to stay within a `keep_bytes`.
-        dry_run: only read and check. This needs no store.
+        dry_run: only read and check. This needs no store, but uses the schemas of one that runs.
         on_progress: called with an object that has `phase`, `done` and `total`.
     """
     names = [files] if isinstance(files, str | os.PathLike) else list(files)
-    authority = Path(ca) if ca else None
-    if dry_run:
-        client = None
-    elif at and directory is None:
-        client = ApiClient([at], token, authority)
-    else:
-        client = client_of(Path(directory or DEFAULT_FOLDER), Role.ADMIN, at=at, token=token, ca=authority)
-    inputs = InputFiles(names, table or TableOptions(), keep_conflicts=keep_conflicts)
+    client = None
+    if not dry_run or at or Path(directory or DEFAULT_FOLDER).is_dir():
+        client = admin_client(directory, at, token, ca)
     return run_import(
-        inputs, client, bad_rows_max, on_progress or (lambda _: None), allow_deletions=allow_deletions
+        names,
+        client,
+        table=table or TableOptions(),
+        source=source,
+        bad_rows_max=bad_rows_max,
+        keep_conflicts=keep_conflicts,
+        allow_deletions=allow_deletions,
+        dry_run=dry_run,
+        on_progress=on_progress or (lambda _: None),
     )
 
 
 def run_import(
-    inputs: InputFiles,
+    names: Sequence[InputName],
     client: ApiClient | None,
-    bad_rows_max: int,
-    on_progress: OnProgress,
     *,
+    table: TableOptions,
+    source: str,
+    bad_rows_max: int,
+    keep_conflicts: bool,
     allow_deletions: bool,
+    dry_run: bool,
+    on_progress: OnProgress,
 ) -> ImportResult:
-    """See `import_files`. Without a client, this is a dry run."""
-    if client:
-        check_access(client)
+    """See `import_files`. Only a dry run may lack a client."""
+    entries: list[ImportEntry] = []
+    try:
+        if client:
+            entries = read_history(client)
+    except ImportFailed as error:
+        if not dry_run:
+            raise
+        report([rules.SCHEMA_REMEMBERED(f"the schemas of earlier imports are not used: {error}")])
+    inputs = InputFiles(names, table, keep_conflicts=keep_conflicts, entries=entries, source_name=source)
     try:
         with tempfile.TemporaryDirectory(prefix="birdhouse-import-") as folder:
             readings = SortedReadings(Path(folder))
-            reader = TableReader(bad_rows_max, inputs.options)
-            result = _read(inputs, reader, readings, on_progress)
+            reader = TableReader(bad_rows_max)
+            result, series = _read(inputs, reader, readings, on_progress)
             on_progress(Progress("checking", 0, result.readings))
             report([*inputs.diagnostics(result.readings), *_about_bad_rows(result)])
-            if client is None:
+            if client is None or dry_run or not result.readings:
                 return result
             check_units(client, reader.units)
             if not allow_deletions:
                 check_room(client, readings)
+            description = ImportDescription(
+                readings=result.readings,
+                sources=_sources(inputs, series, source),
+                tables=reader.imported_tables(),
+            )
+            import_id = begin(client, description, readings.digest.digest(), entries)
             with closing(readings.ordered()) as ordered:
-                stored = upload(client, ordered, result.readings, on_progress)
+                stored = upload(client, import_id, ordered, result.readings, on_progress)
     except OSError as error:
         problem = f"cannot sort the readings in {tempfile.gettempdir()}: {error.strerror}"
         raise ImportFailed(f"{problem} (TMPDIR selects another folder)") from error
-    return replace(result, new=stored.new, known=stored.known, resent=stored.resent)
+    return replace(result, id=import_id, new=stored.new, known=stored.known, resent=stored.resent)
 
 
 def _read(
     inputs: InputFiles, reader: TableReader, readings: SortedReadings, on_progress: OnProgress
-) -> ImportResult:
+) -> tuple[ImportResult, _SeriesBySchema]:
     count = 0
-    for number, table in enumerate(inputs.tables):
-        for observation in reader.observations(table):
+    series: _SeriesBySchema = defaultdict(set)
+    for number, file in enumerate(inputs.files):
+        for observation in reader.observations(file.table, file.options):
             readings.add(number, observation)
+            series[file.schema].add((observation.id.device, observation.kind))
+            if observation.kind == REMAINDER_KIND:
+                continue
             count += 1
             if count % _PROGRESS_READINGS == 0:
                 on_progress(Progress("reading", count))
     reader.check(count)
-    return ImportResult(
+    result = ImportResult(
         readings=count,
         new=0,
         known=0,
@@ -127,7 +160,42 @@ def _read(
         kinds=tuple(sorted({kind for _, kind in reader.series})),
         columns=summary(table.layout for table in inputs.tables if table.layout)
         + "".join(f"; {unit} converted to °C" for unit in sorted(reader.converted)),
+        remembered=tuple(dict.fromkeys(earlier.import_id for earlier in inputs.remembered)),
     )
+    return result, series
+
+
+def _sources(inputs: InputFiles, series: _SeriesBySchema, name: str) -> tuple[ImportedSource, ...]:
+    sources = []
+    for schema, stored in series.items():
+        files = [file for file in inputs.files if file.schema == schema]
+        layouts = {file.path: file.table.layout for file in files if file.table.layout}
+        units: dict[str, list[str]] = {}
+        for layout in layouts.values():
+            for _, kind, unit in units_as_read(layout):
+                unit = layout.units.get(kind, {}).get(unit, unit)
+                if unit and unit not in units.setdefault(kind, []):
+                    units[kind].append(unit)
+        sources.append(
+            ImportedSource(
+                schema=schema,
+                devices=tuple(sorted({device for device, _ in stored})),
+                kinds=tuple(sorted({kind for _, kind in stored} - {REMAINDER_KIND})),
+                name=_as_unicode(name),
+                files={
+                    _as_unicode(path): _as_unicode(layout.device_name or layout.device_prefix)
+                    for path, layout in layouts.items()
+                },
+                options=stated_options(files[0].options),
+                units=units,
+            )
+        )
+    return tuple(sources)
+
+
+def _as_unicode(name: str | Path) -> str:
+    """The name of a file may be in any encoding."""
+    return str(name).encode(errors="replace").decode()
 
 
 def _about_bad_rows(result: ImportResult) -> list[Diagnostic]:

@@ -11,7 +11,7 @@ from underlay.errors import BirdhouseError
 
 
 class ImportFailed(BirdhouseError):
-    """An import could not finish. What it has stored stays, and repeating it adds the rest."""
+    """An import or an undo could not finish. What it has done stays, and repeating it does the rest."""
 
 
 class BadRow(msgspec.Struct, frozen=True):
@@ -43,12 +43,16 @@ class ImportResult(msgspec.Struct, frozen=True):
     """Which columns were read as the device, the time and the value."""
     resent: int = 0
     """Found in the store when a failed request was repeated: stored, but either new or known."""
+    id: str = ""
+    """For `undo_import`. Empty in a dry run, without readings, and with a gateway of an earlier release."""
+    remembered: tuple[str, ...] = ()
+    """The earlier imports whose schemas were used."""
 
 
 class Progress(msgspec.Struct, frozen=True):
     """How many readings a phase has handled. The total is unknown until all files are read."""
 
-    phase: Literal["reading", "checking", "storing"]
+    phase: Literal["reading", "checking", "storing", "removing"]
     done: int
     total: int | None = None
 

@@ -8,11 +8,12 @@ from __future__ import annotations
 from collections import Counter, deque
 from collections.abc import Generator, Iterable, Iterator
 from contextlib import ExitStack
+from hashlib import blake2b
 from itertools import chain, count
 from pathlib import Path
 
 from edge.observation import Observation
-from gateway.imported import content_of
+from gateway.identity import content_of
 from gateway.mapreduce.model.sorted_runs import FAN_IN_MAX, Pair, grouped, merged, read_run, write_run
 
 RUN_BYTES = 48 << 20
@@ -31,6 +32,8 @@ class SortedReadings:
     def __init__(self, folder: Path, run_bytes: int = RUN_BYTES) -> None:
         self.stored_bytes_max = Counter[str]()
         """By kind, an upper bound of the size that the readings would have in the store."""
+        self.digest = blake2b()
+        """Of all readings, in the order in which they were added."""
         self._paths = (folder / str(n) for n in count())
         self._run_bytes = run_bytes
         self._runs: deque[Path] = deque()
@@ -39,6 +42,7 @@ class SortedReadings:
 
     def add(self, file: int, observation: Observation) -> None:
         key, value = observation.key(), file.to_bytes(_FILE_BYTES) + observation.encode()
+        self.digest.update(value)
         self._pairs.append((key, value))
         # Alternate keys and chunks add much less than the size itself.
         self.stored_bytes_max[observation.kind] += 2 * (len(key) + len(value))

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import time
 from collections import Counter, deque
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
+from hashlib import blake2b
 from http import HTTPStatus
 from itertools import count
 from threading import Event
@@ -16,8 +17,8 @@ import msgspec
 
 from edge.observation import Observation
 from gateway.api_client import ApiClient, ApiError
-from gateway.catalogue import ROUTE, ImportEntry
-from gateway.formats.decoder import MSGPACK
+from gateway.catalogue import ROUTE, ImportDescription, ImportEntry
+from gateway.formats.decoder import JSON, MSGPACK
 from gateway.imported import READINGS_MAX, ImportCounts
 from gateway.importing.results import ImportFailed, OnProgress, Progress
 from gateway.importing.sorting import Numbered
@@ -46,7 +47,7 @@ class Stored(NamedTuple):
 def check_access(client: ApiClient) -> None:
     """Raises ImportFailed unless the gateway accepts imports from this client."""
     try:
-        _post(client, msgspec.msgpack.encode([]))
+        _post(client, ROUTE, msgspec.msgpack.encode([]))
     except ApiError as error:
         hint = "" if error.status else "; `birdhouse serve` starts one"
         raise ImportFailed(f"{error}{hint}") from error
@@ -55,7 +56,7 @@ def check_access(client: ApiClient) -> None:
 def fetch_catalogue(client: ApiClient) -> list[ImportEntry]:
     """The store's imports, oldest first. Raises ApiError."""
     try:
-        return msgspec.json.decode(client.request("GET", ROUTE), type=list[ImportEntry])
+        return msgspec.json.decode(request_patiently(client, "GET", ROUTE), type=list[ImportEntry])
     except ApiError as error:
         if error.status == HTTPStatus.METHOD_NOT_ALLOWED:  # a gateway of an earlier release
             return []
@@ -65,7 +66,7 @@ def fetch_catalogue(client: ApiClient) -> list[ImportEntry]:
 def fetch_budgets(client: ApiClient) -> list[Budget]:
     """Retention's limits on size. Raises ImportFailed."""
     try:
-        answer = _patiently(partial(client.request, "GET", "/api/v1/retention"), Event())
+        answer = request_patiently(client, "GET", "/api/v1/retention")
     except ApiError as error:
         if error.status == HTTPStatus.NOT_FOUND:  # a gateway of an earlier release
             return []
@@ -78,30 +79,67 @@ def measure_new(client: ApiClient, readings: Iterable[Numbered]) -> Counter[str]
     new_bytes = Counter[str]()
     try:
         for body in _bodies(readings):
-            request = partial(client.request, "POST", "/api/v1/imports/size", body, _HEADERS, repeatable=True)
-            new_bytes.update(msgspec.json.decode(_patiently(request, Event()), type=dict[str, int]))
+            answer = request_patiently(client, "POST", f"{ROUTE}/size", body)
+            new_bytes.update(msgspec.json.decode(answer, type=dict[str, int]))
     except ApiError as error:
         raise ImportFailed(f"{error}; nothing was stored") from error
     return new_bytes
 
 
-def upload(client: ApiClient, readings: Iterable[Numbered], total: int, on_progress: OnProgress) -> Stored:
-    """Store the readings. Raises ImportFailed."""
+def begin(
+    client: ApiClient, description: ImportDescription, digest: bytes, entries: Sequence[ImportEntry]
+) -> str:
+    """Add an import to the catalogue, and return its id. Raises ImportFailed.
+
+    The id depends only on the files, and on how often they were imported before. So repeating an
+    interrupted import continues it, and one undo removes both parts.
+    """
+    names = msgspec.json.encode([(source.name, list(source.files)) for source in description.sources])
+    finished = {entry.id for entry in entries if entry.state != "incomplete"}
+    candidates = (blake2b(b"%d %b%b" % (n, digest, names), digest_size=4).hexdigest() for n in count())
+    import_id = next(candidate for candidate in candidates if candidate not in finished)
+    try:
+        request_patiently(client, "PUT", f"{ROUTE}/{import_id}", msgspec.json.encode(description), JSON)
+    except ApiError as error:
+        if error.status == HTTPStatus.NOT_FOUND:  # a gateway of an earlier release
+            return ""
+        raise ImportFailed(f"{error}; nothing was stored") from error
+    return import_id
+
+
+def upload(
+    client: ApiClient, import_id: str, readings: Iterable[Numbered], total: int, on_progress: OnProgress
+) -> Stored:
+    """Store the readings, and complete the import. Raises ImportFailed."""
+    path = f"{ROUTE}/{import_id}/readings" if import_id else ROUTE
     new = known = done = 0
     stopped = Event()
     with ThreadPoolExecutor(REQUESTS) as pool:
         try:
-            for counts in _results(pool.submit(_send, client, body, stopped) for body in _bodies(readings)):
+            requests = (pool.submit(_send, client, path, body, stopped) for body in _bodies(readings))
+            for counts in _results(requests):
                 new += counts.new
                 known += counts.known
                 done += sum(counts)
                 on_progress(Progress("storing", done, total))
+            if import_id:
+                request_patiently(client, "POST", f"{ROUTE}/{import_id}/complete")
         except ApiError as error:
+            if error.status == HTTPStatus.CONFLICT:
+                raise ImportFailed(f"import {import_id} was undone before it finished") from error
             stored = f"at least {done:,} of {total:,} readings are stored"
             raise ImportFailed(f"{error}; {stored}; repeat the import to resume") from error
         finally:
             stopped.set()
     return Stored(new, known, done - new - known)
+
+
+def request_patiently(
+    client: ApiClient, method: str, path: str, body: bytes | None = None, media_type: str = MSGPACK
+) -> bytes:
+    """Repeat a request while the gateways or the store are unavailable. Raises ApiError."""
+    headers = {"Content-Type": media_type} if body else {}
+    return _patiently(partial(client.request, method, path, body, headers, repeatable=True), Event())
 
 
 def _results(requests: Iterator[Future[Stored]]) -> Iterator[Stored]:
@@ -129,9 +167,9 @@ def _bodies(readings: Iterable[Numbered]) -> Iterator[bytes]:
         yield msgspec.msgpack.encode(batch)
 
 
-def _send(client: ApiClient, body: bytes, stopped: Event) -> Stored:
+def _send(client: ApiClient, path: str, body: bytes, stopped: Event) -> Stored:
     attempts = count()
-    counts = _patiently(lambda: _post(client, body, lambda: next(attempts)), stopped)
+    counts = _patiently(lambda: _post(client, path, body, lambda: next(attempts)), stopped)
     if next(attempts) > 1:  # an earlier attempt may have written what this one found
         return Stored(counts.new, resent=counts.known)
     return Stored(counts.new, counts.known)
@@ -148,6 +186,8 @@ def _patiently(request: Callable[[], T], stopped: Event) -> T:
                 raise
 
 
-def _post(client: ApiClient, body: bytes, on_attempt: Callable[[], object] = lambda: None) -> ImportCounts:
-    answer = client.request("POST", "/api/v1/imports", body, _HEADERS, repeatable=True, on_attempt=on_attempt)
+def _post(
+    client: ApiClient, path: str, body: bytes, on_attempt: Callable[[], object] = lambda: None
+) -> ImportCounts:
+    answer = client.request("POST", path, body, _HEADERS, repeatable=True, on_attempt=on_attempt)
     return msgspec.json.decode(answer, type=ImportCounts)

@@ -94,8 +94,11 @@ def test_every_answer_matches_the_openapi_document(http):
     http.post("/api/v1/topics/zigbee2mqtt/door", json={"contact": True})
     http.post("/api/v1/faults", json={"kind": "crash", "device": "cam2"})
     http.delete("/api/v1/faults")
-    for path in ("/api/v1/imports", "/api/v1/imports/size"):
+    entry = "/api/v1/imports/0123abcd"
+    http.put(entry, json={"readings": 0, "sources": []})
+    for path in ("/api/v1/imports", "/api/v1/imports/size", f"{entry}/readings", f"{entry}/complete"):
         http.post(path, content=b"\x90", headers={"Content-Type": "application/msgpack"})
+    http.delete(entry)
     job, door = finished_job(http), "/api/v1/devices/door"
     for path in [
         *(name.removeprefix("GET ") for name, _ in contract.unseen if "GET" in name and "{" not in name),

@@ -1,0 +1,84 @@
+"""Lists and undoes a store's imports."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from http import HTTPStatus
+from pathlib import Path
+
+import msgspec
+
+from gateway.api_client import ApiClient, ApiError
+from gateway.catalogue import ID_PATTERN, ROUTE, ImportEntry
+from gateway.importing.results import ImportFailed
+from gateway.importing.upload import check_access, fetch_catalogue, request_patiently
+from gateway.service.client import client_of
+from gateway.service.cluster import DEFAULT_FOLDER
+from gateway.undo import UndoProgress
+from underlay.errors import InputError
+from underlay.security.credentials import Role
+
+
+def list_imports(
+    directory: str | Path | None = None, *, at: str = "", token: str = "", ca: str | Path | None = None
+) -> list[ImportEntry]:
+    """The imports of a running store, oldest first. The arguments are those of `import_files`.
+
+    Raises InputError or ImportFailed.
+    """
+    return read_history(admin_client(directory, at, token, ca))
+
+
+def undo_import(
+    import_id: str,
+    directory: str | Path | None = None,
+    *,
+    at: str = "",
+    token: str = "",
+    ca: str | Path | None = None,
+) -> int:
+    """Remove the readings that only this import has brought, and return their number.
+
+    The other arguments are those of `import_files`. Raises InputError if there is no such import, or
+    ImportFailed if the undo could not finish. Repeating it removes the rest.
+    """
+    return run_undo(admin_client(directory, at, token, ca), import_id, lambda _: None)
+
+
+def admin_client(directory: str | Path | None, at: str, token: str, ca: str | Path | None) -> ApiClient:
+    """Raises InputError."""
+    authority = Path(ca) if ca else None
+    if at and directory is None:
+        return ApiClient([at], token, authority)
+    return client_of(Path(directory or DEFAULT_FOLDER), Role.ADMIN, at=at, token=token, ca=authority)
+
+
+def read_history(client: ApiClient) -> list[ImportEntry]:
+    """See `list_imports`."""
+    check_access(client)
+    try:
+        return fetch_catalogue(client)
+    except ApiError as error:
+        raise ImportFailed(f"cannot list the imports: {error}") from error
+
+
+def run_undo(client: ApiClient, import_id: str, on_removed: Callable[[int], None]) -> int:
+    """See `undo_import`. The count lacks what a request removed whose answer was lost."""
+    unknown = InputError(f"there is no import {import_id!r}", hint="`birdhouse imports list` shows the ids")
+    if not re.fullmatch(ID_PATTERN, import_id):
+        raise unknown
+    check_access(client)
+    removed = 0
+    while True:
+        try:
+            answer = request_patiently(client, "DELETE", f"{ROUTE}/{import_id}")
+        except ApiError as error:
+            if error.status == HTTPStatus.NOT_FOUND:
+                raise unknown from error
+            raise ImportFailed(f"{error}; repeat the undo to finish it") from error
+        progress = msgspec.json.decode(answer, type=UndoProgress)
+        removed += progress.removed
+        on_removed(removed)
+        if progress.state == "undone":
+            return removed

@@ -1,0 +1,205 @@
+"""Reads later files of a source as its earlier ones were read, so that equal rows become equal readings.
+
+A source is recognised by its headings, unless the user names it. But all loggers of one make have the same
+headings, so only what these determine carries over: the columns' roles, names, types and units. `--device`
+does not, and neither does the kind of a column that is only called `value`. The zone does, as long as the
+earlier imports agree on it. A named source keeps all its options.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from gateway.catalogue import ImportedSource, ImportEntry
+from gateway.formats.reading import device_name
+from gateway.mapreduce.model.inputs import EACH_FILE
+from underlay.data.meaning import base_unit, key_of, plain_names
+from underlay.data.tables.ambiguity import Ambiguous, Choice
+from underlay.data.tables.cells import name_of
+from underlay.data.tables.event_logs import EVENT_KIND
+from underlay.data.tables.headers import first_rows
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.notations import has_local_times
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.partial_schemas import fits
+from underlay.data.tables.schema import Schema, read_schema, stated
+from underlay.data.tables.schema_saving import for_later_files
+from underlay.data.tables.sniffing import SUFFIXES
+from underlay.data.tables.styles import grouped
+from underlay.data.tables.units import units_in
+from underlay.errors import InputError
+
+
+@dataclass(frozen=True, eq=False)
+class Remembered:
+    """A source as one earlier import has read it."""
+
+    import_id: str
+    source: ImportedSource
+    schema: Schema
+    headings: frozenset[str]
+    file_names: frozenset[str]
+
+    def options_for(self, given: TableOptions) -> TableOptions:
+        """The user's options, with this schema and the stated options that carry over."""
+        earlier = self.source.options
+        # What was not stated may have come from the file's path or title, which a later file has too.
+        kind = EVENT_KIND if self.schema.kind == EVENT_KIND else earlier.kind
+        schema = replace(for_later_files(self.schema), device="", kind=kind, timezone="")
+        carried = TableOptions(schema=schema.toml(), timezone=earlier.timezone, decimal=earlier.decimal)
+        return carried.updated(given)
+
+    def aligned(self, path: Path, layout: Layout, given: TableOptions) -> Layout:
+        """Restore the units and the folder in the device's name, which depend on the files read together."""
+        units = {kind: dict(targets) for kind, targets in layout.units.items()}
+        for _, kind, unit in sorted(units_in(path, layout)):
+            for earlier in self.source.units.get(kind, ()):
+                if base_unit(earlier) == base_unit(unit) != "°C":  # temperatures are always stored in °C
+                    units.get(kind, {}).pop(unit, None)
+                    if earlier != unit:
+                        units.setdefault(kind, {})[unit] = earlier
+        layout = replace(layout, units={kind: targets for kind, targets in units.items() if targets})
+        if given.device or given.columns or self.source.options.device not in ("", EACH_FILE):
+            return layout
+        earlier_name = self.source.files.get(str(path))
+        if layout.device >= 0:
+            return layout if earlier_name is None else replace(layout, device_prefix=earlier_name)
+        stem = SUFFIXES.sub("", Path(os.path.abspath(path)).as_posix())
+        if not stem.endswith(f"/{layout.device_name}"):  # the file states its device
+            return layout
+        names = [name for name in self.source.files.values() if stem.endswith(f"/{name}")]
+        if earlier_name is not None and earlier_name in names:
+            return replace(layout, device_name=earlier_name)
+        return replace(layout, device_name=max([layout.device_name, *names], key=len))
+
+
+class SourceMemory:
+    """The sources in a store's catalogue, for one import. `name` is its `--source`."""
+
+    def __init__(self, entries: Sequence[ImportEntry], name: str, options: TableOptions) -> None:
+        self._name = name
+        self._remembered = [
+            earlier for earlier in _newest_first(entries) if name in ("", earlier.source.name)
+        ]
+        self._candidates: dict[Path, list[Remembered]] = {}
+        self.options = options
+        """The user's, with those of a named source."""
+        if options.schema:
+            self._remembered = []
+        elif name and self._remembered:
+            # The schema has the columns, the kind and the shape.
+            earlier = replace(self._remembered[0].source.options, columns="", kind="", shape="")
+            self.options = earlier.updated(options)
+
+    def divide(self, paths: Sequence[Path]) -> dict[Remembered | None, list[Path]]:
+        """The files by the earlier import that they follow. Raises InputError."""
+        if self._remembered:
+            for group in grouped(paths, stated(self.options)[1]):
+                for files in group:
+                    for path in files.paths:
+                        self._candidates[path] = self._matching(path, files.layout.names)
+        divided: dict[Remembered | None, list[Path]] = {}
+        for path in paths:
+            divided.setdefault(next(iter(self._candidates.get(path, ())), None), []).append(path)
+        return divided
+
+    def check(self, path: Path, layout: Layout) -> None:
+        """Raise Ambiguous if the file may or may not need an option that an earlier one had."""
+        candidates = self._candidates.get(path)
+        if self._name or not candidates:
+            return
+        newest, given = candidates[0], self.options
+        devices = [earlier.source.options.device for earlier in candidates if path.name in earlier.file_names]
+        devices = [device for device in dict.fromkeys(devices) if device not in ("", EACH_FILE)]
+        if devices and layout.device < 0 and not given.device and layout.device_name not in devices:
+            choices = [Choice(f"it is from {device}", TableOptions(device=device)) for device in devices]
+            choices.append(Choice("its name is its device", TableOptions(device=EACH_FILE)))
+            raise Ambiguous("a file of this name was imported with --device", choices, file=path)
+        if not given.kind and not given.columns:
+            kinds = dict.fromkeys(filter(None, map(_kind_of_unnamed_value, candidates)))
+            if kinds:
+                choices = [Choice(f"it has {kind}", TableOptions(kind=kind)) for kind in kinds]
+                choices.append(Choice("it has another kind", TableOptions(kind="value")))
+                problem = f"has the headings of import {newest.import_id}, which do not say what is measured"
+                raise Ambiguous(problem, choices, file=path)
+        zones = dict.fromkeys(earlier.source.options.timezone or "UTC" for earlier in candidates)
+        if len(zones) > 1 and not given.timezone and has_local_times(layout, first_rows(path, layout)):
+            choices = [Choice(f"its times are in {zone}", TableOptions(timezone=zone)) for zone in zones]
+            raise Ambiguous("files with these headings were imported in several zones", choices, file=path)
+
+    def _matching(self, path: Path, names: Sequence[str]) -> list[Remembered]:
+        """The earlier imports that are most likely of this file's source, newest first."""
+        headings, device = _headings(names), self.options.device
+        by_likeness: dict[tuple[bool, ...], list[Remembered]] = {}
+        for earlier in self._remembered:
+            same_file = path.name in earlier.file_names
+            if earlier.schema.header_line == 0 and not (self._name or same_file):
+                continue
+            if headings != earlier.headings:
+                # A logger may gain or lose a sensor.
+                is_variant = headings < earlier.headings or headings > earlier.headings
+                if not (self._name or (same_file and is_variant)):
+                    continue
+                if not fits(for_later_files(earlier.schema), names):
+                    continue
+            same_device = bool(device) and device_name(device) in earlier.source.devices
+            same_path = str(path) in earlier.source.files
+            likeness = (
+                same_device,
+                same_path,
+                same_file,
+                headings == earlier.headings,
+                not earlier.source.name,
+            )
+            by_likeness.setdefault(likeness, []).append(earlier)
+        return by_likeness[max(by_likeness)] if by_likeness else []
+
+
+def stated_options(options: TableOptions) -> TableOptions:
+    """What to remember beside the schema, which does not tell what was stated from what was detected."""
+    if options.schema:
+        schema = read_schema(options.schema)
+        options = TableOptions(device=schema.device, kind=schema.kind, timezone=schema.timezone).updated(
+            options
+        )
+    return replace(options, schema="", missing=())
+
+
+def _newest_first(entries: Sequence[ImportEntry]) -> Iterator[Remembered]:
+    for entry in reversed(entries):
+        if entry.state in ("undoing", "undone"):
+            continue
+        for source in entry.sources:
+            if "\n" not in source.schema:  # it would be taken for a path
+                continue
+            try:
+                schema = read_schema(source.schema)
+            except InputError:  # from a later release, or from another client
+                continue
+            if schema.gateway_export or any(column.role == "payload" for column in schema.columns):
+                continue  # an export describes itself
+            yield Remembered(
+                import_id=entry.id,
+                source=source,
+                schema=schema,
+                headings=_headings([column.heading for column in schema.columns]),
+                file_names=frozenset(map(os.path.basename, source.files)),
+            )
+
+
+def _headings(names: Sequence[str]) -> frozenset[str]:
+    return frozenset(filter(None, map(name_of, names)))
+
+
+def _kind_of_unnamed_value(earlier: Remembered) -> str:
+    """The kind that the user gave to a table whose only value has a heading such as `value`."""
+    columns = [column for column in earlier.schema.columns if column.role in ("value", "reading")]
+    if len(columns) != 1 or key_of(columns[0].heading) not in plain_names("value"):
+        return ""
+    kind = columns[0].name if columns[0].role == "reading" else earlier.source.options.kind
+    return "" if kind == EVENT_KIND or key_of(kind) in plain_names("value") else kind

@@ -1,0 +1,150 @@
+"""A running store remembers the sources of its imports, and can undo them."""
+
+import json
+from pathlib import Path
+
+import pytest
+from typer.testing import CliRunner
+
+from birdhouse import ImportFailed, InputError, TableOptions, import_files
+from birdhouse.cli.app import app
+from gateway.importing import upload
+from gateway.importing.history import list_imports, undo_import
+from tests.gateway.service.served import served
+from underlay.data.tables.ambiguity import Ambiguous
+
+WEEK_1 = "2025-05-01 10:00,box1,10\n2025-05-01 11:00,box1,12\n"
+WEEK_2 = WEEK_1 + "2025-05-08 10:00,box1,20\n2025-05-08 10:00,box2,30\n2025-05-08 11:00,box2,32\n"
+LOG = "time,temperature\n2025-05-01 10:00,10\n2025-05-01 11:00,12\n"
+
+
+@pytest.fixture(scope="module")
+def service(tmp_path_factory):
+    with served(tmp_path_factory.mktemp("history") / "data") as running:
+        yield running
+
+
+@pytest.fixture
+def load(service, tmp_path, monkeypatch):
+    """Writes and imports files. Afterwards, undoing all imports must leave no device."""
+    monkeypatch.chdir(tmp_path)
+
+    def write_and_import(files, *, source="", dry_run=False, on_progress=None, **options):
+        for name, text in files.items():
+            Path(name).parent.mkdir(exist_ok=True)
+            Path(name).write_text(text, encoding="utf-8")
+        table = TableOptions(**options)
+        return import_files(
+            files, service.folder, table=table, source=source, dry_run=dry_run, on_progress=on_progress
+        )
+
+    yield write_and_import
+    for entry in list_imports(service.folder):
+        if entry.state != "undone":
+            undo_import(entry.id, service.folder)
+    assert json.loads(service.request("/api/v1/devices")) == []
+
+
+@pytest.mark.parametrize(
+    ("header", "options"),
+    [
+        ("time,logger,temperature\n", {}),
+        ("time,x,y\n", {"columns": "device=x,depth=y", "timezone": "Asia/Tokyo"}),
+        ("time,x,y\n", {"columns": "device=x", "shape": "events", "kind": "visit"}),
+    ],
+)
+def test_a_growing_log_counts_once(service, load, header, options):
+    first = load({"week1.csv": header + WEEK_1}, **options)
+    second = load({"week2.csv": (header + WEEK_2).replace(",", ";")})
+    assert (second.new, second.known, second.devices) == (3, 2, ("box1", "box2"))
+    assert second.remembered == (first.id,)
+    assert undo_import(first.id, service.folder) == 0
+    assert load({"week3.csv": header + WEEK_2}).new == 0
+
+
+def test_overlapping_influx_exports_count_once(load):
+    def export(hours):
+        bounds = f"2025-05-01T0{hours[0]}:00:00Z,2025-05-01T0{hours[-1]}:59:00Z"
+        rows = (f",,0,{bounds},2025-05-01T0{n}:30:00Z,{n}.5,level,garden,tank\n" for n in hours)
+        return ",result,table,_start,_stop,_time,_value,_field,_measurement,device\n" + "".join(rows)
+
+    assert load({"first.csv": export(range(8))}).new == 8
+    assert load({"second.csv": export(range(2, 10))}).new == 2
+
+
+def test_only_a_named_source_keeps_its_device(load):
+    load({"may.csv": LOG}, device="shed", source="garden")
+    assert load({"pond.csv": LOG}, dry_run=True).devices == ("pond",)
+    assert load({"june.csv": LOG}, source="garden").new == 0
+    assert not load({"june.csv": LOG}, source="forest", dry_run=True).remembered
+
+
+@pytest.mark.parametrize(
+    ("text", "options", "name"),
+    [
+        (LOG, [{"device": "shed"}], "0.csv"),
+        (LOG.replace("temperature", "value"), [{"kind": "rain"}], "other.csv"),
+        (LOG, [{"timezone": "Asia/Tokyo"}, {"timezone": "Europe/Berlin"}], "other.csv"),
+    ],
+    ids=["device", "kind", "zone"],
+)
+def test_an_option_that_may_not_carry_over_is_a_question(load, text, options, name):
+    for number, stated in enumerate(options):
+        load({f"{number}.csv": text}, **stated)
+    with pytest.raises(Ambiguous) as question:
+        load({name: text})
+    assert question.value.choices[0].options == TableOptions(**options[-1])
+    for choice in question.value.choices:
+        load({name: text}, dry_run=True, **{key: getattr(choice.options, key) for key in options[0]})
+
+
+def test_units_and_devices_do_not_depend_on_what_else_is_imported(load):
+    power = "time,power,unit\n2025-05-01T10:00Z,2,kW\n"
+    load({"a/log.csv": LOG, "b/log.csv": LOG.replace(",1", ",2"), "meter.csv": power})
+    again = load({"a/log.csv": LOG, "meter.csv": power + "2025-05-01T11:00Z,500,W\n"})
+    assert (again.new, again.devices) == (1, ("a.log", "meter"))
+    load({"a/box.csv": LOG})
+    assert load({"a/box.csv": LOG, "b/box.csv": LOG.replace(",1", ",2")}).devices == ("b.box", "box")
+
+
+def test_an_undone_import_is_forgotten(service, load):
+    undo_import(load({"shed.csv": LOG}, columns="wind=temperature").id, service.folder)
+    assert load({"shed.csv": LOG}).kinds == ("temperature",)
+
+
+def test_an_interrupted_import_and_its_repetition_are_one(service, load, monkeypatch):
+    def interrupt(progress):
+        if progress.phase == "storing":
+            raise KeyboardInterrupt
+
+    monkeypatch.setattr(upload, "READINGS_MAX", 1)
+    files = {"nests.csv": "time,logger,temperature\n" + WEEK_2}
+    with pytest.raises(KeyboardInterrupt):
+        load(files, on_progress=interrupt)
+    entry = list_imports(service.folder)[-1]
+    assert (entry.state, entry.id) == ("incomplete", load(files).id)
+    assert undo_import(entry.id, service.folder) == 5
+
+
+def test_an_import_stops_when_it_is_undone(service, load):
+    def undo(progress):
+        if progress.phase == "storing":
+            undo_import(list_imports(service.folder)[-1].id, service.folder)
+
+    with pytest.raises(ImportFailed, match="undone before it finished"):
+        load({"shed.csv": LOG}, on_progress=undo)
+
+
+def test_the_commands_leave_every_file_name_to_import(service, load):
+    def command(*words):
+        return CliRunner().invoke(app, [*words, "--dir", str(service.folder)])
+
+    first = load({"undo": LOG}).id
+    assert f"with the schema of import {first}" in command("import", "undo").stderr
+    second, *_, rest = command("imports", "list").stdout.splitlines()[-1].split("  ")
+    assert rest == "2 readings of undo from undo"
+    assert "removed 0 readings" in command("imports", "undo", first).stdout
+    assert json.loads(command("imports", "undo", second, "--json").stdout)["removed"] == 2
+    for unknown in ("00000000", "../jobs"):
+        with pytest.raises(InputError, match="there is no import"):
+            undo_import(unknown, service.folder)
