@@ -159,18 +159,7 @@ def run(
             result = run_on_dask(source, plan, scheduler=scheduler, workers=workers)
     if plan.tables and not result.findings:
         result = msgspec.structs.replace(result, findings=examine(source, plan.splits()))
-    outcome = outcome_of(source, plan, result, state)
-    if corrections := _corrections(source, plan, result):
-        again = msgspec.structs.replace(source, parameters={**source.parameters, **corrections})
-        outcome = run(
-            again, executor, plan, at=at, workers=workers, scheduler=scheduler, on_progress=on_progress
-        )
-    return outcome
-
-
-def _corrections(source: JobSource, plan: InputPlan, result: Result) -> dict[str, str]:
-    """The parameters for a second run, if only the whole input has shown copies or mixed units."""
-    return {}
+    return outcome_of(source, plan, result, state)
 
 
 def outcome_of(source: JobSource, plan: InputPlan, result: Result, state: JobState | None = None) -> Outcome:

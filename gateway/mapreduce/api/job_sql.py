@@ -90,6 +90,8 @@ def run_sql(
             loaded = replace(loaded, records=len(database.view("readings")))  # without the remainders
         spell_as_in_query(database, imported, usage)
         _check_units(usage, loaded)
+        if has_source:  # its columns have the units of their headings, not those of the readings
+            loaded = replace(loaded, facts=replace(loaded.facts, units=None))
         result = run_query(database, query, loaded, table.timezone, _headings(plan))
     found += _about_query(usage, plan, loaded, table.timezone)
     return replace(outcome, result=result, diagnostics=tuple(found), source=None)
@@ -126,6 +128,10 @@ def _headings(plan: InputPlan) -> Iterator[str]:
 def _plan_readings(paths: Sequence[Path], export: JobSource, usage: QueryUsage) -> InputPlan:
     expected = expected_input(export)
     wanted = replace(expected.wanted, strings=tuple(sorted(usage.strings)))
+    if "device" in usage.names:
+        wanted = replace(wanted, devices=wanted.strings)
+    elif not usage.may_select_all():
+        wanted = replace(wanted, attributes=("kind", "value"))
     try:
         return plan_inputs(paths, replace(expected, wanted=wanted))
     except BadFile as error:
