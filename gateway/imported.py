@@ -8,7 +8,6 @@ from typing import Annotated
 import msgspec
 
 from edge.observation import Observation
-from gateway.identity import content_of, own_keys, repeats, says_the_same  # noqa: F401
 from gateway.imported_tables import REMAINDER_KIND
 from gateway.validation import EVENT_S_MAX, PAYLOAD_LIMIT_MAX, Limits, validation_error
 from underlay.messages import Message
@@ -25,10 +24,6 @@ class Imported(msgspec.Struct, frozen=True, array_like=True, gc=False):
     observation: Observation
     copy: Annotated[int, msgspec.Meta(ge=0)] = 0
     """How many equal readings its file has before it."""
-
-    def own_key(self) -> bytes:
-        """A storage key that no other reading can have. It sorts directly after `Observation.key`."""
-        return own_keys(self.observation, self.copy)[0]
 
 
 class Import(Message, frozen=True, array_like=True, tag=20):

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from math import inf
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 from zlib import crc32
 
 import msgspec
@@ -22,6 +22,9 @@ from gateway.formats.values import unit_of
 from underlay.data.meaning import base_unit, convert, unit_name
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.options import TableOptions
+
+if TYPE_CHECKING:
+    from gateway.catalogue import ImportEntry
 
 REMAINDER_KIND = "_row"
 """No device can send this kind."""
@@ -81,6 +84,11 @@ class ImportedTable(msgspec.Struct, omit_defaults=True):
         return value
 
 
+def tables_of(catalogue: Iterable[ImportEntry]) -> tuple[ImportedTable, ...]:
+    """The tables whose records may be in the store."""
+    return merged(table for entry in catalogue if entry.state != "undone" for table in entry.tables)
+
+
 def merged(tables: Iterable[ImportedTable]) -> tuple[ImportedTable, ...]:
     """Join the tables that are alike, such as the weekly exports of one logger."""
     alike: dict[bytes, ImportedTable] = {}
@@ -96,15 +104,6 @@ def merged(tables: Iterable[ImportedTable]) -> tuple[ImportedTable, ...]:
             last_s=max(table.last_s, earlier.last_s),
         )
     return tuple(alike.values())
-
-
-def kinds_by_heading(tables: Iterable[ImportedTable]) -> dict[str, str]:
-    """The stored kind that each heading has become."""
-    kinds = {}
-    for table in tables:
-        if table.layout.kind < 0:
-            kinds |= {table.layout.names[column.at]: kind for kind, column in table.value_columns().items()}
-    return kinds
 
 
 def checksum(kind: str, value: Any) -> int:

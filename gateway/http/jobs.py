@@ -12,11 +12,11 @@ from gateway.http.body_reader import BodyReader
 from gateway.http.errors import Problem, json_response, tagged_response
 from gateway.http.job_client import JobClient
 from gateway.http.node_client import NodeClient, NodeError
-from gateway.imported_tables import kinds_by_heading, tables_of
+from gateway.imported_tables import tables_of
 from gateway.mapreduce import jobs as ready
 from gateway.mapreduce.engine.replies import unreachable_problem
 from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.job import SOURCE_BYTES_MAX, JobSource, Plain, with_stored_kinds
+from gateway.mapreduce.model.job import SOURCE_BYTES_MAX, JobSource, Plain, with_imported
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.output.results import Result
 from kv.slots import SLOTS
@@ -58,8 +58,8 @@ def add_jobs(app: FastAPI, coordinator: JobClient, node: NodeClient, bodies: Bod
                 raise Problem(400, str(error).replace("`", "")) from error
         try:
             source = job_request.job()
-            if (job_request.source or job_request.parameters) and not job_request.paths:
-                source = with_stored_kinds(source, kinds_by_heading(tables_of(await node.catalogue("list"))))
+            if not job_request.paths:
+                source = with_imported(source, tables_of(await node.catalogue("list")))
             return json_response(await coordinator.submit(source, job_request.paths), 201)
         except (JobFailed, NodeError) as error:
             raise Problem(422, str(error)) from error

@@ -112,7 +112,9 @@ class Remainders:
 def _described(path: Path, layout: Layout, options: TableOptions) -> ImportedTable:
     """The table before its first row, without the facts of this one file."""
     table = ImportedTable(
-        layout=replace(layout, device_name="", units={}, second_pass=(), sections=(), diagnostics=()),
+        layout=replace(
+            layout, device_name="", device_prefix="", units={}, second_pass=(), sections=(), diagnostics=()
+        ),
         options=replace(options, device=""),
     )
     if layout.container == "parquet":
@@ -129,7 +131,7 @@ def _respelled(
 ) -> list[int]:
     """Note the first spelling of a name. Return the columns in which this row differs from it."""
     if stored not in spellings:
-        spellings[stored] = Spelling(name, {at: _encodable(cells[at]) for at in columns})
+        spellings[stored] = Spelling(_encodable(name), {at: _encodable(cells[at]) for at in columns})
     return [at for at, cell in spellings[stored].cells.items() if cell != cells[at]]
 
 

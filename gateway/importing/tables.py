@@ -26,6 +26,7 @@ from gateway.validation import UNNUMBERED
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.rows import readings
+from underlay.data.tables.schema import stated
 from underlay.errors import InputError
 from underlay.wording import counted
 
@@ -36,8 +37,8 @@ _encode = msgspec.msgpack.Encoder().encode
 class TableReader:
     """Reads the tables of one import, and collects their bad rows."""
 
-    def __init__(self, bad_rows_max: int, options: TableOptions) -> None:
-        self._bad_rows_max, self._options = bad_rows_max, options
+    def __init__(self, bad_rows_max: int) -> None:
+        self._bad_rows_max = bad_rows_max
         self._stored_names = cache(lambda device, kind: (device_name(device), kind_name(kind)))
         self.series: dict[tuple[str, str], tuple[str, str]] = {}
         """The files' spelling of each stored device and kind."""
@@ -48,7 +49,7 @@ class TableReader:
         self.bad_row_count = 0
         self.bad_rows: list[BadRow] = []
 
-    def observations(self, table: FileSplit) -> Iterator[Observation]:
+    def observations(self, table: FileSplit, options: TableOptions) -> Iterator[Observation]:
         """The readings, and the remainders of their rows. Raises InputError for a malformed file."""
         layout = table.layout
         if layout is None:  # an empty export
@@ -57,8 +58,9 @@ class TableReader:
             return self._exported(table)
         if layout.wide and layout.unit >= 0 and len(layout.fields) == 1:
             layout = msgspec.structs.replace(layout, named=(layout.columns[layout.unit],))
-        times = time_fields(table, layout, self._options) if layout.shape == "events" else {}
-        remainders = Remainders(table.file, layout, self._options)
+        _, options = stated(options)
+        times = time_fields(table, layout, options) if layout.shape == "events" else {}
+        remainders = Remainders(table.file, layout, options)
         self._tables.append(remainders.table)
         notes = _notes(layout)
 

@@ -17,9 +17,11 @@ from gateway.delivery.routing.targets import Topic
 from gateway.delivery.spool import END, PREFIX, RETRY_AFTER_S, Bounds, Spool
 from gateway.delivery.undated import BATCH_MAX, PICTURE_WINDOW_S
 from gateway.duplicates import RETRY_WINDOW_S, Duplicates
+from gateway.formats.source import Source
 from gateway.large_observations import Manifest
 from gateway.messages import Decision, HandedOn, HandOn, Judged, Offered, Undated, Unidentified
 from gateway.node import Gateway, GatewayConfig
+from gateway.service.mqtt_intake import Intake, Origin
 from gateway.store_monitor import StoreMonitor
 from gateway.validation import UNNUMBERED
 from tests.gateway.retention.model import items_of, observed
@@ -389,12 +391,12 @@ def test_a_restart_overwrites_no_dead_letter():
     assert len(crashed.store) == 2
 
 
-@pytest.mark.parametrize(("number", "copies"), [(UNNUMBERED, 1), (1, 2)])
-def test_only_an_unnumbered_reading_may_repeat_another_encoding_of_its_value(number, copies):
+@pytest.mark.parametrize("number", [UNNUMBERED, 1])
+def test_another_encoding_of_a_value_is_the_same_reading(number):
     gateway = Scripted()
     for value in (7, {"value": 7}):
         gateway.offer_and_store(undated(number, msgspec.msgpack.encode(value), 5.0, Observation))
-    assert len(gateway.payloads()) == copies
+    assert len(gateway.payloads()) == 1
 
 
 # -- from the spool to other destinations
@@ -679,3 +681,18 @@ def test_an_older_generation_recognises_retries_until_the_numbering_restarts():
         reading = undated(number, payload, 5.0)
         duplicates.add(reading, reading.fingerprint(), undated=True)
         assert duplicates.first_arrival_s(retry) == first_s
+
+
+@pytest.mark.parametrize(("repeats", "events"), [(None, 1), ("distinct", 3)])
+def test_equal_events_count_as_their_source_says_and_a_redelivery_counts_once(repeats, events):
+    first = Scripted(**SERVICE)
+    second = Scripted(first.tier, "other", **SERVICE)
+    first.clock_step_s = second.clock_step_s = 1.8e9
+    topic, body = "birdhouse/barn/pass", b'{"time": "2020-06-01T22:10:00Z", "species": "Noctule"}'
+    intake = Intake([Source(topic, repeats=repeats)], None)
+    for gateway in (first, second, first):
+        contents = intake.read(first, topic, body)
+        gateway.offer_and_store(*contents.numbered())
+        second.offer_and_store(*intake.read(first, topic, body).redelivered(contents.stamp()).numbered())
+    first.offer_and_store(*intake.read(first, topic, body, Origin.SUBSCRIPTION).numbered())
+    assert len(first.payloads()) == events

@@ -74,7 +74,7 @@ class MapAttempt:
             self._convert,
             counts_rows=job.counts_rows and not job.needs_sequence,
             remainders=isinstance(job.operator, Export) and job.operator.remainders,
-            stored_kinds=job.stored_kinds,
+            imported=job.imported,
         )
         counts_once = order.job.parameters.get(SAME_INSTANT_PARAMETER) == "once"
         self._drops_stored_copies = counts_once and isinstance(order.given, str)

@@ -18,18 +18,20 @@ from zlib import crc32
 
 import msgspec
 
+from gateway.imported_tables import ImportedTable
 from gateway.mapreduce.model.bounds import BOUNDS, narrowed
 from gateway.mapreduce.model.errors import OBJECT_FILE, JobFailed, describe_error
 from gateway.mapreduce.model.filling import Filling, with_bounds
+from gateway.mapreduce.model.imported_kinds import ImportedKind, imported_kinds
 from gateway.mapreduce.model.inputs import ExpectedInput, Selection, as_bad_file
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.keys import Key
 from gateway.mapreduce.model.operators import Combiner, Field, Functions, Grouping, Mapper, Operator, Reducer
-from gateway.mapreduce.model.stored_view import catalogued_kinds, stored_kind
+from gateway.mapreduce.model.stored_view import stored_kind
 from gateway.mapreduce.model.units import Targets
 from gateway.mapreduce.model.usage import Usage, find_usage, find_wanted, may_read_payloads
-from underlay.data.meaning import unit_name
+from underlay.data.meaning import QUANTITIES, unit_name
 from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.data.tables.views import Wanted
 from underlay.errors import suggestion
@@ -44,8 +46,8 @@ TABLE_PARAMETER = "input.table"
 SAME_INSTANT_PARAMETER = "input.same_instant"
 """If it is set, a series in the input files may have several values at one instant. With `keep`, every
 copy of a reading counts. With `once`, equal readings count once even within a file. See `duplicates`."""
-KIND_PARAMETER = "input.kind."
-"""Followed by a heading: the kind that an import has made of it. The gateway adds these from its catalogue."""
+IMPORTED_PARAMETER = "input.imported"
+"""`Job.imported` as JSON. The gateway adds it from its catalogue."""
 UNIT_PARAMETER = "input.unit."
 """Followed by a kind: the unit to which its stored readings are converted."""
 
@@ -79,7 +81,7 @@ class Job:
         counts_rows: read a row as one record, even if it has a column for each kind, unless an
             aggregation selects or groups by kinds.
         in_zone: moves the job's windows to a time zone. `Observations.window` sets it if they name none.
-        stored_kinds: the kinds that imports have made of the headings that the job names. The gateway sets it.
+        imported: the imported series that the job calls by another name. The gateway sets it.
     """
 
     mapper: Mapper | None = None
@@ -101,7 +103,7 @@ class Job:
     needs_sequence: bool = False
     counts_rows: bool = False
     in_zone: Callable[[Job, str], Job] | None = field(default=None, compare=False, repr=False)
-    stored_kinds: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)
+    imported: tuple[ImportedKind, ...] = field(default=(), repr=False)
 
     def __post_init__(self) -> None:
         own = self.mapper is not None and self.reducer is not None
@@ -133,10 +135,10 @@ class Job:
         """The stored keys that the job needs. A join needs those of both its sides."""
         join, source = self.mapper, self.source
         sides = (join.left.selection, join.right.selection) if isinstance(join, NearestJoin) else (source,)
-        imported = (
-            Selection(self.stored_kinds.get(side.kind) or stored_kind(side.kind), side.device)
-            for side in sides
-        )
+        imported = []
+        for side in sides:
+            kinds = [stored_kind(side.kind), *(each.kind for each in self.imported if each.name == side.kind)]
+            imported += [Selection(kind, side.device) for kind in kinds]
         ranges = KeyRanges.of(
             (side.stored.pattern for side in (*sides, *imported)),
             max(source.since_s, min(side.since_s for side in sides)),
@@ -180,13 +182,17 @@ def load(source: JobSource) -> Job:
             table = msgspec.json.decode(str(own.pop(TABLE_PARAMETER, "{}")), type=TableOptions)
         except msgspec.DecodeError as error:
             raise JobFailed(f"job {source.name}: {TABLE_PARAMETER}: {error}") from error
-        headings = [name for name in own if name.startswith(KIND_PARAMETER)]
-        stored_kinds = {name.removeprefix(KIND_PARAMETER): str(own.pop(name)) for name in headings}
+        try:
+            imported = msgspec.json.decode(
+                str(own.pop(IMPORTED_PARAMETER, "[]")), type=tuple[ImportedKind, ...]
+            )
+        except msgspec.DecodeError as error:
+            raise JobFailed(f"job {source.name}: {IMPORTED_PARAMETER}: {error}") from error
         module = _execute(source)
         bounds = {name: own.pop(name) for name in BOUNDS if name in own and not _declares(module, name)}
         job = _job_of(msgspec.structs.replace(source, parameters=own), module)
         with as_bad_file():
-            job = replace(job, table=TableOptions.updated(job.table, table), stored_kinds=stored_kinds)
+            job = replace(job, table=TableOptions.updated(job.table, table), imported=imported)
         if bounds:
             job = _bounded(source, job, bounds)
         if same_instant == "once" and not isinstance(job.operator, Grouping):
@@ -195,11 +201,18 @@ def load(source: JobSource) -> Job:
     return job
 
 
-def with_stored_kinds(source: JobSource, by_heading: dict[str, str]) -> JobSource:
-    """Add `KIND_PARAMETER` for the imported headings that a job names."""
-    kinds = catalogued_kinds(by_heading, source.text, source.parameters)
-    added = {KIND_PARAMETER + heading: kind for heading, kind in kinds.items()}
-    return msgspec.structs.replace(source, parameters=source.parameters | added)
+def with_imported(source: JobSource, tables: tuple[ImportedTable, ...]) -> JobSource:
+    """Add `IMPORTED_PARAMETER`. The gateway never executes a job, so any string in it may be a name."""
+    names = [text for _, text in re.findall(r"""(["'])([^"'\n]{1,200})\1""", source.text)]
+    if source.file == OBJECT_FILE:  # its strings are pickled
+        names = QUANTITIES.split()
+    else:
+        names += [each for each in source.parameters.values() if isinstance(each, str) and each]
+    imported = imported_kinds(tables, list(dict.fromkeys(names)))
+    if not imported:
+        return source
+    given = {**source.parameters, IMPORTED_PARAMETER: msgspec.json.encode(imported).decode()}
+    return msgspec.structs.replace(source, parameters=given)
 
 
 def with_table(source: JobSource, table: TableOptions) -> JobSource:
@@ -232,7 +245,7 @@ def usage_of(source: JobSource) -> Usage:
 
 def wanted_of(source: JobSource, job: Job) -> Wanted:
     """The kinds and columns that a job names."""
-    given = [each for name, each in source.parameters.items() if not name.startswith(KIND_PARAMETER)]
+    given = [each for name, each in source.parameters.items() if name != IMPORTED_PARAMETER]
     if source.file == OBJECT_FILE:  # its parameters hold its pickle
         given = []
     return find_wanted(job.operator or job.does, job.source, source.text, given)

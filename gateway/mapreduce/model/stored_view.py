@@ -7,38 +7,23 @@ Imports by 0.3.0 are not in it, so their kinds are derived from the heading, as 
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import lru_cache
 from typing import Any, BinaryIO
 
 from edge.observation import Observation
-from gateway.formats.reading import Reading, kind_name, stored_pattern
+from gateway.formats.reading import CELSIUS_DIGITS, Reading, kind_name, stored_pattern
 from gateway.imported_tables import REMAINDER_KIND
+from gateway.mapreduce.model.imported_kinds import ImportedKind
 from gateway.mapreduce.model.inputs import Selection
 from gateway.mapreduce.model.payload_units import Converter
 from gateway.mapreduce.model.records import Record
 from gateway.readings import is_event
-from underlay.data.meaning import key_of, plain_names, unit_name
+from underlay.data.meaning import convert, key_of, plain_names, unit_name
 from underlay.data.tables.cells import number_of
 from underlay.data.tables.headings import heading_of
 from underlay.data.tables.views import Wanted, columns_called
-
-
-def catalogued_kinds(
-    by_heading: dict[str, str], text: str, parameters: Mapping[str, object]
-) -> dict[str, str]:
-    """The stored kind of each heading that a job names in its text or its parameters."""
-    headings, kinds = list(by_heading), {}
-    names = [heading for heading in headings if f'"{heading}"' in text or f"'{heading}'" in text]
-    names += [value for value in parameters.values() if isinstance(value, str) and value]
-    for name in names:
-        if name == kind_name(name):  # other readings may have this very kind
-            continue
-        meant = {by_heading[headings[at]] for at in columns_called(name, headings)}
-        if len(meant) == 1 and kind_name(name) not in meant and not _is_converted(name):
-            kinds[name] = meant.pop()
-    return kinds
 
 
 def stored_kind(pattern: str) -> str:
@@ -67,15 +52,15 @@ class StoredView:
         *,
         counts_rows: bool = False,
         remainders: bool = False,
-        stored_kinds: Mapping[str, str] | None = None,
+        imported: Sequence[ImportedKind] = (),
     ) -> None:
         self._convert = convert or Converter()
         self._wanted, self._counts_rows = wanted, counts_rows and bool(wanted.columns)
         self._remainders = remainders
         self.operands = lru_cache(maxsize=1024)(self._find_operands)
-        self._stored_kinds = stored_kinds or {}
-        stored = {self._stored_kinds.get(name) or stored_kind(name): name for name in wanted.kinds}
-        self._kinds = {kind: name for kind, name in stored.items() if kind not in wanted.kinds}
+        self._imported = [each for each in imported if each.name in (*wanted.kinds, *wanted.aggregated)]
+        self._kinds = {kind: each for each in wanted.kinds if (kind := stored_kind(each)) not in wanted.kinds}
+        self._naming = lru_cache(maxsize=1024)(self._find_naming)
         self._sources = lru_cache(maxsize=1024)(self._find_sources)
 
     def records(self, file: BinaryIO, selection: Selection) -> Iterator[Record]:
@@ -89,7 +74,10 @@ class StoredView:
     def record(self, observation: Observation) -> Record:
         """The record with its kind as the job spells it, and its value in the job's unit."""
         record = Record.of(observation)
-        record.kind = self._kinds.get(record.kind, record.kind)
+        record.kind, unit = self._naming(record.device, record.kind)
+        if unit and isinstance(record.fields.get("celsius"), int | float):
+            value = round(convert(record.fields.pop("celsius"), "°C", unit), CELSIUS_DIGITS - 1)
+            record.fields = {"value": value, "unit": unit} | record.fields
         return self._convert(record)
 
     def with_columns(self, record: Record) -> Record:
@@ -113,12 +101,21 @@ class StoredView:
             return not self._remainders
         return self._counts_rows and self.with_columns(record).fields.keys().isdisjoint(self._wanted.columns)
 
+    def _find_naming(self, device: str, kind: str) -> tuple[str, str]:
+        """A series' kind as the job spells it, and the unit if the job names a heading in °F or K."""
+        for imported in self._imported:
+            if imported.covers(device, kind) and kind not in self._wanted.kinds:
+                unit = unit_name(heading_of(imported.name)[1]) if _is_converted(imported.name) else ""
+                return imported.name if imported.name in self._wanted.kinds else kind, unit
+        return self._kinds.get(kind, kind), ""
+
     def _find_operands(self, kind: str) -> list[str]:
         """The aggregated names of a kind. It cannot be a key: the rest of its row are other records."""
         operands = []
         for name in self._wanted.aggregated:
             own = heading_of(name)[0]
-            if kind in (self._stored_kinds.get(name), kind_name(own)) or columns_called(own, [kind]):
+            is_imported = any((each.name, each.kind) == (name, kind) for each in self._imported)
+            if is_imported or kind_name(own) == kind or columns_called(own, [kind]):
                 operands.append(name)
         return operands
 

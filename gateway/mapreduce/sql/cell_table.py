@@ -11,7 +11,14 @@ from msgspec.structs import replace
 
 from gateway.mapreduce.columnar.batch import Doubles
 from gateway.mapreduce.columnar.cells import Cells
-from gateway.mapreduce.columnar.chunks import Stretch, Table, parquet_chunks, reading_errors, text_chunks
+from gateway.mapreduce.columnar.chunks import (
+    Stretch,
+    Table,
+    copies_in,
+    parquet_chunks,
+    reading_errors,
+    text_chunks,
+)
 from gateway.mapreduce.columnar.scan import OnSkipped
 from gateway.mapreduce.columnar.times import ask_times
 from gateway.mapreduce.output.parquet import literal
@@ -118,12 +125,17 @@ def _load_regular(database: Any, name: str, tables: list[Table], left_out: OnSki
         )
     database.execute(f"CREATE TABLE {name} ({' VARCHAR, '.join(cells)} VARCHAR, file INTEGER, line BIGINT)")
     store = f"CREATE OR REPLACE TABLE {name} AS"  # the first chunk has Parquet's types
-    selected = f"FROM chunk_rows AS t({', '.join(cells)}) POSITIONAL JOIN chunk_places WHERE {is_data}"
+    selected = f"""
+        SELECT * EXCLUDE (is_copy) FROM chunk_rows AS t({", ".join(cells)}) POSITIONAL JOIN chunk_places
+        WHERE NOT is_copy AND {is_data}
+    """
     irregular: list[list[Any]] = []
     for rows, stretches in chunks:
         lines = [each.lines for each in stretches]
         files = np.repeat([each.table.number for each in stretches], list(map(len, lines)))
-        database.register("chunk_places", {"file": files, "line": np.concatenate(lines)})
+        database.register(
+            "chunk_places", {"file": files, "line": np.concatenate(lines), "is_copy": copies_in(stretches)}
+        )
         rows.create_view("chunk_rows")
         with reading_errors(tables[0]):
             database.execute(f"{store} {selected}")
@@ -151,6 +163,8 @@ def _irregular_rows(stretch: Stretch, layout: Layout, left_out: OnSkipped) -> It
     taken = set(stretch.lines.tolist())
     for block in stretch.blocks(np.zeros(len(taken), bool)):
         for line, cells in aligned_cells(block, layout, on_bad):
+            if layout.copies and layout.copies.has(line):
+                continue
             try:
                 if line not in taken and not is_filler(cells, layout):
                     "".join(cells).encode()

@@ -37,6 +37,10 @@ _RESULT_TYPES = {
     "boolean": "BOOLEAN",
 }
 """By DuckDB's type id. Other types become text."""
+_RANGES = {"BIGINT": range(-(2**63), 2**63), "UBIGINT": range(2**64)}
+"""A column with a larger number becomes text, which keeps all its digits."""
+_CASTS = {"TIMESTAMPTZ": "{} AT TIME ZONE 'UTC'", **dict.fromkeys(_RANGES, "{}")}
+"""DuckDB would need pytz to return a time with a zone."""
 
 
 def check_query(query: str) -> None:
@@ -129,10 +133,8 @@ def _packed(relation: duckdb.DuckDBPyRelation, timezone: str) -> tuple[bytes, di
     """The rows as one run, and the column types. All keys are empty, which keeps the query's order."""
     columns = zip(distinct_names(relation.columns), relation.types, strict=True)
     types = {name: _RESULT_TYPES.get(type_.id, "VARCHAR") for name, type_ in columns}
-    # DuckDB would need pytz to return a time with a zone.
     casts = (
-        f"#{at} AT TIME ZONE 'UTC'" if type_ == "TIMESTAMPTZ" else f"(#{at})::{type_}"
-        for at, type_ in enumerate(types.values(), 1)
+        _CASTS.get(type_, f"({{}})::{type_}").format(f"#{at}") for at, type_ in enumerate(types.values(), 1)
     )
     selected = relation.project(", ".join(casts))
     converters: dict[str, Callable[[Any], Any]] = {
@@ -143,7 +145,11 @@ def _packed(relation: duckdb.DuckDBPyRelation, timezone: str) -> tuple[bytes, di
 
     def pairs() -> Iterator[Pair]:
         key = keys.pack(())
-        for cells in selected.fetchall():
+        rows = selected.fetchall()
+        for at, (name, type_) in enumerate(types.items()):
+            if type_ in _RANGES and any((cells[at] or 0) not in _RANGES[type_] for cells in rows):
+                types[name], converted[name] = "VARCHAR", str
+        for cells in rows:
             row = dict(zip(types, cells, strict=True))
             row |= {name: convert(row[name]) for name, convert in converted.items() if row[name] is not None}
             yield key, msgspec.msgpack.encode(row)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import gzip
 from collections.abc import Iterable, Iterator
-from typing import Any, BinaryIO
+from typing import TYPE_CHECKING, Any, BinaryIO
 
 import msgspec
 from xxhash import xxh3_128_digest
@@ -20,9 +20,11 @@ from gateway.mapreduce.model.job import Job, JobSource, Plain
 from gateway.mapreduce.model.operators import VALUE_BYTES_MAX, Collector, pack_value
 from gateway.mapreduce.model.sorted_runs import Pair
 from gateway.mapreduce.model.usage import Usage
-from gateway.mapreduce.output.results import Result
 from gateway.readings import is_event, notes_of
 from gateway.validation import UNNUMBERED, UNNUMBERED_MIN
+
+if TYPE_CHECKING:
+    from gateway.mapreduce.output.results import Result
 
 _BATCH_BYTES = 1 << 20
 _PIECE_BYTES = VALUE_BYTES_MAX - 16

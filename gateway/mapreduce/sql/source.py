@@ -26,7 +26,13 @@ _ABOUT_SERIES = (rules.COLUMN_GUESSED, rules.SINGLE_DEVICE, rules.MIXED_SERIES, 
 
 
 def source_of_files(
-    database: Any, plan: InputPlan, options: TableOptions, selection: Selection, *, names_files: bool
+    database: Any,
+    plan: InputPlan,
+    options: TableOptions,
+    selection: Selection,
+    casts: dict[str, str],
+    *,
+    names_files: bool,
 ) -> list[Diagnostic]:
     """Create `source`, with the columns of several files united by name. Raises InputError."""
     groups = _alike(plan)
@@ -38,7 +44,9 @@ def source_of_files(
         cells = load_cells(database, f"source_cells{n}", tables, bad.add)
         rows += len(cells)
         condition = _condition(cells, tables[0], selection)
-        columns, warnings = typed_columns(cells, tables[0].layout, options)
+        layout = tables[0].layout
+        known = {at: casts[name].format(f"c{at}") for at, name in enumerate(layout.names) if name in casts}
+        columns, warnings = typed_columns(cells, layout, options, known)
         if names_files:
             files = ", ".join(literal(each.split.name) for each in tables)
             columns.append(f"[{files}][file + 1] AS {file_column}")

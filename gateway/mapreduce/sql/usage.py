@@ -76,6 +76,11 @@ class QueryUsage:
         pairs = pairwise(self._tokens)
         return any(token == _Token("name", column) and previous.text != "as" for previous, token in pairs)
 
+    def may_select_all(self) -> bool:
+        """Whether the query may read columns that it does not name. `count(*)` reads none."""
+        has_star = any(token.text == "*" and previous != _OPEN for previous, token in pairwise(self._tokens))
+        return has_star or "select" not in self.names or self.calls("columns")
+
     def fails_to_bind(self, connection: duckdb.DuckDBPyConnection) -> bool:
         """Whether the query has an unknown name. With several statements, only running them would tell."""
         if len(connection.extract_statements(self._query)) > 1:

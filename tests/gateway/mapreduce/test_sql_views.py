@@ -141,3 +141,11 @@ def test_queries_and_mappers_may_name_a_hobo_kind_as_released(tmp_path, kind):
     )
     for each in (f"select sum(value) as value from readings where kind = '{kind}'", job):
         assert [row["value"] for row in birdhouse.query(each, table).rows] == [2]
+
+
+def test_durations_and_wide_integers_of_a_frame_keep_their_values():
+    polars = pytest.importorskip("polars")
+    lag = polars.Series([-90_500]).cast(polars.Duration("ms"))
+    frame = polars.DataFrame({"lag": lag, "n": polars.Series([2**100], dtype=polars.Int128)})
+    result = birdhouse.query("select epoch(lag) as s, n + 1 as more, n % 7 as rest from source", frame)
+    assert result.rows == [{"s": -90.5, "more": str(2**100 + 1), "rest": 2**100 % 7}]

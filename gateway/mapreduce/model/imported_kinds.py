@@ -1,0 +1,48 @@
+"""Looks up the names that a job or a query uses in the store's catalogue, by the rule for files."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+import msgspec
+
+from gateway.imported_tables import ImportedTable
+from underlay.data.tables.views import spelling_in
+
+_DEVICES_MAX = 200
+"""A job has to fit in one message. With more devices, a name applies to all that have the kind."""
+
+
+class ImportedKind(msgspec.Struct, frozen=True, array_like=True):
+    """Imported series that a job calls `name`, such as `Water Temp` or `temperature` for the kind `temp`."""
+
+    name: str
+    kind: str
+    devices: tuple[str, ...]
+    """Empty for all."""
+
+    def covers(self, device: str, kind: str) -> bool:
+        return kind == self.kind and (not self.devices or device in self.devices)
+
+
+def imported_kinds(tables: Iterable[ImportedTable], names: Sequence[str]) -> list[ImportedKind]:
+    """The series that each name would select from the files, if they are stored under another kind."""
+    devices: dict[tuple[str, str], set[str]] = {}
+    for table in tables:
+        for name in names:
+            kinds = _kinds_called(name, table)
+            if len(kinds) == 1 and name not in table.kinds:
+                devices.setdefault((name, kinds[0]), set()).update(table.devices)
+    return [
+        ImportedKind(name, kind, tuple(sorted(own)) if len(own) <= _DEVICES_MAX else ())
+        for (name, kind), own in devices.items()
+    ]
+
+
+def _kinds_called(name: str, table: ImportedTable) -> list[str]:
+    kinds = [kind for kind, spelling in table.kinds.items() if spelling.name == name]
+    if kinds or table.layout.kind >= 0 or name == "value":
+        return kinds
+    headings = {kind: table.layout.names[column.at] for kind, column in table.value_columns().items()}
+    exact = [kind for kind, heading in headings.items() if heading == name]
+    return exact or [kind for kind, heading in headings.items() if spelling_in([name], kind, heading) == name]
