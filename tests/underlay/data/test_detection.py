@@ -239,7 +239,7 @@ def test_one_dashed_date_is_read_as_released_with_a_warning():
 
 
 def test_dates_that_may_be_daily_or_yearly_are_an_error():
-    with pytest.raises(InputError, match=r"22 August 2004 or 4 August 2022.*ymd for the second"):
+    with pytest.raises(InputError, match=r"22 August 2004 or 4 August 2022"):
         read([dated(["22/08/04", "22/08/05"])])
 
 

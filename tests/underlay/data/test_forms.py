@@ -199,8 +199,8 @@ def test_a_bad_row_is_reported_and_spoils_no_other(row, why):
 @pytest.mark.parametrize(
     ("data", "options", "cause"),
     [
-        ("time,t\n01/02/2024,1\n", {}, "1 February 2024 or 2 January 2024 .*--time-format"),
-        ("time\tt\n1\t1,234\n", {}, r"(?s)1234 or 1\.234.*decimal=','"),
+        ("time,t\n01/02/2024,1\n", {}, "1 February 2024 or 2 January 2024"),
+        ("time\tt\n1\t1,234\n", {}, r"1234 or 1\.234.*\n.*decimal='\.'"),
         ("time,t\n1.71846E+09,1\n1.71846E+09,2\n", {}, "rounded the times"),
         ("time,t\n13:30,1\n", {}, "not a known date and time format"),
         ("a,b\n1,2\n", {}, "no column of times"),

@@ -61,7 +61,7 @@ EXPORTS = [  # the format, a table with the value 2 at `AT`, and its device, kin
     ),
     (
         "Camtrap DP observations",
-        f"observationID,deploymentID,eventStart,observationType,count\n11,1e3,{AT},animal,2",
+        f"scientificName,deploymentID,eventStart,observationType,count\nPica,1e3,{AT},animal,2",
         ("1e3", "count", "", []),
     ),
     (
@@ -152,6 +152,15 @@ def test_each_shipped_format_has_an_example():
 def test_options_override_a_format(text, options, expected):
     assert read(written(text), **options) == [expected]
     assert read(written(text), schema=remembered(text, **options)) == [expected]
+
+
+def test_a_remembered_kind_belongs_to_its_column():
+    text = f"time,a,b\n{AT},1,2"
+    schema = remembered(text, columns="value=a", kind="rain")
+    assert [read(written(text), schema=schema, columns=f"value={name}")[0][1] for name in "ab"] == [
+        "rain",
+        "b",
+    ]
 
 
 def test_ibuttons_with_one_header_have_their_own_kinds():

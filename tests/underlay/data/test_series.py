@@ -210,7 +210,7 @@ def test_series_that_alternate_without_sharing_an_instant_are_noticed(tmp_path, 
 @pytest.mark.parametrize(
     ("text", "code", "note"),
     [
-        (f",Indoor,Outdoor\nTime,T,T\n{NOON},1,2\n", "column-guessed", "column 3 is 't_2'"),
+        (f"Time,T,T\n{NOON},1,2\n", "column-guessed", "column 3 is 't_2'"),
         (f",Temp,Hi\nTime,Out,Temp\n{NOON},1,2\n", "data-skipped", "line 1, ',Temp,Hi', is not used"),
         (f'time,lat,t,d\n{NOON},40.77,"+0200,5","+0100,1"\n', "ambiguous-number", "'40.77' has a point"),
     ],

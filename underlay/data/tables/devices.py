@@ -18,14 +18,11 @@ from underlay.data.tables.column_types import values_in
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.time_columns import Columns
 
-_INSTRUMENTS = (
-    "device station node logger board mote meter deveui mac macaddress serial entity feed topic "
-    "individuallocalidentifier"
-)
+_INSTRUMENTS = "device station node logger board mote meter deveui mac macaddress serial entity feed topic"
 _PLACES = "nestbox box hive room site location"
 _PARTS = "sensor probe channel"
 """Headings without `_SUFFIX`, best first."""
-_NUMBERED = "device station node logger board mote sensor channel individuallocalidentifier"
+_NUMBERED = "device station node logger board mote sensor channel"
 """Numbers under another bare heading, such as `room` or `meter`, may be measurements."""
 _SUFFIX = re.compile(r"(id|index|name|code|number|no|nr)$")
 _ID_WORD = re.compile(r"(?i:(\b|_|item|tag|unit)id|eui|address)$|[a-z]I[dD]$")

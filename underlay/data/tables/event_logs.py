@@ -10,7 +10,7 @@ _SUBJECT = re.compile(
 )
 _INDIVIDUAL = re.compile(r"(animal|transmitter)id")
 _OF_DETECTION = re.compile(
-    r".*confidence|.*probabilit[yeé]|observationtype|detection(date|time).*|.*(date|time)(captured|detected)"
+    r".*confidence|.*probabilit[yeé]|detection(date|time).*|.*(date|time)(captured|detected)"
 )
 EVENT_TYPE = re.compile(r"event(type|name)?")
 _POSITION = re.compile(r"(decimal)?(lat(itude)?|lon(g|gitude)?|lng)")

@@ -12,11 +12,13 @@ from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
-from underlay.data.tables.cells import MISSING_WORDS, name_of
+from underlay.data.tables.cells import name_of
+from underlay.data.tables.column_types import values_in
 from underlay.data.tables.headers import has_data, header_line_of, is_unit
 from underlay.data.tables.headings import places_of
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
+from underlay.data.tables.times import is_date
 
 
 def with_second_row(layout: Layout, rows: Mapping[int, list[str]], options: TableOptions) -> Layout:
@@ -32,6 +34,8 @@ def with_second_row(layout: Layout, rows: Mapping[int, list[str]], options: Tabl
         index, *others = rows.get(first + 2, [""])
         has_index = bool(index.strip()) and not has_data([index]) and not any(others)
         both = joined(layout, rows, first, count=3 if has_index else 2)
+        if upper[0] and lower[0] and not any(map(is_date, rows.get(both.first_line, []))):
+            continue  # in a table without times, a line of words may be the first row
         stated = options.column_map().values()
         loses_stated = any(
             places_of(name, layout.names) and not places_of(name, both.names) for name in stated
@@ -57,7 +61,7 @@ def _are_levels(upper: list[str], lower: list[str]) -> bool:
     """Whether two lines are headings. A title has one cell, and a line of units stays one."""
     if has_data([*upper, *lower]) or not any(upper[1:]) or upper[0].startswith("#"):
         return False
-    return any(cell and not is_unit(cell) and cell.casefold() not in MISSING_WORDS for cell in lower[1:])
+    return bool(values_in(lower[1:])) and not any(map(is_unit, lower))
 
 
 def _are_distinct(names: Sequence[str]) -> bool:

@@ -47,9 +47,12 @@ def options_with(schema: Schema, options: TableOptions) -> TableOptions:
 def labelled(layout: Layout, schema: Schema, options: TableOptions) -> Layout:
     """Name the format, and the kind of a table that has only one."""
     layout = replace(layout, format_name=schema.name)
-    if schema.kind and not options.kind and layout.kind_name not in ("", EVENT_KIND):
-        return replace(layout, kind_name=schema.kind)
-    return layout
+    if not schema.kind or options.kind or layout.kind_name in ("", EVENT_KIND):
+        return layout
+    for at, column in matched(schema, layout.names).items():
+        if column.role == "value" and layout.value and layout.value.at != at:
+            return layout  # the user has chosen another column
+    return replace(layout, kind_name=schema.kind)
 
 
 def _match(schema: Schema, names: Sequence[str], rows: Rows) -> tuple[Columns, list[Column]]:

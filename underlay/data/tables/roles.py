@@ -121,6 +121,11 @@ def assign(
         layout = with_device_columns(layout, [table.detector])
     elif shape == "readings" and not (table.has_whole_device or layout.has_payloads):
         layout = with_device_columns(layout, further_device_columns(layout, sample, table.open))
+    if "value" in roles and layout.value and layout.value.at != roles["value"]:
+        # The schema has renamed the value, which must then be the first field.
+        return replace(
+            layout, fields=tuple(sorted(layout.fields, key=lambda each: each.at != roles["value"]))
+        )
     if table.wide or "value" in roles or layout.has_payloads:
         return layout
     return _with_value(layout)
@@ -175,7 +180,7 @@ class _Table:
         self._names, self._sample, self._options, self._kind = names, sample, options, options.kind
         stated = dict(options.column_map())
         self._platform = platform = platform_of(names)
-        if platform:
+        if platform and not known:
             stated = (
                 {"t_event": platform.time} | ({} if options.device else {"device": platform.device}) | stated
             )
@@ -207,7 +212,7 @@ class _Table:
         found = later(self.time[0], empty) if timed else {}
         self._types = [type_of(name, found.get(at, values[at])) for at, name in enumerate(names)]
         for at, column in known.items():
-            if at not in self._stated:
+            if at not in self._stated or column.role in ("value", "reading"):
                 self._types[at] = _as_stated(self._types[at], column)
         self._numeric = [each.numeric for each in self._types]
         units = (at for at in self.open if is_one_of(names[at], UNIT_NAMES) and not self._numeric[at])
@@ -448,9 +453,9 @@ def _as_stated(found: ColumnType, column: Column) -> ColumnType:
     """The type that a schema gives a column. Only the cells can show a unit."""
     if column.type == "text":
         return ColumnType(numeric=False, unit="", has_numbers=False, text=True, identifies=True)
-    if column.type == "mixed":
-        return ColumnType(numeric=False, unit=found.unit, has_numbers=column.role == "reading", text=False)
-    if column.type:
+    if column.type == "mixed" and column.role != "reading":  # such a reading has been empty so far
+        return ColumnType(numeric=False, unit=found.unit, has_numbers=False, text=False)
+    if column.type in ("number", "digits"):
         return ColumnType(numeric=True, unit=found.unit, has_numbers=True, text=column.type == "digits")
     return found
 

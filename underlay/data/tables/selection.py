@@ -21,7 +21,7 @@ from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.data.tables.series import in_one_unit, meanings_of
 from underlay.data.tables.time_columns import NoTimeColumn
 from underlay.data.tables.untimed import untimed_layout
-from underlay.data.tables.views import Wanted, with_spellings
+from underlay.data.tables.views import Wanted, possible_values, value_question, with_spellings
 from underlay.errors import InputError
 
 _EVERYTHING = Wanted()
@@ -41,7 +41,10 @@ def layouts_for(
             raise NoTimeColumn("the schema has no column with the role t_event", file=path)
         layout = compatibility.with_released_kinds(meaning, options, kind, wanted)
         layout = compatibility.with_released_devices(path, layout, missed, wanted)
-        for question in layout.questions:
+        questions = list(layout.questions)
+        if not options.schema and len(values := possible_values(layout, wanted)) > 1:
+            questions.append(value_question(layout, values))
+        for question in questions:
             if _affects(question, missed, wanted):
                 raise Ambiguous(question.problem, question.choices, file=path)
         if layout.kind_name == EVENT_KIND and kind not in ("", EVENT_KIND) and not options.kind:

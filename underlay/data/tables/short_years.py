@@ -48,7 +48,8 @@ def year_place(cells: tuple[str, ...]) -> Literal["first", "last", "either", ""]
     if len(first) < len(last) * 3 / 4 or _is_closer(last, first):
         return "last"
     if not _is_closer(first, last):
-        return "last" if len(first) < len(last) else ""
+        is_in_order = len(last) > 2 and last == sorted(last) and first != sorted(first)
+        return "last" if is_in_order or len(first) < len(last) else ""
     if len(set(cells)) >= 3 / 2 * len(first):  # several times a day
         return "first"
     if all(1 in (day.day, (day + timedelta(1)).day) for day in last):

@@ -14,8 +14,7 @@ from statistics import median_low
 from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.cells import number_of
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.recording_times import FROM_NAME, start_and_offset_s
-from underlay.data.tables.recording_times import is_offset as is_offset  # noqa: PLC0414
+from underlay.data.tables.recording_times import FROM_NAME, is_offset, start_and_offset_s
 from underlay.data.tables.short_years import SHORT_DATE, may_begin_with_year, short_dates, year_place
 from underlay.data.times import OFFSET, parse_iso, zone_names, zone_of
 from underlay.errors import InputError
