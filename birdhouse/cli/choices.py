@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 
 import msgspec
 
 from underlay.data.tables.ambiguity import Ambiguous, Choice
-from underlay.data.tables.options import TableOptions
+from underlay.data.tables.options import TableOptions, flags_of
 
 
 def with_commands(error: Ambiguous, arguments: Sequence[str]) -> str:
@@ -17,19 +17,6 @@ def with_commands(error: Ambiguous, arguments: Sequence[str]) -> str:
     for choice in error.choices:
         lines += [f"  # {choice.description}", f"  birdhouse {shlex.join(_choosing(choice, arguments))}"]
     return "\n".join(lines)
-
-
-def flags_of(options: TableOptions) -> Iterator[str]:
-    """The arguments that give these options."""
-    for name, value in msgspec.to_builtins(options).items():
-        if value not in ("", ()):
-            yield f"--{name.replace('_', '-')}"
-            if name == "columns":
-                yield ",".join(f"{role}={column}" for role, column in options.column_map().items())
-            elif name == "missing":
-                yield ",".join(map(str, value))
-            else:
-                yield str(value)
 
 
 def _choosing(choice: Choice, arguments: Sequence[str]) -> list[str]:

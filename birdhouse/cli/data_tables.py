@@ -14,18 +14,17 @@ import msgspec
 from msgspec.structs import replace
 from rich.cells import cell_len, set_cell_size
 
-from birdhouse.cli.choices import flags_of
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.model.inputs import ExpectedInput, FileSplit, Selection, plan_inputs
 from underlay.data.tables.blocks import blocks
 from underlay.data.tables.headers import header_line_of
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.options import TableOptions
+from underlay.data.tables.options import TableOptions, flags_of
 from underlay.data.tables.schema_saving import common_schema, save, schemas_of
 from underlay.data.tables.series import summary
 from underlay.data.tables.survey import DISTINCT_MAX, EventField, Read, Series, Survey, describe, without_zone
 from underlay.data.tables.times import FORMATS
-from underlay.data.tables.views import as_rows
+from underlay.data.tables.views import Wanted, as_rows
 from underlay.diagnostics import Diagnostic, report, visible
 from underlay.errors import InputError
 from underlay.wording import abridged_list, counted
@@ -37,7 +36,7 @@ def print_look(
     names: Sequence[str], options: TableOptions, *, as_json: bool, schema_file: Path | None
 ) -> None:
     """Describe tables, and save their schema if `schema_file` is given. Raises InputError."""
-    plan = plan_inputs(names, ExpectedInput(options, records=True))
+    plan = plan_inputs(names, ExpectedInput(options, records=True, wanted=Wanted(time=bool(schema_file))))
     files = {split.file: split.layout for split in plan.files if split.layout}
     if not files:
         raise InputError("is empty", file=names[0])
@@ -81,8 +80,8 @@ def print_look(
             layout = files[paths[0]]
             layout = as_rows(layout) if layout.shape == "events" else layout
             print(f"{abridged_list([labels[path] for path in paths], 2)}: {summary([layout])}")
-            print(f"\n{indent(schema.toml(), '  ')}")
-        _print_survey(found, wide=layout.wide)
+            print(f"\n{indent(schema.toml(), '  ')}" if layout.time else "")
+        _print_survey(found, wide=layout.wide, timed=all(each.time for each in files.values()))
         for each in diagnostics:
             if each.severity != "warning":
                 print(each.labelled())
@@ -108,7 +107,7 @@ def _survey(splits: Sequence[FileSplit]) -> Survey:
     return describe(reader(others), reader(logs))
 
 
-def _print_survey(found: Survey, *, wide: bool) -> None:
+def _print_survey(found: Survey, *, wide: bool, timed: bool) -> None:
     if found.series:
         heading = ("device", "kind", "n", "min", "max", "from (UTC)", "to", "every", "gaps")
         _print_rows([heading, *map(_series_row, found.series[:SERIES_MAX])])
@@ -116,7 +115,7 @@ def _print_survey(found: Survey, *, wide: bool) -> None:
         print(f"and {len(found.series) - SERIES_MAX} more; --json lists all")
     if events := found.events:
         _print_rows([("column", "filled", "distinct", "most frequent"), *map(_field_row, events.fields)])
-        span = f"{_minute(events.first_s)} to {_minute(events.last_s)} UTC"
+        span = f"{_minute(events.first_s)} to {_minute(events.last_s)} UTC" if timed else "without times"
         print(f"events: {events.rows:,} from {counted(events.devices, 'device')}, {span}")
     if found.readings or not found.events:
         missing = "empty cells excluded" if wide else f"without a value: {found.missing:,}"

@@ -14,7 +14,7 @@ from gateway.mapreduce.compute.conflicts import Place, conflicting_rows
 from gateway.mapreduce.compute.findings import Findings
 from gateway.mapreduce.compute.stored_series import about_kinds, aggregates_across_kinds
 from gateway.mapreduce.jobs import OF_EVENTS, ready_made
-from gateway.mapreduce.model.inputs import BadFile
+from gateway.mapreduce.model.inputs import AmbiguousFile
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource, load, usage_of, wanted_of
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.operators import Grouping
@@ -22,7 +22,7 @@ from gateway.mapreduce.model.usage import Usage, is_same_code
 from gateway.mapreduce.output.copies import about_copies
 from gateway.mapreduce.output.results import iso_time
 from underlay.data.rules import CONFLICTS, DATED_DEVICES, NON_NUMERIC
-from underlay.data.tables.series_rules import device_option, names_nothing
+from underlay.data.tables.series_rules import AS_EVENTS, as_device, device_option, names_nothing
 from underlay.data.tables.survey import about_outliers
 from underlay.diagnostics import Diagnostic
 from underlay.wording import abridged_list, counted
@@ -30,6 +30,7 @@ from underlay.wording import abridged_list, counted
 _ROW_CHARACTERS_MAX = 200
 _DATE = re.compile(r"(?<!\d)(19|20)\d\d[-_./]?(0[1-9]|1[0-2])([-_./]?[0-3]\d)?(?!\d)")
 _DATED_FILES_MIN = 3
+_CHOICES_MAX = 4
 
 
 def check_input(
@@ -95,7 +96,11 @@ def _about_conflicts(source: JobSource, findings: Findings, keep_flag: str) -> D
     can_count_once = isinstance(job.operator, Grouping) and SAME_INSTANT_PARAMETER in keep_flag
     if can_count_once and any(file.layout and file.layout.copies for file in findings.files):
         remedy = f"To count all values but no copies, use --set {SAME_INSTANT_PARAMETER}=once"
-    raise BadFile(f"{problem}\n{hint} {remedy}. For detections, use --shape events.")
+    layout = pair[1].split.layout
+    assert layout is not None
+    columns = [] if job.table.schema else _differing_columns(*pair)
+    choices = [as_device(layout, [layout.names.index(name)]) for name in columns[:_CHOICES_MAX]]
+    raise AmbiguousFile(f"{problem}\n{hint} {remedy}", [*choices, AS_EVENTS])
 
 
 def _ignores_kinds(job: Job, usage: Usage) -> bool:
@@ -148,27 +153,30 @@ def _row(place: Place) -> str:
     return f"{place.split.name} line {place.line}: {row[:_ROW_CHARACTERS_MAX]!r}"
 
 
-def _candidates(one: Place, other: Place, *, pinned: bool) -> str:
-    """Name what differs between two rows, apart from their values and the spelling of their times."""
+def _differing_columns(one: Place, other: Place) -> list[str]:
+    """What differs between two rows, apart from their values and the spelling of their times."""
     layout = other.split.layout
     assert layout is not None
     value = other.record.kind if layout.wide else layout.value and layout.value.name
     measured = [field for field in layout.fields if field.name == value or names_nothing(field.name)]
     places = (*layout.time, layout.sequence, layout.t_gen, layout.payload, *(field.at for field in measured))
     taken = {layout.names[at] for at in places if at >= 0} | set(filter(names_nothing, layout.names))
-    columns = [
-        name for name, cell in other.cells.items() if name not in taken and one.cells.get(name) != cell
-    ]
+    return [name for name, cell in other.cells.items() if name not in taken and one.cells.get(name) != cell]
+
+
+def _candidates(one: Place, other: Place, *, pinned: bool) -> str:
+    """Name the columns, files or folders that could separate two rows."""
+    layout, columns = other.split.layout, _differing_columns(one, other)
     found = []
-    if columns:
+    if layout and columns:
         option = shlex.quote(device_option(layout, [layout.names.index(columns[0])]))
         remedy = "give it the role `device` in the schema" if pinned else f"use --columns {option}"
         found.append(
             f"The rows differ in {', '.join(map(repr, columns))}. If that identifies devices, {remedy}."
         )
     if one.split.path != other.split.path:
-        common = os.path.commonpath([one.split.path, other.split.path])
-        parts = [Path(place.split.path).relative_to(common).parts for place in (one, other)]
+        common = os.path.commonpath([one.split.file, other.split.file])
+        parts = [Path(str(place.split.file)).relative_to(common).parts for place in (one, other)]
         what = "folders" if min(map(len, parts)) > 1 else "files"
         found.append(
             f"They come from the {what} {parts[0][0]!r} and {parts[1][0]!r}. "

@@ -92,8 +92,19 @@ def test_one_plausible_meaning_needs_no_question(command, text, expected):
         (f"{DAILY} --kind temperature", f"time,in,out\n{A},20,5\n", [{"my log": 20}, {"my log": 5}]),
         (DAILY, f"time,rain,wind speed\n{A},2,7\n", [{"my log": 2}, {"my log": 7}]),
         (DAILY, f"time\ttemperature\n{A}\t1,234\n", [{"my log": 1234}, {"my log": 1.234}]),
+        ("job run values.py --shape events", f"time,a,b\n{A},2,7\n", [{"2": 1}, {"7": 1}]),
+        (DAILY, f"time,depth,temperature\n{A},5,1\n{A},9,3\n", [{"5": 1, "9": 3}, {"my log": 2}]),
     ],
-    ids=["shared instants", "identifier", "stated device", "value", "default kind", "decimal sign"],
+    ids=[
+        "shared instants",
+        "identifier",
+        "stated device",
+        "value",
+        "default kind",
+        "decimal sign",
+        "value of an event",
+        "found while reading",
+    ],
 )
 def test_every_printed_command_works(command, text, expected):
     asked = run(command, text)
@@ -105,6 +116,11 @@ def test_every_printed_command_works(command, text, expected):
 @pytest.mark.parametrize("job", ["count --set window=1d", "count --set since=2025-01-01"])
 def test_a_job_that_uses_the_time_needs_one(job):
     assert "no column of times" in run(f"job run {job}", "name,size\nWren,1\nRobin,2\n").stderr
+
+
+def test_look_shows_a_table_without_times():
+    Path("a.csv").write_text("name,size\nWren,1\nRobin,2\n")
+    assert "events: 2 from 1 device, without times" in paste("birdhouse data look a.csv").stdout
 
 
 def test_python_gets_the_choices_as_arguments_from_another_process():

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Literal
 
 import msgspec
 
-from underlay.data.tables.options import TableOptions
+from underlay.data.tables.options import TableOptions, flags_of
 from underlay.errors import InputError
 
 
@@ -53,6 +54,8 @@ class Ambiguous(InputError):
     ) -> None:
         super().__init__(problem, file=file)
         self.choices = tuple(choices)
+        # For callers that reword errors, as a spec's checks do.
+        self.hint = "use " + " or ".join(shlex.join(flags_of(choice.options)) for choice in choices)
 
     @property
     def question(self) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from typing import Any, Literal
 
 import msgspec
@@ -69,6 +70,19 @@ class TableOptions(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
             return msgspec.convert(given, TableOptions)
         except msgspec.ValidationError as error:
             raise InputError(str(error).replace("`", ""), key="table") from error
+
+
+def flags_of(options: TableOptions) -> Iterator[str]:
+    """The arguments that give these options."""
+    for name, value in msgspec.to_builtins(options).items():
+        if value not in ("", ()):
+            yield f"--{name.replace('_', '-')}"
+            if name == "columns":
+                yield ",".join(f"{role}={column}" for role, column in options.column_map().items())
+            elif name == "missing":
+                yield ",".join(map(str, value))
+            else:
+                yield str(value)
 
 
 def mismatch(problem: str, hint: str = "correct the file, or edit the schema") -> InputError:

@@ -38,7 +38,7 @@ from underlay.diagnostics import Diagnostic
 Rows = Sequence[list[str]]
 _AFFIXES = re.compile(r"(?i)^(mean|avg|min|max)_|_(dbm?|pct|m?v|k?wh?|hpa|ppm|lux)$")
 """What may surround the name of a quantity, as in `mean_rssi` and `snr_db`."""
-_AS_EVENTS = Choice("the rows are events, which may share an instant", TableOptions(shape="events"))
+AS_EVENTS = Choice("the rows are events, which may share an instant", TableOptions(shape="events"))
 _SENDERS, _RECEIVERS = "src source from sender", "dst dest destination target to receiver"
 _CANDIDATES_MAX, _KEYS_MAX, _ROWS_MAX = 12, 3, 1000
 _COUNTER_MIN = 20
@@ -196,16 +196,17 @@ def _with_rare_identifiers(sample: _Sample, files: Sequence[tuple[Path, Layout]]
 def _about_identifiers(sample: _Sample, keys: list[int]) -> Question:
     layout = sample.layout
     if len(sample.conflicts([])) > len(sample.conflicts(keys)):
-        otherwise = _AS_EVENTS
+        otherwise = AS_EVENTS
     elif layout.device < 0:
         otherwise = Choice("all rows are from one device", TableOptions(device=layout.device_name))
     else:
-        otherwise = _as_device(layout, [])
+        otherwise = as_device(layout, [])
     problem = f"{listed([layout.names[at] for at in keys])} may tell devices apart"
-    return Question("device", problem, (_as_device(layout, keys), otherwise), likely=tuple(keys))
+    return Question("device", problem, (as_device(layout, keys), otherwise), likely=tuple(keys))
 
 
-def _as_device(layout: Layout, keys: Sequence[int]) -> Choice:
+def as_device(layout: Layout, keys: Sequence[int]) -> Choice:
+    """The choice that adds columns to the device."""
     headings = (repr(layout.names[at]) for at in (layout.device, *layout.tags, *keys) if at >= 0)
     return Choice(
         f"one device for each {' and '.join(headings)}", TableOptions(columns=device_option(layout, keys))
@@ -234,8 +235,8 @@ def _about_conflicts(sample: _Sample, keys: list[int], *, stated: bool) -> Quest
     if not choices:
         return None
     problem = f"a series has several values at {time_cell(clashing.rows[0], layout)}"
-    devices = [_as_device(layout, [*keys, *each]) for each in choices[:4]]
-    return Question("device", problem, (*devices, _AS_EVENTS), likely=likely)
+    devices = [as_device(layout, [*keys, *each]) for each in choices[:4]]
+    return Question("device", problem, (*devices, AS_EVENTS), likely=likely)
 
 
 def _resolving(

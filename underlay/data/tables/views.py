@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from underlay.data import rules
 from underlay.data.meaning import key_of, plain_names
-from underlay.data.tables.ambiguity import Ambiguous, Choice, Question, column_argument
+from underlay.data.tables.ambiguity import Choice, Question, column_argument
 from underlay.data.tables.event_logs import EVENT_KIND
 from underlay.data.tables.headings import former_kinds, heading_of, places_of
 from underlay.data.tables.layout import Field, Layout
@@ -111,6 +111,15 @@ def with_kind_names(layout: Layout, names: dict[str, str]) -> Layout:
     return replace(layout, fields=fields)
 
 
+def possible_values(layout: Layout, wanted: Wanted) -> list[Field]:
+    """The columns that `value` could mean, if a job reads a wide table by row and uses it."""
+    if not layout.wide or wanted.rows or "value" not in wanted.attributes:
+        return []
+    if not _needs_rows(layout, wanted, names_columns=False):
+        return []
+    return [field for field in layout.fields if layout.columns[field.at].numeric]
+
+
 def value_question(layout: Layout, fields: Sequence[Field]) -> Question:
     """Ask which of some columns is the value."""
     choices = []
@@ -152,11 +161,7 @@ def _by_row(layout: Layout, wanted: Wanted, named: dict[str, Field]) -> Layout:
     """A wide table by row. Readings have the kind of the one column that is aggregated, as in the store."""
     rows = as_rows(layout)
     if "value" in wanted.attributes:
-        numbers = [field for field in rows.fields[: len(layout.fields)] if field.numeric]
-        if wanted.rows or len(numbers) < 2:
-            return rows
-        question = value_question(layout, numbers)
-        raise Ambiguous(question.problem, question.choices)
+        return rows
     places = {named[name].at for name in wanted.aggregated if name in named}
     kind = next((field for field in layout.fields if places == {field.at}), None)
     if not kind or layout.shape == "events" or "kind" not in wanted.attributes:

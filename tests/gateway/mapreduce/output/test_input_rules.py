@@ -223,9 +223,9 @@ def test_leaving_out_empty_values_keeps_the_path_by_column(tmp_path, monkeypatch
 
 
 def test_with_a_saved_schema_a_second_sensor_is_an_error_and_no_new_device(tmp_path):
-    header = "device,time,sensor,t\n"
+    header = "device,time,lage,t\n"
     path = write(tmp_path / "a.csv", [f"a,{START_S + n},air,{n}.5" for n in range(4)], header)
     ((schema, _),) = schemas_of({path: layout_of(path, TableOptions())}, TableOptions())
     write(path, [f"a,{START_S + n // 2},{('air', 'soil')[n % 2]},{n}.5" for n in range(4)], header)
-    with pytest.raises(InputError, match=r"The rows differ in 'sensor'.*in the schema"):
+    with pytest.raises(InputError, match=r"The rows differ in 'lage'.*in the schema"):
         warnings(with_table(job(), TableOptions(schema=schema.toml())), path)
