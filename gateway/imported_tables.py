@@ -52,6 +52,8 @@ class ImportedTable(msgspec.Struct, omit_defaults=True):
     """By column whose unit was converted, whether it is written without fractions."""
     devices: dict[str, Spelling] = {}
     kinds: dict[str, Spelling] = {}
+    event_kinds: dict[str, str] = {}
+    """The kinds that a job may select from a log's columns of numbers, and the fields that hold them."""
     first_s: float = inf
     last_s: float = 0.0
 
@@ -100,6 +102,7 @@ def merged(tables: Iterable[ImportedTable]) -> tuple[ImportedTable, ...]:
             is_whole=table.is_whole | earlier.is_whole,
             devices=table.devices | earlier.devices,
             kinds=table.kinds | earlier.kinds,
+            event_kinds=table.event_kinds | earlier.event_kinds,
             first_s=min(table.first_s, earlier.first_s),
             last_s=max(table.last_s, earlier.last_s),
         )

@@ -25,6 +25,7 @@ from underlay.data.meaning import QUANTITIES, is_one_of
 from underlay.data.rules import COLUMN_GUESSED, DUPLICATES, NON_NUMERIC, YEAR_GUESSED
 from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.containers import is_empty
+from underlay.data.tables.layout import Layout
 from underlay.data.tables.locations import InputName, input_files
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.schema import embedded
@@ -49,6 +50,8 @@ class InputFile(NamedTuple):
     """With the remembered schema, if any."""
     schema: str
     """The text of the exact schema with which it is read."""
+    layout: Layout
+    """As it was detected. In `table`, a log has one record for each row."""
 
 
 class InputFiles:
@@ -90,8 +93,10 @@ class InputFiles:
     def _add(self, paths: list[Path], earlier: Remembered | None) -> None:
         given = self._memory.options
         options = earlier.options_for(given) if earlier else given
+        expected = expected_input(self._source)
+        expected = replace(expected, options=options, wanted=replace(expected.wanted, time=True))
         with _explaining(earlier):
-            plan = plan_inputs(paths, replace(expected_input(self._source), options=options))
+            plan = plan_inputs(paths, expected)
         tables, layouts = {}, {}
         for path, table, layout in zip(plan.paths, plan.files, plan.layouts, strict=True):
             if layout is None or table.layout is None:  # an empty export
@@ -112,7 +117,7 @@ class InputFiles:
             options = replace(options, device="")
         for schema, alike in schemas_of(layouts, options):
             text = schema.toml()
-            self.files += [InputFile(path, tables[path], options, text) for path in alike]
+            self.files += [InputFile(path, tables[path], options, text, layouts[path]) for path in alike]
         self._plan = replace(
             plan,
             paths=(*self._plan.paths, *plan.paths),
@@ -150,11 +155,11 @@ class InputFiles:
     def _unnamed_kinds(self) -> Iterator[Diagnostic]:
         """A job takes such a table for the kind that it selects. An import cannot know that kind."""
         files: dict[str, list[str]] = {}
-        for _, table, options, _ in self.files:
-            layout = table.layout
+        for file in self.files:
+            layout = file.table.layout
             kind = layout.kind_name if layout and not layout.native and layout.shape == "readings" else ""
-            if kind and not is_one_of(kind, QUANTITIES) and not stated_options(options).kind:
-                files.setdefault(kind, []).append(table.name)
+            if kind and not is_one_of(kind, QUANTITIES) and not stated_options(file.options).kind:
+                files.setdefault(kind, []).append(file.table.name)
         for kind, names in files.items():
             others = f" in this file and {len(names) - 1:,} more" if names[1:] else ""
             problem = f"there is no kind column{others}, so the readings get the kind {kind!r}"

@@ -141,7 +141,7 @@ def _read(
     count = 0
     series: _SeriesBySchema = defaultdict(set)
     for number, file in enumerate(inputs.files):
-        for observation in reader.observations(file.table, file.options):
+        for observation in reader.observations(file):
             readings.add(number, observation)
             series[file.schema].add((observation.id.device, observation.kind))
             if observation.kind == REMAINDER_KIND:

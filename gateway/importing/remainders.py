@@ -22,7 +22,7 @@ from underlay.data.tables.cells import value_parser
 from underlay.data.tables.containers import parquet_types
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.times import is_offset
+from underlay.data.tables.recording_times import is_offset
 
 
 class Remainders:

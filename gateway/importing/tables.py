@@ -14,6 +14,7 @@ from gateway.formats.reading import device_name, kind_name
 from gateway.formats.values import unit_of
 from gateway.imported import storage_problem
 from gateway.imported_tables import ImportedTable, merged
+from gateway.importing.checking import InputFile
 from gateway.importing.event_times import ToIso, time_fields
 from gateway.importing.remainders import Remainders
 from gateway.importing.results import BadRow
@@ -24,7 +25,6 @@ from gateway.mapreduce.model.records import Record, Row
 from gateway.readings import Notes, decode_reading, event_payload, with_notes
 from gateway.validation import UNNUMBERED
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.options import TableOptions
 from underlay.data.tables.rows import readings
 from underlay.data.tables.schema import stated
 from underlay.errors import InputError
@@ -49,18 +49,22 @@ class TableReader:
         self.bad_row_count = 0
         self.bad_rows: list[BadRow] = []
 
-    def observations(self, table: FileSplit, options: TableOptions) -> Iterator[Observation]:
+    def observations(self, file: InputFile) -> Iterator[Observation]:
         """The readings, and the remainders of their rows. Raises InputError for a malformed file."""
-        layout = table.layout
+        table, layout = file.table, file.table.layout
         if layout is None:  # an empty export
             return iter(())
         if layout.has_payloads:
             return self._exported(table)
         if layout.wide and layout.unit >= 0 and len(layout.fields) == 1:
             layout = msgspec.structs.replace(layout, named=(layout.columns[layout.unit],))
-        _, options = stated(options)
+        _, options = stated(file.options)
         times = time_fields(table, layout, options) if layout.shape == "events" else {}
         remainders = Remainders(table.file, layout, options)
+        if file.layout.wide and layout.shape == "events":
+            remainders.table.event_kinds = {
+                each.name: layout.columns[each.at].name for each in file.layout.fields
+            }
         self._tables.append(remainders.table)
         notes = _notes(layout)
 

@@ -27,7 +27,8 @@ from gateway.mapreduce.sql.database import check_query, open_database, run_query
 from gateway.mapreduce.sql.export import export_source
 from gateway.mapreduce.sql.readings import readings_of_export, readings_of_files
 from gateway.mapreduce.sql.source import FILE_COLUMN, source_of_files
-from gateway.mapreduce.sql.stored_source import source_of_store, spell_as_in_query
+from gateway.mapreduce.sql.stored_readings import spell_as_in_query
+from gateway.mapreduce.sql.stored_source import source_of_store
 from gateway.mapreduce.sql.usage import QueryUsage, without_comments
 from underlay.data.meaning import names_a_unit
 from underlay.data.tables.locations import InputName, input_files

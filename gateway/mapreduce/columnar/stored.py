@@ -19,7 +19,7 @@ from edge.observation import Observation
 from gateway.mapreduce.columnar.batch import Batch, Texts, Values, is_held_number
 from gateway.mapreduce.columnar.readings import VALUE, Wanted
 from gateway.mapreduce.model.records import Record
-from gateway.mapreduce.model.stored_view import StoredView
+from gateway.mapreduce.model.stored_view import Naming, StoredView
 from gateway.readings import is_event
 from underlay.data.meaning import is_guess, unit_name
 
@@ -43,12 +43,12 @@ def scan_stored(file: BinaryIO, wanted: Wanted, view: StoredView, budget_bytes: 
     while chunk := _read(file, budget_bytes // _EXPANSION):
         builders = defaultdict[tuple[str, ...], _Builder](_Builder)
         others: list[Record] = []
-        decoded = defaultdict[str, dict[bytes, _Payload | None]](dict)
-        for (_, kind), found in groupby(chunk, attrgetter("id.device", "kind")):
+        decoded = defaultdict[tuple[str, Naming], dict[bytes, _Payload | None]](dict)
+        for (device, kind), found in groupby(chunk, attrgetter("id.device", "kind")):
             series = [each for each in found if since_s <= each.t_event < until_s]
             if not (series and takes(first := view.record(series[0]))):
                 continue
-            known = decoded[kind]
+            known = decoded[kind, view.naming(device, kind)]
             for each in series:
                 if each.payload not in known:
                     is_foreign = view.is_foreign(view.record(each))

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 import msgspec
 
 from gateway.imported_tables import ImportedTable
+from underlay.data.tables.event_logs import EVENT_KIND
 from underlay.data.tables.views import spelling_in
 
 _DEVICES_MAX = 200
@@ -20,6 +21,8 @@ class ImportedKind(msgspec.Struct, frozen=True, array_like=True):
     kind: str
     devices: tuple[str, ...]
     """Empty for all."""
+    field: str = ""
+    """For events, the field that becomes the value."""
 
     def covers(self, device: str, kind: str) -> bool:
         return kind == self.kind and (not self.devices or device in self.devices)
@@ -27,15 +30,17 @@ class ImportedKind(msgspec.Struct, frozen=True, array_like=True):
 
 def imported_kinds(tables: Iterable[ImportedTable], names: Sequence[str]) -> list[ImportedKind]:
     """The series that each name would select from the files, if they are stored under another kind."""
-    devices: dict[tuple[str, str], set[str]] = {}
+    devices: dict[tuple[str, str, str], set[str]] = {}
     for table in tables:
         for name in names:
             kinds = _kinds_called(name, table)
-            if len(kinds) == 1 and name not in table.kinds:
-                devices.setdefault((name, kinds[0]), set()).update(table.devices)
+            if len(kinds) != 1 or name in table.kinds:
+                continue
+            field = table.event_kinds.get(kinds[0], "")
+            devices.setdefault((name, EVENT_KIND if field else kinds[0], field), set()).update(table.devices)
     return [
-        ImportedKind(name, kind, tuple(sorted(own)) if len(own) <= _DEVICES_MAX else ())
-        for (name, kind), own in devices.items()
+        ImportedKind(name, kind, tuple(sorted(own)) if len(own) <= _DEVICES_MAX else (), field)
+        for (name, kind, field), own in devices.items()
     ]
 
 
@@ -44,5 +49,6 @@ def _kinds_called(name: str, table: ImportedTable) -> list[str]:
     if kinds or table.layout.kind >= 0 or name == "value":
         return kinds
     headings = {kind: table.layout.names[column.at] for kind, column in table.value_columns().items()}
-    exact = [kind for kind, heading in headings.items() if heading == name]
+    headings |= table.event_kinds
+    exact = [kind for kind, heading in headings.items() if name in (kind, heading)]
     return exact or [kind for kind, heading in headings.items() if spelling_in([name], kind, heading) == name]

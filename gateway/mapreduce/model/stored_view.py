@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import lru_cache
-from typing import Any, BinaryIO
+from typing import Any, BinaryIO, NamedTuple
 
 from edge.observation import Observation
 from gateway.formats.reading import CELSIUS_DIGITS, Reading, kind_name, stored_pattern
@@ -22,6 +22,7 @@ from gateway.mapreduce.model.records import Record
 from gateway.readings import is_event
 from underlay.data.meaning import convert, key_of, plain_names, unit_name
 from underlay.data.tables.cells import number_of
+from underlay.data.tables.compatibility import released_kind
 from underlay.data.tables.headings import heading_of
 from underlay.data.tables.views import Wanted, columns_called
 
@@ -33,13 +34,23 @@ def stored_kind(pattern: str) -> str:
     ('water_temp', 'T')
     """
     is_heading = " " in pattern and not _is_converted(pattern)
-    return stored_pattern(heading_of(pattern)[0], kind_name) if is_heading else pattern
+    return stored_pattern(released_kind(pattern), kind_name) if is_heading else pattern
 
 
 def _is_converted(heading: str) -> bool:
     """A job that names `Temp (°F)` must not get the stored degrees Celsius."""
     kind, unit = heading_of(heading)
     return unit_name(unit) != "°C" and "celsius" in Reading("", kind, 0, unit).with_unit()
+
+
+class Naming(NamedTuple):
+    """How a job sees a stored series."""
+
+    kind: str
+    unit: str = ""
+    """°F or K, if the job names a heading with that unit."""
+    field: str = ""
+    """As in `ImportedKind`."""
 
 
 class StoredView:
@@ -58,9 +69,14 @@ class StoredView:
         self._wanted, self._counts_rows = wanted, counts_rows and bool(wanted.columns)
         self._remainders = remainders
         self.operands = lru_cache(maxsize=1024)(self._find_operands)
-        self._imported = [each for each in imported if each.name in (*wanted.kinds, *wanted.aggregated)]
+        self._imported = [
+            each
+            for each in imported
+            if each.name in wanted.kinds or (each.name in wanted.aggregated and not each.field)
+        ]
+        self._event_kinds = {each.name for each in self._imported if each.field}
         self._kinds = {kind: each for each in wanted.kinds if (kind := stored_kind(each)) not in wanted.kinds}
-        self._naming = lru_cache(maxsize=1024)(self._find_naming)
+        self.naming = lru_cache(maxsize=1024)(self._find_naming)
         self._sources = lru_cache(maxsize=1024)(self._find_sources)
 
     def records(self, file: BinaryIO, selection: Selection) -> Iterator[Record]:
@@ -74,7 +90,9 @@ class StoredView:
     def record(self, observation: Observation) -> Record:
         """The record with its kind as the job spells it, and its value in the job's unit."""
         record = Record.of(observation)
-        record.kind, unit = self._naming(record.device, record.kind)
+        record.kind, unit, field = self.naming(record.device, record.kind)
+        if field:
+            record.fields["value"] = record.fields.get(field)
         if unit and isinstance(record.fields.get("celsius"), int | float):
             value = round(convert(record.fields.pop("celsius"), "°C", unit), CELSIUS_DIGITS - 1)
             record.fields = {"value": value, "unit": unit} | record.fields
@@ -96,24 +114,26 @@ class StoredView:
         return record
 
     def is_foreign(self, record: Record) -> bool:
-        """Whether a record is a row's remainder, or has none of the columns by which rows are counted."""
+        """Whether a record is a row's remainder, or lacks the columns that the job counts or selects."""
         if record.kind == REMAINDER_KIND:
             return not self._remainders
+        if record.kind in self._event_kinds and is_event(record.payload) and record.value is None:
+            return True
         return self._counts_rows and self.with_columns(record).fields.keys().isdisjoint(self._wanted.columns)
 
-    def _find_naming(self, device: str, kind: str) -> tuple[str, str]:
-        """A series' kind as the job spells it, and the unit if the job names a heading in °F or K."""
+    def _find_naming(self, device: str, kind: str) -> Naming:
         for imported in self._imported:
             if imported.covers(device, kind) and kind not in self._wanted.kinds:
                 unit = unit_name(heading_of(imported.name)[1]) if _is_converted(imported.name) else ""
-                return imported.name if imported.name in self._wanted.kinds else kind, unit
-        return self._kinds.get(kind, kind), ""
+                name = imported.name if imported.name in self._wanted.kinds else kind
+                return Naming(name, unit, imported.field)
+        return Naming(self._kinds.get(kind, kind))
 
     def _find_operands(self, kind: str) -> list[str]:
         """The aggregated names of a kind. It cannot be a key: the rest of its row are other records."""
         operands = []
         for name in self._wanted.aggregated:
-            own = heading_of(name)[0]
+            own = released_kind(name)
             is_imported = any((each.name, each.kind) == (name, kind) for each in self._imported)
             if is_imported or kind_name(own) == kind or columns_called(own, [kind]):
                 operands.append(name)

@@ -15,7 +15,6 @@ from typing import Any
 import msgspec
 
 from gateway.imported_tables import REMAINDER_KIND, ImportedTable
-from gateway.mapreduce.model.imported_kinds import imported_kinds
 from gateway.mapreduce.output.parquet import literal
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.sql.cell_table import CellTable
@@ -59,20 +58,6 @@ def source_of_store(
     if len(database.view("other_records")):
         selects.append(_records(database, "other_records", timezone))
     database.execute(f"CREATE OR REPLACE VIEW source AS {united(selects)}")
-
-
-def spell_as_in_query(database: Any, tables: Sequence[ImportedTable], usage: QueryUsage) -> None:
-    """Let a query on `readings` name a device or kind as its file did, such as `'P2'` for `p2`."""
-    for imported in imported_kinds(tables, sorted(usage.strings)):
-        if imported.kind not in usage.strings:
-            devices = ", ".join(map(literal, imported.devices)) or "device"
-            series = f"kind = {literal(imported.kind)} AND device IN ({devices})"
-            database.execute(f"UPDATE exported SET kind = {literal(imported.name)} WHERE {series}")
-    for table in tables:
-        for stored, spelling in table.devices.items():
-            if spelling.name in usage.strings and stored not in usage.strings:
-                update = f"UPDATE exported SET device = {literal(spelling.name)}"
-                database.execute(f"{update} WHERE device = {literal(stored)}")
 
 
 def _asks_for_records(usage: QueryUsage, table: ImportedTable) -> bool:

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from underlay.data.tables import times
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
+from underlay.data.tables.recording_times import is_offset
 
 _DAY_ORDERS = ("dmy", "mdy", "ymd")
 DATE_FORMATS = ("iso", *_DAY_ORDERS)
@@ -23,7 +24,7 @@ def time_layout(
     layout: Layout, options: TableOptions, at: int, sample: list[str], days: Callable[[], Iterable[str]]
 ) -> Layout | None:
     """A layout that has the column as its time, if any. Raises InputError if `days` show no day order."""
-    if not sample or (at in layout.time and times.is_offset(layout.time_format)):
+    if not sample or (at in layout.time and is_offset(layout.time_format)):
         return None
     if layout.time == (at,):  # small numbers are years, or the seconds since a start
         is_stated = layout.names[at] == "t_event" or options.time_format

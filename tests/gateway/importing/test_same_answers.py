@@ -41,7 +41,7 @@ class Store:
         inputs = InputFiles(paths, TableOptions(**options), keep_conflicts=True)
         reader, readings = TableReader(100), SortedReadings(Path())
         for number, file in enumerate(inputs.files):
-            for observation in reader.observations(file.table, file.options):
+            for observation in reader.observations(file):
                 readings.add(number, observation)
         self.records += [Observation.decode(each[0]) for each in readings.ordered(distinct=True)]
         tables = msgspec.json.decode(msgspec.json.encode(reader.imported_tables()), type=list[ImportedTable])
@@ -85,6 +85,17 @@ def test_source_has_the_headings_rows_and_types_of_the_file(store, name):
     path, shape = written(TABLES[name]), "events" if name == "events" else "readings"
     store.add(path, shape=shape)
     assert answer("from source") == answer("from source", path, shape=shape)
+
+
+def test_the_numbers_of_a_log_can_be_read_as_kinds(store):
+    path = written("time,Species,Score,Calls\n2024-05-01T06:00Z,Robin,0.5,3\n2024-05-01T06:00Z,Wren,0.25,\n")
+    store.add(path, shape="events")
+    query = "select kind, value from readings where kind != 'Calls' or value > 0"
+    assert answer(query) == answer(query, path, shape="events")
+    assert answer("select kind, Species from readings")[1] == [("event", "Robin"), ("event", "Wren")]
+    source = with_imported(ready_made("hourly", {"kind": "calls"}), store.tables)
+    view = StoredView(wanted_of(source, load(source)), imported=load(source).imported)
+    assert [each.value for each in map(view.record, store.records) if not view.is_foreign(each)] == [3]
 
 
 def test_parquet_keeps_its_types(store):

@@ -1,0 +1,59 @@
+"""Gives imported records in `readings` the kinds and names that a query would find in their files."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from gateway.imported_tables import ImportedTable
+from gateway.mapreduce.model.imported_kinds import imported_kinds
+from gateway.mapreduce.output.parquet import literal
+from gateway.mapreduce.sql.usage import QueryUsage
+from underlay.data.tables.event_logs import EVENT_KIND
+from underlay.data.tables.views import spelling_in
+
+
+def spell_as_in_query(database: Any, tables: Sequence[ImportedTable], usage: QueryUsage) -> None:
+    """Let a query on `readings` name a device or kind as its file did, such as `'P2'` for `p2`."""
+    for table in tables:
+        if _wants_kinds(usage, table):
+            _split_events(database, table, usage)
+    for imported in imported_kinds(tables, sorted(usage.strings)):
+        if not imported.field and imported.kind not in usage.strings:
+            devices = ", ".join(map(literal, imported.devices)) or "device"
+            series = f"kind = {literal(imported.kind)} AND device IN ({devices})"
+            database.execute(f"UPDATE exported SET kind = {literal(imported.name)} WHERE {series}")
+    for table in tables:
+        for stored, spelling in table.devices.items():
+            if spelling.name in usage.strings and stored not in usage.strings:
+                update = f"UPDATE exported SET device = {literal(spelling.name)}"
+                database.execute(f"{update} WHERE device = {literal(stored)}")
+
+
+def _wants_kinds(usage: QueryUsage, table: ImportedTable) -> bool:
+    """Whether a query reads a log by kind. One that names its columns gets whole events, as with 0.3.0."""
+    if not table.event_kinds or not usage.refers_to("kind") or EVENT_KIND in usage.strings:
+        return False
+    own = {name.lower() for name in table.layout.names} - {"device", "time", "t_event", "sequence"}
+    return not any(usage.refers_to(name) and not usage.calls(name) for name in ("fields", *sorted(own)))
+
+
+def _split_events(database: Any, table: ImportedTable, usage: QueryUsage) -> None:
+    """Replace each event by a record for each of its numbers."""
+    devices, fields = (
+        ", ".join(map(literal, names)) for names in (table.devices, table.event_kinds.values())
+    )
+    events = (
+        f"kind = '{EVENT_KIND}' AND device IN ({devices}) AND list_has_all(json_keys(fields), [{fields}])"
+    )
+    for kind, field in table.event_kinds.items():
+        spelled = literal(spelling_in(sorted(usage.strings), kind, field))
+        pointer = "/" + field.replace("~", "~0").replace("/", "~1")  # RFC 6901
+        database.execute(f"""
+            INSERT INTO exported BY NAME
+            SELECT device, {spelled} AS kind, sequence, t_event, t_gen, try_cast(cell AS DOUBLE) AS value,
+                if(try_cast(cell AS DOUBLE) IS NULL, cell, NULL) AS text
+            FROM (SELECT *, fields ->> {literal(pointer)} AS cell FROM exported WHERE {events})
+            WHERE cell IS NOT NULL
+        """)
+    database.execute(f"DELETE FROM exported WHERE {events}")
