@@ -16,6 +16,7 @@ import numpy as np
 
 from gateway.mapreduce.duplicates.identity import Compared, fields_hash, names_hash, time_bits
 from gateway.mapreduce.duplicates.passes import Task, run_pass
+from gateway.mapreduce.duplicates.prefixes import prefixes
 from underlay.data.tables.profile import hashed
 
 _PROBES = 64
@@ -45,7 +46,7 @@ def same_logger(tables: Sequence[Compared], folder: Path) -> tuple[Compared, Com
     if len({table.layout.device_name for table in named.values()}) < 2:
         return None
     parts: dict[int, list[_Rows]] = defaultdict(list)
-    for written in run_pass(_write_hashes, list(named.values()), folder):
+    for written in run_pass(_write_hashes, prefixes(list(named.values())), folder):
         for rows in written:
             parts[rows.table].append(rows)
     for one, other in map(sorted, _repeating(parts)):
@@ -79,7 +80,7 @@ def _write_hashes(task: Task) -> list[_Rows]:
 
 
 def _repeating(parts: dict[int, list[_Rows]]) -> Iterator[tuple[int, int]]:
-    """The pairs of tables of which the first has the earliest rows of the second. Each table has its own."""
+    """The pairs of tables of which the first has the earliest rows of the second. They may be the same."""
     probes = {}
     owners: dict[int, list[int]] = defaultdict(list)
     may_be_probe = np.zeros(_FILTER_SIZE, bool)

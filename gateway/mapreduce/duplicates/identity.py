@@ -29,7 +29,7 @@ from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.profile import Hashes, hashed, text_hashes
 from underlay.data.tables.rows import units_of
 
-_BUDGET_BYTES = 16 << 20
+_BUDGET_BYTES = 32 << 20
 
 
 class WideColumn(NamedTuple):

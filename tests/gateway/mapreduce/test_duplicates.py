@@ -14,11 +14,12 @@ from gateway.mapreduce import JobSource
 from gateway.mapreduce.api.job_sql import run_sql
 from gateway.mapreduce.compute import map_attempt
 from gateway.mapreduce.compute.files import records_of_file
-from gateway.mapreduce.duplicates import comparison, passes
+from gateway.mapreduce.duplicates import comparison, passes, prefixes
 from gateway.mapreduce.duplicates.planning import mark_copies
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.model.inputs import ExpectedInput, Selection, plan_inputs
 from tests.gateway.mapreduce.scene import IMPORT, Scene
+from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.views import Wanted
 
@@ -74,9 +75,7 @@ def read(plan, split_bytes=1 << 20):
 
 
 @pytest.mark.parametrize("header", [LONG, WIDE], ids=["long", "wide"])
-@pytest.mark.parametrize(
-    "seed", [*range(4), *(pytest.param(n, marks=pytest.mark.soak) for n in range(4, 60))]
-)
+@pytest.mark.sweep(3)
 def test_generated_exports_give_their_union(seed, header, tmp_path, monkeypatch):
     rng = Random(seed)
     monkeypatch.setattr(comparison, "_ENTRIES_MAX", 50)
@@ -145,3 +144,14 @@ def test_only_files_that_share_a_series_and_a_period_are_compared(tmp_path, monk
     assert read(planned([tmp_path])).total() == 8
     monkeypatch.delattr(passes, "batches_of")
     assert read(planned([tmp_path / "0.csv"])).total() == 2
+
+
+@pytest.mark.parametrize("step", [1, -1], ids=["oldest first", "newest first"])
+@pytest.mark.parametrize("start", [0, 100, 195])
+def test_overlapping_files_without_devices_are_a_question(start, step, tmp_path, monkeypatch):
+    monkeypatch.setattr(prefixes, "_PART_BYTES_MIN", 300)
+    log = [(START_S + n, n % 9 + 0.5) for n in range(400)]
+    write(tmp_path / "a.csv", ("t_event", "rain"), log[:200])
+    write(tmp_path / "b.csv", ("t_event", "rain"), log[start:][::step])
+    with pytest.raises(Ambiguous, match="overlap"):
+        planned([tmp_path])

@@ -14,6 +14,7 @@ from underlay.data.meaning import UNIX_S_MAX, unit_name
 from underlay.data.tables import times
 from underlay.data.tables.cells import QUANTITY, name_of, value_parser
 from underlay.data.tables.compatibility import released_kind
+from underlay.data.tables.copies import EACH_FILE
 from underlay.data.tables.event_logs import EVENT_KIND
 from underlay.data.tables.header_rows import joined
 from underlay.data.tables.headers import below_units, filled_rows, first_rows, header_line_of
@@ -65,7 +66,7 @@ def schema_of(path: Path, layout: Layout, options: TableOptions) -> Schema:
         time_format=time_format,
         early_times=is_unix and not layout.time_range_s,
         timezone=options.timezone or ("" if layout.timezone or is_unix or not layout.time else "UTC"),
-        device=options.device if layout.device < 0 else "",
+        device=options.device if layout.device < 0 and options.device != EACH_FILE else "",
         device_prefix=next(
             (each for each in get_args(Prefix) if prefix_of(path, each) == layout.device_prefix), ""
         ),

@@ -1,0 +1,51 @@
+"""Spares `devices` most rows of long logs: a file matters only until the last other one begins."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections import deque
+from collections.abc import Sequence
+from itertools import islice
+
+from msgspec.structs import replace
+
+from gateway.mapreduce.duplicates.identity import Compared
+from gateway.mapreduce.model.inputs import as_bad_file
+from underlay.data.tables.blocks import blocks, parts
+from underlay.data.tables.rows import Reading, readings
+
+_PARTS_MAX, _PART_BYTES_MIN = 32, 1 << 15
+_SAMPLE_BYTES = 1 << 10
+
+
+def prefixes(tables: Sequence[Compared]) -> Sequence[Compared]:
+    """Cut off the tables' ends, if samples show that all are in the order of time. Raises BadFile."""
+    are_short = sum(table.file.size for table in tables) < 4 * _PART_BYTES_MIN * len(tables)
+    if are_short or not all(table.layout.in_place for table in tables):
+        return tables
+    with as_bad_file():
+        samples = list(map(_sample, tables))
+    if not all(times_s and times_s == sorted(times_s) for times_s, _ in samples):
+        return tables
+    beginnings_s = sorted(times_s[0] for times_s, _ in samples)
+    found = []
+    for table, (times_s, ends) in zip(tables, samples, strict=True):
+        latest_s = beginnings_s[bisect_right(beginnings_s, times_s[-1]) - 1]
+        next_part = min(bisect_right(times_s, latest_s), len(ends) - 1)
+        found.append(table._replace(file=replace(table.file, end=ends[next_part])))
+    return found
+
+
+def _sample(table: Compared) -> tuple[list[float], list[int]]:
+    """The first time of each part and the last of the file, with the ends of their parts."""
+    path, layout = table.file.file, table.layout
+    times_s, ends = [], []
+    for start, end, line in parts(path, layout, max(_PART_BYTES_MIN, table.file.size // _PARTS_MAX)):
+        text = blocks(path, layout, start, end, line, _SAMPLE_BYTES)
+        rows = list(islice(readings(layout, text, Reading, lambda line, why: None), 1))
+        if end == table.file.end:
+            tail = deque(blocks(path, layout, start, end, line, _SAMPLE_BYTES), maxlen=2)
+            rows += deque(readings(layout, tail, Reading, lambda line, why: None), maxlen=1)
+        times_s += [row.t_event for row in rows]
+        ends += [end] * len(rows)
+    return times_s, ends
