@@ -14,7 +14,7 @@ from gateway.mapreduce.api import job_runs, job_sql
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.executors.on_dask import plan_on_dask, run_on_dask
 from gateway.mapreduce.jobs import ready_made
-from gateway.mapreduce.model.inputs import ExpectedInput, plan_inputs
+from gateway.mapreduce.model.inputs import plan_inputs
 from tests.s3_server import KEY_ID, SECRET, s3_server
 from underlay.data.tables import s3
 from underlay.data.tables.locations import input_files
@@ -93,7 +93,7 @@ def test_dask_workers_read_the_objects_for_the_client(store, tmp_path, monkeypat
     monkeypatch.delattr(s3, "_range")  # the workers are fresh interpreters, so only they can read
     with dask_client("", 2) as client:
         scheduler = client.scheduler.address
-        plan = plan_on_dask(["s3://birds/big"], ExpectedInput(), scheduler)
+        plan = plan_on_dask(["s3://birds/big"], HOURLY, scheduler)
         result = run_on_dask(HOURLY, plan, scheduler=scheduler, split_bytes=len(data) // 2)
     assert (result.digest, result.findings.kinds) == (expected.digest, expected.findings.kinds)
     assert [bad.record for bad in result.bad] == ["a.csv line 20002"]

@@ -2,12 +2,14 @@
 
 import pickle
 import zoneinfo
-from datetime import datetime
+from datetime import UTC, datetime
 from importlib.resources import files
 
 import pytest
 
-import birdhouse
+from gateway.mapreduce import TableOptions
+from gateway.mapreduce.api.job_frames import pandas_frame
+from gateway.mapreduce.api.job_sql import run_sql
 from gateway.mapreduce.sql import zone_rules
 from underlay.data.times import zone_of
 from underlay.errors import InputError
@@ -27,8 +29,14 @@ def hours(folder, view, day):
     path = folder / "a.csv"
     path.write_text(f"device,time,temperature\na,{day} 12:00,3\n")
     query = f"select time, hour(time) as hour from {view}"
-    (row,) = birdhouse.query(query, path, table=birdhouse.TableOptions(timezone="America/Vancouver")).rows
-    return row["time"].hour, row["hour"]
+    ((time, hour),) = run_sql(query, [path], TableOptions(timezone="America/Vancouver")).result.table().rows
+    return datetime.fromisoformat(time).hour, hour
+
+
+def test_pandas_gets_the_right_instant():
+    moment = datetime(2026, 12, 20, tzinfo=zone_of("America/Vancouver"))
+    frame = pandas_frame({"time": (datetime, [moment.astimezone(UTC)])}, moment.tzinfo)
+    assert datetime.fromisoformat(frame.time[0].isoformat()) == moment
 
 
 def test_sql_agrees_after_a_recent_change_of_the_rules(tmp_path):

@@ -61,6 +61,7 @@ CASES: list[tuple[Aggregate[Any, Any, Any], st.SearchStrategy[Any]]] = [
     (SharedGaps(Gaps(0)), st.tuples(st.sampled_from("ab"), st.integers(-5, 5))),
 ]
 IDS = [repr(aggregate) for aggregate, _ in CASES]
+SAFE = [(aggregate, values) for aggregate, values in CASES if aggregate.safe_under_duplicates]
 
 
 def state_of(aggregate: Aggregate[Any, Any, Any], values: list[Any]) -> Any:
@@ -104,7 +105,7 @@ def test_many_at_once_are_the_same_as_one_by_one(
     assert aggregate.pack(many) == aggregate.pack(state_of(aggregate, given_values))
 
 
-@pytest.mark.parametrize(("aggregate", "values"), CASES, ids=IDS)
+@pytest.mark.parametrize(("aggregate", "values"), SAFE, ids=[repr(aggregate) for aggregate, _ in SAFE])
 @given(data=st.data())
 def test_safe_under_duplicates_holds_where_declared(
     aggregate: Aggregate[Any, Any, Any], values: st.SearchStrategy[Any], data: st.DataObject
@@ -112,7 +113,7 @@ def test_safe_under_duplicates_holds_where_declared(
     given_values = data.draw(st.lists(values, min_size=1, max_size=8))
     once = aggregate.pack(state_of(aggregate, given_values))
     twice = aggregate.pack(state_of(aggregate, given_values + given_values))
-    assert (once == twice) or not aggregate.safe_under_duplicates
+    assert once == twice
 
 
 @pytest.mark.parametrize(("aggregate", "values"), CASES, ids=IDS)
