@@ -18,7 +18,6 @@ from gateway.store_script import Script, read_range
 from kv.transactions import Transaction
 from underlay.data.tables.options import TableOptions
 from underlay.messages import Message
-from underlay.store import prefix_end
 
 ROUTE = "/api/v1/imports"
 ID_PATTERN = "^[0-9a-f]{8}$"
@@ -164,7 +163,7 @@ def update_status(import_id: str, change: Callable[[Status], Status]) -> Script[
 
 def _read_all(prefix: bytes) -> Script[dict[str, bytes]]:
     """The values by the import's id."""
-    values = yield from read_range(prefix, prefix_end(prefix))
+    values = yield from read_range(prefix, prefix + b"\xff")
     return {key.removeprefix(prefix).decode(errors="replace"): value for key, value in values.items()}
 
 

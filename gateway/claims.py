@@ -34,7 +34,8 @@ from kv.transactions import Transaction
 if TYPE_CHECKING:
     from random import Random
 
-PREFIX = b"claim:"
+PREFIX = b"provenance:"
+"""It sorts after `obs:`. A restore writes in key order, and retention deletes claims without readings."""
 UNMARKED = -1
 _KEY = re.compile(PREFIX + b"(%b)" % SERIES.pattern + rb"(\d\d) (\d{13}) (\d{1,13}) (\w+) \w+")
 
@@ -142,7 +143,7 @@ def upload_claim(import_id: str, manifest: Manifest, rng: Random) -> Claim:
 
 def overlapping(series: bytes, first_s: int, last_s: int) -> Script[list[Claim]]:
     """The claims of all imports that may list keys between these seconds, inclusive."""
-    claims = []
+    claims: list[Claim] = []
     start, end = PREFIX + series, end_of(PREFIX + series)
     while True:
         _, following, _, _ = yield (b"BH.RANGE", start, end, b"1"), ""

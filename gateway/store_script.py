@@ -89,7 +89,7 @@ def read_range(start: bytes, end: bytes) -> Script[dict[bytes, bytes]]:
 
 def read_existing(keys: list[bytes]) -> Script[dict[bytes, bytes]]:
     """The values of those keys of one slot that exist."""
-    stored = {}
+    stored: dict[bytes, bytes] = {}
     for first in range(0, len(keys), PAGE_KEYS):
         page = keys[first : first + PAGE_KEYS]
         values = yield (b"MGET", *page), ""

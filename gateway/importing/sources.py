@@ -17,10 +17,10 @@ from msgspec.structs import replace
 
 from gateway.catalogue import ImportedSource, ImportEntry
 from gateway.formats.reading import device_name
-from gateway.mapreduce.model.inputs import EACH_FILE
 from underlay.data.meaning import base_unit, key_of, plain_names
 from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.cells import name_of
+from underlay.data.tables.copies import EACH_FILE
 from underlay.data.tables.event_logs import EVENT_KIND
 from underlay.data.tables.headers import first_rows
 from underlay.data.tables.layout import Layout

@@ -166,7 +166,7 @@ def test_a_random_history_matches_the_model(seed, monkeypatch):
         gateways.undo(import_id)
     gateways.run()
     gateways.assert_holds(*(row.observation for row in permanent))
-    assert not gateways.tier.items(b"claim:*")
+    assert not gateways.tier.items(b"provenance:*")
 
 
 def overtakings(prepare, slow, fast):
@@ -246,7 +246,7 @@ def test_retention_counts_what_an_undo_leaves_and_deletes_claims_with_their_read
     gateways.undo("1").run()
     gateways.assert_holds(reading(1))
     assert gateways.sweep() == gateways.size_bytes(b"obs:*")
-    assert gateways.tier.items(b"claim:*")
+    assert gateways.tier.items(b"provenance:*")
     assert gateways.sweep(keep_bytes=1) == gateways.sweep() == 0
     assert not gateways.tier.items(b"*{a}*")
 
@@ -254,10 +254,10 @@ def test_retention_counts_what_an_undo_leaves_and_deletes_claims_with_their_read
 def test_claims_are_small_and_cost_a_current_live_reading_nothing():
     gateways, rows = Gateways(), [Imported(reading(n, 60.0 * n)) for n in range(1000)]
     gateways.import_("1", rows).run()
-    first_bytes = gateways.size_bytes(b"claim:*")
+    first_bytes = gateways.size_bytes(b"provenance:*")
     gateways.import_("2", rows).run()
     assert first_bytes < 6 * len(rows)
-    assert gateways.size_bytes(b"claim:*") - first_bytes < len(rows) / 2
+    assert gateways.size_bytes(b"provenance:*") - first_bytes < len(rows) / 2
     gateways.commands.clear()
     gateways.live(reading(1, NOW_S)).run()
     assert gateways.commands == [b"MSETNX"]
@@ -290,3 +290,14 @@ def test_undo_follows_a_shard_move_and_the_latest_values_follow_the_undo():
     correction = (b"SET", key + b"x", b""), (b"DEL", key + b"x"), (b"SET", key, reading(4).encode())
     scene.do(*Transaction(correction).command(key))
     assert latest() == {"a": b"\4"}
+
+
+def test_an_import_can_be_undone_after_a_restore_during_which_retention_ran():
+    old, new = Gateways(), Gateways()
+    old.import_("1", [Imported(reading(1))]).run()
+    new.live(reading(2, NOW_S)).run()
+    for key, value in old.tier.items().items():
+        new.tier.do(b"SET", key, value)
+        new.sweep()
+    new.undo("1").run()
+    new.assert_holds(reading(2, NOW_S))

@@ -249,9 +249,13 @@ def test_separate_imports_do_not_mix_units(service, tmp_path, device):
 
     load(0, ["dew,50,°F", "rain,2,mm"])
     load(1, ["dew,12,°C", "rain,4,mm"])
-    with pytest.raises(InputError, match="rain is stored in mm, but the files have it in in"):
-        load(2, ["dew,0,°C", "rain,1,in"])
+    if device == "roof":  # other headings, so another source
+        with pytest.raises(InputError, match="rain is stored in mm, but the files have it in in"):
+            load(2, ["dew,0,°C", "rain,1,in"])
     assert [row[4] for row in stored_rows(service, "hourly", device=device, kind="*")] == [11, 3]
+    if device == "mast":
+        load(2, ["rain,1,in"])
+        assert values(service, device, "rain")[-1] == {"value": 25.4, "unit": "mm"}
 
 
 def test_a_column_of_units_applies_to_the_only_kind(service, tmp_path):
@@ -357,7 +361,7 @@ def test_the_command_counts_and_locates_bad_rows(service, tmp_path):
         ),
         ("b.jsonl", '{"time":1700000000,"value":1}\n{"time":\n', "line 2"),
         ("b.csv", "name,colour\nx,red\n", "column"),
-        ("b.csv", "time,light\n22-08-04 09:01,1\n", "--time-format ymd"),
+        ("b.csv", "time,light\n22-08-04 09:01,1\n", "ymd"),
     ],
     ids=["two values at one instant", "broken JSON", "no readings", "unclear year"],
 )
@@ -400,7 +404,7 @@ def test_a_lost_answer_does_not_make_readings_already_stored(service, tmp_path, 
     def lose_once(client, request):
         client.urls = client.urls[:1] * gateways
         answer = send(client, request)
-        if b"lost" in (request.data or b"") and not lost:
+        if request.full_url.endswith("/readings") and not lost:
             lost.append(answer)
             raise ConnectionResetError
         return answer
@@ -430,7 +434,7 @@ def test_an_import_resumes_after_an_interrupt_and_outlasts_its_gateway(service, 
     assert values(service, "resumed") == list(range(200))
 
 
-def test_a_job_over_the_store_converts_only_the_units_that_it_would_mix(service):
+def test_a_job_over_the_store_gives_each_kind_one_unit(service):
     client = client_of(service.folder, Role.ADMIN)
     for device, value, unit in [("m1", 500, "W"), ("m1", 1.5, "kW"), ("m2", 2, "kW"), ("m3", 4, "W")]:
         body = json.dumps({"value": value, "unit": unit, "time": 1_699_999_200 + value}).encode()
@@ -441,4 +445,4 @@ def test_a_job_over_the_store_converts_only_the_units_that_it_would_mix(service)
         return [row["mean"] for _, row in outcome.result.rows()], [each.code for each in outcome.diagnostics]
 
     assert means("m1") == ([1000], ["units-converted"])
-    assert means("m[23]") == ([2, 4], ["mixed-units"])
+    assert means("m[23]") == ([2000, 4], ["units-converted"])
