@@ -139,7 +139,7 @@ def _documents(split: FileSplit, layout: Layout) -> Iterator[tuple[int, Record]]
                         yield number, decode(line).record()
                 except (msgspec.DecodeError, ValueError) as error:
                     raise BadFile(
-                        f"line {number} is not a valid observation: {error}", file=split.path
+                        f"line {number} is not a valid observation: {error}", file=split.file
                     ) from error
 
 

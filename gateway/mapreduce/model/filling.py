@@ -7,23 +7,17 @@ The added rows are therefore part of the result and of its checksum.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from itertools import groupby
 from math import inf, isfinite, nan
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from zlib import crc32
-
-from msgspec import structs
 
 from gateway.mapreduce.aggregates.time_weighted import HeldValue, Span, TimeWeighted
 from gateway.mapreduce.aggregates.windows import EARLIER, Windows
 from gateway.mapreduce.model import keys
-from gateway.mapreduce.model.operators import LAST_READINGS, BadValue, Grouping, pack_value, unpack_value
+from gateway.mapreduce.model.operators import LAST_READINGS, BadValue, pack_value, unpack_value
 from gateway.mapreduce.model.sorted_runs import Pair
-
-if TYPE_CHECKING:
-    from gateway.mapreduce.model.inputs import Selection
-    from gateway.mapreduce.model.job import Job
 
 METHODS = ("empty", "previous", "last", "linear")
 GAP_WINDOWS_MAX = 1_000_000
@@ -47,25 +41,6 @@ def fill_method(given: str | float) -> str | float:
 
 def partition_by_series(key: Any, reduces: int) -> int:
     return crc32(keys.pack(key[:-1])) % reduces
-
-
-def with_bounds(job: Job, selection: Selection) -> Job:
-    """Narrow a job to a selection. A time-weighted job also reads the earlier values that may still hold."""
-    filling, grouping = job.filling, job.operator
-    if filling is None:
-        return replace(job, source=selection)
-    since_s = max(selection.since_s, filling.since_s)
-    filling = replace(filling, since_s=since_s, until_s=selection.until_s)
-    if not filling.time_weighted:
-        return replace(job, source=selection, filling=filling)
-    assert isinstance(grouping, Grouping)
-    windows = structs.replace(filling.windows, since_s=since_s)
-    return replace(
-        job,
-        source=structs.replace(selection, since_s=since_s - windows.gap_max_s),
-        operator=Grouping(grouping.key_parts, grouping.columns, grouping.where, windows),
-        filling=filling,
-    )
 
 
 @dataclass(frozen=True)

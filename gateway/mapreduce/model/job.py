@@ -21,7 +21,7 @@ import msgspec
 from gateway.imported_tables import ImportedTable
 from gateway.mapreduce.model.bounds import BOUNDS, narrowed
 from gateway.mapreduce.model.errors import OBJECT_FILE, JobFailed, describe_error
-from gateway.mapreduce.model.filling import Filling, with_bounds
+from gateway.mapreduce.model.filling import Filling
 from gateway.mapreduce.model.imported_kinds import ImportedKind, imported_kinds
 from gateway.mapreduce.model.inputs import ExpectedInput, Selection, as_bad_file
 from gateway.mapreduce.model.joining import NearestJoin
@@ -213,6 +213,25 @@ def with_imported(source: JobSource, tables: tuple[ImportedTable, ...]) -> JobSo
         return source
     given = {**source.parameters, IMPORTED_PARAMETER: msgspec.json.encode(imported).decode()}
     return msgspec.structs.replace(source, parameters=given)
+
+
+def with_bounds(job: Job, selection: Selection) -> Job:
+    """Narrow a job to a selection. A time-weighted job also reads the earlier values that may still hold."""
+    filling, grouping = job.filling, job.operator
+    if filling is None:
+        return replace(job, source=selection)
+    since_s = max(selection.since_s, filling.since_s)
+    filling = replace(filling, since_s=since_s, until_s=selection.until_s)
+    if not filling.time_weighted:
+        return replace(job, source=selection, filling=filling)
+    assert isinstance(grouping, Grouping)
+    windows = msgspec.structs.replace(filling.windows, since_s=since_s)
+    return replace(
+        job,
+        source=msgspec.structs.replace(selection, since_s=since_s - windows.gap_max_s),
+        operator=Grouping(grouping.key_parts, grouping.columns, grouping.where, windows),
+        filling=filling,
+    )
 
 
 def with_table(source: JobSource, table: TableOptions) -> JobSource:

@@ -37,9 +37,9 @@ from gateway.mapreduce.aggregates.gaps import SharedGaps
 from gateway.mapreduce.aggregates.time_weighted import TimeWeighted
 from gateway.mapreduce.aggregates.windows import Windows, duration_s
 from gateway.mapreduce.model.counters import report_misuse
-from gateway.mapreduce.model.filling import Filling, fill_method, partition_by_series, with_bounds
+from gateway.mapreduce.model.filling import Filling, fill_method, partition_by_series
 from gateway.mapreduce.model.inputs import Selection
-from gateway.mapreduce.model.job import REDUCES, Job
+from gateway.mapreduce.model.job import REDUCES, Job, with_bounds
 from gateway.mapreduce.model.joining import DIRECTIONS, NearestJoin, Side
 from gateway.mapreduce.model.operators import Column, Combiner, Field, Grouping, Mapper, Reducer, key_getter
 from underlay.data.tables.options import TableOptions
