@@ -240,7 +240,7 @@ def _best(name: str, run: Callable[[], Result], repeats: int = 3) -> tuple[float
         results.append(run())
         times_s.append(time.perf_counter() - began_s)
     result = results[0]
-    print(f"  {name}: {min(times_s):.2f} s, {result.records:,} records", *result.counters, sep="; ")
+    print(f"  {name}: {min(times_s):.2f} s, {result.records:,} records", *result.facts.slow_reads, sep="; ")
     return min(times_s), result
 
 

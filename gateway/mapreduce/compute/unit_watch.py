@@ -198,7 +198,7 @@ class UnitWatch:
 
 
 def _may_use_values(column: Column) -> bool:
-    if isinstance(column.aggregate, Count):
+    if type(column.aggregate) is Count:
         return False
     return column.value is VALUE or column.value not in ATTRIBUTES.values()
 

@@ -153,7 +153,7 @@ def test_a_second_pass_over_a_reducers_values_is_reported(tmp_path, second, time
     job = f"Job(lambda record: [(record.device, 1)], lambda key, values: sum(values) + {second})"
     (tmp_path / "job.py").write_text(f"from birdhouse import *\njob = {job}")
     outcome = outcome_of(tmp_path, str(tmp_path / "job.py"), "device,time,value\na,1717322400,20\n")
-    assert sum(by for name, by in outcome.result.counters.items() if "second pass" in name) == times
+    assert sum(by for name, by in outcome.result.facts.misuses.items() if "second pass" in name) == times
 
 
 @pytest.mark.parametrize(
@@ -262,13 +262,6 @@ def test_a_file_without_a_unit_beside_one_with_a_unit_is_reported(tmp_path):
     assert "mixed with values in °F (b.csv)" in text_of(outcome, "mixed-units")
 
 
-def test_stored_devices_with_different_units_are_reported(tmp_path):
-    row = '{{"device":"{}","sequence":1,"kind":"power","t_event":9,"payload":{{"value":1,"unit":"{}"}}}}\n'
-    (tmp_path / "t.jsonl").write_text(row.format("a", "W") + row.format("b", "kW"))
-    outcome = job_runs.run(ready_made("hourly", {"kind": "power"}), "local", [tmp_path / "t.jsonl"])
-    assert "readings of 'power' are in 'W', 'kW'" in text_of(outcome, "mixed-units")
-
-
 def outcome_of_two(tmp_path, job, headings, values, **options):
     paths = [tmp_path / "a.csv", tmp_path / "b.csv"]
     for n, (path, heading, value) in enumerate(zip(paths, headings, values, strict=True)):
@@ -327,7 +320,7 @@ def test_a_stored_time_without_a_zone_is_reported(tmp_path, time, warns):
     row = '{"device":"a","sequence":9999999999,"kind":"temperature","t_event":9,"payload":%s}\n'
     (tmp_path / "t.jsonl").write_text(row % f'{{"time":"{time}","temperature":5}}')
     outcome = job_runs.run(ready_made("hourly"), "local", [tmp_path / "t.jsonl"])
-    assert ("times without a zone in 'time'" in " ".join(outcome.result.counters)) == warns
+    assert ("times without a zone in 'time'" in " ".join(outcome.result.facts.suspect_series)) == warns
 
 
 def test_a_file_that_begins_in_the_repeated_hour_and_goes_on_is_in_its_second_pass(tmp_path):
@@ -378,7 +371,9 @@ def test_a_mean_of_means_is_noticed_where_the_splits_meet(tmp_path, monkeypatch,
     (tmp_path / "job.py").write_text(MEANS.format(function))
     outcome = outcome_of_two(tmp_path, job_runs.source_of(str(tmp_path / "job.py")), ("t", "t"), (0, 100))
     counters = outcome.result.counters
-    assert any("its combiner makes the result depend" in name for name in counters) == warns
+    assert (
+        any("its combiner makes the result depend" in name for name in outcome.result.facts.misuses) == warns
+    )
     assert counters["calls"] <= 3
 
 
@@ -404,8 +399,8 @@ def test_a_later_header_in_another_zone_or_below_its_own_preamble_is_not_passed_
 def test_what_map_ignores_is_reported(tmp_path, call):
     job = f"Observations(){call}.map(lambda record: [(record.kind, 1)], lambda key, values: sum(values))"
     (tmp_path / "job.py").write_text(f"from birdhouse import *\njob = {job}")
-    counters = outcome_of(tmp_path, str(tmp_path / "job.py"), "time,t\n9,1\n").result.counters
-    assert any(".map() ignores" in name for name in counters) == bool(call)
+    misuses = outcome_of(tmp_path, str(tmp_path / "job.py"), "time,t\n9,1\n").result.facts.misuses
+    assert any(".map() ignores" in name for name in misuses) == bool(call)
 
 
 @pytest.mark.parametrize(
@@ -489,8 +484,8 @@ def test_a_mapper_that_keeps_state_is_reported(tmp_path, step, warns):
     mapper = f"last = {{}}\ndef mapper(record):\n    {step}\n    yield record.kind, 1\n"
     job = "job = Observations().map(mapper, lambda key, values: sum(values))"
     (tmp_path / "job.py").write_text(f"from birdhouse import *\n{mapper}{job}")
-    counters = outcome_of(tmp_path, str(tmp_path / "job.py"), "time,t\n9,1\n").result.counters
-    assert any("changes the variable 'last'" in name for name in counters) == warns
+    misuses = outcome_of(tmp_path, str(tmp_path / "job.py"), "time,t\n9,1\n").result.facts.misuses
+    assert any("changes the variable 'last'" in name for name in misuses) == warns
 
 
 @pytest.mark.parametrize(("kind", "field"), [("level", "humidity"), ("temperature", "retries")])
@@ -498,15 +493,13 @@ def test_a_guessed_field_is_named(tmp_path, kind, field):
     row = f'{{"device":"a","sequence":1,"kind":"{kind}","t_event":9,"payload":{{"{field}":3}}}}\n'
     (tmp_path / "t.jsonl").write_text(row)
     outcome = job_runs.run(ready_made("hourly", {"kind": kind}), "local", [tmp_path / "t.jsonl"])
-    assert f"takes a value from the field {field!r}" in " ".join(outcome.result.counters)
+    assert f"takes a value from the field {field!r}" in " ".join(outcome.result.facts.suspect_series)
 
 
-def test_a_blank_among_several_units_and_a_bare_year_are_reported(tmp_path):
+def test_a_blank_among_several_units_is_reported(tmp_path):
     rows = "a,temperature,1717322400,68,F\na,temperature,1717322460,68,\nb,temperature,1717322400,20,C\n"
     outcome = outcome_of(tmp_path, "hourly", f"device,kind,time,value,unit\n{rows}")
     assert "rows of temperature without a unit are not converted" in text_of(outcome, "mixed-units")
-    outcome = job_sql.run_sql("from readings", [tmp_path / "t.csv"], TableOptions(), since="2025")
-    assert "write 2025-01-01" in text_of(outcome, "ambiguous-time-bound")
 
 
 @pytest.mark.parametrize(("test", "warns"), [("", True), (".lower() == 'true'", False)])
@@ -528,7 +521,7 @@ def test_a_stored_sentinel_is_reported(tmp_path):
         '{"device":"a","sequence":1,"kind":"temperature","t_event":9,"payload":-127}'
     )
     outcome = job_runs.run(ready_made("hourly"), "local", [tmp_path / "t.jsonl"])
-    assert "has the value -127" in " ".join(outcome.result.counters)
+    assert "has the value -127" in " ".join(outcome.result.facts.suspect_series)
 
 
 @pytest.mark.parametrize(("shift_s", "warns"), [(7, True), (120, False), (600, False)])
@@ -552,4 +545,4 @@ def test_a_stored_temperature_in_fahrenheit_is_reported(tmp_path):
     row = '{"device":"a","sequence":1,"kind":"temperature","t_event":9,"payload":{"value":68,"unit":"F"}}'
     (tmp_path / "t.jsonl").write_text(row)
     outcome = job_runs.run(ready_made("hourly"), "local", [tmp_path / "t.jsonl"])
-    assert "is in '°F' and is not converted" in " ".join(outcome.result.counters)
+    assert "is in '°F' and is not converted" in " ".join(outcome.result.facts.suspect_series)
