@@ -34,7 +34,7 @@ MODULES = {
     ),
 }  # fmt: skip
 """The modules that were public in 0.1.0. Names that they gained later are public only through `birdhouse`."""
-PACKAGES = (*MODULES, "edge")
+PACKAGES = (*MODULES, "edge", "birdhouse")
 JSON_COMMANDS = (
     "doctor",
     "check garden.toml",

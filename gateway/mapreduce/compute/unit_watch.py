@@ -182,7 +182,7 @@ class UnitWatch:
     def _separation(self) -> Separation:
         """A job fails only if it certainly computes across units. In doubt, it gets a warning."""
         wanted, grouping = self._wanted, self._grouping
-        if isinstance(self._job.operator, DeclaresUsage):  # SQL's export; the query is checked instead
+        if isinstance(self._job.does, DeclaresUsage):  # SQL's export; the query is checked instead
             return "units"
         if any(map(names_a_unit, (*wanted.columns, *wanted.words))):
             return "units"
