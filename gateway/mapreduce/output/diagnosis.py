@@ -38,6 +38,7 @@ from gateway.mapreduce.output.input_rules import check_input
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.validation import EVENT_S_MAX
+from underlay.data.meaning import QUANTITIES, is_one_of
 from underlay.data.rules import NON_NUMERIC, SENTINEL_VALUE
 from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.layout import Layout
@@ -183,8 +184,15 @@ def _about_names(source: JobSource, tables: Sequence[FileSplit], result: Result)
 
 
 def _check_default_kind(source: JobSource, tables: Sequence[FileSplit]) -> None:
-    """Raises Ambiguous if the user chose no kind, and the tables lack the job's default."""
-    if not _kind_parameter(source) or "kind" in source.parameters:
+    """Raises Ambiguous if the user chose no kind, and the tables lack the job's default.
+
+    A job that counts events, such as motion, only warns: that there were none may be the right answer.
+    """
+    if (
+        not is_one_of(load(source).source.kind, QUANTITIES)
+        or not _kind_parameter(source)
+        or "kind" in source.parameters
+    ):
         return
     default, sample = load(source).source.kind, list(_sample(tables))
     if not sample or any(map(Selection(default).takes(), sample)):

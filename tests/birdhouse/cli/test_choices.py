@@ -118,6 +118,11 @@ def test_a_job_that_uses_the_time_needs_one(job):
     assert "no column of times" in run(f"job run {job}", "name,size\nWren,1\nRobin,2\n").stderr
 
 
+def test_a_file_without_motion_is_a_valid_answer():
+    result = run("job run busiest", f"time,rain\n{A},2\n")
+    assert (result.exit_code, "--set kind=rain" in result.stderr) == (0, True)
+
+
 def test_look_shows_a_table_without_times():
     Path("a.csv").write_text("name,size\nWren,1\nRobin,2\n")
     assert "events: 2 from 1 device, without times" in paste("birdhouse data look a.csv").stdout
