@@ -1,7 +1,7 @@
 """The store's list of imports, each with the schemas of its sources.
 
 An import has two keys, in one slot for all imports. Its `ImportDescription` never changes. Its `Status` is
-small, because every batch reads it. `gateway.claims` records which readings an import has brought.
+small, because every batch reads it. `gateway.retention.claims` records which readings it has brought.
 """
 
 from __future__ import annotations

@@ -2,8 +2,8 @@
 
 A reading takes `Observation.key` if that is free, as a live one does, so the two recognise each other.
 Otherwise it takes its own key. A batch of one device reads what is stored, and then writes the rest and its
-claims (`gateway.claims`) with one MSETNX. If a key was taken meanwhile, it starts over. No reading is
-overwritten, so imports may run concurrently.
+claims (`gateway.retention.claims`) with one MSETNX. If a key was taken meanwhile, it starts over. No reading
+is overwritten, so imports may run concurrently.
 """
 
 from __future__ import annotations
@@ -15,7 +15,6 @@ from typing import Any
 
 import msgspec
 
-from gateway import claims
 from gateway.catalogue import read_status
 from gateway.identity import is_imported_as, own_keys
 from gateway.imported import Import, ImportCounts, Imported
@@ -30,6 +29,7 @@ from gateway.large_observations import (
 )
 from gateway.messages import Answer
 from gateway.registry import Registry
+from gateway.retention import claims
 from gateway.retention.pages import Row
 from gateway.retention.recording import Recorder
 from gateway.retention.sweeper import Sweeper

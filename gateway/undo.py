@@ -1,4 +1,4 @@
-"""Removes the readings that only one import has brought. `gateway.claims` explains why that is safe.
+"""Removes the readings that only one import has brought. See also `gateway.retention.claims`.
 
 Each claim is withdrawn in one transaction, together with its readings and their chunks. All state is in the
 store, so any gateway can continue an undo, and several may do so at once. Retention and the other gateways
@@ -13,11 +13,11 @@ import msgspec
 from msgspec.structs import replace
 
 from edge.observation import alternate_key
-from gateway import claims
 from gateway.catalogue import State, Status, read_description, update_status
-from gateway.claims import UNMARKED, Claim, ClaimKey
 from gateway.imported_tables import REMAINDER_KIND
 from gateway.large_observations import Manifest
+from gateway.retention import claims
+from gateway.retention.claims import UNMARKED, Claim, ClaimKey
 from gateway.retention.pages import Row, end_of, kind_of
 from gateway.retention.slot_access import chunk_owners
 from gateway.store_script import Script

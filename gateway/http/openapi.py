@@ -132,6 +132,7 @@ def _completed(document: dict[str, Any]) -> dict[str, Any]:
                 responses.update({"429": busy, "503": busy})
     # Its default is minus infinity, which JSON cannot hold and answers show as null.
     components["JobState"]["properties"]["watermark_s"] = {"type": ["number", "null"]}
+    components["ImportedTable"] = {"type": "object", "description": "Internal; for SQL's `source`."}
     components["FaultRequest"]["properties"]["kind"]["enum"] = list(KINDS)
     token = {"type": "http", "scheme": "bearer", "description": "Required for everyone but the owner."}
     return document | {

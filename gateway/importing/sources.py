@@ -48,10 +48,19 @@ class Remembered:
     def options_for(self, given: TableOptions) -> TableOptions:
         """The user's options, with this schema and the stated options that carry over."""
         earlier = self.source.options
-        # What was not stated may have come from the file's path or title, which a later file has too.
-        kind = EVENT_KIND if self.schema.kind == EVENT_KIND else earlier.kind
-        schema = replace(for_later_files(self.schema), device="", kind=kind, timezone="")
-        carried = TableOptions(schema=schema.toml(), timezone=earlier.timezone, decimal=earlier.decimal)
+        schema = replace(for_later_files(self.schema), device="", timezone="")
+        carried = TableOptions(timezone=earlier.timezone, decimal=earlier.decimal)
+        if schema.kind in ("", EVENT_KIND) or earlier.kind:
+            return replace(carried, schema=schema.toml()).updated(given)
+        # The kind came from the file's path or cells: an iButton has the same headings for temperature and
+        # for humidity. So the later file must be detected too, with the same options.
+        carried = replace(
+            carried,
+            columns=earlier.columns,
+            shape=earlier.shape,
+            missing=schema.missing,
+            time_format=schema.time_format,
+        )
         return carried.updated(given)
 
     def aligned(self, path: Path, layout: Layout, given: TableOptions) -> Layout:

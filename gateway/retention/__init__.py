@@ -3,4 +3,6 @@
 All state is in the store, as `pages` that list each observation's size and time of storing. Writers add them
 (`recording`). A sweep (`sweeper`) sums them up (`census`), merges and corrects them (`rebuilding`), and then
 deletes (`eviction`). Every gateway sweeps, without a lease, which a store with full disks could not grant.
+
+`claims` are the other records of what may be deleted: they let `gateway.undo` remove an import.
 """

@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from itertools import accumulate, groupby
 from typing import NamedTuple
 
-from gateway.claims import ClaimKey
+from gateway.retention.claims import ClaimKey
 from gateway.retention.clocks import cutoff_s
 from gateway.retention.pages import (
     CHUNKS,

@@ -6,8 +6,8 @@ from collections.abc import Callable, Mapping, Sequence
 from itertools import chain
 from math import ceil
 
-from gateway.claims import Claim
 from gateway.large_observations import Call, Manifest
+from gateway.retention.claims import Claim
 from gateway.retention.pages import PREFIX, Row, encode_pages, encode_rows
 from kv.operations import Command
 from underlay.node import Context

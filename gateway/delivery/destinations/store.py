@@ -5,9 +5,9 @@ written one by one: the same reading there is a retry or an import; another send
 alternate key. A write with an unknown outcome can therefore be repeated; `kv.client` decides when and where.
 A large observation is a batch of its own; see `gateway.large_observations`.
 
-Where imports are possible, undoing one must not remove what also came live; see `gateway.claims`. That costs
-a new reading nothing if it is dated now. One with another date costs its batch a few reads, because it may
-have been imported and deleted before.
+Undoing an import must not remove what also came live; see `gateway.retention.claims`. That costs a new
+reading nothing if it is dated now. One with another date costs its batch a few reads, because it may have
+been imported and deleted before.
 """
 
 from __future__ import annotations
@@ -19,7 +19,6 @@ from typing import Any
 import msgspec
 
 from edge.observation import DEAD_LETTERS, Observation, ObservationId, alternate_key
-from gateway.claims import clear_old_marks, make_permanent
 from gateway.delivery.device_queue import Entry
 from gateway.delivery.writer import Finish
 from gateway.identity import live_keys, repeats
@@ -34,6 +33,7 @@ from gateway.large_observations import (
     try_s_of,
     write_chunks,
 )
+from gateway.retention.claims import clear_old_marks, make_permanent
 from gateway.retention.recording import Recorder
 from gateway.series_ends import time_ms
 from gateway.store_script import Script, call_script, is_vacant, read_existing

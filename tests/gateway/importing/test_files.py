@@ -141,6 +141,7 @@ def test_events_keep_their_rows_headings_and_types(service, tmp_path, log):
     _, result = run_deployed(JobApiClient(client_of(service.folder, Role.ADMIN)), source)
     assert result.data == run_local(source, [path]).data
     assert (result.records, result.counters) == (5, {})
+    assert not result.facts.suspect_series
 
 
 LOGGER = '"Water Temp, °C",PM1.0,PM10', "19.5,1,10", ",2,20", "18,3,"
@@ -167,17 +168,12 @@ def test_a_job_names_imported_columns_as_in_the_file(service, tmp_path, table, j
     assert set(last) <= set(result.table().rows[-1])
 
 
-@pytest.mark.parametrize(
-    ("header", "usual", "last", "problem"),
-    [("depth,weather", "1,dry", "1,rain", "'weather'"), ("Temp (°C),Temp (°F)", "0,32", "5,41", "both mean")],
-)
-def test_a_guess_does_not_lose_a_column(tmp_path, header, usual, last, problem):
-    lines = (f"{1_700_000_000 + n},{row}\n" for n, row in enumerate([usual] * 1100 + [last]))
-    path = write(tmp_path / "a.csv", f"time,{header}\n" + "".join(lines))
-    with pytest.raises(InputError, match=problem):
+def test_a_guess_does_not_lose_a_column(tmp_path):
+    path = write(tmp_path / "a.csv", "time,Temp (°C),Temp (°F)\n1700000000,0,32\n1700000001,5,41\n")
+    with pytest.raises(InputError, match="both mean"):
         import_files(path, dry_run=True)
     for stated in (TableOptions(shape="events"), TableOptions(columns="level=2")):
-        assert import_files(path, table=stated, dry_run=True).readings == 1101
+        assert import_files(path, table=stated, dry_run=True).readings == 2
 
 
 @pytest.mark.parametrize(

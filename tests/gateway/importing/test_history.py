@@ -13,6 +13,8 @@ from gateway.importing.history import list_imports, undo_import
 from tests.gateway.service.served import served
 from underlay.data.tables.ambiguity import Ambiguous
 
+pytestmark = pytest.mark.slow
+
 WEEK_1 = "2025-05-01 10:00,box1,10\n2025-05-01 11:00,box1,12\n"
 WEEK_2 = WEEK_1 + "2025-05-08 10:00,box1,20\n2025-05-08 10:00,box2,30\n2025-05-08 11:00,box2,32\n"
 LOG = "time,temperature\n2025-05-01 10:00,10\n2025-05-01 11:00,12\n"
@@ -70,6 +72,13 @@ def test_overlapping_influx_exports_count_once(load):
 
     assert load({"first.csv": export(range(8))}).new == 8
     assert load({"second.csv": export(range(2, 10))}).new == 2
+
+
+def test_a_kind_that_the_cells_state_is_not_carried_over(load):
+    export = "Date/Time,Unit,Value\n2025-05-01 10:00,{},20\n".format
+    load({"nest.csv": export("C")}, timezone="Asia/Tokyo")
+    later = load({"nest.csv": export("C"), "wet.csv": export("%RH")})
+    assert (later.new, later.kinds) == (1, ("humidity", "temperature"))
 
 
 def test_only_a_named_source_keeps_its_device(load):
