@@ -111,6 +111,8 @@ class Coordinator(Node):
         self._queries = QueryHandler(self._jobs, self._workers, self._results, self._client)
         self._incarnation = 0
         self._loading: dict[int, tuple[Address, Submit]] = {}
+        self._comparing: dict[int, JobRun] = {}
+        """Accepted jobs whose files are being compared, by the key of that work."""
         self._plans: dict[str, int] = {}
         """Planning attempts by job."""
         self._ticking = False
@@ -206,6 +208,9 @@ class Coordinator(Node):
         ctx.run(str(key), Work(inspect, (), 0.01, Loaded))
 
     def _on_loaded(self, ctx: Context, loaded: Loaded) -> None:
+        if loaded.number in self._comparing:
+            self._on_compared(ctx, self._comparing.pop(loaded.number), loaded)
+            return
         sender, submit = self._loading.pop(loaded.number, ("", None))
         if submit is None:
             return
@@ -218,7 +223,7 @@ class Coordinator(Node):
         if loaded.problem:
             self._end(ctx, job, "failed", loaded.problem)
             return
-        if submit.paths:
+        if loaded.splits:
             job.plan(loaded.splits, ctx.now)
         else:
             self._plan(ctx, job)
@@ -235,6 +240,9 @@ class Coordinator(Node):
     # ----------------------------------------------------------------------------------------------- planning
 
     def _plan(self, ctx: Context, job: JobRun) -> None:
+        if job.log.paths:
+            self._compare_files(ctx, job)
+            return
         assert self._client is not None  # checked at submission
         self._plans[job.id] = self._plans.get(job.id, 0) + 1
 
@@ -251,6 +259,26 @@ class Coordinator(Node):
                 self._advance(ctx, job)
 
         plan_ranges(ctx, self._client, len(self._workers), planned, job.log.slots, job.log.ranges)
+
+    def _compare_files(self, ctx: Context, job: JobRun) -> None:
+        if self._scratch is None:  # just after a restart
+            ctx.set_timer(("plan", job.id), _REPLAN_S)
+            return
+        key, submit = ctx.rng.getrandbits(48) + 1, Submit(0, job.source, job.log.paths)
+        self._comparing[key] = job
+        split_bytes, user = self._config.split_bytes, self._scratch.user
+        inspect = partial(inspect_job, key, submit, split_bytes, user, has_store=False, is_urgent=False)
+        ctx.run(str(key), Work(inspect, (), 0.01, Loaded))
+
+    def _on_compared(self, ctx: Context, job: JobRun, loaded: Loaded) -> None:
+        if job.log.state != "planning":
+            return
+        if loaded.problem:
+            self._end(ctx, job, "failed", loaded.problem)
+            return
+        job.plan(loaded.splits, ctx.now)
+        self._jobs.save(ctx, job)
+        self._tick(ctx)
 
     def _plan_moved(self, ctx: Context, job: JobRun, task: Task) -> None:
         """Replan a split whose slots have moved to another group."""

@@ -11,13 +11,16 @@ from gateway.mapreduce.duplicates.planning import plan_job
 from gateway.mapreduce.engine.job_state import JobLog
 from gateway.mapreduce.engine.messages import Submit
 from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.inputs import FileGroup, FileSplit, split_files
-from gateway.mapreduce.model.job import load
+from gateway.mapreduce.model.inputs import FileGroup, FileSplit, plan_inputs, split_files
+from gateway.mapreduce.model.job import expected_input, load
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from underlay.data.tables.locations import input_path
 from underlay.data.tables.s3 import S3Path
 from underlay.kernel.users import NOBODY, User
 from underlay.messages import Message
+
+PROMPT_BYTES_MAX = 4 << 20
+"""Comparing more input could outlast the client's request, so it is done after the reply."""
 
 
 class Loaded(Message, frozen=True, array_like=True, tag=380):
@@ -34,15 +37,24 @@ class Loaded(Message, frozen=True, array_like=True, tag=380):
     slots: tuple[tuple[int, int], ...] = ()
     keys: bytes | KeyRanges = b""
     splits: tuple[FileSplit | FileGroup, ...] = ()
-    """Empty if the job reads the store."""
+    """Empty if the job reads the store, or if its files have yet to be compared."""
     timezone: str = ""
     column_types: dict[str, str] = msgspec.field(default_factory=dict)
 
 
-def inspect_job(number: int, submit: Submit, split_bytes: int, user: User | None, has_store: bool) -> Loaded:
+def inspect_job(
+    number: int,
+    submit: Submit,
+    split_bytes: int,
+    user: User | None,
+    has_store: bool,
+    *,
+    is_urgent: bool = True,
+) -> Loaded:
     """Execute a job file and split its input files. This runs user code, so call it through `ctx.run`.
 
     With a `user`, the process must be a dedicated one, because it switches to that user.
+    If the reply `is_urgent`, several large files are only checked.
     """
     if not has_store and not submit.paths:
         return Loaded(number, "there is no storage tier here, so the job needs input files")
@@ -54,7 +66,12 @@ def inspect_job(number: int, submit: Submit, split_bytes: int, user: User | None
         return Loaded(number, f"{problem} (let all users read it and its folders, or use --executor local)")
     try:
         job = load(submit.source)
-        splits = split_files(plan_job(submit.source, paths), split_bytes) if paths else []
+        splits = []
+        if paths:
+            plan = plan_inputs(paths, expected_input(submit.source))
+            is_slow = len(plan.tables) > 1 and plan.work_bytes > PROMPT_BYTES_MAX
+            if not (is_urgent and is_slow):
+                splits = split_files(plan_job(submit.source, plan), split_bytes)
     except JobFailed as error:
         return Loaded(number, str(error))
     return Loaded(

@@ -16,7 +16,10 @@ from gateway.mapreduce.compute import map_attempt
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.duplicates import comparison, passes, prefixes
 from gateway.mapreduce.duplicates.planning import mark_copies
+from gateway.mapreduce.engine import submission
+from gateway.mapreduce.engine.messages import Submit
 from gateway.mapreduce.executors.local import run_local
+from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.inputs import ExpectedInput, Selection, plan_inputs
 from tests.gateway.mapreduce.scene import IMPORT, Scene
 from underlay.data.tables.ambiguity import Ambiguous
@@ -65,8 +68,10 @@ def union(parts):
     return reduce(or_, map(Counter, parts))
 
 
-def planned(paths, wanted=BY_KIND):
-    return mark_copies(plan_inputs(paths, ExpectedInput(records=True, missed_keys="leave", wanted=wanted)))
+def planned(paths, wanted=BY_KIND, missed_keys="keep"):
+    return mark_copies(
+        plan_inputs(paths, ExpectedInput(records=True, missed_keys=missed_keys, wanted=wanted))
+    )
 
 
 def read(plan, split_bytes=1 << 20):
@@ -155,3 +160,18 @@ def test_overlapping_files_without_devices_are_a_question(start, step, tmp_path,
     write(tmp_path / "b.csv", ("t_event", "rain"), log[start:][::step])
     with pytest.raises(Ambiguous, match="overlap"):
         planned([tmp_path])
+
+
+def test_equal_exports_with_several_values_at_an_instant_keep_their_device(tmp_path):
+    log = [("a", START_S + n // 3, "rain", n) for n in range(9)]
+    paths = [write(tmp_path / name, LONG, log) for name in ("a.csv", "b.csv")]
+    assert read(planned(paths, missed_keys="leave")) == Counter(log)
+
+
+def test_a_gateway_compares_large_files_after_it_has_accepted_the_job(tmp_path, monkeypatch):
+    monkeypatch.setattr(submission, "PROMPT_BYTES_MAX", 0)
+    paths = [write(tmp_path / name, LONG, [("a", START_S, "rain", 1)]) for name in ("a.csv", "b.csv")]
+    engine = Scene()
+    accepted = engine.ask(Submit(0, ready_made("count"), tuple(map(str, paths)))).state
+    assert accepted.state == "planning"
+    assert engine.finished(accepted.id).records == 1

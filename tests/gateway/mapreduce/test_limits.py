@@ -58,7 +58,7 @@ def test_a_file_that_a_dask_worker_lacks_is_named(dask, tmp_path):
 
 def test_breakpoints_take_turns_at_the_terminal(tmp_path):
     for name in ("a.csv", "b.csv"):
-        (tmp_path / name).write_text("device,kind,t_event,value\na,t,1,7\n")
+        (tmp_path / name).write_text(f"device,kind,t_event,value\n{name},t,1,7\n")
     mapper = "def mapper(r):\n    breakpoint()\n    yield 1, r.value\n"
     job = f"{IMPORT}{mapper}job = Job(mapper, lambda k, v: sum(v))"
     script = (
