@@ -27,7 +27,7 @@ SAMPLE = {
     "MQTT": ("events", ["command line", "mapper"]),
     "sent and imported": ("events", ["Python", "SQL on source"]),
     "export and re-import": ("long", ["Python"]),
-    "S3": ("wide", ["command line"]),
+    "S3": ("wide", ["Python"]),
 }
 """The shape of each source's table in the sample, and the interfaces that `make test` tries."""
 SERVE_OPTIONS = {"default": ()}

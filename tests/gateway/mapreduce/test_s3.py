@@ -9,7 +9,6 @@ import duckdb
 import msgspec
 import pytest
 
-import birdhouse
 from gateway.mapreduce.api import job_runs, job_sql
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.executors.on_dask import plan_on_dask, run_on_dask
@@ -79,10 +78,6 @@ def test_a_job_gives_the_same_bytes_as_from_a_disk(disk, job, name, records):
 def test_sql_reads_objects(disk, view):
     outcome = job_sql.run_sql(f"select count(*) as n from {view}", ["s3://birds/logs"], TableOptions())
     assert outcome.result.table().csv().split() == ["n", "700"]
-
-
-def test_query_reads_objects():
-    assert [row["n"] for row in birdhouse.query("hourly", "s3://birds/logs/ash.csv").rows] == [100]
 
 
 def test_dask_workers_read_the_objects_for_the_client(store, tmp_path, monkeypatch):
