@@ -8,12 +8,14 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Callable
+from http import HTTPStatus
 from typing import Literal
 
 import msgspec
 from msgspec.structs import asdict, replace
 
-from gateway.imported_tables import ImportedTable
+from gateway.api_client import ApiClient, ApiError
+from gateway.imported_tables import ImportedTable, merged
 from gateway.store_script import Script, read_range
 from kv.transactions import Transaction
 from underlay.data.tables.options import TableOptions
@@ -100,6 +102,21 @@ class CatalogueRequest(Message, frozen=True, array_like=True, tag=22):
     id: str = ""
     description: bytes = b""
     """Encoded, for `begin`."""
+
+
+def fetch_catalogue(client: ApiClient) -> list[ImportEntry]:
+    """The store's imports, oldest first. Raises ApiError."""
+    try:
+        return msgspec.json.decode(request_patiently(client, "GET", ROUTE), type=list[ImportEntry])
+    except ApiError as error:
+        if error.status == HTTPStatus.METHOD_NOT_ALLOWED:  # a gateway of an earlier release
+            return []
+        raise
+
+
+def tables_of(catalogue: list[ImportEntry]) -> tuple[ImportedTable, ...]:
+    """The tables whose records may be in the store."""
+    return merged(table for entry in catalogue if entry.state != "undone" for table in entry.tables)
 
 
 def read_catalogue() -> Script[list[ImportEntry]]:

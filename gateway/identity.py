@@ -19,10 +19,10 @@ from typing import Any
 
 from edge.observation import Observation, alternate_key
 from gateway.formats.reading import device_name, kind_name
-from gateway.formats.values import times_in
+from gateway.formats.values import in_base_unit, times_in
 from gateway.readings import decode_reading, notes_of, whole_value
 from gateway.validation import UNNUMBERED
-from underlay.data.meaning import key_of, names_a_source, plain_names
+from underlay.data.meaning import base_unit, key_of, names_a_source, plain_names, unit_name
 
 _TRUTH = {"true": 1, "false": 0, "True": 1, "False": 0}
 
@@ -30,7 +30,7 @@ _TRUTH = {"true": 1, "false": 0, "True": 1, "False": 0}
 def content_of(observation: Observation) -> bytes:
     """What distinguishes records with one key, apart from their copy."""
     ignored = notes_of(observation.payload).bookkeeping
-    return _content(observation, _identifying_fields(observation, ignored))
+    return _content(observation, _converted(_identifying_fields(observation, ignored)))
 
 
 def says_the_same(one: Observation, other: Observation) -> bool:
@@ -40,7 +40,7 @@ def says_the_same(one: Observation, other: Observation) -> bool:
     if "unit" not in fields or "unit" not in other_fields:
         fields.pop("unit", None)
         other_fields.pop("unit", None)
-    return _content(one, fields) == _content(other, other_fields)
+    return _content(one, _converted(fields)) == _content(other, _converted(other_fields))
 
 
 def is_imported_as(row: Observation, stored: Observation) -> bool:
@@ -84,6 +84,24 @@ def _identifying_fields(observation: Observation, ignored: Sequence[str]) -> dic
             cell = _TRUTH.get(str(cell), cell)
         if not _names_its_series(observation, name, cell):
             fields[name] = cell
+    return _with_value(observation.kind, fields)
+
+
+def _converted(fields: dict[str, Any]) -> dict[str, Any]:
+    """1 kW is 1000 W."""
+    if "value" not in fields or not isinstance(fields.get("unit"), str):
+        return fields
+    unit = unit_name(fields["unit"])
+    return fields | {"value": in_base_unit(fields["value"], unit), "unit": base_unit(unit)}
+
+
+def _with_value(kind: str, fields: dict[str, Any]) -> dict[str, Any]:
+    """A message may call its value `energy` or `celsius`. Rename that field in place."""
+    plain = plain_names(kind)
+    names = [name for name in fields if key_of(str(name)) in plain]
+    names = names or [name for name in ("celsius", "percent") if name in fields]
+    if len(names) == 1:
+        fields["value"] = fields.pop(names[0])
     return fields
 
 
@@ -107,15 +125,12 @@ def _decoded_content(observation: Observation) -> bytes:
 
 
 def _content(observation: Observation, value: object) -> bytes:
-    """A message keeps its time as a field and may call its value `energy`. A row does neither."""
+    """Stored keys hash this, so it must not change. A field that repeats the time is left out."""
     fields = value if isinstance(value, dict) else {"value": value}
     if list(fields) != ["value"]:
         times = times_in({str(name): each for name, each in fields.items()})
         fields = {name: each for name, each in fields.items() if times.get(name) != observation.t_event}
-        plain = plain_names(observation.kind)
-        names = [name for name in fields if key_of(str(name)) in plain]
-        if len(names := names or [name for name in ("celsius", "percent") if name in fields]) == 1:
-            fields["value"] = fields.pop(names[0])
+        fields = _with_value(observation.kind, fields)
     pairs = sorted(
         ascii((name, int(each) if isinstance(each, float) and each.is_integer() else each))
         for name, each in fields.items()

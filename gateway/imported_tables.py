@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from math import inf
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 from zlib import crc32
 
 import msgspec
@@ -22,9 +22,6 @@ from gateway.formats.values import unit_of
 from underlay.data.meaning import base_unit, convert, unit_name
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.options import TableOptions
-
-if TYPE_CHECKING:
-    from gateway.catalogue import ImportEntry
 
 REMAINDER_KIND = "_row"
 """No device can send this kind."""
@@ -84,11 +81,6 @@ class ImportedTable(msgspec.Struct, omit_defaults=True):
         if self.is_whole.get(column.at) and value % 1 == 0:
             return int(value)
         return value
-
-
-def tables_of(catalogue: Iterable[ImportEntry]) -> tuple[ImportedTable, ...]:
-    """The tables whose records may be in the store."""
-    return merged(table for entry in catalogue if entry.state != "undone" for table in entry.tables)
 
 
 def merged(tables: Iterable[ImportedTable]) -> tuple[ImportedTable, ...]:

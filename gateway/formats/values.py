@@ -9,7 +9,7 @@ from typing import Any
 
 from gateway.times import UNIX_S_MIN
 from gateway.validation import EVENT_S_MAX
-from underlay.data.meaning import TIME_NAMES, UNIT_NAMES, is_one_of, key_of, unit_name
+from underlay.data.meaning import TIME_NAMES, UNIT_NAMES, base_unit, convert, is_one_of, key_of, unit_name
 from underlay.data.tables.column_types import is_identifier, type_of
 from underlay.data.times import parse_iso
 
@@ -105,6 +105,13 @@ def unit_of(fields: Any) -> str:
         return ""
     named = next((name for name in ("celsius", "percent") if name in fields), "")
     return unit_name(fields.get(unit_field(fields), named))
+
+
+def in_base_unit(value: Any, unit: str) -> Any:
+    """Convert a number for comparing it with those in other units."""
+    if type(value) not in (int, float):
+        return value
+    return convert(value, unit, base_unit(unit))
 
 
 def unit_field(values: dict[str, Any]) -> str:

@@ -10,9 +10,9 @@ from pathlib import Path
 import msgspec
 
 from gateway.api_client import ApiClient, ApiError
-from gateway.catalogue import ID_PATTERN, ROUTE, ImportEntry
+from gateway.catalogue import ID_PATTERN, ROUTE, ImportEntry, fetch_catalogue
 from gateway.importing.results import ImportFailed
-from gateway.importing.upload import check_access, fetch_catalogue, request_patiently
+from gateway.importing.upload import check_access, request_patiently
 from gateway.service.client import client_of
 from gateway.service.cluster import DEFAULT_FOLDER
 from gateway.undo import UndoProgress

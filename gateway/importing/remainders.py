@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from edge.observation import Observation, ObservationId
 from gateway.formats.reading import device_name
+from gateway.formats.values import in_base_unit, unit_of
 from gateway.imported import storage_problem
 from gateway.imported_tables import READINGS, REMAINDER_KIND, ImportedTable, Spelling, checksum
 from gateway.mapreduce.model.records import Record
@@ -75,11 +76,17 @@ class Remainders:
             return []
 
         fields: dict[str, Any] = {self._headings[at]: _encodable(cells[at]) for at in kept}
-        fields[READINGS] = sorted(checksum(reading.kind, Record.of(reading).value) for _, reading in row)
+        fields[READINGS] = sorted(self._checksum(reading) for _, reading in row)
         id_ = ObservationId(stored_device, sequence if self._layout.sequence >= 0 else UNNUMBERED)
         payload = with_notes(event_payload(fields), self._notes)
         remainder = Observation(id_, REMAINDER_KIND, t_event + 0.0, t_event, payload)
         return [] if storage_problem(remainder) else [remainder]
+
+    def _checksum(self, reading: Observation) -> int:
+        record = Record.of(reading)
+        if self._layout.unit >= 0:  # the store may have this reading in another of the column's units
+            return checksum(record.kind, in_base_unit(record.value, unit_of(record.fields)))
+        return checksum(record.kind, record.value)
 
     def _note_time(self, cells: list[str], t_event: float) -> None:
         table, layout = self.table, self._layout

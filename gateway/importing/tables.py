@@ -42,7 +42,8 @@ class TableReader:
         self._stored_names = cache(lambda device, kind: (device_name(device), kind_name(kind)))
         self.series: dict[tuple[str, str], tuple[str, str]] = {}
         """The files' spelling of each stored device and kind."""
-        self.units: dict[tuple[str, str], str] = {}
+        self.units: dict[tuple[str, str], list[str]] = {}
+        """The unit in which each series is stored, then those that were converted to it."""
         self.converted: set[str] = set()
         self._tables: list[ImportedTable] = []
         self._clash = ""
@@ -159,7 +160,8 @@ class TableReader:
         if (other := self.series.setdefault(series, (device, kind))) != (device, kind):
             self._clash = f"{other} and {(device, kind)} would be stored as one device and kind, {series}"
         if series not in self.units and not times and (unit := unit_of(value)):
-            self.units[series] = unit
+            targets = layout.units.get(kind, {}) if layout else {}
+            self.units[series] = [unit, *(each for each in targets if targets[each] == unit)]
         return observation
 
 

@@ -38,14 +38,14 @@ def with_unit(layout: Layout, kind: str, fields: dict[str, Any], converted: set[
     return fields | {name: value, unit_key: unit}
 
 
-def check_units(client: ApiClient, units: dict[tuple[str, str], str]) -> None:
-    """Raise InputError if the first stored reading of a device and kind states another unit."""
-    for (device, kind), unit in units.items():
+def check_units(client: ApiClient, units: dict[tuple[str, str], list[str]]) -> None:
+    """Raise InputError if the first stored reading of a device and kind states a unit that the files lack."""
+    for (device, kind), own in units.items():
         try:
             first = client.request("GET", f"/api/v1/devices/{device}/{kind}/observations?limit=1")
         except ApiError as error:
             raise ImportFailed(f"{error}; nothing was stored") from error
         found = msgspec.json.decode(first)["observations"]
-        if found and (stored := unit_of(found[0]["payload"])) not in ("", unit):
-            problem = f"{device} {kind} is stored in {stored}, but the files have it in {unit}"
+        if found and (stored := unit_of(found[0]["payload"])) not in ("", *own):
+            problem = f"{device} {kind} is stored in {stored}, but the files have it in {own[0]}"
             raise InputError(problem, hint="convert the values, or give them another device or kind")

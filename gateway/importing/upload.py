@@ -53,16 +53,6 @@ def check_access(client: ApiClient) -> None:
         raise ImportFailed(f"{error}{hint}") from error
 
 
-def fetch_catalogue(client: ApiClient) -> list[ImportEntry]:
-    """The store's imports, oldest first. Raises ApiError."""
-    try:
-        return msgspec.json.decode(request_patiently(client, "GET", ROUTE), type=list[ImportEntry])
-    except ApiError as error:
-        if error.status == HTTPStatus.METHOD_NOT_ALLOWED:  # a gateway of an earlier release
-            return []
-        raise
-
-
 def fetch_budgets(client: ApiClient) -> list[Budget]:
     """Retention's limits on size. Raises ImportFailed."""
     try:

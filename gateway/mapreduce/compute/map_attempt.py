@@ -20,6 +20,7 @@ from typing import Any, cast
 
 from msgspec.structs import replace
 
+from gateway.imported_tables import REMAINDER_KIND
 from gateway.mapreduce.aggregates import Unsuitable
 from gateway.mapreduce.columnar.batch import Batch
 from gateway.mapreduce.columnar.grouping import aggregated, job_obstacle, wanted_by, without_fields
@@ -45,7 +46,7 @@ from gateway.mapreduce.model.payload_units import Converter, unit_in_name
 from gateway.mapreduce.model.query import TIMED, VALUE, reading
 from gateway.mapreduce.model.records import AnyRecord, Record
 from gateway.mapreduce.model.stored_view import StoredView
-from gateway.mapreduce.sql.export import Export
+from gateway.mapreduce.model.usage import DeclaresUsage
 from underlay.data.database import connect, has_duckdb
 
 COLUMNAR_BYTES_MIN: float = 1 << 17
@@ -73,7 +74,7 @@ class MapAttempt:
             wanted_of(order.job, job),
             self._convert,
             counts_rows=job.counts_rows and not job.needs_sequence,
-            remainders=isinstance(job.operator, Export) and job.operator.remainders,
+            remainders=isinstance(job.does, DeclaresUsage) and REMAINDER_KIND in job.does.usage.attributes,
             imported=job.imported,
         )
         counts_once = order.job.parameters.get(SAME_INSTANT_PARAMETER) == "once"

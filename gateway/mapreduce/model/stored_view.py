@@ -21,10 +21,14 @@ from gateway.mapreduce.model.payload_units import Converter
 from gateway.mapreduce.model.records import Record
 from gateway.readings import is_event
 from underlay.data.meaning import convert, key_of, plain_names, unit_name
-from underlay.data.tables.cells import number_of
+from underlay.data.tables.cells import number_of, value_parser
 from underlay.data.tables.compatibility import released_kind
 from underlay.data.tables.headings import heading_of
+from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.views import Wanted, columns_called
+
+_parse_number = value_parser(Layout(wide=True), Field("value", 0))
+"""An event keeps `045` and `NA` as text."""
 
 
 def stored_kind(pattern: str) -> str:
@@ -92,7 +96,8 @@ class StoredView:
         record = Record.of(observation)
         record.kind, unit, field = self.naming(record.device, record.kind)
         if field:
-            record.fields["value"] = record.fields.get(field)
+            cell = record.fields.get(field)
+            record.fields["value"] = _parse_number(cell) if isinstance(cell, str) else cell
         if unit and isinstance(record.fields.get("celsius"), int | float):
             value = round(convert(record.fields.pop("celsius"), "°C", unit), CELSIUS_DIGITS - 1)
             record.fields = {"value": value, "unit": unit} | record.fields

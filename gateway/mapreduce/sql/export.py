@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import gzip
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING, Any, BinaryIO
+from typing import Any, BinaryIO
 
 import msgspec
 from xxhash import xxh3_128_digest
@@ -20,11 +20,9 @@ from gateway.mapreduce.model.job import Job, JobSource, Plain
 from gateway.mapreduce.model.operators import VALUE_BYTES_MAX, Collector, pack_value
 from gateway.mapreduce.model.sorted_runs import Pair
 from gateway.mapreduce.model.usage import Usage
+from gateway.mapreduce.output.results import Result
 from gateway.readings import is_event, notes_of
 from gateway.validation import UNNUMBERED, UNNUMBERED_MIN
-
-if TYPE_CHECKING:
-    from gateway.mapreduce.output.results import Result
 
 _BATCH_BYTES = 1 << 20
 _PIECE_BYTES = VALUE_BYTES_MAX - 16
@@ -45,7 +43,7 @@ def export_source(selection: Selection, *, remainders: bool = False) -> JobSourc
 
 def job(since: str, until: str, remainders: bool = False) -> Job:
     return Job(
-        operator=Export(remainders=remainders), source=Selection(since_s=float(since), until_s=float(until))
+        operator=_Export(remainders=remainders), source=Selection(since_s=float(since), until_s=float(until))
     )
 
 
@@ -77,14 +75,16 @@ def json_line(record: Any) -> bytes:
     return _encode(line) + b"\n"
 
 
-class Export:
+class _Export:
     """A key is (hash of the batch, piece, pieces). Equal batches share it, so rows count their copies."""
 
     combines = False
-    usage = Usage(attributes=frozenset(("device", "kind", "value", "t_event", "t_gen", "sequence", "fields")))
 
     def __init__(self, *, remainders: bool) -> None:
-        self.remainders = remainders
+        attributes = {"device", "kind", "value", "t_event", "t_gen", "sequence", "fields"}
+        if remainders:
+            attributes.add(REMAINDER_KIND)
+        self.usage = Usage(attributes=frozenset(attributes))
 
     def collector(self) -> Collector:
         return _Batches()

@@ -8,6 +8,7 @@ from typing import Any
 from gateway.imported_tables import ImportedTable
 from gateway.mapreduce.model.imported_kinds import imported_kinds
 from gateway.mapreduce.output.parquet import literal
+from gateway.mapreduce.sql.cell_table import is_present
 from gateway.mapreduce.sql.usage import QueryUsage
 from underlay.data.tables.event_logs import EVENT_KIND
 from underlay.data.tables.views import spelling_in
@@ -54,6 +55,6 @@ def _split_events(database: Any, table: ImportedTable, usage: QueryUsage) -> Non
             SELECT device, {spelled} AS kind, sequence, t_event, t_gen, try_cast(cell AS DOUBLE) AS value,
                 if(try_cast(cell AS DOUBLE) IS NULL, cell, NULL) AS text
             FROM (SELECT *, fields ->> {literal(pointer)} AS cell FROM exported WHERE {events})
-            WHERE cell IS NOT NULL
+            WHERE {is_present("cell")}
         """)
     database.execute(f"DELETE FROM exported WHERE {events}")

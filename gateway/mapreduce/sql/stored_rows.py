@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from gateway.formats.values import in_base_unit, unit_of
 from gateway.identity import flattened
 from gateway.imported_tables import READINGS, REMAINDER_KIND, ImportedTable, checksum
 from underlay.data.meaning import TIME_NAMES, plain_names
@@ -60,7 +61,10 @@ class RowBuilder:
         remainders.sort(key=lambda record: (-len(record.remainder[READINGS]), -len(record.remainder)))
         for remainder in remainders if tables else ():
             # Two rows may share a reading, but an unused copy of it comes first.
-            by_checksum = {checksum(each.kind, each.value): each for each in (*readings, *unused)}
+            by_checksum = {}
+            for reading in (*readings, *unused):
+                for value in (reading.value, in_base_unit(reading.value, unit_of(reading.fields))):
+                    by_checksum[checksum(reading.kind, value)] = reading
             own = [by_checksum[each] for each in remainder.remainder[READINGS] if each in by_checksum]
             table, own = _best_table(tables, own, remainder)
             if remainder.remainder[READINGS] and unused.keys().isdisjoint(own):

@@ -49,7 +49,7 @@ class Store:
 
     def run(self, source, *_, **__):
         job = load(source)
-        view = StoredView(wanted_of(source, job), remainders=job.operator.remainders)
+        view = StoredView(wanted_of(source, job), remainders="remainders" in source.parameters)
         collector = job.operator.collector()
         for record in map(view.record, self.records):
             if not view.is_foreign(record):
