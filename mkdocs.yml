@@ -69,10 +69,8 @@ nav:
       - DNS: dns.md
   - Aggregate sensor data:
       - Read your own tables: tables.md
-      - Read folders and S3: inputs.md
       - Run a job: jobs.md
       - Query with SQL: sql.md
-      - Count events: events.md
       - Serve real sensors: serve.md
       - Receive MQTT: serve-mqtt.md
       - Connect your devices: guides/connect-devices.md
@@ -84,7 +82,7 @@ nav:
       - Clusters: cluster.md
       - Use the store: storage.md
       - Back up and repair a store: guides/back-up-and-repair.md
-      - Series: series.md
+      - Table reference: table-reference.md
       - The job engine: job-engine.md
       - Gateway: gateway.md
       - Storage internals: storage-internals.md
