@@ -48,6 +48,12 @@ def test_a_late_crash_of_a_stopped_source_changes_no_figure(kind, runs):
     laws.idle_and_late_faults_do_not_change_the_past(case, runs)
 
 
+def test_a_late_crash_does_not_excuse_a_pause_that_had_no_end(runs):
+    keys = {"fault": [{"kind": "pause", "device": "hub", "at_s": 10.7}]}
+    case = Case(("seconds", "star", "spokes", "lorawan"), keys=keys)
+    laws.idle_and_late_faults_do_not_change_the_past(case, runs)
+
+
 def test_a_frame_that_ends_in_the_cooldown_does_not_change_the_utilisation(runs):
     names = "seconds caching tree halow positions roaming listen-windows photographs narrow-links long-delay"
     case = Case((*names.split(), "paxos", "two-gateways"), seed=3204)

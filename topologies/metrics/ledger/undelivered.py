@@ -194,10 +194,11 @@ class Undelivered:
         for leg in legs:
             way = self._ways.at((leg,), -inf)
             fixed = self._ways.convergence_s == inf and not leg.relayed
+            blocking = [each for each in way.outages(0.0, inf) if blocks(each, way)]
             outages = [
                 each
-                for each in way.outages(0.0, inf)
-                if each.permanent and blocks(each, way) and each.kind != "out-of-range"
+                for each in blocking
+                if _is_never_repaired(each, blocking) and each.kind != "out-of-range"
                 if each.subject == leg.end.device or (fixed and each.subject != leg.start.device)
             ]
             if not outages:
@@ -205,3 +206,11 @@ class Undelivered:
             ends.append(min(outages, key=_START))
         last = max(ends, key=_START)
         return last.start_s, self._obstacles.blamed(last, self._ways.at(legs, -inf), last.start_s)
+
+
+def _is_never_repaired(outage: Outage, others: list[Outage]) -> bool:
+    """A crash ends a pause, but does not bring the device back."""
+    if outage.permanent:
+        return True
+    successors = (each for each in others if (each.subject, each.start_s) == (outage.subject, outage.end_s))
+    return any(each.permanent for each in successors)
