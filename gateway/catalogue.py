@@ -14,7 +14,7 @@ from typing import Literal
 import msgspec
 from msgspec.structs import asdict, replace
 
-from gateway.api_client import ApiClient, ApiError
+from gateway.api_client import ApiError
 from gateway.imported_tables import ImportedTable, merged
 from gateway.store_script import Script, read_range
 from kv.transactions import Transaction
@@ -104,10 +104,10 @@ class CatalogueRequest(Message, frozen=True, array_like=True, tag=22):
     """Encoded, for `begin`."""
 
 
-def fetch_catalogue(client: ApiClient) -> list[ImportEntry]:
-    """The store's imports, oldest first. Raises ApiError."""
+def fetch_catalogue(request: Callable[[str, str], bytes]) -> list[ImportEntry]:
+    """The store's imports, oldest first. `request` takes a method and a path, and raises ApiError."""
     try:
-        return msgspec.json.decode(request_patiently(client, "GET", ROUTE), type=list[ImportEntry])
+        return msgspec.json.decode(request("GET", ROUTE), type=list[ImportEntry])
     except ApiError as error:
         if error.status == HTTPStatus.METHOD_NOT_ALLOWED:  # a gateway of an earlier release
             return []

@@ -19,11 +19,13 @@ from typing import Any
 
 from edge.observation import Observation, alternate_key
 from gateway.formats.reading import device_name, kind_name
-from gateway.formats.values import in_base_unit, times_in
+from gateway.formats.values import in_base_unit, times_in, unit_field
 from gateway.readings import decode_reading, notes_of, whole_value
 from gateway.validation import UNNUMBERED
 from underlay.data.meaning import base_unit, key_of, names_a_source, plain_names, unit_name
+from underlay.data.tables.event_logs import names_a_detector
 
+_DEPTH_MAX = 16
 _TRUTH = {"true": 1, "false": 0, "True": 1, "False": 0}
 
 
@@ -84,6 +86,8 @@ def _identifying_fields(observation: Observation, ignored: Sequence[str]) -> dic
             cell = _TRUTH.get(str(cell), cell)
         if not _names_its_series(observation, name, cell):
             fields[name] = cell
+    if "unit" not in fields and (name := unit_field(fields)):
+        fields["unit"] = fields.pop(name)
     return _with_value(observation.kind, fields)
 
 
@@ -108,7 +112,7 @@ def _with_value(kind: str, fields: dict[str, Any]) -> dict[str, Any]:
 def flattened(fields: dict[Any, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
     """The fields as a table of JSON lines has them, where `a.b` is within `a`."""
     for name, cell in fields.items():
-        if isinstance(cell, dict):
+        if isinstance(cell, dict) and prefix.count(".") < _DEPTH_MAX:
             yield from flattened(cell, f"{prefix}{name}.")
         else:
             yield f"{prefix}{name}", cell
@@ -117,7 +121,9 @@ def flattened(fields: dict[Any, Any], prefix: str = "") -> Iterator[tuple[str, A
 def _names_its_series(observation: Observation, name: str, cell: Any) -> bool:
     if name == "kind":
         return kind_name(str(cell)) == observation.kind
-    return names_a_source(name) and device_name(str(cell)) == observation.id.device
+    return (names_a_source(name) or names_a_detector(name)) and device_name(
+        str(cell)
+    ) == observation.id.device
 
 
 def _decoded_content(observation: Observation) -> bytes:

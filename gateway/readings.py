@@ -25,7 +25,7 @@ class Notes(msgspec.Struct, frozen=True, omit_defaults=True, rename="${}".format
     times: dict[str, str | None] | None = None
     """The dates of an event, in ISO 8601."""
     bookkeeping: tuple[str, ...] = ()
-    """The fields that describe an export, and are no part of the record's identity."""
+    """The fields that describe an export or repeat the series. They are no part of the identity."""
     copy: int = 0
     """How many equal events its live source sent before it."""
 

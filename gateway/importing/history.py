@@ -10,9 +10,9 @@ from pathlib import Path
 import msgspec
 
 from gateway.api_client import ApiClient, ApiError
-from gateway.catalogue import ID_PATTERN, ROUTE, ImportEntry, fetch_catalogue
+from gateway.catalogue import ID_PATTERN, ROUTE, ImportEntry
 from gateway.importing.results import ImportFailed
-from gateway.importing.upload import check_access, request_patiently
+from gateway.importing.upload import check_access, read_history, request_patiently
 from gateway.service.client import client_of
 from gateway.service.cluster import DEFAULT_FOLDER
 from gateway.undo import UndoProgress
@@ -52,15 +52,6 @@ def admin_client(directory: str | Path | None, at: str, token: str, ca: str | Pa
     if at and directory is None:
         return ApiClient([at], token, authority)
     return client_of(Path(directory or DEFAULT_FOLDER), Role.ADMIN, at=at, token=token, ca=authority)
-
-
-def read_history(client: ApiClient) -> list[ImportEntry]:
-    """See `list_imports`."""
-    check_access(client)
-    try:
-        return fetch_catalogue(client)
-    except ApiError as error:
-        raise ImportFailed(f"cannot list the imports: {error}") from error
 
 
 def run_undo(client: ApiClient, import_id: str, on_removed: Callable[[int], None]) -> int:

@@ -24,6 +24,8 @@ from gateway.mapreduce.model.inputs import FileSplit, Selection
 from gateway.mapreduce.model.records import Record, Row
 from gateway.readings import Notes, decode_reading, event_payload, with_notes
 from gateway.validation import UNNUMBERED
+from underlay.data.meaning import names_a_source
+from underlay.data.tables.event_logs import names_a_detector
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.rows import readings
 from underlay.data.tables.schema import stated
@@ -166,10 +168,17 @@ class TableReader:
 
 
 def _notes(layout: Layout) -> Notes | None:
-    """Marks bookkeeping even if it is no field, because an import by 0.3.0 has stored it as one."""
-    if layout.wide or not layout.bookkeeping:
+    """Name the columns that do not identify a record, unless `gateway.identity` knows that by itself."""
+    if layout.wide:
         return None
-    return Notes(bookkeeping=tuple(layout.columns[at].name for at in layout.bookkeeping))
+    names = [layout.columns[at].name for at in layout.bookkeeping]
+    for field in layout.fields:
+        names_device = field.at == layout.device and not (
+            names_a_source(field.name) or names_a_detector(field.name)
+        )
+        if names_device or (field.at == layout.kind and field.name != "kind"):
+            names.append(field.name)
+    return Notes(bookkeeping=tuple(names)) if names else None
 
 
 def _payload(kind: str, fields: dict[str, Any]) -> bytes:

@@ -25,10 +25,10 @@ def exported(start):
     [
         (20, {"value": 20.0}, True),
         (exported("May"), exported("June"), True),
-        ({"bat": "a", "time": TIME}, event_payload({"bat": "a", "station": "barn", "note": None}), True),
+        ({"bat": "a", "time": TIME}, event_payload({"bat": "a", "feeder": "barn", "note": None}), True),
         ({"bat": "a"}, event_payload({"bat": "a", "time": "2.6.2025 0:10"}, {"time": TIME}), True),
         ({"call": {"sure": True}}, event_payload({"call.sure": "true"}), True),
-        ({"value": 1100, "unit": "W"}, {"pass": 1.1, "unit": "kW"}, True),
+        ({"value": 1100, "Unit": "W"}, {"pass": 1.1, "unit": "kW"}, True),
         ({"from": "barn"}, {"to": "barn"}, False),
         ({"tag": "007"}, {"tag": 7}, False),
         ({"bat": "a", "calls": 0}, {"bat": "a"}, False),

@@ -115,8 +115,9 @@ def _needs_source(usage: QueryUsage) -> bool:
 
 
 def _imported_tables(at: str | ApiClient) -> tuple[ImportedTable, ...]:
+    client = ApiClient([at], "") if isinstance(at, str) else at
     try:
-        entries = fetch_catalogue(ApiClient([at], "") if isinstance(at, str) else at)
+        entries = fetch_catalogue(client.request)
     except ApiError as error:
         raise JobFailed(str(error)) from error
     return tables_of(entries)

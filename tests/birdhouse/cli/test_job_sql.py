@@ -15,7 +15,8 @@ from gateway.mapreduce.model.inputs import Selection
 from gateway.mapreduce.sql.database import open_database, run_query
 from gateway.mapreduce.sql.export import export_source
 from gateway.mapreduce.sql.readings import readings_of_export
-from gateway.mapreduce.sql.source import source_of_store
+from gateway.mapreduce.sql.stored_source import source_of_store
+from gateway.mapreduce.sql.usage import QueryUsage
 from tests.gateway.mapreduce.scene import Scene, observations
 
 AUTUMN = """device;kind;t_event;value
@@ -76,7 +77,7 @@ def test_a_snapshot_has_every_stored_observation():
         found = run_query(
             database, "select device, sequence, kind, t_event, t_gen from readings order by all", exported
         )
-        source_of_store(database, "")
+        source_of_store(database, folder, exported, (), QueryUsage("from source"), "")
         assert database.sql("select count(*), count(celsius) from source").fetchall() == [
             (len(given), sum(o.kind == "temperature" for o in given))
         ]

@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
+from underlay.data.meaning import key_of
+
 _SUBJECT = re.compile(
     r"species(name|code)?|(species)?(sci(entific)?|com(mon)?|vernacular)name|.*taxon|(pit|rfid)(tag)?(id)?"
 )
@@ -20,6 +22,11 @@ _DETECTOR = re.compile(
 )
 EVENT_KIND = "event"
 """The kind of an event log's rows, unless a column or an option gives one."""
+
+
+def names_a_detector(name: str) -> bool:
+    """Whether a heading or a field says where an event was recorded."""
+    return bool(_DETECTOR.fullmatch(key_of(name)))
 
 
 def names_detections(keys: Sequence[str]) -> bool:
