@@ -101,7 +101,7 @@ def list_(
     """List the imports, oldest first. --json adds their schemas."""
     with loading():
         from birdhouse.cli.tables import print_json
-        from gateway.importing.history import read_history
+        from gateway.importing.upload import read_history
         from underlay.security.credentials import Role
 
     entries = read_history(api_client(at, directory, token, token_file, ca, Role.ADMIN))

@@ -16,14 +16,14 @@ from gateway.api_client import ApiClient
 from gateway.catalogue import ImportDescription, ImportedSource, ImportEntry
 from gateway.imported_tables import REMAINDER_KIND
 from gateway.importing.checking import InputFiles
-from gateway.importing.history import admin_client, read_history
+from gateway.importing.history import admin_client
 from gateway.importing.results import ImportFailed, ImportResult, OnProgress, Progress
 from gateway.importing.room import check_room
 from gateway.importing.sorting import SortedReadings
 from gateway.importing.sources import stated_options
 from gateway.importing.tables import TableReader
 from gateway.importing.units import check_units
-from gateway.importing.upload import begin, upload
+from gateway.importing.upload import begin, read_history, upload
 from gateway.mapreduce.model.job import BAD_RECORDS_MAX
 from gateway.service.cluster import DEFAULT_FOLDER
 from underlay.data.tables.locations import InputName

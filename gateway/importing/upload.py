@@ -17,7 +17,7 @@ import msgspec
 
 from edge.observation import Observation
 from gateway.api_client import ApiClient, ApiError
-from gateway.catalogue import ROUTE, ImportDescription, ImportEntry
+from gateway.catalogue import ROUTE, ImportDescription, ImportEntry, fetch_catalogue
 from gateway.formats.decoder import JSON, MSGPACK
 from gateway.imported import READINGS_MAX, ImportCounts
 from gateway.importing.results import ImportFailed, OnProgress, Progress
@@ -51,6 +51,15 @@ def check_access(client: ApiClient) -> None:
     except ApiError as error:
         hint = "" if error.status else "; `birdhouse serve` starts one"
         raise ImportFailed(f"{error}{hint}") from error
+
+
+def read_history(client: ApiClient) -> list[ImportEntry]:
+    """The store's imports, oldest first. Raises ImportFailed."""
+    check_access(client)
+    try:
+        return fetch_catalogue(partial(request_patiently, client))
+    except ApiError as error:
+        raise ImportFailed(f"cannot list the imports: {error}") from error
 
 
 def fetch_budgets(client: ApiClient) -> list[Budget]:

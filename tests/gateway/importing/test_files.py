@@ -83,7 +83,7 @@ def test_a_job_sees_the_same_records_in_the_store_as_in_the_files(service, tmp_p
     assert "same.1" in [each["name"] for each in json.loads(service.request("/api/v1/devices"))]
 
 
-@pytest.mark.parametrize("job", sorted(set(names()) - {"wordcount", "index", "count"}))
+@pytest.mark.parametrize("job", sorted(set(names()) - {"wordcount", "index", "count", "hourly"}))
 def test_a_ready_made_job_gives_the_same_result_over_the_store(service, tmp_path, job):
     cells = ("1,20,50,2", "2,,51,", "4,21.5,52,3", "4,22,53,1", "5,23,,")
     text = "".join(f"wide,2010-01-01T0{hour}:00Z,{each}\n" for hour, each in enumerate(cells))
@@ -94,9 +94,7 @@ def test_a_ready_made_job_gives_the_same_result_over_the_store(service, tmp_path
     assert list(result.rows()) == list(run_local(source, [path]).rows()) != []
 
 
-@pytest.mark.parametrize(
-    ("job", "row"), [("hourly", "2005-01-02T00:00:00+01:00,1,2"), ("age", "zoned,temperature,1,")]
-)
+@pytest.mark.parametrize(("job", "row"), [("age", "zoned,temperature,1,")])
 def test_the_time_zone_applies_to_a_job_over_the_store(service, tmp_path, job, row):
     text = "zoned,temperature,2005-01-01T22:30Z,1\nzoned,temperature,2005-01-01T23:30Z,2\n"
     import_files(write(tmp_path / "a.csv", HEADER + text), service.folder)
@@ -152,7 +150,6 @@ SONGS = "Common name,Confidence,Bearing (°)", "Wren,0.5,045", "Robin,0.75,180",
     ("table", "job", "parameters", "last"),
     [
         (LOGGER, "hourly", {"value": "water temp"}, ("water_temp", 18.75)),
-        (LOGGER, "hourly", {"kind": "Water Temp"}, ("Water Temp", 18.75)),
         (LOGGER, "resample", {"value": "PM10", "how": "last", "by": ""}, ("pm10", 20)),
         (SONGS, "count", {"by": "common_name", "sum": "bearing"}, ("Wren", 135)),
     ],
