@@ -49,6 +49,10 @@ class Remainders:
         self._other_columns = [at for at in range(len(layout.names)) if at not in held]
 
         self._value_columns = self.table.value_columns()
+        has_temperatures = any(unit_name(field.unit) in ("°F", "K") for field in layout.fields)
+        self._may_convert = layout.shape == "readings" and bool(
+            layout.units or layout.unit >= 0 or has_temperatures
+        )
         self._row: list[tuple[str, Observation]] = []
         self._last_s: dict[str, float] = {}
 
@@ -67,7 +71,8 @@ class Remainders:
         kept += _respelled(self.table.devices, stored_device, device, self._device_columns, cells)
         for kind, reading in self._row:
             kept += _respelled(self.table.kinds, reading.kind, kind, self._kind_columns, cells)
-            kept += self._rounded(reading, cells)
+            if self._may_convert:
+                kept += self._rounded(reading, cells)
         # If rows share an instant, only a remainder tells which readings belong together.
         shares_instant = self._layout.wide and self._last_s.get(device) == t_event
         self._last_s[device] = t_event
@@ -100,11 +105,8 @@ class Remainders:
 
     def _rounded(self, reading: Observation, cells: list[str]) -> list[int]:
         """The column of a reading, if its unit was converted and converting it back gives another number."""
-        layout = self._layout
-        column = self._value_columns.get(reading.kind, layout.value)
-        if column is None or layout.shape == "events":
-            return []
-        if not (layout.units or layout.unit >= 0 or unit_name(column.unit) in ("°F", "K")):
+        column = self._value_columns.get(reading.kind, self._layout.value)
+        if column is None:
             return []
         record, written = Record.of(reading), self._parser(column)(cells[column.at])
         if record.value == written:

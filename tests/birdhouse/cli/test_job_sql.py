@@ -63,7 +63,7 @@ def test_a_query_over_two_equal_files_agrees_with_sqlite():
                from readings group by device order by device desc"""
     with closing(sqlite3.connect(":memory:")) as other:
         other.execute('create table readings (device, kind, t_event, value, "in/out")')
-        other.executemany("insert into readings values (?, ?, ?, ?, ?)", given * 2)
+        other.executemany("insert into readings values (?, ?, ?, ?, ?)", given)  # the copy counts once
         assert rows(query, "--input", "copy.csv") == other.execute(query).fetchall()
 
 
