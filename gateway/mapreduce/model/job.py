@@ -31,7 +31,7 @@ from gateway.mapreduce.model.operators import Combiner, Field, Functions, Groupi
 from gateway.mapreduce.model.stored_view import stored_kind
 from gateway.mapreduce.model.units import Targets
 from gateway.mapreduce.model.usage import Usage, find_usage, find_wanted, may_read_payloads
-from underlay.data.meaning import QUANTITIES, unit_name
+from underlay.data.meaning import unit_name
 from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.data.tables.views import Wanted
 from underlay.errors import suggestion
@@ -50,6 +50,8 @@ IMPORTED_PARAMETER = "input.imported"
 """`Job.imported` as JSON. The gateway adds it from its catalogue."""
 UNIT_PARAMETER = "input.unit."
 """Followed by a kind: the unit to which its stored readings are converted."""
+KEEP_UNITS_PARAMETER = f"{UNIT_PARAMETER}*"
+"""Set for the export of an SQL query that reads the units itself. Gateways of release 0.3.0 ignore it."""
 
 _LINE_ATTRIBUTES = frozenset(("text", "file", "offset", "number"))
 _RECORD_ATTRIBUTES = frozenset(("device", "kind", "t_event", "fields"))
@@ -204,9 +206,7 @@ def load(source: JobSource) -> Job:
 def with_imported(source: JobSource, tables: tuple[ImportedTable, ...]) -> JobSource:
     """Add `IMPORTED_PARAMETER`. The gateway never executes a job, so any string in it may be a name."""
     names = [text for _, text in re.findall(r"""(["'])([^"'\n]{1,200})\1""", source.text)]
-    if source.file == OBJECT_FILE:  # its strings are pickled
-        names = QUANTITIES.split()
-    else:
+    if source.file != OBJECT_FILE:  # its parameters hold its pickle
         names += [each for each in source.parameters.values() if isinstance(each, str) and each]
     imported = imported_kinds(tables, list(dict.fromkeys(names)))
     if not imported:
@@ -247,7 +247,7 @@ def target_units(source: JobSource) -> Targets:
     return tuple(
         (name.removeprefix(UNIT_PARAMETER), unit_name(str(unit)))
         for name, unit in source.parameters.items()
-        if name.startswith(UNIT_PARAMETER)
+        if name.startswith(UNIT_PARAMETER) and name != KEEP_UNITS_PARAMETER
     )
 
 
@@ -296,6 +296,8 @@ def expected_input(source: JobSource) -> ExpectedInput:
         raise JobFailed(f"job {source.name}: since and until do not apply, because it reads lines of text")
     kind = "" if re.search(r"[*?[]", job.source.kind) else job.source.kind
     wanted, missed = wanted_of(source, job), _missed_keys(source, job)
+    if takes_parameter(source, "kind") and not source.parameters.get("kind"):
+        wanted = msgspec.structs.replace(wanted, has_default_kind=True)
     if job.counts_rows and isinstance(job.operator, Grouping) and not job.needs_sequence:
         by_kind = bool(wanted.kinds) or "kind" in wanted.attributes
         wanted, missed = msgspec.structs.replace(wanted, rows=not by_kind, counts=True), "leave"

@@ -25,6 +25,7 @@ from gateway.mapreduce.model import query
 from gateway.mapreduce.model.bounds import BOUNDS
 from gateway.mapreduce.model.errors import OBJECT_FILE
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource, Plain
+from gateway.mapreduce.model.usage import find_wanted
 from underlay.errors import InputError
 
 _PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}"
@@ -49,6 +50,9 @@ def object_source(given: Job, parameters: dict[str, Plain]) -> JobSource:
         hint = "its functions must not refer to an open file, a connection or a lock"
         raise InputError(f"cannot be sent to workers: {error}", key="job", hint=hint) from error
     text = f"from {__name__} import job\nreads = lambda record: [{', '.join(sorted(pickler.reads))}]\n"
+    # The gateway looks these names up in its catalogue, and cannot read the pickle.
+    wanted = find_wanted(given.does, given.source, text, ())
+    text += f"# {[*wanted.kinds, *wanted.aggregated]!r}\n"
     pickled = b64encode(zlib.compress(data.getvalue())).decode()
     return JobSource("query", OBJECT_FILE, text, {**parameters, "pickled": pickled, "python": _PYTHON})
 
