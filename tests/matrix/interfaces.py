@@ -72,6 +72,7 @@ def check_sql_readings(data: Data, question: Question) -> None:
 
 def check_sql_source(data: Data, question: Question) -> None:
     table, question = question.table, replace(question, kind="*")
+    condition = "true"
     if data.has_headings:
         columns = f'epoch("{table.time_heading}"), {_quoted(table.headings)}'
         expected = model.cells(question)
@@ -81,7 +82,9 @@ def check_sql_source(data: Data, question: Question) -> None:
     else:  # a message's value has no heading, and `readings` checks it
         columns = "device, kind, epoch(t_event)"
         expected = [record[:3] for record in model.records(question)]
-    _assert_rows(_sql(data, question, f"select {columns} from source"), expected)
+        if table.shape == "long":
+            condition = "value notnull"  # a row without a value is imported, but never sent
+    _assert_rows(_sql(data, question, f"select {columns} from source where {condition}"), expected)
 
 
 def check_mapper(data: Data, question: Question) -> None:

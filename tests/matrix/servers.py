@@ -25,6 +25,10 @@ class Servers:
     def close(self) -> None:
         self._stack.close()
 
+    def print_logs(self) -> None:
+        for log in sorted(self._root.glob("*.log")):
+            print(f"end of {log.name}:", log.read_text()[-3000:])
+
     def folder(self, name: str) -> Path:
         folder = self._root / name
         folder.mkdir(exist_ok=True)

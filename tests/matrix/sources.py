@@ -96,7 +96,7 @@ def sent_and_imported(table: Table, servers: Servers, random: Random) -> Data:
 
 def reimported(table: Table, servers: Servers, random: Random) -> Data:
     """Each series of one service is exported, and imported into another."""
-    random.choice([imported, sent_by_http])(table, servers, random)
+    original = random.choice([imported, sent_by_http])(table, servers, random)
     form = random.choice(["csv", "ndjson"])
     folder = servers.folder(f"{table.year}-exported")
     for device, kind in sorted({(as_stored(record).device, record.kind) for record in table.records}):
@@ -104,7 +104,10 @@ def reimported(table: Table, servers: Servers, random: Random) -> Data:
         (folder / f"{device}-{kind}.{form}").write_bytes(export)
     birdhouse.import_files(folder, servers.second_service.folder)
     assert birdhouse.import_files(folder, servers.service.folder).new == 0
-    return Data(service=lambda: servers.second_service, has_headings=False)
+    # An exported event has its whole row. An exported reading has only its own cell.
+    return Data(
+        service=lambda: servers.second_service, has_headings=original.has_headings and table.has_events
+    )
 
 
 SOURCES = {

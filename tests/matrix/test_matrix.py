@@ -44,6 +44,15 @@ class Matrix:
         self._seed, self._servers, self._loaded = None, None, {}
 
     def check(self, seed, source, shape, interface):
+        if seed != self._seed:
+            self.close()
+            self._seed, self._servers, self._loaded = seed, Servers(self._serve_options), {}
+        try:
+            self._ask(seed, source, shape, interface)
+        finally:
+            self._servers.print_logs()  # pytest shows them if the test fails
+
+    def _ask(self, seed, source, shape, interface):
         table, data = self._load(seed, source, shape)
         random = Random(f"{seed} {source} {shape} {interface}")
         question = question_about(table, random, is_stored=data.is_stored, has_headings=data.has_headings)
@@ -51,9 +60,6 @@ class Matrix:
         INTERFACES[interface](data, question)
 
     def _load(self, seed, source, shape):
-        if seed != self._seed:
-            self.close()
-            self._seed, self._servers, self._loaded = seed, Servers(self._serve_options), {}
         if (source, shape) not in self._loaded:
             self._loaded[source, shape] = None  # a second attempt would send events twice
             random = Random(f"{seed} {source} {shape}")
