@@ -58,6 +58,9 @@ class ConfirmedParts:
 class SleepingNode(Node, Holder):
     """A dissemination node that starts asleep. While asleep, it only queues each `Observed`."""
 
+    disconnects = True
+    """Whether it needs all of `linger_s` to close a connection before it can open the next."""
+
     def on_wake(self, ctx: Context) -> None:
         """The network is up: connect and send."""
 
@@ -213,6 +216,9 @@ class DutyCycle(Node, Holder):
 
     def _follow(self, ctx: Context) -> None:
         """React to what the last handler changed."""
+        is_listening = self._state is _State.CLOSING and not self._backoff_s and not self.node.disconnects
+        if is_listening and self._cause:
+            self._send(ctx)
         if self._state is _State.SENDING:
             self._watch(ctx, self.node.backlog())
         elif self._state is _State.ASLEEP and self._cause:

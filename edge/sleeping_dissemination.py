@@ -55,6 +55,8 @@ class _TrackingContext:
 
 
 class SleepingDissemination(SleepingNode):
+    disconnects = False
+
     def __init__(self, make: Callable[[], DisseminationNode], queue_bytes: int) -> None:
         self._node = make()
         self.protocol = self._node.protocol  # type: ignore[misc]

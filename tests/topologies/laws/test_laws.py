@@ -117,6 +117,13 @@ def test_a_sleeper_waits_for_the_duty_cycles_of_its_forwarders(runs):
     laws.a_healthy_network_is_safe_and_complete(case, runs)
 
 
+def test_a_sleeper_that_only_listens_for_answers_sends_a_new_reading_at_once(runs):
+    """On NB-IoT, it listens for longer than the deadline."""
+    keys = {"device": [{"devices": "cam4", "sleep": True}]}
+    case = Case(("seconds", "own-protocol", "ring", "cellular", "shared-channel"), seed=9710, keys=keys)
+    assert runs.of(case.spec()).summary.ledger.fates.late == 0
+
+
 def test_an_evicted_item_that_waits_for_its_broadcast_is_not_lost(runs):
     case = Case(("seconds", "gossip", "survey", "lora", "positions", "small-buffers"), seed=150)
     laws.each_observation_is_delivered_held_or_dropped(case, runs)
