@@ -35,6 +35,7 @@ from gateway.mapreduce.compute.requests import SAMPLES_MAX, BadRecord, Mapped, M
 from gateway.mapreduce.compute.scratch import NO_RECORD, Scratch
 from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.compute.unit_watch import UnitWatch
+from gateway.mapreduce.duplicates.once import distinct
 from gateway.mapreduce.model.counters import Counters
 from gateway.mapreduce.model.errors import JobFailed, describe_error
 from gateway.mapreduce.model.facts import Facts
@@ -332,7 +333,8 @@ class MapAttempt:
             )
         else:
             with self._scratch.reading(given) as stored:
-                yield self._units.watched(self._view.records(stored, selection))
+                records = self._view.records(stored, selection)
+                yield self._units.watched(distinct(records) if self._drops_stored_copies else records)
 
     def _records_of(
         self, file: FileSplit, number: int, left_out: OnSkipped, profiler: Profiler | None

@@ -27,7 +27,7 @@ from numpy.typing import NDArray
 from gateway.mapreduce.columnar.batch import Batch, Integers, Mask
 from gateway.mapreduce.compute.files import SEQUENCE_FIELD
 from gateway.mapreduce.duplicates.identity import WideColumn, fields_hash, mixed, names_hash, time_bits
-from gateway.mapreduce.duplicates.passes import Task, run_pass
+from gateway.mapreduce.duplicates.passes import Task, Workspace, run_pass
 from gateway.mapreduce.duplicates.spans import Overlap
 from underlay.data.tables.copies import WHOLE_ROW, Copies, pack_bitmap
 from underlay.data.tables.profile import hashed, text_hashes
@@ -51,10 +51,10 @@ class _Run(NamedTuple):
         return np.fromfile(self.path, _ENTRY, stop - start, offset=start * _ENTRY.itemsize)
 
 
-def find_copies(overlap: Overlap, folder: Path, *, within_files: bool = False) -> dict[int, Copies]:
+def find_copies(overlap: Overlap, workspace: Workspace, *, within_files: bool = False) -> dict[int, Copies]:
     """The copies by table. With `within_files`, equal records of one file are copies too. Raises BadFile."""
     write = partial(_write_runs, overlap._replace(tables=()))
-    runs = [run for written in run_pass(write, overlap.tables, folder) for run in written]
+    runs = [run for written in run_pass(write, overlap.tables, workspace) for run in written]
     rounds = ceil(sum(int(run.bounds[-1] - run.bounds[0]) for run in runs) / _ENTRIES_MAX)
     # By file and column, with one bit for each line. A column has the lines in which it differs from its row.
     marked: dict[int, dict[int, int]] = defaultdict(lambda: defaultdict(int))

@@ -15,7 +15,7 @@ from typing import NamedTuple
 import numpy as np
 
 from gateway.mapreduce.duplicates.identity import Compared, fields_hash, names_hash, time_bits
-from gateway.mapreduce.duplicates.passes import Task, run_pass
+from gateway.mapreduce.duplicates.passes import Task, Workspace, run_pass
 from gateway.mapreduce.duplicates.prefixes import prefixes
 from underlay.data.tables.profile import hashed
 
@@ -40,13 +40,13 @@ class _Rows(NamedTuple):
     size: int
 
 
-def same_logger(tables: Sequence[Compared], folder: Path) -> tuple[Compared, Compared] | None:
+def same_logger(tables: Sequence[Compared], workspace: Workspace) -> tuple[Compared, Compared] | None:
     """Two files with different names as their devices, of which one repeats the other. Raises BadFile."""
     named = {table.number: table for table in tables if table.layout.device < 0}
     if len({table.layout.device_name for table in named.values()}) < 2:
         return None
     parts: dict[int, list[_Rows]] = defaultdict(list)
-    for written in run_pass(_write_hashes, prefixes(list(named.values())), folder):
+    for written in run_pass(_write_hashes, prefixes(list(named.values())), workspace):
         for rows in written:
             parts[rows.table].append(rows)
     for one, other in map(sorted, _repeating(parts)):

@@ -20,6 +20,13 @@ from underlay.support.pool import process_pool
 T = TypeVar("T")
 
 
+class Workspace(NamedTuple):
+    """What a pass may use."""
+
+    folder: Path
+    may_fork: bool
+
+
 class Task(NamedTuple):
     """A split of tables with the same fields."""
 
@@ -37,7 +44,7 @@ class Task(NamedTuple):
             yield replace_columns(batch, file=numbers[batch.file], line=batch.sequence + 1)
 
 
-def run_pass(function: Callable[[Task], T], tables: Sequence[Compared], folder: Path) -> list[T]:
+def run_pass(function: Callable[[Task], T], tables: Sequence[Compared], workspace: Workspace) -> list[T]:
     """Call a function for each task. Raises BadFile."""
     alike: dict[tuple[object, tuple[WideColumn, ...]], list[FileSplit]] = {}
     for table in tables:
@@ -48,8 +55,8 @@ def run_pass(function: Callable[[Task], T], tables: Sequence[Compared], folder: 
     for (_, columns), files in alike.items():
         for split in InputPlan(files=tuple(files)).splits(2 * SPLIT_BYTES):
             numbers = [number_of[file.path] for file in split.files]
-            tasks.append(Task(split, numbers, columns, folder / str(len(tasks))))
-    if len(tasks) == len(alike):
+            tasks.append(Task(split, numbers, columns, workspace.folder / str(len(tasks))))
+    if len(tasks) == len(alike) or not workspace.may_fork:
         return list(map(function, tasks))
     with process_pool(min(cores(), len(tasks)), after_fork=tune_memory) as pool:
         return list(pool.map(function, tasks))

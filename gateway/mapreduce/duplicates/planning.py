@@ -18,6 +18,7 @@ from gateway.mapreduce.duplicates.comparison import find_copies
 from gateway.mapreduce.duplicates.devices import same_logger
 from gateway.mapreduce.duplicates.identity import compared_tables
 from gateway.mapreduce.duplicates.once import as_read
+from gateway.mapreduce.duplicates.passes import Workspace
 from gateway.mapreduce.duplicates.spans import Overlap, find_overlap
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import AmbiguousFile, FileSplit, InputPlan, Inputs, plan_inputs
@@ -46,16 +47,16 @@ def mark_copies(plan: InputPlan) -> InputPlan:
     if plan.is_compared or len(tables) < 2:
         return plan
     check_devices(plan)
-    with _temporary_folder() as folder:
-        return _marked(plan, find_copies(find_overlap(tables, folder), folder))
+    with _workspace(plan) as workspace:
+        return _marked(plan, find_copies(find_overlap(tables, workspace), workspace))
 
 
 def check_devices(plan: InputPlan) -> None:
     """Raise Ambiguous if files that are read as different devices look like exports of one."""
     if plan.files_are_devices:
         return
-    with _temporary_folder() as folder:
-        pair = same_logger(compared_tables(plan.files, plan.layouts), folder)
+    with _workspace(plan) as workspace:
+        pair = same_logger(compared_tables(plan.files, plan.layouts), workspace)
     if pair:
         one, other = pair
         choices = [
@@ -74,8 +75,8 @@ def _mark_equal_readings(plan: InputPlan, wanted: Wanted) -> InputPlan:
         for file, layout in zip(plan.files, plan.layouts, strict=True)
     ]
     everything = Overlap(compared_tables(plan.files, layouts))
-    with _temporary_folder() as folder:
-        return _marked(plan, find_copies(everything, folder, within_files=True))
+    with _workspace(plan) as workspace:
+        return _marked(plan, find_copies(everything, workspace, within_files=True))
 
 
 def _marked(plan: InputPlan, copies: dict[int, Copies]) -> InputPlan:
@@ -94,9 +95,9 @@ def _skipping(file: FileSplit, copies: Copies | None) -> FileSplit:
 
 
 @contextmanager
-def _temporary_folder() -> Iterator[Path]:
+def _workspace(plan: InputPlan) -> Iterator[Workspace]:
     try:
         with TemporaryDirectory(prefix="birdhouse-copies-") as folder:
-            yield Path(folder)
+            yield Workspace(Path(folder), plan.may_fork)
     except (OSError, MemoryError, RunFailed) as error:
         raise JobFailed(f"the input files could not be compared: {error}") from error

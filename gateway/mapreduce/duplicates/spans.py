@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from math import inf
-from pathlib import Path
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -18,7 +17,7 @@ from numpy.typing import NDArray
 from gateway.mapreduce.columnar.batch import Doubles, Mask, Texts
 from gateway.mapreduce.columnar.cells import combinations
 from gateway.mapreduce.duplicates.identity import Compared
-from gateway.mapreduce.duplicates.passes import Task, run_pass
+from gateway.mapreduce.duplicates.passes import Task, Workspace, run_pass
 from underlay.data.tables.profile import hashed, text_hashes
 
 _SPAN = np.dtype([("series", "u8"), ("file", "u4"), ("first_s", "f8"), ("last_s", "f8")])
@@ -37,13 +36,13 @@ class Overlap(NamedTuple):
         return np.searchsorted(self.starts_s, times_s, "right") > np.searchsorted(self.ends_s, times_s)
 
 
-def find_overlap(tables: Sequence[Compared], folder: Path) -> Overlap:
+def find_overlap(tables: Sequence[Compared], workspace: Workspace) -> Overlap:
     """Raises BadFile."""
     if all(table.layout.device < 0 for table in tables):
         files_of = Counter(table.layout.device_name for table in tables)
         tables = [table for table in tables if files_of[table.layout.device_name] > 1]
     bare = [table._replace(layout=replace(table.layout, fields=(), named=(), units={})) for table in tables]
-    spans = _merged(run_pass(_spans_of, bare, folder))
+    spans = _merged(run_pass(_spans_of, bare, workspace))
 
     # Go through each series in the order of time, and count the open spans. The sort is stable, so at one
     # instant the starts come first.

@@ -71,6 +71,8 @@ def inspect_job(
             plan = plan_inputs(paths, expected_input(submit.source))
             is_slow = len(plan.tables) > 1 and plan.work_bytes > PROMPT_BYTES_MAX
             if not (is_urgent and is_slow):
+                # `ctx.run` has closed uvloop's descriptors. A fork would close their numbers again.
+                plan = msgspec.structs.replace(plan, may_fork=False)
                 splits = split_files(plan_job(submit.source, plan), split_bytes)
     except JobFailed as error:
         return Loaded(number, str(error))

@@ -284,6 +284,8 @@ class InputPlan(msgspec.Struct, frozen=True):
     """Whether the user has said so, with `EACH_FILE`."""
     is_compared: bool = False
     """Whether `duplicates.planning` has marked the copies."""
+    may_fork: bool = True
+    """Whether it may start processes for that."""
 
     @property
     def tables(self) -> tuple[FileSplit, ...]:

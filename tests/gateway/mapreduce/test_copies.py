@@ -7,8 +7,7 @@ import pytest
 
 from gateway.mapreduce import Count, Observations
 from gateway.mapreduce.api.job_runs import Outcome, run, source_of
-from gateway.mapreduce.duplicates.once import distinct
-from gateway.mapreduce.model.records import Row
+from tests.gateway.mapreduce.scene import Scene, observations
 from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
@@ -119,10 +118,10 @@ def test_once_ignores_the_fields_that_the_job_does_not_read_but_keeps_equal_even
 
 
 def test_once_merges_equal_readings_of_the_store() -> None:
-    stored = [
-        Row("a", 0, "t", time_s, 0, {"value": value}) for time_s, value in ((1, 5), (1, 6), (1, 5.0), (2, 5))
-    ]
-    assert list(distinct(stored)) == [stored[0], stored[1], stored[3]]
+    engine, reading = Scene(), observations(0, devices=1, each=2)[1]
+    engine.do(*((b"SET", key, reading.encode()) for key in (reading.key(), reading.alternate_key())))
+    jobs = [engine.submit(source_of("hourly", given)) for given in ({}, {"input.same_instant": "once"})]
+    assert [engine.finished(job).records for job in jobs] == [2, 1]
 
 
 def test_an_empty_result_has_only_its_key_columns_as_released(tmp_path: Path) -> None:

@@ -170,6 +170,8 @@ def test_equal_exports_with_several_values_at_an_instant_keep_their_device(tmp_p
 
 def test_a_gateway_compares_large_files_after_it_has_accepted_the_job(tmp_path, monkeypatch):
     monkeypatch.setattr(submission, "PROMPT_BYTES_MAX", 0)
+    monkeypatch.setattr(passes, "SPLIT_BYTES", 300)
+    monkeypatch.delattr(passes, "process_pool")  # the coordinator's work must not fork
     paths = [write(tmp_path / name, LONG, [("a", START_S, "rain", 1)]) for name in ("a.csv", "b.csv")]
     engine = Scene()
     accepted = engine.ask(Submit(0, ready_made("count"), tuple(map(str, paths)))).state
