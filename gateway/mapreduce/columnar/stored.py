@@ -16,6 +16,7 @@ from typing import Any, BinaryIO, NamedTuple
 import numpy as np
 
 from edge.observation import Observation
+from gateway.imported_tables import REMAINDER_KIND
 from gateway.mapreduce.columnar.batch import Batch, Texts, Values, is_held_number
 from gateway.mapreduce.columnar.readings import VALUE, Wanted
 from gateway.mapreduce.model.records import Record
@@ -57,7 +58,7 @@ def scan_stored(file: BinaryIO, wanted: Wanted, view: StoredView, budget_bytes: 
                 continue
             payloads = list(filter(None, [known[each.payload] for each in series]))
             name, *other_names = dict.fromkeys([each.value_field for each in payloads])
-            if name is None or other_names:
+            if name is None or other_names or kind == REMAINDER_KIND:
                 others += (view.with_columns(view.record(each)) for each in series)
             else:
                 builders[name].add(first.kind, series, payloads)

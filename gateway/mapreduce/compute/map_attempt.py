@@ -33,19 +33,21 @@ from gateway.mapreduce.compute.map_output import MapOutput
 from gateway.mapreduce.compute.profiling import Profiler, profiling
 from gateway.mapreduce.compute.requests import SAMPLES_MAX, BadRecord, Mapped, MapRequest
 from gateway.mapreduce.compute.scratch import NO_RECORD, Scratch
+from gateway.mapreduce.compute.sql_hint import sql_hint
 from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.compute.unit_watch import UnitWatch
-from gateway.mapreduce.duplicates.once import distinct
 from gateway.mapreduce.model.counters import Counters
 from gateway.mapreduce.model.errors import JobFailed, describe_error
 from gateway.mapreduce.model.facts import Facts
-from gateway.mapreduce.model.inputs import FOLLOWING, FileSplit, Selection
+from gateway.mapreduce.model.imported_columns import NeedsRows
+from gateway.mapreduce.model.inputs import FOLLOWING, BadFile, FileSplit, Selection
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, target_units, wanted_of
 from gateway.mapreduce.model.keys import BadKey
 from gateway.mapreduce.model.operators import Collector, Grouping, UserCodeError
 from gateway.mapreduce.model.payload_units import Converter, unit_in_name
 from gateway.mapreduce.model.query import TIMED, VALUE, reading
 from gateway.mapreduce.model.records import AnyRecord, Record
+from gateway.mapreduce.model.same_instant import distinct
 from gateway.mapreduce.model.stored_view import StoredView
 from gateway.mapreduce.model.usage import DeclaresUsage
 from underlay.data.database import connect, has_duckdb
@@ -99,6 +101,12 @@ class MapAttempt:
         """Records that failed for the first time."""
 
     def run(self) -> Mapped:
+        try:
+            return self._run()
+        except NeedsRows as error:
+            raise BadFile(f"job {self._order.job.name}: {error}; {sql_hint(self._job, error)}") from error
+
+    def _run(self) -> Mapped:
         given = self._order.given
         files = given.files if isinstance(given, FileSplit) else ()
         files_bytes = sum(map(_file_bytes, files))

@@ -25,7 +25,7 @@ from gateway.mapreduce.compute.profiling import RECORDS_MAX, series_of
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import ATTRIBUTES, VALUE, has_reading
-from gateway.mapreduce.model.records import AnyRecord, Record, is_large_file
+from gateway.mapreduce.model.records import AnyRecord, Record, Row, is_large_file
 from gateway.readings import JPEG_START, is_event, json_value
 from gateway.validation import UNNUMBERED_MIN
 from underlay.data import meaning
@@ -77,7 +77,7 @@ class StoredSeries:
         """Yield the records. Each is looked at after the job, and only if that has decoded it."""
         for record in records:
             yield record
-            if type(record) is Record and "value" in record.__dict__:
+            if isinstance(record, Record) and not isinstance(record, Row) and "value" in record.__dict__:
                 self._add_record(record)
 
     def add(self, batch: Batch, value_field: tuple[str, ...]) -> None:

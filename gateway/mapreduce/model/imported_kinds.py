@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 import msgspec
 
 from gateway.imported_tables import ImportedTable
+from gateway.mapreduce.model.imported_columns import NamedTable
 from underlay.data.tables.event_logs import EVENT_KIND
 from underlay.data.tables.views import spelling_in
 
@@ -26,6 +27,13 @@ class ImportedKind(msgspec.Struct, frozen=True, array_like=True):
 
     def covers(self, device: str, kind: str) -> bool:
         return kind == self.kind and (not self.devices or device in self.devices)
+
+
+class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What the catalogue says about the names in one job."""
+
+    kinds: tuple[ImportedKind, ...] = ()
+    tables: tuple[NamedTable, ...] = ()
 
 
 def imported_kinds(tables: Iterable[ImportedTable], names: Sequence[str]) -> list[ImportedKind]:

@@ -6,11 +6,13 @@ file is sent to workers as text, not pickled, so that errors can name its lines.
 
 from __future__ import annotations
 
+import csv
 import inspect
 import linecache
 import re
 import sys
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from types import ModuleType
 from typing import Any
@@ -22,7 +24,8 @@ from gateway.imported_tables import ImportedTable
 from gateway.mapreduce.model.bounds import BOUNDS, narrowed
 from gateway.mapreduce.model.errors import OBJECT_FILE, JobFailed, describe_error
 from gateway.mapreduce.model.filling import Filling
-from gateway.mapreduce.model.imported_kinds import ImportedKind, imported_kinds
+from gateway.mapreduce.model.imported_columns import named_tables
+from gateway.mapreduce.model.imported_kinds import ImportedNames, imported_kinds
 from gateway.mapreduce.model.inputs import ExpectedInput, Selection, as_bad_file
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.key_ranges import KeyRanges
@@ -83,7 +86,7 @@ class Job:
         counts_rows: read a row as one record, even if it has a column for each kind, unless an
             aggregation selects or groups by kinds.
         in_zone: moves the job's windows to a time zone. `Observations.window` sets it if they name none.
-        imported: the imported series that the job calls by another name. The gateway sets it.
+        imported: the imported series and columns that the job may name. The gateway sets it.
     """
 
     mapper: Mapper | None = None
@@ -105,7 +108,7 @@ class Job:
     needs_sequence: bool = False
     counts_rows: bool = False
     in_zone: Callable[[Job, str], Job] | None = field(default=None, compare=False, repr=False)
-    imported: tuple[ImportedKind, ...] = field(default=(), repr=False)
+    imported: ImportedNames = field(default_factory=ImportedNames, repr=False, hash=False)
 
     def __post_init__(self) -> None:
         own = self.mapper is not None and self.reducer is not None
@@ -139,7 +142,10 @@ class Job:
         sides = (join.left.selection, join.right.selection) if isinstance(join, NearestJoin) else (source,)
         imported = []
         for side in sides:
-            kinds = [stored_kind(side.kind), *(each.kind for each in self.imported if each.name == side.kind)]
+            kinds = [
+                stored_kind(side.kind),
+                *(each.kind for each in self.imported.kinds if each.name == side.kind),
+            ]
             imported += [Selection(kind, side.device) for kind in kinds]
         ranges = KeyRanges.of(
             (side.stored.pattern for side in (*sides, *imported)),
@@ -185,9 +191,7 @@ def load(source: JobSource) -> Job:
         except msgspec.DecodeError as error:
             raise JobFailed(f"job {source.name}: {TABLE_PARAMETER}: {error}") from error
         try:
-            imported = msgspec.json.decode(
-                str(own.pop(IMPORTED_PARAMETER, "[]")), type=tuple[ImportedKind, ...]
-            )
+            imported = msgspec.json.decode(str(own.pop(IMPORTED_PARAMETER, "{}")), type=ImportedNames)
         except msgspec.DecodeError as error:
             raise JobFailed(f"job {source.name}: {IMPORTED_PARAMETER}: {error}") from error
         module = _execute(source)
@@ -208,8 +212,17 @@ def with_imported(source: JobSource, tables: tuple[ImportedTable, ...]) -> JobSo
     names = [text for _, text in re.findall(r"""(["'])([^"'\n]{1,200})\1""", source.text)]
     if source.file != OBJECT_FILE:  # its parameters hold its pickle
         names += [each for each in source.parameters.values() if isinstance(each, str) and each]
-    imported = imported_kinds(tables, list(dict.fromkeys(names)))
-    if not imported:
+    names = list(dict.fromkeys(names))
+    columns = dict.fromkeys(names)
+    for name in names:
+        with suppress(csv.Error):  # a list, as in `by=site,depth`
+            columns |= dict.fromkeys(map(str.strip, next(csv.reader([name], skipinitialspace=True))))
+    attributes = {"value"} if ".fields" in source.text else {"value", "device", "kind"}
+    imported = ImportedNames(
+        kinds=tuple(imported_kinds(tables, names)),
+        tables=tuple(named_tables(tables, [name for name in columns if name and name not in attributes])),
+    )
+    if imported == ImportedNames():
         return source
     given = {**source.parameters, IMPORTED_PARAMETER: msgspec.json.encode(imported).decode()}
     return msgspec.structs.replace(source, parameters=given)
@@ -267,7 +280,9 @@ def wanted_of(source: JobSource, job: Job) -> Wanted:
     given = [each for name, each in source.parameters.items() if name != IMPORTED_PARAMETER]
     if source.file == OBJECT_FILE:  # its parameters hold its pickle
         given = []
-    return find_wanted(job.operator or job.does, job.source, source.text, given)
+    wanted = find_wanted(job.operator or job.does, job.source, source.text, given)
+    by_kind = _is_count(job) and (bool(wanted.kinds) or "kind" in wanted.attributes)
+    return msgspec.structs.replace(wanted, rows=job.counts_rows and not by_kind)
 
 
 def takes_parameter(source: JobSource, name: str) -> bool:
@@ -298,12 +313,13 @@ def expected_input(source: JobSource) -> ExpectedInput:
     wanted, missed = wanted_of(source, job), _missed_keys(source, job)
     if takes_parameter(source, "kind") and not source.parameters.get("kind"):
         wanted = msgspec.structs.replace(wanted, has_default_kind=True)
-    if job.counts_rows and isinstance(job.operator, Grouping) and not job.needs_sequence:
-        by_kind = bool(wanted.kinds) or "kind" in wanted.attributes
-        wanted, missed = msgspec.structs.replace(wanted, rows=not by_kind, counts=True), "leave"
-    elif job.counts_rows:
-        wanted = msgspec.structs.replace(wanted, rows=True)
+    if _is_count(job):
+        wanted, missed = msgspec.structs.replace(wanted, counts=True), "leave"
     return ExpectedInput(job.table, kind, records, job.needs_sequence, missed, wanted=wanted)
+
+
+def _is_count(job: Job) -> bool:
+    return job.counts_rows and isinstance(job.operator, Grouping) and not job.needs_sequence
 
 
 def _missed_keys(source: JobSource, job: Job) -> MissedKeys:

@@ -7,23 +7,24 @@ Imports by 0.3.0 are not in it, so their kinds are derived from the heading, as 
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import suppress
-from functools import lru_cache
-from typing import Any, BinaryIO, NamedTuple
+from functools import lru_cache, partial
+from typing import Any, BinaryIO, NamedTuple, NoReturn
 
 from edge.observation import Observation
 from gateway.formats.reading import CELSIUS_DIGITS, Reading, kind_name, stored_pattern
-from gateway.imported_tables import REMAINDER_KIND
-from gateway.mapreduce.model.imported_kinds import ImportedKind
+from gateway.formats.values import unit_of
+from gateway.imported_tables import READINGS, REMAINDER_KIND
+from gateway.mapreduce.model.imported_columns import NamedColumn, NeedsRows, RowAccess, SeriesColumns
+from gateway.mapreduce.model.imported_kinds import ImportedNames
 from gateway.mapreduce.model.inputs import Selection
 from gateway.mapreduce.model.payload_units import Converter
 from gateway.mapreduce.model.records import Record
 from gateway.readings import is_event
 from underlay.data.meaning import convert, key_of, plain_names, unit_name
 from underlay.data.tables.cells import number_of, value_parser
-from underlay.data.tables.compatibility import released_kind
-from underlay.data.tables.headings import heading_of
+from underlay.data.tables.headings import heading_of, released_kind
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.views import Wanted, columns_called
 
@@ -55,10 +56,39 @@ class Naming(NamedTuple):
     """°F or K, if the job names a heading with that unit."""
     field: str = ""
     """As in `ImportedKind`."""
+    columns: SeriesColumns | None = None
+
+
+class _NamedRecord(Record):
+    """A record of an imported table whose columns the job names."""
+
+    stored_kind: str
+    columns: SeriesColumns
+
+
+class _PartialFields(dict[str, Any]):
+    """Fields without the rest of their row. A job may name a column that it reads only of other records."""
+
+    absent: tuple[str, ...]
+    refuse: Callable[[], NoReturn]
+
+    def __contains__(self, name: object) -> bool:
+        is_present = super().__contains__(name)
+        if not is_present and name in self.absent:
+            self.refuse()
+        return is_present
+
+    def __missing__(self, name: str) -> Any:
+        if name in self.absent:
+            self.refuse()
+        raise KeyError(name)
+
+    def get(self, name: str, default: Any = None) -> Any:
+        return self[name] if name in self else default  # noqa: SIM401 (this is `get`)
 
 
 class StoredView:
-    """Gives stored records the kinds and fields that one job names."""
+    """Gives stored records the kinds and fields that one job names. Raises NeedsRows."""
 
     def __init__(
         self,
@@ -67,15 +97,18 @@ class StoredView:
         *,
         counts_rows: bool = False,
         remainders: bool = False,
-        imported: Sequence[ImportedKind] = (),
+        imported: ImportedNames | None = None,
     ) -> None:
+        imported = imported or ImportedNames()
+        self._rows = RowAccess(imported.tables, wanted)
+        self._refusal: NeedsRows | None = None
         self._convert = convert or Converter()
         self._wanted, self._counts_rows = wanted, counts_rows and bool(wanted.columns)
         self._remainders = remainders
         self.operands = lru_cache(maxsize=1024)(self._find_operands)
         self._imported = [
             each
-            for each in imported
+            for each in imported.kinds
             if each.name in wanted.kinds or (each.name in wanted.aggregated and not each.field)
         ]
         self._event_kinds = {each.name for each in self._imported if each.field}
@@ -90,11 +123,16 @@ class StoredView:
             record = self.record(Observation.decode(file.read(size_bytes)))
             if takes(record) and not self.is_foreign(record):
                 yield self.with_columns(record)
+                if self._refusal:  # the job's own code may have caught it
+                    raise self._refusal
 
     def record(self, observation: Observation) -> Record:
         """The record with its kind as the job spells it, and its value in the job's unit."""
-        record = Record.of(observation)
-        record.kind, unit, field = self.naming(record.device, record.kind)
+        kind, unit, field, columns = self.naming(observation.id.device, observation.kind)
+        record = _NamedRecord.of(observation) if columns else Record.of(observation)
+        record.kind = kind
+        if columns and isinstance(record, _NamedRecord):
+            record.stored_kind, record.columns = observation.kind, columns
         if field:
             cell = record.fields.get(field)
             record.fields["value"] = _parse_number(cell) if isinstance(cell, str) else cell
@@ -105,8 +143,10 @@ class StoredView:
 
     def with_columns(self, record: Record) -> Record:
         """Add the fields that the job names."""
-        if not self._wanted.columns:
+        if not self._wanted.columns and not isinstance(record, _NamedRecord):
             return record
+        if isinstance(record, _NamedRecord) and record.kind == REMAINDER_KIND:  # a row without readings
+            record.kind, record.fields = record.columns.row_kind, {"value": None}
         fields, of_log = record.fields, is_event(record.payload)
         if self.operands(record.kind):
             _ = record.value  # `StoredSeries` checks the records whose value was read
@@ -116,26 +156,52 @@ class StoredView:
                 with suppress(ValueError):  # digits such as `045` are stored as text
                     cell = number_of(cell, ".")
             fields[name] = cell
+        if isinstance(record, _NamedRecord):
+            self._add_table_columns(record)
         return record
 
     def is_foreign(self, record: Record) -> bool:
         """Whether a record is a row's remainder, or lacks the columns that the job counts or selects."""
+        if isinstance(record, _NamedRecord):
+            row_kind = record.columns.row_kind
+            if record.stored_kind == REMAINDER_KIND:
+                return not row_kind or bool(record.fields.get(READINGS))
+            return row_kind not in ("", record.stored_kind)
         if record.kind == REMAINDER_KIND:
             return not self._remainders
         if record.kind in self._event_kinds and is_event(record.payload) and record.value is None:
             return True
         return self._counts_rows and self.with_columns(record).fields.keys().isdisjoint(self._wanted.columns)
 
+    def _add_table_columns(self, record: _NamedRecord) -> None:
+        columns, fields = record.columns, record.fields
+        if columns.lacks_rows:
+            self._refuse(record.device, record.stored_kind)
+        for column in columns.own:
+            if column.name not in fields:
+                fields[column.name] = _own_cell(record, column)
+        for name, cell in columns.cells:
+            fields.setdefault(name, cell)
+        if any(name not in fields for name in columns.absent):
+            record.fields = guarded = _PartialFields(fields)
+            guarded.absent = columns.absent
+            guarded.refuse = partial(self._refuse, record.device, record.stored_kind)
+
+    def _refuse(self, device: str, kind: str) -> NoReturn:
+        self._refusal = self._rows.refusal(device, kind)
+        raise self._refusal
+
     def _find_naming(self, device: str, kind: str) -> Naming:
+        columns = self._rows.of_series(device, kind)
         for imported in self._imported:
             if imported.covers(device, kind) and kind not in self._wanted.kinds:
                 unit = unit_name(heading_of(imported.name)[1]) if _is_converted(imported.name) else ""
                 name = imported.name if imported.name in self._wanted.kinds else kind
-                return Naming(name, unit, imported.field)
-        return Naming(self._kinds.get(kind, kind))
+                return Naming(name, unit, imported.field, columns)
+        return Naming(self._kinds.get(kind, kind), columns=columns)
 
     def _find_operands(self, kind: str) -> list[str]:
-        """The aggregated names of a kind. It cannot be a key: the rest of its row are other records."""
+        """The aggregated names of a kind."""
         operands = []
         for name in self._wanted.aggregated:
             own = released_kind(name)
@@ -155,3 +221,13 @@ class StoredView:
             elif values and name in self.operands(kind) and (values[0] == "value" or not _is_converted(name)):
                 sources[name] = values[0]
         return sources
+
+
+def _own_cell(record: Record, column: NamedColumn) -> Any:
+    """A record's stored unit, or its value in the unit of its column."""
+    unit = unit_of(record.fields)
+    if column.role == "unit":
+        return unit or None
+    if unit == "°C" and column.unit in ("°F", "K") and isinstance(record.value, int | float):
+        return round(convert(record.value, unit, column.unit), CELSIUS_DIGITS - 1)
+    return record.value

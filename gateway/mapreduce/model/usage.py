@@ -125,12 +125,25 @@ def find_wanted(operator: Operator, selection: Selection, text: str, parameters:
         counts=bool(columns and aggregated)
         and all(isinstance(each.aggregate, _COUNTING) for each in aggregated),
         aggregated=tuple(each.name for each in values if isinstance(each, Field)),
+        separable=_separable(operator, {*usage.required_fields, *usage.optional_fields, *words}),
     )
 
 
 def is_same_code(one: str, other: str) -> bool:
     """Whether two job files differ only in comments, docstrings and layout."""
     return ast.dump(_parse(one)) == ast.dump(_parse(other))
+
+
+def _separable(operator: Operator, read_by_code: set[str]) -> tuple[str, ...]:
+    if not isinstance(operator, Grouping):
+        return ()
+    names = []
+    for column in operator.columns:
+        fields = [getter for getter in _unwrapped(column.value) if isinstance(getter, Field)]
+        if not fields:
+            return ()
+        names += [field.name for field in fields if field not in operator.key_parts]
+    return tuple(name for name in names if name not in read_by_code)
 
 
 def _uses_time(operator: Operator, selection: Selection, read: frozenset[str]) -> bool:

@@ -11,7 +11,7 @@ import msgspec
 import pytest
 from typer.testing import CliRunner
 
-from birdhouse import ImportFailed, InputError, TableOptions, import_files
+from birdhouse import ImportFailed, InputError, Observations, Sum, TableOptions, import_files, query
 from birdhouse.cli.app import app
 from gateway.api_client import ApiClient
 from gateway.importing import upload
@@ -163,6 +163,17 @@ def test_a_job_names_imported_columns_as_in_the_file(service, tmp_path, table, j
     _, result = run_deployed(JobApiClient(client_of(service.folder, Role.ADMIN)), source)
     assert result.data == run_local(source, [path]).data
     assert set(last) <= set(result.table().rows[-1])
+
+
+@pytest.mark.slow
+def test_a_job_groups_by_the_heading_of_the_device_but_not_by_notes(service, tmp_path):
+    text = "time,Logger,ozone,dust,Remark\n2001-05-01T06:00Z,Mast 1,1,2,wet\n2001-05-01T06:10Z,Mast 1,3,4,\n"
+    import_files(write(tmp_path / "masts.csv", text), service.folder)
+    job = Observations("ozone").key("Logger").aggregate(sum=Sum())
+    assert query(job, service.folder).rows == [{"Logger": "Mast 1", "sum": 4}]
+    result = CliRunner().invoke(app, ["job", "run", "count", "--set=by=Remark", f"--dir={service.folder}"])
+    assert result.exit_code == 2
+    assert """birdhouse job sql 'select "Remark", count(*)""" in result.stderr
 
 
 def test_a_guess_does_not_lose_a_column(tmp_path):

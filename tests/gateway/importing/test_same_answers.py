@@ -1,5 +1,7 @@
-"""SQL's `source` over imported records equals that over their files. A list plays the store."""
+"""Jobs and SQL give the same answers over imported records as over their files. A list plays the store."""
 
+import shlex
+from math import inf
 from pathlib import Path
 
 import duckdb
@@ -13,12 +15,19 @@ from gateway.importing.sorting import SortedReadings
 from gateway.importing.tables import TableReader
 from gateway.mapreduce.api import job_sql
 from gateway.mapreduce.api.job_runs import Outcome
+from gateway.mapreduce.compute import map_attempt
+from gateway.mapreduce.compute.scratch import DiskScratch
+from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_with_retries, reduce_task
+from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
-from gateway.mapreduce.model.job import load, wanted_of, with_imported
+from gateway.mapreduce.model import imported_columns
+from gateway.mapreduce.model.inputs import BadFile
+from gateway.mapreduce.model.job import JobSource, load, wanted_of, with_imported
 from gateway.mapreduce.model.sorted_runs import write_run
 from gateway.mapreduce.model.stored_view import StoredView
 from gateway.mapreduce.output.results import Result
 from gateway.validation import UNNUMBERED
+from tests.gateway.mapreduce.scene import IMPORT
 from underlay.data.tables.options import TableOptions
 
 GARDEN = "time,device,P2,Temp (°F)\n2024-05-01T10:00Z,Site 1,4,70\n2024-05-01T11:00Z,Site 1,,71\n"
@@ -27,6 +36,8 @@ TABLES = {
     "notes, split times and empty rows": "Date;Time;a;b;note\n13.05.2024;05:00:00;1,5;2;wet\n"
     "13.05.2024;06:00:00;;;off\n13.05.2024;07:00:00;;;\n13.05.2024;08:00:00;2,5;3;\n",
     "rows of one date": "date,a,b\n2024-05-01,1,5\n2024-05-01,2,3\n2024-05-01,2,3\n",
+    "rows of one date that are apart": "date,a,b\n2024-05-01,1,5\n2024-05-02,7,7\n2024-05-01,2,3\n"
+    "2024-05-02,,8\n2024-05-01,0,\n",
     "a column of units": "time,device,kind,value,unit\n1700000000,007,Power,1000,W\n"
     "1700000060,007,Power,1.5,kW\n1700000060,007,temp,70.1234567,°F\n",
     "events": "time,station,Species,Ring,Seen\n" + "2024-05-01T06:00Z,hedge,Robin,0041,2024-04-30\n" * 2,
@@ -59,6 +70,17 @@ class Store:
                 part, ((key, *job.operator.finish(key, iter([data]), 0)) for key, data in collector.drain())
             )
         return Outcome("sql", Result((), 0.0, (Path("part").read_bytes(),)), from_files=False)
+
+    def job(self, source):
+        source, scratch = with_imported(source, self.tables), DiskScratch(Path("tasks"), isolated=False)
+        for data in map(Observation.encode, self.records):
+            scratch.append("split", len(data).to_bytes(4) + data)
+        mapped = map_with_retries(MapRequest(source, "split", "m"), scratch)
+        if mapped.bad_file:
+            raise BadFile(mapped.failure)
+        assert not any([mapped.failure, mapped.counters, mapped.facts and mapped.facts.suspect_series])
+        reduce_task(ReduceRequest(source, tuple(f"m.{n}" for n in range(len(mapped.sizes))), "r"), scratch)
+        return rows_of(Result.of(load(source), [Path("tasks/r").read_bytes()], [mapped], []))
 
 
 @pytest.fixture
@@ -138,3 +160,120 @@ def test_a_job_selects_a_kind_as_in_the_file(store, name, kind, values):
     view = StoredView(wanted_of(source, job), imported=job.imported)
     assert [each.value for each in map(view.record, store.records) if each.kind == name] == values
     assert f"obs:{{*}}:{kind}:*".encode() in job.key_ranges.patterns
+
+
+WIDE = """time,Station,Rain,Temp (°C),Soil (°F),Field notes
+2024-05-01T10:00Z,Site 1,4,20.5,50,wet
+2024-05-01T10:20Z,Site 1,,21.5,59,
+2024-05-01T10:40Z,Site 1,,,,off
+2024-05-01T10:00Z,007,2,18,68,wet
+2024-05-01T11:00Z,007,1,18,41,dry
+"""
+NUMBERED = WIDE.replace("Site 1", "12").replace("007", "7")
+SITES = "time,device,a,b,Habitat\n2024-05-01T10:00Z,x,1,2,wood\n2024-05-01T10:10Z,y,3,4,wood\n"
+LONG = "time,Station,Variable,Value\n" + "".join(
+    f"2024-05-01T10:0{n}Z,Site {n % 2},{kind},{n}\n" for n in range(3) for kind in ("Wind Speed", "Rain")
+)
+FORGIVING = """Observations("rain").map(lambda r: [(note(r.fields), 1)], lambda key, ones: sum(ones))
+def note(row):
+    try:
+        return row["Field notes"]
+    except Exception:
+        return ""
+"""
+
+
+def job_of(text):
+    """An expression, or the name and parameters of a ready-made job."""
+    if text.startswith("Observations"):
+        return JobSource("j", "j.py", f"{IMPORT}job = {text}")
+    name, *settings = shlex.split(text)
+    return ready_made(name, dict(setting.split("=") for setting in settings))
+
+
+def rows_of(result):
+    return sorted(result.table().rows, key=repr)
+
+
+@pytest.fixture(params=[pytest.param(0, marks=pytest.mark.slow), inf], ids=["columns", "records"])
+def _either_path(request, monkeypatch):
+    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", request.param)
+
+
+@pytest.mark.usefixtures("_either_path")
+@pytest.mark.parametrize(
+    ("table", "job"),
+    [
+        (WIDE, "hourly value=Rain by=Station"),
+        (NUMBERED, "hourly by=station"),
+        (SITES, "hourly value=b by=Habitat"),
+        (WIDE, "count by=Station"),
+        (WIDE, "count by=Station,Temp"),
+        (WIDE, "count by=Station,kind"),
+        (WIDE, "Observations().key('Station').aggregate(r=('Rain', Sum()), t=('Temp', Max()))"),
+        (WIDE, "Observations('rain').where(lambda r: r.fields['Station'] == '007').aggregate(s=Sum())"),
+        (WIDE, "Observations().where(lambda r: (r.fields['Soil'] or 0) > 55).aggregate(n=Count())"),
+        (WIDE, "Observations().where(lambda r: r.kind != 'visit' or r.fields['Rain']).aggregate(n=Count())"),
+        (LONG, "count by=Station,Variable sum=Value"),
+    ],
+    ids=lambda text: "" if "\n" in text else text,
+)
+def test_a_job_gets_the_columns_of_the_device_the_kind_and_the_value(store, table, job):
+    store.add(path := written(table))
+    assert store.job(job_of(job)) == rows_of(run_local(job_of(job), [Path(path)])) != []
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("_either_path")
+@pytest.mark.parametrize(
+    "job",
+    [
+        "hourly value=Rain by=field_notes",
+        "hourly kind=rain by=Temp",
+        "count 'by=Station,Field notes' sum=Rain",
+    ],
+)
+def test_a_refusal_has_sql_that_gives_the_answer(store, job):
+    store.add(path := written(WIDE))
+    store.records.append(Observation(ObservationId("live", UNNUMBERED), "light", 1.8e9, 1.8e9, b"\x06"))
+    with pytest.raises(BadFile, match="needs whole rows") as refusal:
+        store.job(job_of(job))
+    (query,) = shlex.split(str(refusal.value).partition("birdhouse job sql")[2])
+    expected = rows_of(run_local(job_of(job), [Path(path)]))
+    assert {(row[0], *row[-3:]) for row in answer(query)[1]} == {(row[0], *row[-3:]) for row in expected}
+
+
+@pytest.mark.parametrize(
+    "job",
+    [
+        "count by=Rain",
+        "count by=time",
+        "Observations('temp').where(lambda r: r.fields.get('Rain')).aggregate(m=Mean())",
+        "Observations().where(lambda r: r.fields['Temp']).aggregate(m=('Soil', Mean()))",
+        pytest.param(FORGIVING, id="code that catches the error"),
+    ],
+)
+def test_a_job_that_needs_the_rest_of_a_row_is_refused(store, job):
+    store.add(written(WIDE))
+    with pytest.raises(BadFile, match=r"needs whole rows.*from source"):
+        store.job(job_of(job))
+
+
+@pytest.mark.parametrize("heading", ["Habitat", "habitat"])
+def test_text_that_a_later_import_changes_is_no_longer_constant(store, heading):
+    store.add(written(SITES))
+    store.add(written(SITES.replace("05-01", "06-01").replace("wood", "field").replace("Habitat", heading)))
+    with pytest.raises(BadFile, match="needs whole rows"):
+        store.job(job_of("hourly value=b by=Habitat"))
+
+
+def test_a_plain_count_counts_records(store):
+    store.add(written(WIDE))
+    assert store.job(job_of("count")) == [("007", 6), ("Site_1", 5)]
+
+
+def test_a_catalogue_that_is_too_large_for_a_job_gives_no_other_answer(store, monkeypatch):
+    monkeypatch.setattr(imported_columns, "_BYTES_MAX", 0)
+    store.add(written(WIDE))
+    with pytest.raises(BadFile, match="needs whole rows"):
+        store.job(job_of("hourly value=Rain by=Station"))

@@ -19,7 +19,7 @@ from underlay.data.meaning import key_of, plain_names
 from underlay.data.tables.ambiguity import Choice, Question, column_argument
 from underlay.data.tables.event_logs import EVENT_KIND
 from underlay.data.tables.headings import former_kinds, heading_of, places_of
-from underlay.data.tables.layout import Field, Layout
+from underlay.data.tables.layout import Field, Layout, Shape
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 
@@ -47,6 +47,8 @@ class Wanted(msgspec.Struct, frozen=True):
     """Which of these three it depends on."""
     aggregated: tuple[str, ...] = ()
     """The fields that it aggregates."""
+    separable: tuple[str, ...] = ()
+    """The fields that only its aggregates read, if each aggregate takes a field."""
     rows: bool = False
     """Whether it needs one record for each row in any case."""
     counts: bool = False
@@ -74,8 +76,8 @@ def view(layout: Layout, wanted: Wanted) -> Layout:
     if layout.has_payloads:
         return layout
     names = (*wanted.columns, *(word for word in wanted.words if word in layout.names))
-    named = {name: field for name in names if (field := _column(layout, name))}
-    if layout.wide and _needs_rows(layout, wanted, names_columns=bool(named)):
+    named = {name: field for name in names if (field := column_called(layout, name))}
+    if layout.wide and needs_rows(layout.shape, wanted, names_columns=bool(named)):
         layout = _by_row(layout, wanted, named)
     if wanted.counts:
         layout = replace(layout, shape="events")
@@ -115,7 +117,7 @@ def possible_values(layout: Layout, wanted: Wanted) -> list[Field]:
     """The columns that `value` could mean, if a job reads a wide table by row and uses it."""
     if not layout.wide or wanted.rows or "value" not in wanted.attributes:
         return []
-    if not _needs_rows(layout, wanted, names_columns=False):
+    if not needs_rows(layout.shape, wanted, names_columns=False):
         return []
     return [field for field in layout.fields if layout.columns[field.at].numeric]
 
@@ -171,18 +173,18 @@ def _by_row(layout: Layout, wanted: Wanted, named: dict[str, Field]) -> Layout:
     return replace(rows, kind_name=kind.name, fields=(value, *others))
 
 
-def _needs_rows(layout: Layout, wanted: Wanted, *, names_columns: bool) -> bool:
+def needs_rows(shape: Shape, wanted: Wanted, *, names_columns: bool) -> bool:
     """Whether a job reads a wide table by row."""
     if wanted.rows:
         return True
     if wanted.kinds:
-        return layout.shape == "events" and wanted.kinds == (EVENT_KIND,)
+        return shape == "events" and wanted.kinds == (EVENT_KIND,)
     if "kind" in wanted.attributes:
         return bool(wanted.aggregated) and "value" not in wanted.attributes
-    return layout.shape == "events" or (names_columns and "value" not in wanted.attributes)
+    return shape == "events" or (names_columns and "value" not in wanted.attributes)
 
 
-def _column(layout: Layout, name: str) -> Field | None:
+def column_called(layout: Layout, name: str) -> Field | None:
     """The column that a job means by a name, as a field of that name. Raises InputError."""
     own = next((field for field in layout.fields if field.name == name), None)
     if own and not layout.wide:
