@@ -6,15 +6,21 @@ from gateway import catalogue
 from gateway.catalogue import CatalogueRequest
 from gateway.import_writer import TRY_S
 from gateway.messages import Answer
+from gateway.peers import Peers
 from gateway.recovery import Recovery
 from gateway.store_script import CommandFailed, Script, run_script
-from gateway.undo import UndoProgress, undo_some
+from gateway.undo import UndoProgress, Unsafe, undo_some
 from kv.client import Client
 from underlay.node import Address, Context
 
 
 def answer_catalogue_request(
-    ctx: Context, client: Client[Context], recovery: Recovery, sender: Address, request: CatalogueRequest
+    ctx: Context,
+    client: Client[Context],
+    recovery: Recovery,
+    peers: Peers,
+    sender: Address,
+    request: CatalogueRequest,
 ) -> None:
     """The end of an undo is reported once this gateway's latest values reflect it."""
 
@@ -25,7 +31,20 @@ def answer_catalogue_request(
         else:
             ctx.send(sender, answer)
 
-    run_script(ctx, client, _answer(request, ctx.unix_now), done, try_s=TRY_S)
+    def start(ctx: Context, outdated: list[str]) -> None:
+        if outdated:
+            reason = (
+                f"upgrade {', '.join(outdated)} first: an earlier release does not record "
+                "that an imported reading also came live"
+            )
+            ctx.send(sender, Answer(request.token, Unsafe(reason)))
+        else:
+            run_script(ctx, client, _answer(request, ctx.unix_now), done, try_s=TRY_S)
+
+    if request.action in ("begin", "undo"):
+        peers.find_outdated(ctx, start)
+    else:
+        start(ctx, outdated=[])
 
 
 def _answer(request: CatalogueRequest, unix_s: float) -> Script[Answer]:

@@ -35,6 +35,7 @@ from gateway.retention.recording import Recorder
 from gateway.retention.sweeper import Sweeper
 from gateway.store_reader import DEADLINE_S, problem_of
 from gateway.store_script import Script, call_script, is_vacant, read_existing
+from gateway.undo import discard_chunks
 from kv.client import Client, Reply
 from kv.limits import INLINE_BYTES_MAX
 from kv.operations import Command
@@ -163,6 +164,8 @@ class _Batch:
             # This is read after the plan's revision, so an undo that it misses will fail the write.
             status = yield from read_status(self._import_id)
             if status is None or not status.accepts_readings:
+                if status and self._manifest:
+                    yield from discard_chunks(self._manifest)
                 return None
         else:
             new_values = {key: item.value for key, item in plan.new.items()}
@@ -200,7 +203,7 @@ class _Batch:
 
         if self._import_id:
             claim = claims.upload_claim(self._import_id, manifest, ctx.rng)
-            self._commit(ctx, plan, [claim.write_command()], claimed)
+            self._commit(ctx, plan, [self._recorder.insertion(ctx, {}, [claim])], claimed)
         else:
             claimed(ctx)
 

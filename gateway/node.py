@@ -239,11 +239,13 @@ class Gateway(Node):
             case Import():
                 ImportWriter(self._client, self._registry, self._sweeper, sender, message).run(ctx)
             case CatalogueRequest():
-                answer_catalogue_request(ctx, self._client, self._recovery, sender, message)
+                answer_catalogue_request(
+                    ctx, self._client, self._recovery, self._queries.peers, sender, message
+                )
             case Ask():
                 self._queries.ask(ctx, sender, message)
             case Inquire():
-                self._queries.peers.on_inquire(ctx, sender, message)
+                self._queries.peers.on_inquire(ctx, sender, message, takes_imports=self._config.takes_imports)
             case Told():
                 self._queries.peers.on_told(ctx, sender, message)
             case BrokerState():

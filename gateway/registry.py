@@ -56,6 +56,8 @@ class LatestEntry:
     """Whether it was routed to the storage tier. If so, it is only valid until it is deleted there."""
     verified: bool = False
     """Whether `gateway.recovery` has seen it in the tier."""
+    is_found: bool = False
+    """Whether it is only known from the tier."""
 
 
 class _Saved(msgspec.Struct, array_like=True):
@@ -64,16 +66,20 @@ class _Saved(msgspec.Struct, array_like=True):
     """When the device's newest observation of any kind was generated."""
     for_tier: bool | None = None
     """Release 0.3.0 did not save it."""
-    has_sent: bool = True
+    is_found: bool = False
+    direct_s: tuple[float, float] | None = None
+    """The record's `direct_heard` and `direct_newest`, if it has them. Release 0.3.0 did not save it."""
 
 
 class _DeviceRecord:
     def __init__(self, last_heard: Moment) -> None:
         self.numbers = Intervals()
         self.kept = self.duplicates = self.dead_letters = self.reused_numbers = 0
-        self.has_sent = False
         self.last_heard = last_heard
         self.newest: Moment | None = None
+        self.direct_heard: Moment | None = None
+        self.direct_newest: Moment | None = None
+        """Like the two above, but only from what the device has sent to this gateway."""
         self.entries: dict[str, LatestEntry] = {}
         """By kind."""
 
@@ -113,10 +119,15 @@ class Registry:
             if newest_s > self._clock.gateway_s(now):
                 newest_s = latest.t_kept
             device, arrival = ObservationId.parse(latest.id).device, Moment(now, latest.t_kept)
-            record = self._heard(device, arrival, has_sent=row.has_sent)
+            record = self._record(device, arrival)
+            if row.direct_s or not row.is_found:
+                heard_s, made_s = row.direct_s or (latest.t_kept, newest_s)
+                record.direct_heard = self._later(record.direct_heard, Moment(now, heard_s))
+                record.direct_newest = self._later(record.direct_newest, Moment(now, made_s))
             record.newest = self._later(record.newest, Moment(now, newest_s))
             for_tier = all_for_tier if row.for_tier is None else row.for_tier
-            entry = record.entries[latest.kind] = LatestEntry(device, latest, arrival, for_tier)
+            entry = LatestEntry(device, latest, arrival, for_tier, is_found=row.is_found)
+            record.entries[latest.kind] = entry
             if self._dated(entry) != row.latest or newest_s != row.newest_s:
                 self._save(entry)
 
@@ -136,6 +147,7 @@ class Registry:
         else:  # it is old, unless it turns out that our clock is ahead
             made = Moment(now, self._clock.gateway_s(made_s))
         record.newest = self._later(record.newest, made)
+        record.direct_newest = self._later(record.direct_newest, made)
         entry = LatestEntry(
             device, _latest(observation, observation.key(), size_bytes), Moment(now), for_tier
         )
@@ -174,7 +186,7 @@ class Registry:
         else:
             arrival, latest = Moment(now, _UNKNOWN_S), replace(latest, t_rank=_UNKNOWN_S)
         if device in self._devices or len(self._devices) < DEVICES_MAX:
-            self._add_found(LatestEntry(device, latest, arrival, for_tier=True))
+            self._add_found(LatestEntry(device, latest, arrival, for_tier=True, is_found=True))
 
     def moved(self, observation: Observation, key: bytes) -> None:
         """The observation was stored under its alternate key."""
@@ -186,8 +198,8 @@ class Registry:
     def deleted(self, entry: LatestEntry) -> None:
         """The tier no longer has this observation.
 
-        A device that has sent to this gateway stays, so that its silence remains visible. One that is only
-        known from the tier, as after an import, is as recent as its remaining observations.
+        What a device has sent to this gateway still counts, so that its silence remains visible. What is only
+        known from the tier, as after an import, counts for as long as it is there.
         """
         if self.entry(entry.device, entry.latest.kind) is not entry:
             return
@@ -195,13 +207,15 @@ class Registry:
         del record.entries[entry.latest.kind]
         if self._store is not None:
             self._store.delete(_key(entry))
-        if record.has_sent:
-            return
-        if record.entries:
-            arrivals = [other.arrival for other in record.entries.values()]
-            record.last_heard = record.newest = max(arrivals, key=self._clock.date_s)
-        else:
+        arrivals = [other.arrival for other in record.entries.values() if other.is_found]
+        if record.direct_heard is None and not arrivals:
             del self._devices[entry.device]
+        elif entry.is_found:
+            date_s = self._clock.date_s
+            record.last_heard = max(filter(None, [record.direct_heard, *arrivals]), key=date_s)
+            record.newest = max(filter(None, [record.direct_newest, *arrivals]), key=date_s, default=None)
+            for other in record.entries.values():
+                self._save(other)
 
     def repeated(self, device: str, now: float) -> None:
         """Count a duplicate."""
@@ -240,7 +254,7 @@ class Registry:
         )
 
     def _add_found(self, entry: LatestEntry) -> None:
-        record = self._devices.get(entry.device) or self._heard(entry.device, entry.arrival, has_sent=False)
+        record = self._devices.get(entry.device) or self._record(entry.device, entry.arrival)
         before = record.entries.get(entry.latest.kind)
         if before and before.latest.key == entry.latest.key and before.latest.t_rank != _UNKNOWN_S:
             # Its arrival is already known, and the estimate would be worse.
@@ -280,10 +294,20 @@ class Registry:
     def _save(self, entry: LatestEntry) -> None:
         if self._store is not None:
             record = self._devices[entry.device]
-            row = _Saved(self._dated(entry), self._newest_s(record), entry.for_tier, record.has_sent)
+            row = _Saved(self._dated(entry), self._newest_s(record), entry.for_tier, entry.is_found)
+            if record.direct_heard and record.direct_newest:
+                row.direct_s = (
+                    self._clock.date_s(record.direct_heard),
+                    self._clock.date_s(record.direct_newest),
+                )
             self._store.put(_key(entry), msgspec.msgpack.encode(row))
 
-    def _heard(self, device: str, moment: Moment, *, has_sent: bool = True) -> _DeviceRecord:
+    def _heard(self, device: str, moment: Moment) -> _DeviceRecord:
+        record = self._record(device, moment)
+        record.direct_heard = moment
+        return record
+
+    def _record(self, device: str, moment: Moment) -> _DeviceRecord:
         record = self._devices.get(device)
         if record is None:
             if len(self._devices) >= DEVICES_MAX:
@@ -294,7 +318,6 @@ class Registry:
             record = self._devices[device] = _DeviceRecord(moment)
         self._devices.move_to_end(device)
         record.last_heard = moment
-        record.has_sent |= has_sent
         return record
 
 

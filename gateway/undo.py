@@ -8,6 +8,7 @@ notice these deletions as they notice a client's.
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections.abc import Set
 
 import msgspec
 from msgspec.structs import replace
@@ -35,11 +36,24 @@ class UndoProgress(msgspec.Struct, frozen=True):
     """The number of readings that this request has deleted."""
 
 
-def undo_some(import_id: str) -> Script[UndoProgress | None]:
-    """Begin or continue an undo. None if there is no such import.
+class Unsafe(msgspec.Struct, frozen=True):
+    """The answer to a request that is refused, because an undo could remove readings that also came live."""
 
-    One that is already undone begins again, because restoring a backup may have brought its readings back.
-    """
+    reason: str
+
+
+def merged_key(import_id: str) -> bytes:
+    """It exists if the import was on either side of a merge. See `gateway.service.merged_imports`."""
+    return b"catalogue:{imports}:merged:" + import_id.encode()
+
+
+def undo_some(import_id: str) -> Script[UndoProgress | Unsafe | None]:
+    """Begin or continue an undo. None if there is no such import."""
+    if (yield (b"EXISTS", merged_key(import_id)), ""):
+        return Unsafe(
+            f"import {import_id} cannot be undone: since `kv restore --merge`, "
+            "the store cannot tell which of its readings also came live"
+        )
     description = yield from read_description(import_id)
     status = yield from update_status(import_id, lambda status: replace(status, state="undoing"))
     if description is None or status is None:
@@ -62,6 +76,16 @@ def undo_some(import_id: str) -> Script[UndoProgress | None]:
 
     status = yield from update_status(import_id, advanced)
     return UndoProgress(status.state, removed) if status else None
+
+
+def discard_chunks(manifest: Manifest) -> Script[None]:
+    """Delete the chunks that an import may have written behind its undo, unless a reading uses them."""
+    device = manifest.observation.id.device
+    while True:
+        revision = yield (b"BH.REVISION", claims.device_prefix(device)), ""
+        chunks, watched = yield from _unused_chunks(manifest, revision, leaving=frozenset())
+        if not chunks or (yield claims.fenced_undo(device, revision, [(b"DEL", *chunks)], watched), ""):
+            return
 
 
 def _step(import_id: str, device: str, start: bytes) -> Script[tuple[bytes, int]]:
@@ -101,13 +125,22 @@ def _withdraw(device: str, revision: int, own: Claim, others: list[Claim]) -> Sc
             heir.marks[key] = mark
             heirs[heir.key] = heir
 
-    deleted, watched = [own.key, *readings], list(readings)
+    deleted, watched = [own.key, claims.end_key(own.key), *readings], list(readings)
     for manifest in filter(None, [own.upload, *map(Manifest.parse, readings.values())]):
-        usual_key = manifest.observation.key()
-        owners = yield from chunk_owners(Row.of(usual_key, manifest.encode(), stored_s=0), revision)
-        if owners <= readings.keys():
-            deleted += manifest.chunk_keys()
-            watched += [usual_key, alternate_key(usual_key, manifest.fingerprint)]  # a live sender's keys
+        chunks, live_keys = yield from _unused_chunks(manifest, revision, leaving=readings.keys())
+        deleted += chunks
+        watched += live_keys
     commands = [(b"DEL", *deleted), *(heir.write_command() for heir in heirs.values())]
     committed = yield claims.fenced_undo(device, revision, commands, watched), ""
     return len(readings) if committed else 0
+
+
+def _unused_chunks(
+    manifest: Manifest, revision: int, leaving: Set[bytes]
+) -> Script[tuple[list[bytes], list[bytes]]]:
+    """The chunks that only `leaving` keys use, and the keys at which a live sender could begin to."""
+    usual_key = manifest.observation.key()
+    owners = yield from chunk_owners(Row.of(usual_key, manifest.encode(), stored_s=0), revision)
+    if not owners <= leaving:
+        return [], []
+    return list(manifest.chunk_keys()), [usual_key, alternate_key(usual_key, manifest.fingerprint)]

@@ -12,6 +12,7 @@ from gateway.http.body_reader import BodyReader
 from gateway.http.errors import Problem, json_response
 from gateway.http.node_client import NodeClient
 from gateway.imported import LIMITS, READINGS_MAX, Imported, storage_problem
+from gateway.undo import Unsafe
 from gateway.validation import NAME
 from kv.limits import VALUE_BYTES_MAX
 
@@ -55,7 +56,7 @@ def add_imports(app: FastAPI, node: NodeClient, bodies: BodyReader) -> None:
             state = await node.catalogue("begin", id_, _encoded_description(body))
         if state is None:
             raise Problem(409, f"import {id_} was undone, or began with other devices")
-        return json_response(state)
+        return _if_safe(state)
 
     @app.post("/api/v1/imports/{id_}/readings")
     async def add_readings(request: Request, id_: _ImportId) -> Response:
@@ -73,12 +74,18 @@ def add_imports(app: FastAPI, node: NodeClient, bodies: BodyReader) -> None:
         progress = await node.catalogue("undo", id_)
         if progress is None:
             raise Problem(404, f"there is no import {id_}")
-        return json_response(progress)
+        return _if_safe(progress)
 
     @app.get("/api/v1/retention")
     async def retention() -> Response:
         """Each `keep_bytes`, with its `kind` and `used_bytes`."""
         return json_response(await node.budgets())
+
+
+def _if_safe(answer: object) -> Response:
+    if isinstance(answer, Unsafe):
+        raise Problem(409, answer.reason)
+    return json_response(answer)
 
 
 def _if_open(import_id: str, answer: object) -> Response:

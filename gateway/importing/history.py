@@ -40,8 +40,8 @@ def undo_import(
 ) -> int:
     """Remove the readings that only this import has brought, and return their number.
 
-    The other arguments are those of `import_files`. Raises InputError if there is no such import, or
-    ImportFailed if the undo could not finish. Repeating it removes the rest.
+    The other arguments are those of `import_files`. Raises InputError if there is no such import or the undo
+    is refused, and ImportFailed if it could not finish. Repeating it removes the rest.
     """
     return run_undo(admin_client(directory, at, token, ca), import_id, lambda _: None)
 
@@ -67,6 +67,8 @@ def run_undo(client: ApiClient, import_id: str, on_removed: Callable[[int], None
         except ApiError as error:
             if error.status == HTTPStatus.NOT_FOUND:
                 raise unknown from error
+            if error.status == HTTPStatus.CONFLICT:
+                raise InputError(str(error)) from error
             raise ImportFailed(f"{error}; repeat the undo to finish it") from error
         progress = msgspec.json.decode(answer, type=UndoProgress)
         removed += progress.removed

@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from itertools import accumulate, groupby
 from typing import NamedTuple
 
-from gateway.retention.claims import ClaimKey
+from gateway.retention.claims import ClaimKey, end_key
 from gateway.retention.clocks import cutoff_s
 from gateway.retention.pages import (
     CHUNKS,
@@ -221,7 +221,7 @@ def _delete_empty_claims(slot: SlotAccess, listing: Listing, pages: list[Page]) 
         start, end = claim.bounds()
         overlaps_page = reached[bisect_left(firsts, end)] >= start
         if not overlaps_page and not (yield from slot.list_keys(start, end, limit=1)).sizes:
-            yield (b"DEL", key), ""
+            yield (b"DEL", key, end_key(key)), ""
 
 
 def _unfinished_chunks(slot: SlotAccess, listing: Listing) -> Script[int]:

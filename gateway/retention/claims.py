@@ -8,6 +8,9 @@ the catalogue have brought this reading, and nothing without one is ever removed
 of earlier releases need no record. A live sender that finds its reading stored clears the mark. An undo
 passes the mark on to another claim of the key, and deletes the reading if there is none.
 
+A mark outlasts a reading that retention or a client deletes, so a live sender must also clear it before it
+writes. To make that one read, each claim has an empty *end key*, and a device's end keys are in time order.
+
 All of these read first and write later. Without care, an import could find a reading, an undo delete it, and
 the import then report it as stored. So each device has two *fences*: keys that transactions touch and watch,
 but that never exist. An undo touches the one that writers watch, and a writer that relies on stored data
@@ -115,8 +118,18 @@ class Claim:
             marks[b"%b%013d.%03d:%010d%b" % (series, *divmod(time_ms, 1000), sequence, suffix)] = mark
         return Claim(key, marks, columns.upload)
 
+    def values(self) -> dict[bytes, bytes]:
+        """What to store for a new claim."""
+        return {self.key: self.encode(), end_key(self.key): b""}
+
     def write_command(self) -> Command:
         return b"SET", self.key, self.encode()
+
+
+def end_key(claim_key: bytes) -> bytes:
+    """The key that is written and deleted together with a claim."""
+    _, last_s, _, unique = claim_key.rsplit(b" ", 3)
+    return _ends_prefix(claim_key) + b"%013d %b" % (int(last_s), unique)
 
 
 def mark_of(value: bytes) -> int:
@@ -188,11 +201,12 @@ def make_permanent(device: str, found: dict[bytes, bytes]) -> Script[bool]:
 
 
 def clear_old_marks(device: str, items: Sequence[tuple[bytes, bytes]]) -> Script[None]:
-    """Call before writing live readings. A mark outlasts a reading that retention or a client deletes."""
-    prefix = device_prefix(device)
+    """Call before writing live readings."""
+    prefix = _ends_prefix(device_prefix(device))
+    start = prefix + b"%013d" % min(_second_of(key) for key, _ in items)
     while True:
-        revision, any_claim, _, _ = yield (b"BH.RANGE", prefix, end_of(prefix), b"1"), ""
-        if not any_claim:
+        revision, later_ends, _, _ = yield (b"BH.RANGE", start, end_of(prefix), b"1"), ""
+        if not later_ends:
             return
         changed = yield from without_marks(items)
         if not changed or (yield from _save(device, revision, changed)):
@@ -229,6 +243,11 @@ def _save(device: str, revision: int, changed: list[Claim]) -> Script[bool]:
     watched = [claim.key for claim in changed]
     outcomes = yield fenced_write(device, revision, commands, watched, stops_undo=bool(changed)), ""
     return outcomes is not None
+
+
+def _ends_prefix(claim_key: bytes) -> bytes:
+    device = claim_key.partition(b"{")[2].partition(b"}")[0]
+    return PREFIX + b"end:{%b}:" % device
 
 
 def _fences(device: str) -> tuple[bytes, bytes]:

@@ -24,8 +24,8 @@ class Recorder:
         if self._enabled:
             rows = [Row.of(key, value, ceil(ctx.unix_now)) for key, value in values.items()]
             values = {**values, **encode_pages(rows, ctx.rng)}
-        if claims:
-            values = {**values, **{claim.key: claim.encode() for claim in claims}}
+        for claim in claims:
+            values = {**values, **claim.values()}
         arguments = chain.from_iterable(values.items())
         if len(values) == 1:  # SET keeps a large value out of the log
             return b"SET", *arguments, b"NX"

@@ -34,6 +34,15 @@ class ScriptedTier:
     def do(self, *command):
         return self._machine.execute(Operation(command), self.now).value
 
+    def result(self, script):
+        """Run a script at once, ahead of all waiting commands."""
+        value = None
+        try:
+            while True:
+                value = self.do(*script.send(value)[0])
+        except StopIteration as end:
+            return end.value
+
     def items(self, pattern=b"*"):
         return {key: self.do(b"GET", key) for key in sorted(self.do(b"KEYS", pattern))}
 

@@ -3,6 +3,7 @@
 import msgspec
 import pytest
 
+from edge.observation import Observation, ObservationId
 from gateway import registry
 from gateway.messages import Latest
 from underlay.store import OrderedMap
@@ -23,3 +24,29 @@ def test_a_released_latest_value_is_checked_against_the_store_if_it_went_there(a
     disk.put(b"l:cam1/wind", msgspec.msgpack.encode((latest, 1.0)))
     devices.load(disk, 5.0, all_for_tier=all_for_tier)
     assert devices.entry("cam1", "wind").for_tier is all_for_tier
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize("imported_kind", ["wind", "rain"])
+def test_a_silent_device_gets_its_age_back_when_a_later_import_is_undone(imported_kind, restarts):
+    sent_s, now = 1.8e9, 1.8e9 + 9000
+    disk = OrderedMap()
+
+    def started(at_s):
+        devices = registry.Registry()
+        devices.update_clock(at_s, at_s)
+        devices.load(disk, at_s)
+        return devices
+
+    live = Observation(ObservationId("mast", 1), "wind", sent_s, sent_s, b"1")
+    imported = Observation(ObservationId("mast", 2), imported_kind, now - 600, now - 600, b"2")
+    devices = started(sent_s)
+    devices.kept(live, 30, sent_s, sent_s, for_tier=True)
+    devices.found(imported, imported.key(), now, now, 30)
+    if restarts:
+        devices = started(now)
+    assert devices.states(now)[0].age_s == 600
+    devices.deleted(devices.entry("mast", imported_kind))
+    devices.found(live, live.key(), now, now, 30)
+    for (state,) in (devices.states(now), started(now).states(now)):
+        assert (state.age_s, state.last_heard) == (9000, sent_s)

@@ -1,6 +1,7 @@
 """After any sequence of imports, live readings, undos and crashes, the store has what a simple model has."""
 
 from collections import Counter
+from functools import partial
 from random import Random
 from types import SimpleNamespace
 
@@ -15,19 +16,23 @@ from gateway.import_writer import ImportWriter
 from gateway.imported import Import, Imported
 from gateway.large_observations import Manifest, stored_fingerprint
 from gateway.messages import Devices
-from gateway.node import GatewayConfig
+from gateway.node import Gateway, GatewayConfig
 from gateway.registry import Registry
 from gateway.retention.census import Census, reading_bytes
 from gateway.retention.limits import Retention
 from gateway.retention.recording import Recorder
 from gateway.retention.slot_access import Sweep
 from gateway.retention.sweeper import count_and_delete
+from gateway.service.merged_imports import forbid_undo
 from gateway.store_script import run_script
 from gateway.validation import UNNUMBERED
 from kv.slots import slot_of
+from kv.tiers import tier
 from kv.transactions import Transaction
-from tests.gateway.scene import Scene, ToGateway
+from tests.gateway.scene import HOSTS, Scene, ToGateway, client_of
 from tests.gateway.scripted_tier import ScriptedTier
+from underlay.errors import InputError
+from underlay.plan import DevicePlan, NodePlan
 
 NOW_S = 1_800_000_000.0
 DESCRIPTION = ImportDescription(
@@ -78,22 +83,13 @@ class Gateways:
             else:
                 self.tier.step()
 
-    def result(self, script):
-        """Run a script at once, ahead of all tasks."""
-        value = None
-        try:
-            while True:
-                value = self.tier.do(*script.send(value)[0])
-        except StopIteration as end:
-            return end.value
-
     def import_(self, import_id, rows, *, resume=True):
         def on_answer(answer):
             if answer.problem and resume:
                 self.import_(import_id, rows)
 
         if import_id:
-            self.result(catalogue.begin(import_id, DESCRIPTION, NOW_S))
+            self.tier.result(catalogue.begin(import_id, DESCRIPTION, NOW_S))
         ImportWriter(self.tier, Registry(), self, on_answer, Import(0, tuple(rows), import_id=import_id)).run(
             self
         )
@@ -111,7 +107,7 @@ class Gateways:
 
     def undo(self, import_id):
         def done(ctx, progress):
-            if progress is None or progress.state != "undone":
+            if progress is None or (isinstance(progress, undo.UndoProgress) and progress.state != "undone"):
                 self.undo(import_id)
 
         run_script(self, self.tier, undo.undo_some(import_id), done)
@@ -119,7 +115,7 @@ class Gateways:
 
     def sweep(self, keep_bytes=10**9):
         sweep = Sweep(NOW_S, self.rng, clocks=())
-        left = self.result(count_and_delete(self.census, Retention(keep_bytes=keep_bytes), sweep))
+        left = self.tier.result(count_and_delete(self.census, Retention(keep_bytes=keep_bytes), sweep))
         return reading_bytes(left).total()
 
     def size_bytes(self, pattern):
@@ -201,13 +197,25 @@ def test_a_reading_that_arrives_at_any_step_of_an_undo_is_kept(route, observatio
             gateways.assert_holds(observation)
 
 
-def test_an_import_that_is_undone_at_any_step_stores_nothing():
+@pytest.mark.parametrize("observation", [reading(1), PHOTOGRAPH], ids=["small", "large"])
+def test_an_import_that_is_undone_at_any_step_stores_nothing(observation):
     tasks = (
-        lambda gateways: gateways.import_("1", [Imported(reading(1))]),
+        lambda gateways: gateways.import_("1", [Imported(observation)]),
         lambda gateways: gateways.undo("1"),
     )
     for gateways in overtakings(lambda gateways: gateways, *tasks):
         gateways.assert_holds()
+        assert not gateways.tier.items(b"chunk:*")
+
+
+def test_an_undone_import_leaves_the_chunks_of_a_live_sender():
+    tasks = (
+        lambda gateways: gateways.import_("1", [Imported(PHOTOGRAPH)]),
+        lambda gateways: gateways.live(PHOTOGRAPH),
+    )
+    for order in (tasks, tasks[::-1]):
+        for gateways in overtakings(lambda gateways: gateways.import_("1", []).undo("1"), *order):
+            gateways.assert_holds(PHOTOGRAPH)
 
 
 def test_undo_removes_the_chunks_of_an_import_that_ended_at_any_step():
@@ -219,7 +227,7 @@ def test_undo_removes_the_chunks_of_an_import_that_ended_at_any_step():
         assert not gateways.tier.items(b"chunk:*")
 
 
-@pytest.mark.parametrize(("at_s", "live_value"), [(60.0, 1), (NOW_S, 2)])
+@pytest.mark.parametrize(("at_s", "live_value"), [(60.0, 1), (NOW_S, 1), (NOW_S + 0.5, 1), (NOW_S, 2)])
 def test_a_live_reading_at_the_key_of_a_deleted_one_is_kept(at_s, live_value):
     gateways, live = Gateways(), reading(live_value, at_s)
     gateways.import_("1", [Imported(reading(1, at_s))]).run()
@@ -251,7 +259,7 @@ def test_retention_counts_what_an_undo_leaves_and_deletes_claims_with_their_read
     assert not gateways.tier.items(b"*{a}*")
 
 
-def test_claims_are_small_and_cost_a_current_live_reading_nothing():
+def test_claims_are_small_and_cost_a_current_live_reading_one_read():
     gateways, rows = Gateways(), [Imported(reading(n, 60.0 * n)) for n in range(1000)]
     gateways.import_("1", rows).run()
     first_bytes = gateways.size_bytes(b"provenance:*")
@@ -260,7 +268,7 @@ def test_claims_are_small_and_cost_a_current_live_reading_nothing():
     assert gateways.size_bytes(b"provenance:*") - first_bytes < len(rows) / 2
     gateways.commands.clear()
     gateways.live(reading(1, NOW_S)).run()
-    assert gateways.commands == [b"MSETNX"]
+    assert gateways.commands == [b"BH.RANGE", b"MSETNX"]
 
 
 def test_undo_follows_a_shard_move_and_the_latest_values_follow_the_undo():
@@ -301,3 +309,40 @@ def test_an_import_can_be_undone_after_a_restore_during_which_retention_ran():
         new.sweep()
     new.undo("1").run()
     new.assert_holds(reading(2, NOW_S))
+
+
+@pytest.mark.parametrize("imported_in", ["backup", "store"])
+def test_an_undo_is_refused_after_a_merge(imported_in):
+    imported, live = Gateways(), Gateways()
+    imported.import_("1", [Imported(reading(1))]).run()
+    live.live(reading(1)).run()
+    backup, store, ids = (imported, live, ["1"]) if imported_in == "backup" else (live, imported, [])
+    store.tier.result(forbid_undo(ids))
+    for key, value in backup.tier.items().items():
+        store.tier.do(b"SET", key, value, b"NX")
+    assert "--merge" in store.tier.result(undo.undo_some("1")).reason
+    store.import_("2", map(Imported, (reading(1), reading(2)))).run()
+    store.undo("2").run()
+    store.assert_holds(reading(1))
+
+
+def test_a_merge_is_refused_during_an_undo(monkeypatch):
+    monkeypatch.setattr(undo, "STEPS_MAX", 1)
+    gateways = Gateways().import_("1", [])
+    gateways.tier.result(undo.undo_some("1"))
+    with pytest.raises(InputError, match="import 1 is being undone"):
+        gateways.tier.result(forbid_undo([]))
+    assert gateways.tier.result(undo.undo_some("1")).state == "undone"
+
+
+def test_imports_and_undos_are_refused_while_a_gateway_does_not_protect_live_readings():
+    peers = {}
+    for name in ("new", "old"):
+        config = GatewayConfig(peers=("sink",), takes_imports=name == "new")
+        make = partial(Gateway, partial(client_of, tier("paxos", HOSTS)), config)
+        peers[name] = DevicePlan((NodePlan("gateway", make, 7000),))
+    scene = Scene(config=GatewayConfig(peers=tuple(peers), takes_imports=True), more=peers)
+    for action in ("begin", "undo"):
+        scene.world.inject("sink/endpoint", ToGateway(CatalogueRequest(0, action, "1", DESCRIPTION)))
+        scene.run(0.5)
+        assert scene.world.node("sink/endpoint").answers.pop().body.reason.startswith("upgrade old first")

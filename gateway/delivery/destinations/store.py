@@ -5,9 +5,8 @@ written one by one: the same reading there is a retry or an import; another send
 alternate key. A write with an unknown outcome can therefore be repeated; `kv.client` decides when and where.
 A large observation is a batch of its own; see `gateway.large_observations`.
 
-Undoing an import must not remove what also came live; see `gateway.retention.claims`. That costs a new
-reading nothing if it is dated now. One with another date costs its batch a few reads, because it may have
-been imported and deleted before.
+Undoing an import must not remove what also came live; see `gateway.retention.claims`. That costs a batch
+one read if it is current and later than all imports of its device, and otherwise a few.
 """
 
 from __future__ import annotations
@@ -42,7 +41,7 @@ from kv.operations import Command
 from underlay.node import Context
 
 CURRENT_S = 60.0
-"""A reading that is dated within this time of now cannot have been imported and deleted yet."""
+"""A reading dated within this time of now is not looked for at other keys if its usual one is free."""
 
 Placed = Callable[[Context, Entry, bytes, bytes], None]
 """Takes an entry, its encoded observation, and the key at which that is stored."""
@@ -195,15 +194,12 @@ class _WriteAmongImports(_BatchWrite):
         late = [
             (key, value) for key, value in self._items if abs(time_ms(key) / 1000 - ctx.unix_now) > CURRENT_S
         ]
-        if late:
-            call_script(ctx, self._call, self._prepare(late), self._on_prepared)
-        else:
-            super().start(ctx)
+        call_script(ctx, self._call, self._prepare(late), self._on_prepared)
 
-    def _prepare(self, items: _Items) -> Script[None]:
-        yield from clear_old_marks(self._device, items)
-        if not (yield from is_vacant([key for key, _ in items])):
-            places = {item: _other_keys(*item) for item in items}
+    def _prepare(self, late: _Items) -> Script[None]:
+        yield from clear_old_marks(self._device, self._items)
+        if late and not (yield from is_vacant([key for key, _ in late])):
+            places = {item: _other_keys(*item) for item in late}
             stored = yield from read_existing([key for keys in places.values() for key in keys])
             self._stored_beside = [item for item, keys in places.items() if stored.keys() & keys]
 

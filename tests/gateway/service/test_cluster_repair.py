@@ -5,6 +5,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from birdhouse import import_files, undo_import
 from gateway.service import cluster_admin, cluster_replacement
 from gateway.service.cluster import load, read_text
 from gateway.service.cluster_folder import ensure_local, save_text, store_of
@@ -80,6 +81,8 @@ def test_a_local_service_is_repaired_backed_up_and_restored(tmp_path):
         for key, value in values.items():
             service.put(store_of(old), key, value, deadline_s=PATIENCE_S)
         source.patiently("/api/v1/topics/birdhouse/d/temperature", b"1")
+        (tmp_path / "shed.csv").write_text("time,temperature\n2025-05-01T10:00Z,10\n")
+        imported = import_files(tmp_path / "shed.csv", old)
         (old / "data/store2/store/mark").touch()
         birdhouse("kv", "replace", "store2", "--dir", old)
         assert not (old / "data/store2/store/mark").exists()
@@ -93,9 +96,12 @@ def test_a_local_service_is_repaired_backed_up_and_restored(tmp_path):
         target.patiently("/api/v1/retention")  # starts a sweep
         until(lambda: not service.scan(store, b"obs:"), 0.2)
 
+        assert undo_import(imported.id, new) == 0
         service.put(store, b"b", b"new")
         service.delete(store, b"{a}2")
         with pytest.raises(InputError, match="not empty"):
             cluster_admin.restore(new, file)
         birdhouse("kv", "restore", file, "--dir", new, "--merge")
         assert {key: service.get(store, key) for key in values} == values | {b"b": b"new"}
+        with pytest.raises(InputError, match="cannot be undone"):
+            undo_import(imported.id, new)
