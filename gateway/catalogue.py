@@ -46,6 +46,10 @@ class ImportedSource(msgspec.Struct, frozen=True, kw_only=True):
     """What the user has stated, in this import or an earlier one."""
     units: dict[str, list[str]] = {}
     """By the files' kind, the units to which its values were converted."""
+    tags: dict[str, list[str]] = {}
+    """By heading, the values of tags that are in no device's name, such as InfluxDB's measurement."""
+    has_former_names: bool = False
+    """Whether it continues an import by 0.3.0. Other files with its headings get today's names."""
 
 
 class ImportDescription(msgspec.Struct, frozen=True, kw_only=True):

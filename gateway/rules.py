@@ -19,7 +19,7 @@ BAD_ROWS = Rule("bad-rows", "warning", "An import left out rows that it could no
 UNNAMED_KIND = Rule("unnamed-kind", "warning", "An imported table does not say what its values measure.")
 TOKEN_READABLE = Rule("token-file-readable", "warning", "Every user of this machine can read the token file.")
 
-ESTIMATE = Rule("approximate-result", "note", "A distinct count or a percentile is an estimate.")
+ESTIMATE = Rule("approximate-result", "note", "A distinct count is an estimate.")
 COPIES_DROPPED = Rule("copies-dropped", "note", "Readings that occur several times are counted once.")
 UNITS_CONVERTED = Rule("units-converted", "note", "Stored readings are converted to one unit.")
 ROWS_UNUSED = Rule("rows-unused", "note", "Some rows have no value, or the job does not select them.")

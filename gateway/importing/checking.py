@@ -10,7 +10,9 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from gateway import rules
+from gateway.api_client import ApiClient
 from gateway.catalogue import ImportEntry
+from gateway.importing.former_names import continued_layouts
 from gateway.importing.losses import check_losses
 from gateway.importing.sources import Remembered, SourceMemory, stated_options
 from gateway.mapreduce.aggregates import Count
@@ -23,13 +25,17 @@ from gateway.mapreduce.output.diagnosis import diagnose
 from gateway.mapreduce.output.results import Result
 from underlay.data.meaning import QUANTITIES, is_one_of
 from underlay.data.rules import COLUMN_GUESSED, DUPLICATES, NON_NUMERIC, YEAR_GUESSED
-from underlay.data.tables.ambiguity import Ambiguous
+from underlay.data.tables.ambiguity import Ambiguous, Choice
+from underlay.data.tables.compatibility import may_be_renamed
 from underlay.data.tables.containers import is_empty
+from underlay.data.tables.copies import EACH_FILE
+from underlay.data.tables.devices import may_be_shared
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.locations import InputName, input_files
-from underlay.data.tables.options import TableOptions
+from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.data.tables.schema import embedded
 from underlay.data.tables.schema_saving import schemas_of
+from underlay.data.tables.series_rules import as_device
 from underlay.data.tables.survey import about_duplicates
 from underlay.data.tables.views import as_rows
 from underlay.diagnostics import Diagnostic
@@ -65,6 +71,7 @@ class InputFiles:
         keep_conflicts: bool,
         entries: Sequence[ImportEntry] = (),
         source_name: str = "",
+        client: ApiClient | None = None,
     ) -> None:
         if not names:
             raise BadFile("there are no files to import")
@@ -75,6 +82,8 @@ class InputFiles:
         self._memory = SourceMemory(entries, source_name, embedded(options))
         self._source = with_table(source, self._memory.options)
         self._plan = InputPlan()
+        self._client = client
+        self.continued: list[Path] = []
         self.files: list[InputFile] = []
         self.remembered: dict[Remembered, list[Path]] = {}
         with as_bad_file():
@@ -95,6 +104,10 @@ class InputFiles:
         options = earlier.options_for(given) if earlier else given
         expected = expected_input(self._source)
         expected = replace(expected, options=options, wanted=replace(expected.wanted, time=True))
+        if earlier and expected.missed_keys == "add-or-stop":
+            expected = replace(expected, missed_keys="stop")
+        if expected.missed_keys == "keep":  # a job that shows its devices would get their former names
+            expected = replace(expected, wanted=replace(expected.wanted, attributes=("kind",)))
         with _explaining(earlier):
             plan = plan_inputs(paths, expected)
         tables, layouts = {}, {}
@@ -104,7 +117,12 @@ class InputFiles:
             if earlier:
                 layout = earlier.aligned(path, layout, given)
                 self._memory.check(path, layout)
+                if earlier.source.has_former_names:
+                    self.continued.append(path)
                 self.remembered.setdefault(earlier, []).append(path)
+            self._memory.check_tags(path, layout)
+            if layout.is_set_apart and not plan.files_are_devices:
+                _confirm_names(path, layout, earlier)
             as_read = replace(
                 table.layout,
                 units=layout.units,
@@ -112,6 +130,9 @@ class InputFiles:
                 device_prefix=layout.device_prefix,
             )
             tables[path], layouts[path] = _as_stored(replace(table, layout=as_read)), layout
+        for path, layout in self._former_layouts(layouts, earlier, expected.missed_keys).items():
+            tables[path], layouts[path] = _as_stored(replace(tables[path], layout=layout)), layout
+            self.continued.append(path)
         check_losses(tables.values(), options)
         if plan.files_are_devices:
             options = replace(options, device="")
@@ -125,12 +146,23 @@ class InputFiles:
             layouts=(*self._plan.layouts, *layouts.values()),
         )
 
+    def _former_layouts(
+        self, layouts: dict[Path, Layout], earlier: Remembered | None, missed: MissedKeys
+    ) -> dict[Path, Layout]:
+        given = self._memory.options
+        if self._client is None or given.schema:
+            return {}
+        if given.device == EACH_FILE:
+            given = replace(given, device="")
+        suspects = {path: layout for path, layout in layouts.items() if earlier or may_be_renamed(layout)}
+        return continued_layouts(self._client, suspects, given, missed)
+
     def diagnostics(self, readings: int) -> Iterator[Diagnostic]:
         """Examine all rows. Raises BadFile if the files mix two series."""
         yield from self._about_remembered()
         findings = examine(self._source, self._plan.splits())
         result = Result((), 0.0, (), readings, findings=findings)
-        found = diagnose(self._source, self._plan, result, keep_flag="--keep-conflicts")
+        found = diagnose(self._source, self._plan, result, keep_flag="--keep-conflicts", keeps_times=True)
         if all(table.layout and table.layout.shape == "events" for table in self.tables):
             yield from (each for each in found if each.code not in (DUPLICATES.code, NON_NUMERIC.code))
             return
@@ -144,6 +176,9 @@ class InputFiles:
         yield from self._unnamed_kinds()
 
     def _about_remembered(self) -> Iterator[Diagnostic]:
+        if self.continued:
+            files = abridged_list([path.name for path in dict.fromkeys(self.continued)], 3)
+            yield rules.SCHEMA_REMEMBERED(f"kept the names under which the store has readings of {files}")
         for earlier, paths in self.remembered.items():
             files = abridged_list([path.name for path in paths], 3)
             message = f"read {files} with the schema of import {earlier.import_id}"
@@ -164,6 +199,18 @@ class InputFiles:
             others = f" in this file and {len(names) - 1:,} more" if names[1:] else ""
             problem = f"there is no kind column{others}, so the readings get the kind {kind!r}"
             yield rules.UNNAMED_KIND(problem, "Name it, as with --kind temperature.", file=names[0])
+
+
+def _confirm_names(path: Path, layout: Layout, earlier: Remembered | None) -> None:
+    """Alone, the file would get other device names. Raises Ambiguous unless it was imported with these."""
+    name = layout.device_name or layout.device_prefix
+    if earlier and earlier.source.files.get(str(path)) == name:
+        return
+    choices = [Choice(f"they are different devices, here named {name}...", TableOptions(device=EACH_FILE))]
+    if may_be_shared(layout):
+        choices.append(as_device(layout, []))
+    problem = "has the device names of another file, but other readings (--keep-conflicts merges them)"
+    raise Ambiguous(problem, choices, file=path)
 
 
 @contextmanager

@@ -26,15 +26,18 @@ from gateway.importing.units import check_units
 from gateway.importing.upload import begin, read_history, upload
 from gateway.mapreduce.model.job import BAD_RECORDS_MAX
 from gateway.service.cluster import DEFAULT_FOLDER
+from underlay.data.tables.layout import Layout
 from underlay.data.tables.locations import InputName
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.series import summary
+from underlay.data.tables.series_tags import tags_in
 from underlay.data.tables.units import units_as_read
 from underlay.diagnostics import Diagnostic, report
 from underlay.wording import counted
 
 _PROGRESS_READINGS = 10_000
 _SHOWN_MAX = 5
+_TAG_VALUES_MAX = 1000
 _SeriesBySchema = defaultdict[str, set[tuple[str, str]]]
 """The stored devices and kinds."""
 
@@ -108,7 +111,10 @@ def run_import(
         if not dry_run:
             raise
         report([rules.SCHEMA_REMEMBERED(f"the schemas of earlier imports are not used: {error}")])
-    inputs = InputFiles(names, table, keep_conflicts=keep_conflicts, entries=entries, source_name=source)
+        client = None
+    inputs = InputFiles(
+        names, table, keep_conflicts=keep_conflicts, entries=entries, source_name=source, client=client
+    )
     try:
         with tempfile.TemporaryDirectory(prefix="birdhouse-import-") as folder:
             readings = SortedReadings(Path(folder))
@@ -188,9 +194,19 @@ def _sources(inputs: InputFiles, series: _SeriesBySchema, name: str) -> tuple[Im
                 },
                 options=stated_options(files[0].options),
                 units=units,
+                has_former_names=any(path in layouts for path in inputs.continued),
+                tags=_tags(layouts),
             )
         )
     return tuple(sources)
+
+
+def _tags(layouts: dict[Path, Layout]) -> dict[str, list[str]]:
+    tags = defaultdict[str, set[str]](set)
+    for path, layout in layouts.items():
+        for tag in tags_in(path, layout):
+            tags[tag.heading].add(_as_unicode(tag.value))
+    return {heading: sorted(values) for heading, values in tags.items() if len(values) <= _TAG_VALUES_MAX}
 
 
 def _as_unicode(name: str | Path) -> str:

@@ -16,7 +16,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from gateway.catalogue import ImportedSource, ImportEntry
-from gateway.formats.reading import device_name
+from gateway.formats.reading import device_name, kind_name
 from underlay.data.meaning import base_unit, key_of, plain_names
 from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.cells import name_of
@@ -29,6 +29,7 @@ from underlay.data.tables.options import TableOptions
 from underlay.data.tables.partial_schemas import fits
 from underlay.data.tables.schema import Schema, read_schema, stated
 from underlay.data.tables.schema_saving import for_later_files
+from underlay.data.tables.series_tags import other_tag, tags_in
 from underlay.data.tables.sniffing import SUFFIXES
 from underlay.data.tables.styles import grouped
 from underlay.data.tables.units import units_in
@@ -61,7 +62,12 @@ class Remembered:
             missing=schema.missing,
             time_format=schema.time_format,
         )
-        return carried.updated(given)
+        options = carried.updated(given)
+        parts = sorted((each for each in schema.columns if each.role == "device"), key=lambda each: each.part)
+        if parts and not schema.name and not given.device:
+            device = {"device": "+".join(column.heading for column in parts)}
+            options = replace(options, columns=device | options.column_map())
+        return options
 
     def aligned(self, path: Path, layout: Layout, given: TableOptions) -> Layout:
         """Restore the units and the folder in the device's name, which depend on the files read together."""
@@ -73,7 +79,7 @@ class Remembered:
                     if earlier != unit:
                         units.setdefault(kind, {})[unit] = earlier
         layout = replace(layout, units={kind: targets for kind, targets in units.items() if targets})
-        if given.device or given.columns or self.source.options.device not in ("", EACH_FILE):
+        if given.columns or {given.device, self.source.options.device} - {"", EACH_FILE}:
             return layout
         earlier_name = self.source.files.get(str(path))
         if layout.device >= 0:
@@ -141,6 +147,21 @@ class SourceMemory:
             choices = [Choice(f"its times are in {zone}", TableOptions(timezone=zone)) for zone in zones]
             raise Ambiguous("files with these headings were imported in several zones", choices, file=path)
 
+    def check_tags(self, path: Path, layout: Layout) -> None:
+        """Raise Ambiguous if a series of the file was imported with other tags, such as a measurement."""
+        tagged = [earlier for earlier in self._remembered if earlier.source.tags]
+        if not tagged or self.options.device or "device" in self.options.column_map():
+            return
+        for tag in tags_in(path, layout):
+            device, kind = device_name(tag.device), kind_name(tag.kind)
+            imports: dict[str, str] = {}
+            for earlier in tagged:
+                if device in earlier.source.devices and kind in earlier.source.kinds:
+                    imports |= dict.fromkeys(earlier.source.tags.get(tag.heading, ()), earlier.import_id)
+            if imports and tag.value not in imports:
+                value, import_id = min(imports.items())
+                raise other_tag(path, layout, tag, earlier=f"{value!r} in import {import_id}")
+
     def _matching(self, path: Path, names: Sequence[str]) -> list[Remembered]:
         """The earlier imports that are most likely of this file's source, newest first."""
         headings, device = _headings(names), self.options.device
@@ -148,6 +169,8 @@ class SourceMemory:
         for earlier in self._remembered:
             same_file = path.name in earlier.file_names
             if earlier.schema.header_line == 0 and not (self._name or same_file):
+                continue
+            if earlier.source.has_former_names and not (self._name or same_file):
                 continue
             if headings != earlier.headings:
                 # A logger may gain or lose a sensor.

@@ -310,6 +310,7 @@ class Combine(Node):
                     raise BadValue(f"a state of {len(value)} bytes (the limit is {VALUE_BYTES_MAX})")
             except BadValue as error:
                 ctx.emit(NotCombined(str(error)))
+                records = 0  # the result must not claim to cover them
                 continue
             self._states[key] = value
             ctx.store.put(_STATE + key, value)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
@@ -19,7 +20,7 @@ from gateway.mapreduce.duplicates.planning import mark_copies
 from gateway.mapreduce.model.bounds import narrowed
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import BadFile, InputPlan, Selection, plan_inputs
-from gateway.mapreduce.model.job import JobSource, expected_input, with_table
+from gateway.mapreduce.model.job import KEEP_UNITS_PARAMETER, JobSource, expected_input, with_table
 from gateway.mapreduce.output.copies import dropped_copies
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.sql.any_table import plan_source
@@ -29,6 +30,7 @@ from gateway.mapreduce.sql.readings import readings_of_export, readings_of_files
 from gateway.mapreduce.sql.source import FILE_COLUMN, source_of_files
 from gateway.mapreduce.sql.stored_readings import spell_as_in_query
 from gateway.mapreduce.sql.stored_source import source_of_store
+from gateway.mapreduce.sql.unit_check import check_units
 from gateway.mapreduce.sql.usage import QueryUsage, without_comments
 from underlay.data.meaning import names_a_unit
 from underlay.data.tables.locations import InputName, input_files
@@ -39,10 +41,8 @@ from underlay.data.times import zone_of
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
-_COMBINING = (
-    "avg", "mean", "favg", "sum", "fsum", "min", "max", "median", "quantile", "quantile_cont",
-    "quantile_disc", "stddev", "stddev_pop", "stddev_samp", "variance", "var_pop", "var_samp",
-)  # fmt: skip
+_CHANGED_BY_COPIES = ("count", "sum", "fsum", "avg", "favg", "mean", "median", "quantile", "stddev", "var_")
+"""The beginnings of the names of aggregate functions."""
 
 
 def run_sql(
@@ -73,7 +73,11 @@ def run_sql(
     has_readings = (not has_source or usage.reads_from("readings")) if paths else needs_data(query)
     imported = _imported_tables(at) if at and has_readings and not paths else ()
     export = with_table(export_source(selection, remainders=has_source and bool(imported)), table)
+    if any(map(names_a_unit, re.findall(r"\w+", query))):
+        export = replace(export, parameters={**export.parameters, KEEP_UNITS_PARAMETER: "keep"})
     plan = _plan_readings(paths, export, usage) if has_readings else plan_source(paths, table)
+    if not _adds_up_devices(usage):
+        plan = replace(plan, files_are_devices=True)
     plan = mark_copies(plan)
     outcome = Outcome("sql", Result((), 0.0, ()), from_files=True, inputs=plan.paths)
     with open_database(table.timezone) as (database, folder):
@@ -90,7 +94,7 @@ def run_sql(
             source_of_store(database, folder, loaded, imported, usage, table.timezone)
             loaded = replace(loaded, records=len(database.view("readings")))  # without the remainders
         spell_as_in_query(database, imported, usage)
-        _check_units(usage, loaded)
+        check_units(database, query, plan, loaded.facts.units)
         if has_source:  # its columns have the units of their headings, not those of the readings
             loaded = replace(loaded, facts=replace(loaded.facts, units=None))
         result = run_query(database, query, loaded, table.timezone, _headings(plan))
@@ -112,6 +116,13 @@ def files_of_query(query: str) -> list[Path]:
 
 def _needs_source(usage: QueryUsage) -> bool:
     return usage.reads_from("source") and not usage.creates("source")
+
+
+def _adds_up_devices(usage: QueryUsage) -> bool:
+    """Whether a reading that two devices have could count twice in one row of the result."""
+    if usage.names & {"device", FILE_COLUMN, "distinct"}:
+        return False
+    return any(usage.calls(name) for name in sorted(usage.names) if name.startswith(_CHANGED_BY_COPIES))
 
 
 def _imported_tables(at: str | ApiClient) -> tuple[ImportedTable, ...]:
@@ -154,18 +165,6 @@ def _load_readings(
     outcome = run(export, "local" if plan.paths else "birdhouse", plan, at=at)
     readings_of_export(database, folder, outcome.result)
     return outcome
-
-
-def _check_units(usage: QueryUsage, loaded: Result) -> None:
-    """Raise InputError if the query computes with values whose units do not convert."""
-    report = loaded.facts.units
-    if report is None or "value" not in usage.names or not any(map(usage.calls, _COMBINING)):
-        return
-    if any(map(names_a_unit, sorted(usage.names | usage.strings))):
-        return
-    report = replace(report, separates="series" if "device" in usage.names else "nothing")
-    if problem := report.problem(usage.strings):
-        raise InputError(problem)
 
 
 def _about_query(usage: QueryUsage, plan: InputPlan, exported: Result, timezone: str) -> Iterator[Diagnostic]:

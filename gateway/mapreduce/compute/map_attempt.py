@@ -138,7 +138,7 @@ class MapAttempt:
         return mapped
 
     def _by_records(self) -> Mapped:
-        counters, collector = Counters(), self._operator.collector()
+        counters, collector = Counters(), self._units.collector()
         with (
             suppress(_TooManyBadRecords),
             counters,
@@ -347,6 +347,7 @@ class MapAttempt:
     def _records_of(
         self, file: FileSplit, number: int, left_out: OnSkipped, profiler: Profiler | None
     ) -> Iterable[AnyRecord]:
+        self._units.begin_file(file)
         records = records_of_file(file, Selection() if profiler else self._job.source, left_out)
         if profiler:
             records = profiler.selected(records, number)

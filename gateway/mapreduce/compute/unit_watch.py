@@ -23,13 +23,14 @@ from gateway.mapreduce.aggregates import (
     takes_numbers,
 )
 from gateway.mapreduce.columnar.batch import Batch
+from gateway.mapreduce.compute.key_watch import KeyWatch
 from gateway.mapreduce.compute.profiling import series_of
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import FileSplit
-from gateway.mapreduce.model.job import Job, JobSource, wanted_of
+from gateway.mapreduce.model.job import KEEP_UNITS_PARAMETER, Job, JobSource, wanted_of
 from gateway.mapreduce.model.joining import NearestJoin
-from gateway.mapreduce.model.operators import Column, Field, Grouping
-from gateway.mapreduce.model.payload_units import stated_unit
+from gateway.mapreduce.model.operators import Collector, Column, Field, Functions, Grouping
+from gateway.mapreduce.model.payload_units import stated_unit, unit_in_name
 from gateway.mapreduce.model.query import ATTRIBUTES, TIMED, VALUE
 from gateway.mapreduce.model.records import AnyRecord, Record
 from gateway.mapreduce.model.stored_view import StoredView
@@ -39,8 +40,8 @@ from underlay.data.meaning import base_unit, names_a_unit, unit_name
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.units import units_as_read
 
-_REPORT_BYTES_MAX = 32 * 1024
-"""For the names of kinds and units, so that the report fits in a message."""
+_REPORT_BYTES_MAX = 768 * 1024
+"""For the names of kinds and units, so that the report fits in a value of the store."""
 _UNIT_LENGTH_MAX = 20
 _MIXED_KINDS_MAX = 32
 KEEP_THE_UNIT = (First, Last, Max, Mean, Min, Quantile, Sum, TimeWeightedMean)
@@ -53,6 +54,11 @@ class UnitWatch:
         self._job = job
         self._wanted = wanted_of(source, job)
         usage = find_usage(job.does, source.text)
+        self._reads_units = (
+            KEEP_UNITS_PARAMETER in source.parameters
+            or any(map(names_a_unit, (*self._wanted.columns, *self._wanted.words)))
+            or ("fields" in usage.attributes and any(map(unit_in_name, sorted(usage.strings))))
+        )
         self._reads_fields = "fields" in usage.attributes
         self._reads_device = "device" in usage.attributes | usage.declared
         self._grouping = grouping = job.operator if isinstance(job.operator, Grouping) else None
@@ -68,6 +74,21 @@ class UnitWatch:
         self._mixed_series: dict[str, str] = {}
         self._field_units = defaultdict[str, set[str]](set)
         """The units of the fields that the job aggregates."""
+        self._keys: KeyWatch | None = None
+
+    def collector(self) -> Collector:
+        """The job's collector. If only a mapper's keys can show that it mixes units, they are watched."""
+        operator = self._job.does
+        if not isinstance(operator, Functions) or isinstance(operator.mapper, NearestJoin):
+            return operator.collector()
+        if not self._names_values or self._separation() == "nothing":
+            return operator.collector()
+        self._keys = KeyWatch(operator.mapper)
+        return Functions(self._keys.map, operator.reducer, operator.combiner).collector()
+
+    def begin_file(self, file: FileSplit) -> None:
+        if self._keys:
+            self._keys.begin_file(file.layout)
 
     def watched(self, records: Iterable[AnyRecord]) -> Iterator[AnyRecord]:
         """Yield records with payloads. Each is looked at after the job, and only if that has decoded it."""
@@ -114,6 +135,8 @@ class UnitWatch:
             converted=converted,
             mixed_series=dict(list(self._mixed_series.items())[:_MIXED_KINDS_MAX]),
             separates=self._separation(),
+            reads_units=self._reads_units,
+            keys=self._keys.samples() if self._keys else {},
         )
 
     def _add_record(self, record: Record) -> None:

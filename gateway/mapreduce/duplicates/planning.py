@@ -7,6 +7,7 @@ only the user can decide.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -14,15 +15,18 @@ from tempfile import TemporaryDirectory
 
 from msgspec.structs import replace
 
+from gateway.mapreduce.aggregates import Distinct, First, Last, Max, Min
 from gateway.mapreduce.duplicates.comparison import find_copies
 from gateway.mapreduce.duplicates.devices import same_logger
 from gateway.mapreduce.duplicates.identity import compared_tables
-from gateway.mapreduce.duplicates.once import as_read
 from gateway.mapreduce.duplicates.passes import Workspace
 from gateway.mapreduce.duplicates.spans import Overlap, find_overlap
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import AmbiguousFile, FileSplit, InputPlan, Inputs, plan_inputs
-from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, JobSource, expected_input
+from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, JobSource, expected_input, load, usage_of
+from gateway.mapreduce.model.operators import Grouping
+from gateway.mapreduce.model.query import ATTRIBUTES
+from gateway.mapreduce.model.same_instant import as_read
 from underlay.data.tables.ambiguity import Choice
 from underlay.data.tables.copies import EACH_FILE, Copies
 from underlay.data.tables.options import TableOptions
@@ -36,6 +40,8 @@ def plan_job(source: JobSource, inputs: Inputs) -> InputPlan:
     plan, rule = plan_inputs(inputs, expected), source.parameters.get(SAME_INSTANT_PARAMETER)
     if plan.is_compared or rule == "keep":
         return replace(plan, is_compared=True)
+    if len(plan.files) > 1 and not _adds_up_devices(source, expected.wanted):
+        plan = replace(plan, files_are_devices=True)
     if rule == "once" and all(file.layout.shape == "readings" for file in plan.files if file.layout):
         return _mark_equal_readings(plan, expected.wanted)
     return mark_copies(plan)
@@ -66,6 +72,20 @@ def check_devices(plan: InputPlan) -> None:
         raise AmbiguousFile(
             f"{one.file.name} and {other.file.name} overlap, but have no device column", choices
         )
+
+
+def _adds_up_devices(source: JobSource, wanted: Wanted) -> bool:
+    """Whether a reading that two devices have could count twice in one row of the result."""
+    operator = load(source).operator
+    if not isinstance(operator, Grouping):
+        return "device" not in usage_of(source).attributes
+    if ATTRIBUTES["device"] in operator.key_parts or "device" in usage_of(source).attributes:
+        return False
+    if any(not re.search(r"[*?[]", pattern) for pattern in wanted.devices):
+        return False
+    return not all(
+        isinstance(each.aggregate, Distinct | First | Last | Max | Min) for each in operator.columns
+    )
 
 
 def _mark_equal_readings(plan: InputPlan, wanted: Wanted) -> InputPlan:

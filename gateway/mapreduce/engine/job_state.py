@@ -317,6 +317,8 @@ class JobRun:
         bad = [bad for done in maps for bad in done.bad]
         near = {task.number: task.local for task in self.work.maps}
         facts = Facts.merged([*map(facts_of, maps), *map(facts_of, commits)])
+        if facts.units:
+            facts = msgspec.structs.replace(facts, units=facts.units.abridged())
         summary: dict[str, Any] = {
             "maps": len(self.work.maps),
             "maps_done": len(self.map_outcomes) if self.completed else len(self.maps_done),

@@ -173,6 +173,7 @@ class MapDone(Message, frozen=True, array_like=True, tag=310):
     """A map task is done, and its output is available on the sender."""
 
     transport = "stream"
+    bytes_max = FRAME_BYTES_MAX  # it names the units of every kind
     attempt: Attempt
     sizes: tuple[int, ...]
     records: int

@@ -40,6 +40,8 @@ def job(
         fill = "last"  # the previous reading, not the previous window's mean
     if how in TIME_WEIGHTED and fill not in ("empty", "last"):
         raise ValueError(f"with how={how}, each value holds until the next one; remove fill={fill}")
+    if how in TIME_WEIGHTED and by and "device" not in map(str.strip, by.split(",")):
+        by += ",device"  # a value holds until the next one of the same device
     readings = series(Observations(kind, device, since=since, until=until), by, value)
     windows = readings.window(window, timezone=timezone, offset=offset, fill=fill, gap_max=gap_max)
     return windows.aggregate(n=(value or "value", Count()), value=methods[how])

@@ -24,6 +24,10 @@ Targets = tuple[tuple[str, str], ...]
 """Pairs of a kind and a unit. The kind's readings are converted to that unit if they can be."""
 Separation = Literal["nothing", "series", "units"]
 """What a job may keep in separate rows."""
+KeySamples = dict[str, dict[str, tuple[int, ...]]]
+"""By kind and unit, the smallest hashes of the keys that got its values. Empty if a value was changed."""
+SAMPLED_KEYS = 32
+_SHOWN_KINDS_MAX = 200
 
 
 class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -39,6 +43,10 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
     mixed_series: dict[str, str] = {}
     """By kind, a device whose own readings have units that do not convert."""
     separates: Separation = "units"
+    reads_units: bool = False
+    """Whether the job looks at the units itself. It then gets the payloads as they are."""
+    keys: KeySamples = {}
+    """Only for a mapper that may keep units apart. See `compute.key_watch`."""
 
     @classmethod
     def merged(cls, reports: Sequence[UnitReport]) -> UnitReport | None:
@@ -64,6 +72,8 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
             converted=tuple(sorted({target for report in reports for target in report.converted})),
             mixed_series=mixed_series,
             separates=reports[0].separates,
+            reads_units=reports[0].reads_units,
+            keys=_merged_samples([report.keys for report in reports]),
         )
 
     @property
@@ -76,8 +86,22 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
     def stated_units_of(self, kind: str) -> list[str]:
         return [unit for unit in self.units_of(kind) if unit]
 
+    def abridged(self) -> UnitReport:
+        """What a job's state shows, which must fit in a message. Kinds with several units come first."""
+        kinds = sorted(self.kinds, key=lambda kind: -len(self.units_of(kind)))
+        shown = set(kinds[:_SHOWN_KINDS_MAX])
+        return msgspec.structs.replace(
+            self,
+            payloads={kind: counts for kind, counts in self.payloads.items() if kind in shown},
+            tables={kind: units for kind, units in self.tables.items() if kind in shown},
+            converted=self.converted[:_SHOWN_KINDS_MAX],
+            keys={},
+        )
+
     def targets(self) -> Targets:
         """The conversions that the job needs, given the report of all its map tasks."""
+        if self.reads_units:
+            return self.converted
         targets = list(self.converted)
         for kind in self.payloads:
             convertible: dict[str, list[str]] = {}
@@ -99,14 +123,40 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
 
     def problem(self, words: Collection[str] = ()) -> str:
         """Why the job has no valid result, or an empty string. If `words` name kinds, only those count."""
+        for kind in filter(self._shares_a_key, self.keys):
+            return f"{kind} {self.clash(kind)}; add the device or the unit to the mapper's key"
         if self.separates == "units":
             return ""
         for kind in [kind for kind in self.kinds if kind in words] or self.kinds:
-            units = self.stated_units_of(kind)
-            clash = f"is in {' and in '.join(units[:4])}, which Birdhouse cannot convert"
+            clash = self.clash(kind)
             if kind in self.mixed_series:
                 device = self.mixed_series[kind]
                 return f"{device} {kind} {clash}; group by `unit`, or select other kinds or times"
-            if self.separates == "nothing" and len(set(map(base_unit, units))) > 1:
+            if self.separates == "nothing" and self.has_clash(kind):
                 return f"{kind} {clash}; group by `device`, or select devices with one unit"
         return ""
+
+    def has_clash(self, kind: str) -> bool:
+        """Whether a kind has units that do not convert."""
+        return len(set(map(base_unit, self.stated_units_of(kind)))) > 1
+
+    def clash(self, kind: str) -> str:
+        return f"is in {' and in '.join(self.stated_units_of(kind)[:4])}, which Birdhouse cannot convert"
+
+    def _shares_a_key(self, kind: str) -> bool:
+        first_units: dict[int, str] = {}
+        for unit, hashes in self.keys[kind].items():
+            if any(first_units.setdefault(key, base_unit(unit)) != base_unit(unit) for key in hashes):
+                return True
+        return False
+
+
+def _merged_samples(of_tasks: Sequence[KeySamples]) -> KeySamples:
+    merged: KeySamples = {}
+    for samples in of_tasks:
+        for kind, units in samples.items():
+            for unit, hashes in units.items():
+                earlier = merged.setdefault(kind, {}).get(unit, hashes)
+                both = sorted({*earlier, *hashes}) if earlier and hashes else []
+                merged[kind][unit] = tuple(both[:SAMPLED_KEYS])
+    return merged

@@ -5,8 +5,8 @@ from __future__ import annotations
 import glob
 import shlex
 from collections.abc import Collection, Iterator, Sequence
-from contextlib import contextmanager
-from datetime import UTC, datetime
+from contextlib import contextmanager, suppress
+from datetime import UTC, datetime, timezone
 from fnmatch import fnmatchcase
 from itertools import chain, islice
 from math import ceil
@@ -19,6 +19,7 @@ from gateway.mapreduce.aggregates import Distinct, Gaps
 from gateway.mapreduce.aggregates.gaps import SharedGaps
 from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.compute.files import records_of_file
+from gateway.mapreduce.jobs import WINDOWED
 from gateway.mapreduce.model.errors import NoOutput
 from gateway.mapreduce.model.inputs import BadFile, FileSplit, InputPlan, Inputs, Selection, plan_inputs
 from gateway.mapreduce.model.job import (
@@ -39,11 +40,13 @@ from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.validation import EVENT_S_MAX
 from underlay.data.meaning import QUANTITIES, is_one_of
-from underlay.data.rules import NON_NUMERIC, SENTINEL_VALUE
+from underlay.data.rules import AMBIGUOUS_ZONE, NON_NUMERIC, SENTINEL_VALUE, UTC_ASSUMED
 from underlay.data.tables.ambiguity import Ambiguous, Choice
+from underlay.data.tables.headers import first_rows
 from underlay.data.tables.layout import Layout
+from underlay.data.tables.rows import time_cell
 from underlay.data.tables.survey import sample_blocks, survey, without_zone
-from underlay.data.tables.times import table_zone
+from underlay.data.tables.times import PER_SECOND, moment_of, table_zone
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError, nearest, suggestion
 from underlay.wording import abridged_list
@@ -56,18 +59,28 @@ _SHOWN_MAX, _CHOICES_MAX = 8, 20
 _STORED_FIELDS = "`birdhouse job sql 'describe source'` lists the stored fields"
 _FLAGS = ("true", "false", "yes", "no")
 _ATTRIBUTES = ("device", "kind", "sequence", "t_event", "t_gen", "value")
+Series = Sequence[tuple[str, str]]
+"""Pairs of a kind and a device."""
 
 
 def diagnose(
-    source: JobSource, inputs: Inputs, result: Result, keep_flag: str = "--set input.same_instant=keep"
+    source: JobSource,
+    inputs: Inputs,
+    result: Result,
+    keep_flag: str = "--set input.same_instant=keep",
+    *,
+    stored: Series = (),
+    keeps_times: bool = False,
 ) -> tuple[Diagnostic, ...]:
-    """Return the diagnostics of a result. `inputs` is empty if the job read the store.
+    """Return the diagnostics of a result. `inputs` is empty if the job read the store, which has `stored`.
 
     Raises InputError if the job groups by a field that no record has, or if its files mix two series.
     """
     plan = plan_inputs(inputs, expected_input(source))
     tables = plan.tables
     sampled = list(_about_tables(source, tables))
+    if not keeps_times and not expected_input(source).wanted.time:
+        sampled = [each for each in sampled if each.code not in (UTC_ASSUMED.code, AMBIGUOUS_ZONE.code)]
     checked: list[Diagnostic] = []
     if tables:
         checked += check_input(source, result.findings or examine(source, plan.splits()), keep_flag)
@@ -78,7 +91,7 @@ def diagnose(
         *_about_times(source, tables),
         *_about_estimates(source),
         *task_diagnostics(result),
-        *_about_names(source, tables, result),
+        *_about_names(source, tables, result, stored),
         *_about_asked_fields(source, tables),
         *checked,
     )
@@ -147,9 +160,27 @@ def _about_times(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[Dia
         elif zones_differ and isinstance(job.operator, Grouping) and 0 <= time_s <= EVENT_S_MAX:
             local = datetime.fromtimestamp(time_s, table_zone(zone)).isoformat()
             yield rules.TIME_BOUND(f"{name} is {local} in local time", "A bound without an offset is in UTC.")
-    if zones_differ and job.window_s > 3600:
+    if job.timezone or job.window_s <= 3600:
+        return
+    zone = zone or _offset_in_cells(tables)
+    if table_zone(zone) is not UTC:
         hint = f"For local time, write .window(..., timezone={zone!r})."
+        if source.name in WINDOWED and takes_parameter(source, "timezone") and not job.table.timezone:
+            hint = f"For local time, use --timezone {zone}, or the zone's name if its clocks change."
         yield rules.UTC_WINDOWS("the windows follow UTC", hint)
+
+
+def _offset_in_cells(tables: Sequence[FileSplit]) -> str:
+    """The first offset from UTC in the first rows of some files, or an empty string."""
+    for table in _sample_files(tables):
+        layout = table.layout
+        if layout is None or layout.has_payloads or layout.time_format in PER_SECOND:
+            continue
+        for row in first_rows(table.file, layout):
+            with suppress(ValueError, OverflowError):
+                if offset := moment_of(time_cell(row, layout), layout.time_format).utcoffset():
+                    return str(timezone(offset))
+    return ""
 
 
 def _about_estimates(source: JobSource) -> Iterator[Diagnostic]:
@@ -164,13 +195,15 @@ def _about_estimates(source: JobSource) -> Iterator[Diagnostic]:
         yield rules.ESTIMATE(f"{', '.join(names)}: estimated, {accuracy}")
 
 
-def _about_names(source: JobSource, tables: Sequence[FileSplit], result: Result) -> Iterator[Diagnostic]:
+def _about_names(
+    source: JobSource, tables: Sequence[FileSplit], result: Result, stored: Series
+) -> Iterator[Diagnostic]:
     job = load(source)
     if not result.records and job.counts_rows and not tables and (named := wanted_of(source, job).columns):
         yield rules.NO_MATCH(f"no selected record has the field {_listed(named)} ({_STORED_FIELDS})")
     elif not result.records:
-        _check_default_kind(source, tables)
-        yield rules.NO_MATCH(_no_match(job.source, tables, _kind_parameter(source)))
+        _check_default_kind(source, stored or _series_in(tables))
+        yield rules.NO_MATCH(_no_match(job.source, tables, _kind_parameter(source), stored))
     elif isinstance(join := job.mapper, NearestJoin):
         if not any(result.parts):
             yield rules.NO_MATCH(_no_match(join.left.selection, tables, "left"))
@@ -183,8 +216,8 @@ def _about_names(source: JobSource, tables: Sequence[FileSplit], result: Result)
         yield from _missing_fields(source, grouping, tables, result)
 
 
-def _check_default_kind(source: JobSource, tables: Sequence[FileSplit]) -> None:
-    """Raises Ambiguous if the user chose no kind, and the tables lack the job's default.
+def _check_default_kind(source: JobSource, series: Series) -> None:
+    """Raises Ambiguous if the user chose no kind, and the input lacks the job's default.
 
     A job that counts events, such as motion, only warns: that there were none may be the right answer.
     """
@@ -194,12 +227,10 @@ def _check_default_kind(source: JobSource, tables: Sequence[FileSplit]) -> None:
         or "kind" in source.parameters
     ):
         return
-    default, sample = load(source).source.kind, list(_sample(tables))
-    if not sample or any(map(Selection(default).takes(), sample)):
+    default, kinds = load(source).source.kind, list(dict.fromkeys(kind for kind, _ in series))
+    if not kinds or default in kinds:
         return
-    kinds = sorted(
-        dict.fromkeys(record.kind for record in sample), key=lambda kind: default[:4] not in kind.lower()
-    )
+    kinds.sort(key=lambda kind: default[:4] not in kind.lower())
     choices = [Choice(f"the kind {kind!r}", parameters={"kind": glob.escape(kind)}) for kind in kinds]
     problem = f"{source.name} reads the kind {default!r} by default, but the input has {_listed(kinds)}"
     raise Ambiguous(problem, choices[:_CHOICES_MAX])
@@ -287,13 +318,13 @@ def _kind_parameter(source: JobSource) -> str:
     return "kind" if takes_parameter(source, "kind") else ""
 
 
-def _no_match(selection: Selection, tables: Sequence[FileSplit], parameter: str) -> str:
+def _no_match(selection: Selection, tables: Sequence[FileSplit], parameter: str, stored: Series = ()) -> str:
     if selection == Selection():
         return "the input has no records"
     timed = selection != Selection(selection.kind, selection.device)
     text = f"no record matches kind {selection.kind!r} and device {selection.device!r}"
     text += " between since and until" if timed else ""
-    seen = dict.fromkeys((record.kind, record.device) for record in _sample(tables))
+    seen = stored or _series_in(tables)
     if not seen:
         can_choose = parameter and selection.kind != "*" and not tables
         return f"{text} (choose another kind with --set {parameter}=NAME)" if can_choose else text
@@ -303,6 +334,10 @@ def _no_match(selection: Selection, tables: Sequence[FileSplit], parameter: str)
         option = _choice(parameter, close or kinds[0])
         text += f" (did you mean {option}?)" if close else f" (choose another, as with {option})"
     return f"{text}; the input has kinds such as {_listed(kinds)} and devices such as {_listed(devices)}"
+
+
+def _series_in(tables: Sequence[FileSplit]) -> Series:
+    return list(dict.fromkeys((record.kind, record.device) for record in _sample(tables)))
 
 
 def _choice(parameter: str, kind: str) -> str:

@@ -17,6 +17,7 @@ from gateway.mapreduce.model.inputs import (
 from underlay.data.tables.headers import below_units
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.options import TableOptions
+from underlay.data.tables.totals import with_total
 from underlay.data.tables.untimed import untimed_outline
 from underlay.data.tables.views import Wanted
 
@@ -38,6 +39,7 @@ class _AnyTable(ExpectedInput, frozen=True):
             return [self.layouts_of([path])[0] for path in paths]
         with as_bad_file():
             layout = below_units(paths[0], untimed_outline(paths[0], self.options))
+            layout = with_total(paths[0], layout)
         # The types stay open, so that the cells of all files decide them.
         columns = tuple(Field(name, at, numeric=False) for at, name in enumerate(layout.names))
         missing = tuple(map(str, self.options.missing))

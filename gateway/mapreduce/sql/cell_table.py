@@ -24,7 +24,7 @@ from gateway.mapreduce.columnar.times import ask_times
 from gateway.mapreduce.output.parquet import literal
 from underlay.data.tables.cells import MISSING_WORDS
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.rows import aligned_cells, fitted, is_filler
+from underlay.data.tables.rows import DASHES, aligned_cells, fitted, is_filler, skips_dashes
 from underlay.data.tables.times import RepeatedTime, time_parser
 
 _CHUNK_BYTES = 64 << 20
@@ -98,9 +98,14 @@ def is_present(cell: str) -> str:
 
 def load_cells(database: Any, name: str, tables: list[Table], left_out: OnSkipped) -> CellTable:
     """Load files with the same columns in their order. The column `file` has their numbers, from 0."""
-    if irregular := _load_regular(database, name, tables, left_out):
+    irregular = _load_regular(database, name, tables, left_out)
+    if irregular:
         columns = ", ".join(f"cells[{at + 1}]" for at in range(len(irregular[0])))
         database.execute(f"INSERT INTO {name} SELECT {columns} FROM {_GIVEN_ROWS}", [json.dumps(irregular)])
+    totals = [(table.number, table.layout.total_line) for table in tables if table.layout.total_line]
+    for place in totals:
+        database.execute(f"DELETE FROM {name} WHERE file = ? AND line = ?", place)
+    if irregular or totals:  # `rowid` must number the rows in their order
         database.execute(f"CREATE OR REPLACE TABLE {name} AS FROM {name} ORDER BY file, line")
     database.execute(f"ALTER TABLE {name} ADD later BOOLEAN DEFAULT false")
     for table in tables:
@@ -148,7 +153,10 @@ def _load_regular(database: Any, name: str, tables: list[Table], left_out: OnSki
 
 def _is_data(cells: list[str], layout: Layout) -> str:
     """The opposite of `is_filler`, for rows of full width."""
-    is_blank = rf"regexp_matches(concat({', '.join(cells)}), '^\s*($|#group|#datatype|#default)')"
+    dashes = DASHES if skips_dashes(layout) else ""
+    is_blank = (
+        rf"regexp_matches(concat({', '.join(cells)}), '^\s*([{dashes}\s]*$|#(group|datatype|default))')"
+    )
     headings = zip(cells, map(literal, layout.names), strict=True)
     is_header = " AND ".join(f"coalesce(trim({cell}), '') = {heading}" for cell, heading in headings)
     return f"NOT {is_blank} AND NOT ({is_header})"

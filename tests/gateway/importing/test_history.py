@@ -157,3 +157,22 @@ def test_the_commands_leave_every_file_name_to_import(service, load):
     for unknown in ("00000000", "../jobs"):
         with pytest.raises(InputError, match="there is no import"):
             undo_import(unknown, service.folder)
+
+
+def test_an_import_asks_before_readings_decide_a_name(load):
+    north = {"north/a.csv": "time,logger,temperature\n" + WEEK_1}
+    both = north | {"south/a.csv": north["north/a.csv"].replace("box1,", "box1,-")}
+    load(north)
+    with pytest.raises(Ambiguous, match="south/") as raised:
+        load(both)
+    assert load(both, device=raised.value.choices[0].options.device).new == 2
+    assert load(both).new == 0
+
+
+def test_a_later_import_of_another_measurement_is_a_question(load):
+    export = "_time,_value,_field,_measurement,device\n2025-05-01T{}:00:00Z,2,level,{},tank\n".format
+    load({"a.csv": export(10, "garden")})
+    roof = {"b.csv": export(11, "roof")}
+    with pytest.raises(Ambiguous, match="'garden' in import") as raised:
+        load(roof)
+    assert load(roof, columns=raised.value.choices[0].options.columns).devices != ("tank",)

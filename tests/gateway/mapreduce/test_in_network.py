@@ -113,7 +113,8 @@ def test_a_record_that_the_aggregates_cannot_take_is_left_out() -> None:
 def test_a_key_whose_state_becomes_too_large_keeps_the_one_it_has() -> None:
     """Two of these texts fit a value of the store, three do not."""
     payloads = [msgspec.msgpack.encode({"text": letter * 20_000}) for letter in "abc"]
-    _, rows = combined('job = Observations().key("kind").aggregate(top=TopK(3))', "note", payloads)
+    records, rows = combined('job = Observations().key("kind").aggregate(top=TopK(3))', "note", payloads)
+    assert records == 2
     ((_, row),) = rows
     assert sorted(item[0] for item, _ in row["top"]) == ["a", "b"]
 

@@ -30,7 +30,8 @@ def test_all_executors_agree(tmp_path, monkeypatch):
         path.write_bytes(data)
     source = with_table(ready_made("hourly", {"kind": "t"}), TableOptions(missing=(-3.25,)))
     result = run_local(source, paths)
-    assert [(row[0], *row[3:5]) for row in result.table().rows if row[3]] == [("Köln", 5, 12.5)]
+    assert [(row[0], *row[3:5]) for row in result.table().rows if row[3]] == [("Köln", 1, 12.5)]
+    assert [bool(each.layout.copies) for each in result.findings.files] == [False] + [True] * 4
     assert run_on_dask(source, paths, workers=1).digest == result.digest
     engine = Scene()
     job = engine.submit(source, *paths)
@@ -229,9 +230,7 @@ def test_sensors_that_share_an_id_are_named_although_the_id_separates_others(tmp
         for n in range(30)
         for k, (model, id_, value) in enumerate(sensors)
     )
-    outcome = outcome_of(
-        tmp_path, "hourly", "time,model,id,temperature\n" + "".join(rows), columns="device=id"
-    )
+    outcome = outcome_of(tmp_path, "hourly", "time,model,id,temperature\n" + "".join(rows))
     assert "--columns 'device=id+model'" in text_of(outcome, "mixed-series")
 
 
@@ -546,3 +545,22 @@ def test_a_stored_temperature_in_fahrenheit_is_reported(tmp_path):
     (tmp_path / "t.jsonl").write_text(row)
     outcome = job_runs.run(ready_made("hourly"), "local", [tmp_path / "t.jsonl"])
     assert "is in '°F' and is not converted" in " ".join(outcome.result.facts.suspect_series)
+
+
+def test_only_a_job_that_uses_times_hears_about_their_zone(tmp_path):
+    path = tmp_path / "t.csv"
+    path.write_text("time,temperature\n2024-06-01T00:30,1\n")
+    assert not text_of(job_runs.run(ready_made("count"), "local", [path]), "utc-assumed")
+    daily = ready_made("count", {"window": "1d"})
+    assert text_of(job_runs.run(daily, "local", [path]), "utc-assumed")
+    path.write_text("time,temperature\n2024-06-01T00:30+02:00,1\n")
+    assert "--timezone UTC+02:00" in text_of(job_runs.run(daily, "local", [path]), "utc-windows")
+
+
+def test_a_time_weighted_job_may_group_by_the_heading_of_the_device(tmp_path):
+    path = tmp_path / "t.csv"
+    path.write_text("time,station_ID,pm25\n2024-06-01T00:00Z,a,1\n2024-06-01T00:30Z,a,1\n")
+    source = ready_made("resample", {"how": "time_weighted_mean", "value": "pm25", "by": "station_ID"})
+    assert [(key[0], row["value"]) for key, row in job_runs.run(source, "local", [path]).result.rows()] == [
+        ("a", 1)
+    ]

@@ -148,3 +148,44 @@ def test_an_integral_has_its_own_unit(tmp_path):
     path = table(tmp_path, [("a", 1, "kW"), ("a", 1000, "W")])
     result = run_local(ready_made("resample", {"kind": "power", "how": "integral"}), [path])
     assert list(result.units.values()) == ["W·h"]
+
+
+def mapper(pairs):
+    return MAPPER.replace("[(0, r.value)]", pairs)
+
+
+@pytest.mark.parametrize("write", [table, export])
+@pytest.mark.parametrize(
+    ("query", "expected"),
+    [
+        (f"{SQL} where device <> 'c'", None),
+        (f"select avg(mean) from ({SQL} group by unit)", None),
+        (f"{SQL} where device = 'a'", [1000]),
+        (f"{SQL} group by unit order by 1", [2, 1000]),
+        (mapper("[(len(r.device), r.value)]"), None),
+        (mapper("[(0, r.value)] if r.fields['unit'] else []"), None),
+        (mapper("[(r.device.upper(), r.value)]"), [1000, 2]),
+        (mapper("[(0, r.value)] if r.device == 'a' else []"), [1000]),
+        (mapper("[(0, r.value * (500 if r.device == 'b' else 1))]"), [1000]),
+    ],
+)
+def test_naming_the_device_or_the_unit_does_not_excuse_mixing(tmp_path, write, query, expected):
+    path = write(tmp_path, [("a", 1000, "W"), ("b", 2, "VA")])
+    if expected:
+        assert means(result_of(query, path)) == expected
+    else:
+        with pytest.raises(InputError, match="is in VA and in W"):
+            result_of(query, path)
+
+
+def test_a_mapper_may_not_mix_the_units_of_different_splits():
+    scene = stored([(device, value, unit.replace("kW", "VA")) for device, value, unit in METERS])
+    state = scene.finished(scene.submit(job(mapper("[(r.device[0], r.value)]"))))
+    assert "is in VA and in W" in state.problem
+
+
+def test_a_split_may_have_more_kinds_than_a_small_message_holds():
+    scene, payload = Scene(), msgspec.msgpack.encode({"value": 2, "unit": "W"})
+    scene.store([Observation(ObservationId("a", n), f"k{n:060}", MAY_S, 0, payload) for n in range(1200)])
+    state = scene.finished(scene.submit(job('Observations().key("device").aggregate(mean=Mean())')))
+    assert (state.maps, means(scene.result(state.id))) == (1, [2])

@@ -92,10 +92,11 @@ def test_a_job_converts_the_units_of_sensors_or_fails(tmp_path, unit, means):
     (tmp_path / "b.csv").write_text(f"time,power ({unit})\n99,1\n")
     spec = {"duration_s": 14, "warmup_s": 3, "deadline_s": 5, "storage": {"kind": "paxos", "hosts": 3}}
     spec["sensor"] = [{"file": str(tmp_path / name), "period_s": 2} for name in ("a.csv", "b.csv")]
-    spec["job"] = [{"job": "hourly", "parameters": {"kind": "power", "by": "kind"}}]
+    spec["job"] = [{"job": "hourly", "parameters": {"kind": "power", "by": "kind"}, "on_the_way": True}]
     (job,) = birdhouse.run(spec, fabric="simulation", out=tmp_path / "run", report=False).jobs
     assert {row[job.table.columns.index("mean")] for row in job.table.rows} == means
     assert means or "cannot convert" in job.problem
+    assert not means or job.on_the_way.digest == job.rows_digest
 
 
 def test_a_rate_in_bytes_is_converted_to_bits(tmp_path):

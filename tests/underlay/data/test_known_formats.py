@@ -254,3 +254,30 @@ def test_one_date_with_the_year_at_either_end_is_a_question(sign):
         read(path)
     times = [read(path, time_format=each.options.time_format)[0][2] for each in raised.value.choices]
     assert times == ["2004-08-22 10:00:00", "2022-08-04 10:00:00"]
+
+
+@pytest.mark.parametrize(
+    ("zone", "hour"), [("PDT", 3), ("PST", 2), ("PST/PDT", 3), ("Pacific Standard Time", 3), ("GMT/BST", 11)]
+)
+def test_hoboconnect_names_its_zone(zone, hour):
+    path = written(f"#,Date-Time ({zone}),RH (%)\n1,05/14/2025 {hour:02}:00:00,2")
+    assert read(path) == read(path, timezone=f"{hour - 10:+03}:00") == [(FILE, "rh", AT, 2)]
+
+
+def test_a_name_of_several_zones_is_a_question():
+    path = written("#,Date-Time (Mountain Standard Time),RH (%)\n1,05/14/2025 04:00:00,2")
+    with pytest.raises(Ambiguous) as raised:
+        read(path)
+    times = [read(path, timezone=choice.options.timezone)[0][2] for choice in raised.value.choices]
+    assert times == [AT, "2025-05-14 11:00:00"]
+
+
+def test_files_that_differ_in_measurement_are_a_question():
+    text = INFLUX.format("device") + INFLUX_ROW
+    later = text.replace(AT, "2025-05-15 10:00:00")
+    assert len(read(written(text, "a"), written(later, "b"))) == 2
+    paths = written(text, "a"), written(later.replace("garden", "roof"), "b")
+    with pytest.raises(Ambiguous) as raised:
+        read(*paths)
+    results = [records(*paths, columns=choice.options.columns) for choice in raised.value.choices]
+    assert [row.device for rows in results for row in rows] == ["tank/garden", "tank/roof", "tank", "tank"]

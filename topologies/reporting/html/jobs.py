@@ -104,7 +104,7 @@ def _describe_in_network(found: list[tuple[str, JobResult]], results: list[InNet
         f"{percent(measured)} of the bytes that the raw observations need. The size of the final "
         f"states predicts {percent(predicted)} for a single epoch. The result matched that of the storage "
         f"hosts in {equal} of {len(results)} runs. Results differ if observations are lost or late, "
-        "or a state is too large for a message."
+        "a percentile is estimated, or a state is too large for a message."
     )
 
 

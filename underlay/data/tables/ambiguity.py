@@ -39,11 +39,13 @@ class Choice(msgspec.Struct, frozen=True):
 class Question(msgspec.Struct, frozen=True):
     """What a table leaves open. Only a job that depends on the answer raises `Ambiguous`."""
 
-    about: Literal["device", "value"]
+    about: Literal["device", "time", "value"]
     problem: str
     choices: tuple[Choice, ...]
     likely: tuple[int, ...] = ()
     """The columns that probably belong to the device, if the rows suggest only one answer."""
+    is_clear: bool = False
+    """Whether no other answer is plausible for these rows. It may differ for fewer rows."""
 
 
 class Ambiguous(InputError):

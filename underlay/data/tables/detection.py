@@ -16,6 +16,7 @@ from underlay.data.tables.headings import is_known
 from underlay.data.tables.known_formats import recognised
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.notations import evidence_in, with_notations
+from underlay.data.tables.option_checks import checked
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.partial_schemas import labelled, matched, options_with
 from underlay.data.tables.recording_times import format_for_file, is_offset
@@ -24,7 +25,6 @@ from underlay.data.tables.schema import Schema
 from underlay.data.tables.schema_layouts import check_day_order, check_times, pinned
 from underlay.data.tables.sniffing import (
     blaming,
-    checked,
     device_of_file,
     partition_roles,
     search,
@@ -36,7 +36,9 @@ _POOLED_ROWS, _POOLED_ROWS_MIN = 8 * SAMPLE_ROWS, 20
 """The size of the sample that decides roles and types, and the least that each examined file adds."""
 
 
-def decided(group: list[Alike], options: TableOptions, schema: Schema | None) -> list[Alike]:
+def decided(
+    group: list[Alike], options: TableOptions, schema: Schema | None, *, recognises: bool = True
+) -> list[Alike]:
     """Complete the layouts of files with one header. Raises InputError.
 
     A style shows which signs the numbers have, but not what they mean. If both signs occur, or if the first
@@ -47,9 +49,8 @@ def decided(group: list[Alike], options: TableOptions, schema: Schema | None) ->
         if schema and not schema.partial:
             layouts = [pinned(schema, each.paths[0], each.layout, options) for each in files]
         else:
-            layouts = list(
-                map(below_units, (each.paths[0] for each in files), _detected(files, options, schema))
-            )
+            detected = _detected(files, options, schema, recognises=recognises)
+            layouts = list(map(below_units, (each.paths[0] for each in files), detected))
         return [each._replace(layout=layout) for each, layout in zip(files, layouts, strict=True)]
 
     if any(len(each.paths) > 1 for each in group):

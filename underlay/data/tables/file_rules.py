@@ -3,6 +3,8 @@
 1. Files of one name in several folders are different devices.
 2. So are files that mostly disagree at the instants they share. Overlapping exports of one source agree.
 3. Files whose readings interleave form one series, with a warning, unless they only share a place.
+
+Rules 2 and 3 depend on the readings. That is harmless for one job, but stored names last, so an import asks.
 """
 
 from __future__ import annotations
@@ -25,6 +27,7 @@ from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.data.tables.profile import Coded, Profile
 from underlay.data.tables.rows import Reading, readings
 from underlay.data.tables.schema import stated
+from underlay.data.tables.series_tags import check_tags
 from underlay.data.tables.sniffing import SUFFIXES
 from underlay.errors import InputError
 
@@ -53,6 +56,15 @@ def apart(
                 layouts[n] = replace(layout, device_name=(folder / name).as_posix())
     if missed == "keep" or options.schema or (missed == "leave" and options.device):
         return layouts
+    layouts = _apart_by_readings(paths, layouts, options)
+    if missed != "leave" and not options.device and "device" not in options.column_map():
+        check_tags(paths, layouts)
+    return layouts
+
+
+def _apart_by_readings(paths: Sequence[Path], layouts: list[Layout], options: TableOptions) -> list[Layout]:
+    """Rules 2 and 3."""
+    whole = [Path(os.path.abspath(path)) for path in paths]
     pairs, interleaved = _compared(whole, _first_readings(paths, layouts))
     pairs += [(earlier, n) for earlier, n, _ in interleaved if may_be_shared(layouts[n])]
     if not pairs:
@@ -72,14 +84,15 @@ def apart(
     for label_of in (lambda path: SUFFIXES.sub("", path), str):
         if any(labels[one] == labels[other] for one, other in pairs):
             labels = [label_of(path.relative_to(root).as_posix()) for path in whole]
-    return [
-        layout
-        if not _has_series(layout) or label == "."
-        else replace(layout, device_prefix=f"{label}/")
-        if layout.device >= 0
-        else replace(layout, device_name=f"{label}/{layout.device_name}")
-        for layout, label in zip(layouts, labels, strict=True)
-    ]
+    return [_set_apart(layout, label) for layout, label in zip(layouts, labels, strict=True)]
+
+
+def _set_apart(layout: Layout, label: str) -> Layout:
+    if not _has_series(layout) or label == ".":
+        return layout
+    if layout.device >= 0:
+        return replace(layout, device_prefix=f"{label}/", is_set_apart=True)
+    return replace(layout, device_name=f"{label}/{layout.device_name}", is_set_apart=True)
 
 
 def _has_series(layout: Layout) -> bool:
@@ -123,16 +136,18 @@ def _compared(
     paths: Sequence[Path], samples: dict[int, list[_Point]]
 ) -> tuple[list[tuple[int, int]], list[tuple[int, int, str]]]:
     """The pairs of files that meet rule 2, and those that meet rule 3, with the device."""
-    first_value: dict[tuple[str, str, float], tuple[int, object]] = {}
+    first_values: dict[tuple[str, str, float], tuple[int, list[object]]] = {}
     first_times: dict[tuple[str, str], tuple[int, set[float]]] = {}
     votes, interleaved = Counter[tuple[int, int]](), []
     for n, points in samples.items():
         times_s: dict[tuple[str, str], set[float]] = {}
         for device, kind, time_s, own in points:
             times_s.setdefault((device, kind), set()).add(time_s)
-            other, value = first_value.setdefault((device, kind, time_s), (n, own))
-            if other != n and paths[other] != paths[n]:
-                votes[other, n] += 1 if value != own else -1
+            other, values = first_values.setdefault((device, kind, time_s), (n, []))
+            if other == n:
+                values.append(own)
+            elif paths[other] != paths[n]:
+                votes[other, n] += -1 if own in values else 1
         for series, own_s in times_s.items():
             other, others_s = first_times.setdefault(series, (n, own_s))
             start_s, end_s = min(others_s), max(others_s)

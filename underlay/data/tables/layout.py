@@ -101,6 +101,10 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     """How many lines were joined to give `names`."""
     copies: Copies | None = None
     """What readers skip, because another file of the input has it too."""
+    total_line: int = 0
+    """A line that sums up the others, and is no row. See `totals`."""
+    is_set_apart: bool = False
+    """Whether its devices were renamed because of the readings of other files. See `file_rules`."""
 
     def noting(self, *found: Diagnostic, replacing: Rule | None = None) -> Layout:
         """A copy with further diagnostics, and without the earlier ones of the rule `replacing`."""

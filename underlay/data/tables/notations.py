@@ -23,6 +23,7 @@ from underlay.data.tables.cells import decimal_evidence, decimal_sign
 from underlay.data.tables.containers import parquet_zone
 from underlay.data.tables.headers import SAMPLE_ROWS
 from underlay.data.tables.layout import Layout
+from underlay.data.tables.named_zones import named_zone, zone_question
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.recording_times import format_for_file
 from underlay.data.tables.repeated_hours import all_lines_have
@@ -93,8 +94,9 @@ def _dates(path: Path, layout: Layout) -> Iterator[str]:
 
 
 def zone_of_times(path: Path, layout: Layout, options: TableOptions) -> str:
-    """The zone that the heading, the options or a Parquet file's metadata state, in this order."""
-    zone = times.zone_in_heading(time_heading(layout)) or options.timezone
+    """The first of: an offset in the heading, the option, a name in the heading, and Parquet's metadata."""
+    heading = time_heading(layout)
+    zone = times.zone_in_heading(heading) or options.timezone or named_zone(heading)
     return zone or (
         parquet_zone(path, layout.packing, layout.time[0])
         if layout.time and layout.container == "parquet"
@@ -132,6 +134,8 @@ def with_notations(
     if rows and not options.time_format:
         layout = layout.noting(*_about_format(form, heading, sample))
     if not zone and has_local_times(layout, rows):
+        if question := zone_question(heading):
+            layout = replace(layout, questions=(*layout.questions, question))
         return layout.noting(_without_zone(layout, heading))
     return layout
 

@@ -20,6 +20,7 @@ from underlay.data.tables.times import FORMATS, RepeatedTime, time_parser
 T = TypeVar("T")
 OnBadRow = Callable[[int, str], None]
 """Called with the line and the reason for each row that is left out."""
+DASHES = "-–— "
 _UNDECODED = re.compile("[\udc80-\udcff]")
 
 # A gateway's export has whole photographs in cells, and the default limit is 128 KiB.
@@ -98,7 +99,7 @@ def readings(
             try:
                 if len(cells) != width:
                     cells = fitted(cells, layout)
-                if not layout.time and is_filler(cells, layout):
+                if not layout.time and (line == layout.total_line or is_filler(cells, layout)):
                     continue  # no missing time shows that it is not a row
                 try:
                     t_event = time_of(time_cell(cells, layout) if joined else cells[time_at])
@@ -248,6 +249,13 @@ def _in_second_pass(line: int, layout: Layout) -> bool:
 def is_filler(cells: list[str], layout: Layout) -> bool:
     """Whether a row is empty, a comment, or the header again, as after a logger's restart."""
     text = "".join(cells).strip().strip("\x1a\0")
+    if skips_dashes(layout) and not text.strip(DASHES):
+        return True
     comment = text.startswith("#") and len(cells) != len(layout.names)
     comment = comment or text.startswith(("#group", "#datatype", "#default"))  # InfluxDB's annotations
     return not text or comment or tuple(map(name_of, cells)) == layout.names
+
+
+def skips_dashes(layout: Layout) -> bool:
+    """Whether a line such as `,,-` is empty. In a single column, a dash is a missing value."""
+    return not layout.time and len(layout.names) > 1 and layout.container in ("text", "workbook")

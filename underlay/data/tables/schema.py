@@ -16,8 +16,8 @@ import msgspec
 from msgspec.structs import replace
 
 from underlay.data.tables.layout import Container, Shape
+from underlay.data.tables.option_checks import checked
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.sniffing import checked
 from underlay.errors import InputError, suggestion
 from underlay.support.text import decode
 

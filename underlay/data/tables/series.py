@@ -42,6 +42,7 @@ from underlay.data.tables.sniffing import blaming, search
 from underlay.data.tables.styles import Alike, grouped
 from underlay.data.tables.survey import sample_blocks
 from underlay.data.tables.times import PER_SECOND, WRONG_SCALE_S, time_parser
+from underlay.data.tables.totals import with_total
 from underlay.data.tables.units import Usage, units_in, with_one_unit
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
@@ -59,7 +60,7 @@ def layouts_of(paths: Sequence[Path], options: TableOptions) -> list[Layout]:
     return in_one_unit(paths, apart(paths, meanings_of(paths, options), options), options)
 
 
-def meanings_of(paths: Sequence[Path], options: TableOptions) -> list[Layout]:
+def meanings_of(paths: Sequence[Path], options: TableOptions, *, known_formats: bool = True) -> list[Layout]:
     """The layouts before the files' devices and units are compared. Raises InputError."""
     if not paths:
         return []
@@ -69,7 +70,7 @@ def meanings_of(paths: Sequence[Path], options: TableOptions) -> list[Layout]:
     groups = grouped(paths, options)
     filled = [list(filter(_has_rows, group)) for group in groups] if len(paths) > 1 else []
     for group in list(filter(None, filled)) or groups[:1]:
-        found |= _completed(decided(group, options, schema), options, schema)
+        found |= _completed(decided(group, options, schema, recognises=known_formats), options, schema)
     # A logger that saw nothing may not even write its header.
     for each in [each for group in groups for each in group if each.paths[0] not in found]:
         source, model = next(iter(found.items()))
@@ -191,7 +192,7 @@ def _searched(path: Path, layout: Layout, options: TableOptions) -> tuple[Layout
     for line, width, places in layout.sections if options.schema else ():
         if width != len(places) or -1 in places:
             raise mismatch(f"the header in line {line} has other columns")
-    return layout, quoted
+    return with_total(path, layout), quoted
 
 
 def _examined(path: Path, layout: Layout, options: TableOptions) -> tuple[Layout, list[list[str]], bool]:
@@ -199,7 +200,7 @@ def _examined(path: Path, layout: Layout, options: TableOptions) -> tuple[Layout
     layout, quoted = _searched(path, layout, options)
     if layout.has_payloads:
         return layout, first_rows(path, layout), False
-    sample, whole = _sample(path, layout)
+    sample, whole = sample_rows(path, layout)
     rows = [cells for cells in sample if len(cells) == len(layout.names)]
     if options.schema:
         check_cells(path, layout, rows[-SAMPLE_ROWS:])
@@ -215,7 +216,7 @@ def _examined(path: Path, layout: Layout, options: TableOptions) -> tuple[Layout
     return layout.noting(*_about_spellings(layout, rows)), rows, whole
 
 
-def _sample(path: Path, layout: Layout) -> tuple[Rows, bool]:
+def sample_rows(path: Path, layout: Layout) -> tuple[Rows, bool]:
     """Some rows, and whether they are all."""
     if layout.container == "parquet" or layout.sections:
         found = list(islice(blocks(path, layout), 2))

@@ -10,7 +10,6 @@ notations. An option that the user gives replaces its step. A likely guess is no
 
 from __future__ import annotations
 
-import codecs
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
@@ -18,7 +17,6 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import islice
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import msgspec
 from msgspec.structs import replace
@@ -38,14 +36,13 @@ from underlay.data.tables.headings import is_known
 from underlay.data.tables.json_lines import objects_with_new_keys
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.notations import evidence_in
+from underlay.data.tables.option_checks import checked
 from underlay.data.tables.options import TableOptions, mismatch
 from underlay.data.tables.rows import cells_of
+from underlay.data.tables.schema import Column
 from underlay.data.tables.time_columns import NoTimeColumn
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
-
-if TYPE_CHECKING:
-    from underlay.data.tables.schema import Column
 
 ENCODING_BYTES = 64 << 20
 """How far to search text that is no table for a character outside ASCII."""
@@ -82,31 +79,6 @@ def blaming(path: Path) -> Iterator[None]:
         raise type(error)(error.problem, file=error.file or path, key=error.key, hint=error.hint) from error
     except UnicodeError as error:
         raise InputError(f"cannot be decoded: {error}", file=path, key="--encoding") from error
-
-
-def checked(options: TableOptions) -> TableOptions:
-    """The options in their standard spelling. Raises InputError."""
-    separator = {"tab": "\t", "\\t": "\t", "space": " "}.get(options.separator, options.separator)
-    if len(separator.encode()) > 1 or separator in ('"', "\n", "\r"):
-        raise InputError("must be one ASCII character, or `tab`", key="--separator")
-    if options.shape not in ("", "readings", "events"):
-        raise InputError("must be readings or events", key="--shape")
-    if options.decimal not in ("", ".", ","):
-        raise InputError("must be . or ,", key="--decimal")
-    if options.time_format not in ("", *times.FORMATS) and "%" not in options.time_format:
-        raise InputError(
-            f"must be one of {', '.join(times.FORMATS)}, or a pattern with %", key="--time-format"
-        )
-    times.table_zone(options.timezone)
-    try:
-        "a".encode(options.encoding or "ascii")
-    except LookupError:
-        raise InputError(
-            f"unknown encoding {options.encoding!r}", key="--encoding", hint="such as cp1252"
-        ) from None
-    return replace(
-        options, separator=separator, encoding=options.encoding and codecs.lookup(options.encoding).name
-    )
 
 
 # -- the file format

@@ -55,8 +55,8 @@ _DATE_AND_HOUR = re.compile(
     r"(\d{8}|\d+[-./]\d+[-./]\d+|\d{4} \d\d? \d\d?) (\d\d?)(?: (\d\d?))?(?: ([0-5]?\d))?"
 )
 ZONE_COLUMN = re.compile(r"tz(_cd)?|time[ _]?zone|utc[ _]?offset", re.IGNORECASE)
-_OFFSETS_H = {"Z": 0, "UTC": 0, "GMT": 0, "CET": 1, "CEST": 2, "EET": 2, "EEST": 3, "JST": 9}
-_OFFSETS_H |= {"EST": -5, "EDT": -4, "CDT": -5, "MST": -7, "MDT": -6, "PST": -8, "PDT": -7}
+OFFSETS_H = {"Z": 0, "UTC": 0, "GMT": 0, "CET": 1, "CEST": 2, "EET": 2, "EEST": 3, "JST": 9}
+OFFSETS_H |= {"EST": -5, "EDT": -4, "CDT": -5, "MST": -7, "MDT": -6, "PST": -8, "PDT": -7}
 _DATE_LETTERS_MAX = 1000
 
 
@@ -284,6 +284,8 @@ def zone_in_heading(heading: str) -> str:
     found = re.search(r"(?<!ETC/)(?:UTC|GMT)(?!/(?:UTC|GMT))(?: ?[-+] ?[01]?\d(?::?\d\d)?)?+", text)
     if not found or re.match(r"[\W_]*(PLUS|MINUS)?[\W_]*\d", text[found.end() :]):
         return ""
+    if re.search("GMT/BST|BST/GMT", text):
+        return ""
     return found[0].replace(" ", "")
 
 
@@ -323,8 +325,8 @@ def _written(text: str, form: str) -> datetime:
 
 
 def _zone_in_cell(name: str) -> tzinfo:
-    if name.upper() in _OFFSETS_H:
-        return timezone(timedelta(hours=_OFFSETS_H[name.upper()]))
+    if name.upper() in OFFSETS_H:
+        return timezone(timedelta(hours=OFFSETS_H[name.upper()]))
     if OFFSET.fullmatch(name) or name in zone_names():
         return table_zone(name)
     raise ValueError(name)

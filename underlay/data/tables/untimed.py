@@ -8,13 +8,15 @@ from msgspec.structs import replace
 
 from underlay.data.tables.blocks import blocks
 from underlay.data.tables.cells import QUANTITY, decimal_sign
-from underlay.data.tables.headers import below_units, first_rows
+from underlay.data.tables.header_rows import with_second_row
+from underlay.data.tables.headers import below_units, first_rows, has_data
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.notations import shown_decimal
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.rows import aligned_cells
 from underlay.data.tables.sniffing import blaming, outline, with_roles
 from underlay.data.tables.times import is_date
+from underlay.data.tables.totals import with_total
 
 
 def untimed_layout(path: Path, options: TableOptions) -> Layout:
@@ -25,7 +27,7 @@ def untimed_layout(path: Path, options: TableOptions) -> Layout:
         layout = with_roles(path, layout, rows, replace(options, shape="events"), (), timed=False)
         decimal, number = shown_decimal(path, layout, rows)
         decimal = options.decimal or decimal or decimal_sign([number], layout.separator)
-        return replace(layout, decimal=decimal, missing=tuple(map(str, options.missing)))
+        return with_total(path, replace(layout, decimal=decimal, missing=tuple(map(str, options.missing))))
 
 
 def untimed_outline(path: Path, options: TableOptions) -> Layout:
@@ -38,12 +40,17 @@ def untimed_outline(path: Path, options: TableOptions) -> Layout:
     if numbered.separator == " " and not options.separator and ".csv" in path.suffixes:
         return untimed_outline(path, replace(options, separator=","))  # one column, such as of species
     width = len(numbered.names)
-    for line, cells in aligned_cells(next(blocks(path, numbered)), numbered):
+    rows = dict(aligned_cells(next(blocks(path, numbered)), numbered))
+    for line, cells in rows.items():
         filled = list(filter(str.strip, cells))
         is_full = 2 * len(filled) > width or (filled and len(cells) == width == 2)
         if is_full and not filled[0].startswith("# "):
             is_data = any(map(is_date, filled)) or all(map(QUANTITY.fullmatch, filled))
             if is_data:
                 return replace(numbered, first_line=line)
-            return outline(path, replace(options, header_line=line))
+            single = outline(path, replace(options, header_line=line))
+            both = with_second_row(single, rows, options)
+            if both.header_rows > 1 and has_data(rows.get(both.first_line, [])):
+                return replace(both, diagnostics=numbered.diagnostics)
+            return single
     return numbered

@@ -1,0 +1,36 @@
+"""Checks the options of a table, whether they come from a command or from a schema."""
+
+from __future__ import annotations
+
+import codecs
+
+from msgspec.structs import replace
+
+from underlay.data.tables import times
+from underlay.data.tables.options import TableOptions
+from underlay.errors import InputError
+
+
+def checked(options: TableOptions) -> TableOptions:
+    """The options in their standard spelling. Raises InputError."""
+    separator = {"tab": "\t", "\\t": "\t", "space": " "}.get(options.separator, options.separator)
+    if len(separator.encode()) > 1 or separator in ('"', "\n", "\r"):
+        raise InputError("must be one ASCII character, or `tab`", key="--separator")
+    if options.shape not in ("", "readings", "events"):
+        raise InputError("must be readings or events", key="--shape")
+    if options.decimal not in ("", ".", ","):
+        raise InputError("must be . or ,", key="--decimal")
+    if options.time_format not in ("", *times.FORMATS) and "%" not in options.time_format:
+        raise InputError(
+            f"must be one of {', '.join(times.FORMATS)}, or a pattern with %", key="--time-format"
+        )
+    times.table_zone(options.timezone)
+    try:
+        "a".encode(options.encoding or "ascii")
+    except LookupError:
+        raise InputError(
+            f"unknown encoding {options.encoding!r}", key="--encoding", hint="such as cp1252"
+        ) from None
+    return replace(
+        options, separator=separator, encoding=options.encoding and codecs.lookup(options.encoding).name
+    )
