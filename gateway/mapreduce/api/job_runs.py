@@ -28,7 +28,7 @@ from gateway.mapreduce.model.job import (
     load,
     with_table,
 )
-from gateway.mapreduce.output.diagnosis import diagnose, explaining_no_output, layouts_as_read
+from gateway.mapreduce.output.diagnosis import Series, diagnose, explaining_no_output, layouts_as_read
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from underlay.data.tables import times
@@ -159,15 +159,18 @@ def run(
             result = run_on_dask(source, plan, scheduler=scheduler, workers=workers)
     if plan.tables and not result.findings:
         result = msgspec.structs.replace(result, findings=examine(source, plan.splits()))
-    return outcome_of(source, plan, result, state)
+    stored = gateway(at).series() if not paths and not result.records else []
+    return outcome_of(source, plan, result, state, stored=stored)
 
 
-def outcome_of(source: JobSource, plan: InputPlan, result: Result, state: JobState | None = None) -> Outcome:
+def outcome_of(
+    source: JobSource, plan: InputPlan, result: Result, state: JobState | None = None, *, stored: Series = ()
+) -> Outcome:
     return Outcome(
         source.name,
         result,
         state,
-        diagnostics=diagnose(source, plan, result),
+        diagnostics=diagnose(source, plan, result, stored=stored),
         from_files=bool(plan.paths),
         source=source,
         inputs=plan.paths,

@@ -54,6 +54,11 @@ class JobApiClient:
         found: dict[str, Any] = msgspec.json.decode(self._request("GET", "/jobs"))
         return found
 
+    def series(self) -> list[tuple[str, str]]:
+        """The kind and the device of each series that the gateway knows."""
+        devices = msgspec.json.decode(self._request("GET", "/devices"))
+        return [(latest["kind"], device["name"]) for device in devices for latest in device["latest"]]
+
     def cancel(self, id_: str) -> JobState:
         return _state(self._request("DELETE", f"/jobs/{id_}"))
 

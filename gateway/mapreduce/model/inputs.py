@@ -281,7 +281,7 @@ class InputPlan(msgspec.Struct, frozen=True):
     layouts: tuple[Layout | None, ...] = ()
     """Those of `files` before the job's `view`."""
     files_are_devices: bool = False
-    """Whether the user has said so, with `EACH_FILE`."""
+    """Whether the user has said so, with `EACH_FILE`, or no number of the result depends on it."""
     is_compared: bool = False
     """Whether `duplicates.planning` has marked the copies."""
     may_fork: bool = True

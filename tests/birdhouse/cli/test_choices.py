@@ -11,8 +11,9 @@ from birdhouse.cli.app import app
 from gateway.mapreduce.model.inputs import plan_inputs
 from underlay.data.tables.ambiguity import Ambiguous
 
-A, B, C = (f"2025-05-01T1{n}:00Z" for n in range(3))
+A, B, C, D = (f"2025-05-01T1{n}:00Z" for n in range(4))
 DAILY = "job run hourly --set window=1d"
+DEPTHS = f"time,depth,temperature\n{A},5,1\n{A},9,3\n{B},5,1\n{B},9,3\n"
 TWO_PLACES = f"time,lage,temperature\n{A},x,1\n{A},y,3\n{B},x,1\n{B},y,3\n"
 
 
@@ -82,8 +83,12 @@ def test_one_plausible_meaning_needs_no_question(command, text, expected):
 @pytest.mark.parametrize(
     ("command", "text", "expected"),
     [
-        (DAILY, TWO_PLACES.replace("lage", '"it\'s a+b, c=d"'), [{"x": 1, "y": 3}, {"my log": 2}]),
-        (DAILY, f"time,tree_id,temperature\n{A},7,1\n{B},9,4\n{C},7,1\n", [{"7": 1, "9": 4}, {"my log": 2}]),
+        (DAILY, DEPTHS.replace("depth", '"it\'s a+b, c=d"'), [{"5": 1, "9": 3}, {"my log": 2}]),
+        (
+            DAILY,
+            f"time,tree_id,temperature\n{A},7,1\n{B},7,1\n{C},7,1\n{D},9,5\n",
+            [{"7": 1, "9": 5}, {"my log": 2}],
+        ),
         (
             f"{DAILY} --columns=device=ort --columns temperature=T",
             f"time,ort,lage,T\n{A},n,x,1\n{A},n,y,3\n",
@@ -129,8 +134,8 @@ def test_look_shows_a_table_without_times():
 
 
 def test_python_gets_the_choices_as_arguments_from_another_process():
-    Path("a.csv").write_text(TWO_PLACES)
-    with pytest.raises(Ambiguous, match=r"table=TableOptions\(columns='device=lage'\)") as raised:
+    Path("a.csv").write_text(DEPTHS)
+    with pytest.raises(Ambiguous, match=r"table=TableOptions\(columns='device=depth'\)") as raised:
         plan_inputs(["a.csv"])
     copy = pickle.loads(pickle.dumps(raised.value))
     assert (str(copy), copy.choices) == (str(raised.value), raised.value.choices)

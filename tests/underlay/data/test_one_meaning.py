@@ -3,6 +3,7 @@
 from contextlib import suppress
 
 import pytest
+from msgspec.structs import replace
 
 from gateway.mapreduce.api.job_runs import source_of
 from gateway.mapreduce.model.inputs import plan_inputs
@@ -62,7 +63,10 @@ def test_every_job_gets_the_same_roles_and_types_or_asks(tmp_path, headings):
     alone, found = layout_of(path, TableOptions()), []
     for job, parameters in JOBS:
         with suppress(Ambiguous):
-            plan = plan_inputs([path], expected_input(source_of(job, parameters, TableOptions())))
+            expected = expected_input(source_of(job, parameters, TableOptions()))
+            if expected.missed_keys == "add-or-stop":  # `compatibility` would answer a clear question
+                expected = replace(expected, missed_keys="stop")
+            plan = plan_inputs([path], expected)
             found.append(meaning(plan.files[0].layout))
     assert set(found) == {meaning(alone)}
     assert alone.questions or len(found) == len(JOBS)

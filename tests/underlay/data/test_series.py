@@ -11,7 +11,6 @@ from hypothesis import strategies as st
 from tests.underlay.data.diagnosed import text_of
 from tests.underlay.data.forms import T
 from tests.underlay.data.round_trip import checked_layouts
-from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.blocks import blocks, parts
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.rows import Reading, readings
@@ -101,12 +100,7 @@ def test_known_series_come_back(layout, steps, part_bytes, data):
     expected, found = {}, {}
     for site, probe, time_s, value in rows:
         expected.setdefault((site, probe), []).append((time_s - T, value))
-    files, columns = LAYOUTS[layout](data.draw(st.permutations(rows))), ""
-    if layout in ("unknown tags", "long", "wide", "numeric id", "nested"):
-        with pytest.raises(Ambiguous) as asked:
-            read(files)
-        columns = asked.value.choices[0].options.columns
-    for device, kind, time_s, value in read(files, part_bytes, columns=columns):
+    for device, kind, time_s, value in read(LAYOUTS[layout](data.draw(st.permutations(rows))), part_bytes):
         if kind == "temperature":
             found.setdefault(device, []).append((time_s, value))
     assert sorted(map(sorted, found.values())) == sorted(expected.values())
@@ -202,8 +196,7 @@ def test_series_that_alternate_without_sharing_an_instant_are_noticed(tmp_path, 
     assert "--columns 'device=quelle'" in notes(tmp_path, csv("time,quelle,temperature", rows))
     assert len({row[0] for row in read(csv("time,feed_id,temperature", rows))}) == 2
     smooth = [(time, label, (time - T) / 60) for time, label, _ in rows]
-    with pytest.raises(Ambiguous, match="device=itemid"):
-        read(csv("time,itemid,temperature", smooth))
+    assert len({row[0] for row in read(csv("time,itemid,temperature", smooth))}) == 2
     assert "jump" not in notes(tmp_path, csv("time,quelle,temperature", smooth))
 
 

@@ -1,21 +1,29 @@
 """Keeps the results of released commands and job files. Nothing else needs this module.
 
 Up to release 0.3.0, the job took part in detection: its kind could name a column of values, and a column
-joined the device's name only if it varied. These functions start from a table's one meaning, and rename
-kinds and devices for a job that relies on the former names.
+joined the device's name only if it varied. There were no known formats. These functions start from a table's
+one meaning, and rename kinds and devices for a job or a store that relies on the former names.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from fnmatch import fnmatchcase
+from itertools import combinations
 from pathlib import Path
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from underlay.data import rules
+from underlay.data.meaning import QUANTITIES, base_unit, is_one_of, key_of, unit_name
+from underlay.data.tables.ambiguity import Question
+from underlay.data.tables.cells import number_of
 from underlay.data.tables.devices import with_device_columns
 from underlay.data.tables.distinct import distinct_rows
+from underlay.data.tables.event_logs import EVENT_KIND
+from underlay.data.tables.file_rules import apart
 from underlay.data.tables.headers import first_rows
 from underlay.data.tables.headings import (
     SPELLINGS,
@@ -28,13 +36,94 @@ from underlay.data.tables.headings import (
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.data.tables.rows import device_of
+from underlay.data.tables.series import meanings_of, sample_rows
+from underlay.data.tables.series_rules import AS_EVENTS, check_series
 from underlay.data.tables.sniffing import device_of_file
 from underlay.data.tables.views import Wanted, columns_called, with_kind_names
+from underlay.errors import InputError
 
 _DEFAULT_KIND = "temperature"
+_COLDEST, _HOTTEST = -60, 130
+"""An assumption: a home's thermometers stay within these, in °C or °F."""
+_KEYS_MAX = 3
 
 
-def with_released_kinds(layout: Layout, options: TableOptions, kind: str, wanted: Wanted) -> Layout:
+class FormerNaming(NamedTuple):
+    """How release 0.3.0 may have named the series of some files."""
+
+    layouts: list[Layout]
+    separates_all: bool
+    """False if the files have gained devices that these names would merge."""
+
+
+class _Former(NamedTuple):
+    """A table as release 0.3.0 detected it, and the columns that it then added to the device."""
+
+    layout: Layout
+    keys: tuple[int, ...]
+
+
+def as_selected(
+    paths: Sequence[Path], layouts: list[Layout], options: TableOptions, missed: MissedKeys, wanted: Wanted
+) -> list[Layout]:
+    """The layouts of release 0.3.0, if a job selects a device or a kind that only they have."""
+    if options.schema or not any(map(may_be_renamed, layouts)):
+        return layouts
+    has_likely_keys = missed in ("add", "add-or-stop") and any(
+        layout.added_to_device and not _has_new_format(layout) and _has_clear_keys(layout)
+        for layout in layouts
+    )
+    kinds = _unmatched(wanted.kinds or wanted.strings, _kinds_of(layouts))
+    if not any(map(_has_new_format, layouts)):
+        kinds = []
+    devices = _unmatched(wanted.devices, _first_names(paths, layouts)) if wanted.devices else []
+    if not (kinds or devices or has_likely_keys):
+        return layouts
+    if missed == "add-or-stop" and wanted.kinds not in ((), (EVENT_KIND,)):
+        missed = "add"  # the numbers of a log had the same devices as in SQL
+    found = _former_tables(paths, layouts, options, missed)
+    former = [with_device_columns(each.layout, each.keys) for each in found]
+    finds_more = bool(kinds) and len(_unmatched(wanted.kinds or wanted.strings, _kinds_of(former))) < len(
+        kinds
+    )
+    if has_likely_keys or finds_more:
+        return former
+    if not devices or all(map(_has_same_devices, layouts, former)):
+        return layouts
+    unknown = _unmatched(devices, _devices_of(paths, former, options, missed))
+    devices = [device for device in devices if device not in unknown]
+    if devices and _unmatched(devices, _devices_of(paths, layouts, options, missed)):
+        return former
+    return layouts
+
+
+def former_namings(
+    paths: Sequence[Path], options: TableOptions, missed: MissedKeys
+) -> Iterator[FormerNaming]:
+    """How 0.3.0 imported files with one header, also when they had fewer rows. Raises InputError."""
+    layouts = meanings_of(paths, options)
+    found = _former_tables(paths, layouts, options, missed)
+    needed = found[0].keys
+    channels = (at for at, name in enumerate(layouts[0].names) if key_of(name) == "channel")  # also a radio's
+    possible = sorted({*needed, *layouts[0].added_to_device, *channels})
+    subsets = (keys for size in range(_KEYS_MAX + 1) for keys in combinations(possible, size))
+    for keys in dict.fromkeys((needed, *subsets)):
+        former = [replace(with_device_columns(each.layout, keys), questions=()) for each in found]
+        yield FormerNaming(apart(paths, former, options, missed), set(needed) <= set(keys))
+
+
+def may_be_renamed(layout: Layout) -> bool:
+    """Whether release 0.3.0 may have given a table other devices or kinds."""
+    if not layout.time or layout.has_payloads:
+        return False
+    if layout.added_to_device or "channel" in map(key_of, layout.names):
+        return True
+    return layout.shape == "events" or _has_new_format(layout)
+
+
+def with_released_kinds(
+    path: Path, layout: Layout, options: TableOptions, kind: str, wanted: Wanted
+) -> Layout:
     """The layout in which `kind`, the one that a job selects, has the readings that it had."""
     if layout.wide:
         layout = _with_units_in_kinds(layout, (kind, *wanted.kinds, *wanted.strings))
@@ -48,30 +137,24 @@ def with_released_kinds(layout: Layout, options: TableOptions, kind: str, wanted
     named = _called(kind, layout, (field for field in layout.fields if field.numeric))
     if named and not is_stated:
         return _with_value(layout, named, kind)
+    is_assumed = wanted.has_default_kind and kind == _DEFAULT_KIND
+    if is_assumed and layout.kind_name == "state" and not _may_be_temperatures(path, layout, wanted):
+        return layout
     return _with_common_kind(layout, kind, options)
 
 
 def with_released_devices(path: Path, layout: Layout, missed: MissedKeys, wanted: Wanted) -> Layout:
     """The layout whose devices have the names that a job expects."""
-    if "device" not in wanted.attributes:  # any names will do, so there is no need to ask
-        for question in layout.questions:
-            if question.likely and missed in ("add-or-stop", "add"):
-                return with_device_columns(_answered(layout, "device"), question.likely)
+    for question in layout.questions:
+        if _takes_likely_answer(question, missed, wanted):
+            return with_device_columns(_answered(layout, "device"), sorted(question.likely))
+    if "device" not in wanted.attributes or not layout.added_to_device:
         return layout
-    if not layout.added_to_device:
-        return layout
-    former = _without_added_columns(path, layout)
     named = (at for name in wanted.columns for at in columns_called(name, list(layout.names)))
     separates_itself = missed == "leave" and any(at in layout.added_to_device for at in named)
     if layout.shape == "readings" and (missed == "keep" or separates_itself):
-        return former
-    return former if _selects_former_device(path, layout, former, wanted.devices) else layout
-
-
-def released_kind(heading: str) -> str:
-    """The kind that a heading gave alone. Without its format, `Rain, mm (LGR S/N: 1)` was still `rain`."""
-    kind, _ = heading_of(heading)
-    return kind.rsplit(",_", 1)[0] if "S/N" in heading else kind
+        return _without_added_columns(path, layout)
+    return layout
 
 
 def _is_unnamed(layout: Layout, wanted: Wanted) -> bool:
@@ -141,6 +224,8 @@ def _with_common_kind(layout: Layout, kind: str, options: TableOptions) -> Layou
     unstated = ["value"]
     if layout.value and layout.value.name == "value" and not options.schema:
         unstated.append(heading_of(layout.names[layout.value.at])[0])
+    if layout.format_name and layout.shape == "readings" and not is_one_of(kind, QUANTITIES):
+        unstated.append(layout.kind_name)  # an iButton's temperature may be called `soil`, but not `humidity`
     if layout.kind >= 0 or layout.kind_name == kind or layout.kind_name not in unstated:
         return layout
     layout = replace(layout, kind_name=kind)
@@ -161,15 +246,145 @@ def _without_added_columns(path: Path, layout: Layout) -> Layout:
     return former
 
 
-def _selects_former_device(path: Path, layout: Layout, former: Layout, patterns: tuple[str, ...]) -> bool:
-    """Whether a job says `north` for `north/air`, and `north` has no other sensor."""
+def _may_be_temperatures(path: Path, layout: Layout, wanted: Wanted) -> bool:
+    """Whether no unit, name or value of a selected entity shows that its `state` is something else."""
+    assert layout.value is not None
+    for row in _complete_rows(path, layout)[0]:
+        device = device_of(row, layout)
+        if wanted.devices and not any(fnmatchcase(device, pattern) for pattern in wanted.devices):
+            continue
+        unit = row[layout.unit].strip() if layout.unit >= 0 else layout.value.unit
+        if unit and base_unit(unit_name(unit)) != "°C":
+            return False
+        if unit or "temp" in key_of(device):
+            continue
+        if any(quantity in key_of(device) for quantity in QUANTITIES.split()):
+            return False
+        with suppress(ValueError):
+            if not _COLDEST <= number_of(row[layout.value.at], layout.decimal) <= _HOTTEST:
+                return False
+    return True
 
-    def selects(rows: list[list[str]], naming: Layout) -> bool:
-        names = dict.fromkeys(device_of(row, naming) for row in rows)
-        return any(fnmatchcase(name, pattern) for name in names for pattern in patterns)
 
-    if not patterns or not selects(first_rows(path, layout), former):
+def _takes_likely_answer(question: Question, missed: MissedKeys, wanted: Wanted) -> bool:
+    if not question.likely or missed not in ("add", "add-or-stop"):
         return False
-    rows = distinct_rows(path, layout, (layout.device, *layout.tags), layout.device)
-    is_distinct = len({device_of(row, former) for row in rows}) == len(rows)
-    return not selects(rows, layout) and (is_distinct or layout.shape == "events")
+    if missed == "add" and AS_EVENTS in question.choices:  # SQL may tell the remaining rows apart
+        return True
+    return question.is_clear or "device" not in wanted.attributes
+
+
+def _has_clear_keys(layout: Layout) -> bool:
+    return any(question.is_clear for question in layout.questions)
+
+
+def _has_new_format(layout: Layout) -> bool:
+    return bool(layout.format_name) or layout.header_rows > 1
+
+
+def _former_tables(
+    paths: Sequence[Path], layouts: Sequence[Layout], options: TableOptions, missed: MissedKeys
+) -> list[_Former]:
+    """Files with one header got the same keys."""
+    groups: dict[tuple[str, ...], dict[Path, Layout]] = {}
+    for path, layout in zip(paths, layouts, strict=True):
+        groups.setdefault(layout.names, {})[path] = layout
+    found: dict[Path, _Former] = {}
+    for group in groups.values():
+        keys: set[int] = set()
+        for path, layout in _without_formats(group, options).items():
+            group[path], own_keys = _former_table(path, layout, options, missed)
+            keys.update(own_keys)
+        found |= {path: _Former(layout, tuple(sorted(keys))) for path, layout in group.items()}
+    return [found[path] for path in paths]
+
+
+def _without_formats(files: dict[Path, Layout], options: TableOptions) -> dict[Path, Layout]:
+    """Detect files with one header again. They stay as they are if release 0.3.0 could not read them."""
+    first = next(iter(files.values()))
+    if not _has_new_format(first):
+        return files
+    header_lines = [options.header_line]
+    if first.header_rows > 1:
+        upper = first.first_line - first.unit_lines - first.header_rows
+        header_lines = [upper + 1, upper]
+    for line in header_lines:
+        with suppress(InputError):
+            layouts = meanings_of(list(files), replace(options, header_line=line), known_formats=False)
+            return {
+                path: _with_hobo_kinds(each, files[path]) for path, each in zip(files, layouts, strict=True)
+            }
+    return files
+
+
+def _with_hobo_kinds(plain: Layout, known: Layout) -> Layout:
+    """Release 0.3.0 had a rule for headings that end in a serial number."""
+    sensors = {
+        field.at: field
+        for field in known.fields
+        if "S/N" in known.names[field.at] and known.names[field.at].endswith(")")
+    }
+    return replace(plain, fields=tuple(sensors.get(field.at, field) for field in plain.fields))
+
+
+def _former_table(path: Path, layout: Layout, options: TableOptions, missed: MissedKeys) -> _Former:
+    is_stated = bool(options.device) or "device" in options.column_map()
+    if is_stated or layout.has_payloads or not layout.time:
+        return _Former(layout, ())
+    bare = _answered(_without_added_columns(path, layout), "device")
+    if layout.shape == "events" and missed != "add":
+        return _Former(bare, layout.added_to_device)
+    if missed in ("leave", "keep"):
+        return _Former(bare, ())
+    rows, whole = _complete_rows(path, layout)
+    checked = check_series([(path, bare)], rows, whole=whole, stated=False)
+    for question in checked.questions:
+        if question.is_clear or (question.likely and layout.shape == "events"):
+            return _Former(bare, question.likely)
+    return _Former(bare if layout.shape == "events" else checked, ())
+
+
+def _complete_rows(path: Path, layout: Layout) -> tuple[list[list[str]], bool]:
+    rows, whole = sample_rows(path, layout)
+    return [row for row in rows if len(row) == len(layout.names)], whole
+
+
+def _unmatched(patterns: Iterable[str], names: Iterable[str]) -> list[str]:
+    """The patterns that select none of the names. SQL writes `%` for `*`."""
+    left = list(patterns)
+    for name in dict.fromkeys(names):
+        left = [each for each in left if each != name and not fnmatchcase(name, each.replace("%", "*"))]
+    return left
+
+
+def _kinds_of(layouts: Iterable[Layout]) -> Iterator[str]:
+    for layout in layouts:
+        if layout.wide:
+            yield from (field.name for field in layout.fields)
+        else:
+            yield layout.kind_name
+
+
+def _first_names(paths: Sequence[Path], layouts: Sequence[Layout]) -> Iterator[str]:
+    """Some devices and kinds. A query's `'rain'` is the kind, even if the file is rain.csv."""
+    yield from _kinds_of(layouts)
+    if not layouts[0].has_payloads:
+        for row in first_rows(paths[0], layouts[0]):
+            yield device_of(row, layouts[0])
+            if layouts[0].kind >= 0:
+                yield row[layouts[0].kind]
+
+
+def _has_same_devices(one: Layout, other: Layout) -> bool:
+    return (one.device, one.tags) == (other.device, other.tags)
+
+
+def _devices_of(
+    paths: Sequence[Path], layouts: Sequence[Layout], options: TableOptions, missed: MissedKeys
+) -> Iterator[str]:
+    for path, layout in zip(paths, apart(paths, list(layouts), options, missed), strict=True):
+        if layout.device < 0:
+            yield layout.device_name
+        elif not layout.has_payloads:
+            rows = distinct_rows(path, layout, (layout.device, *layout.tags), layout.device)
+            yield from (device_of(row, layout) for row in rows)

@@ -25,12 +25,17 @@ _PARTS = "sensor probe channel"
 _NUMBERED = "device station node logger board mote sensor channel"
 """Numbers under another bare heading, such as `room` or `meter`, may be measurements."""
 _SUFFIX = re.compile(r"(id|index|name|code|number|no|nr)$")
-_ID_WORD = re.compile(r"(?i:(\b|_|item|tag|unit)id|eui|address)$|[a-z]I[dD]$")
+_THINGS = "item|tag|unit|nest|tree|plant|plot|animal|bird|host|client|machine|vehicle"
+_ID_WORD = re.compile(rf"(?i:(\b|_|{_THINGS})id|eui|address)$|[a-z]I[dD]$")
+_OF_RADIO = re.compile(r".*(rssi|snr|lqi|linkquality).*")
+_OF_HOPPING_RADIO = re.compile(r".*(spreadingfactor|datarate|fcnt|deveui|bssid)|sf|ssid")
 
 
 def further_device_columns(layout: Layout, sample: Columns, free: Sequence[int]) -> list[int]:
     """An instrument or a place, if the layout has no device yet, and then its parts, such as a channel."""
     stems = {at: _stem(layout.names[at]) for at in free}
+    if _has_heading(layout, _OF_RADIO) or _has_heading(layout, _OF_HOPPING_RADIO):
+        free = [at for at in free if stems[at] != "channel"]
 
     def column_of(stem: str) -> list[int]:
         return [at for at in free if stems[at] == stem and _has_names(layout, at, sample[at])][:1]
@@ -39,6 +44,8 @@ def further_device_columns(layout: Layout, sample: Columns, free: Sequence[int])
         own = _stem(layout.names[layout.device])
         return [at for stem in _PARTS.split() if stem != own for at in column_of(stem)]
     owners = [at for stem in f"{_INSTRUMENTS} {_PLACES}".split() for at in column_of(stem)]
+    if not owners and any(key_of(layout.names[at]) == "id" for at in free):
+        return []  # the parts may be those of the devices in that column
     return owners[:1] + [at for stem in _PARTS.split() for at in column_of(stem)]
 
 
@@ -60,11 +67,18 @@ def may_name_devices(layout: Layout, at: int) -> bool:
     if at in layout.series_tags:
         return True
     heading = layout.names[at].rpartition(".")[2]
+    if _is_radio_channel(layout, heading):
+        return False
     if is_one_of(heading, f"{DEVICE_NAMES} id") or is_one_of(_stem(heading), f"{_INSTRUMENTS} {_PARTS}"):
         return True
     if is_one_of(_stem(heading), _PLACES):
         return key_of(heading).endswith(("id", "index"))
-    return layout.device < 0 and bool(_ID_WORD.search(heading))
+    return layout.device in (-1, *layout.added_to_device) and bool(_ID_WORD.search(heading))
+
+
+def may_be_a_code(heading: str) -> bool:
+    """Whether an identifier may stand for something other than a device, as `weather_id` does."""
+    return bool(_stem(heading)) and not is_one_of(_stem(heading), f"{_INSTRUMENTS} {_PLACES} {_PARTS}")
 
 
 def may_be_shared(layout: Layout) -> bool:
@@ -72,6 +86,19 @@ def may_be_shared(layout: Layout) -> bool:
     if layout.device not in layout.added_to_device:
         return False
     return is_one_of(_stem(layout.names[layout.device]), f"{_PLACES} {_PARTS}")
+
+
+def _is_radio_channel(layout: Layout, heading: str) -> bool:
+    """A signal strength alone does not show it: a 433 MHz thermometer has a switch called `channel`."""
+    if _stem(heading) != "channel":
+        return False
+    if _has_heading(layout, _OF_HOPPING_RADIO):
+        return True
+    return key_of(heading) != "channel" and _has_heading(layout, _OF_RADIO)
+
+
+def _has_heading(layout: Layout, pattern: re.Pattern[str]) -> bool:
+    return any(pattern.fullmatch(key_of(name)) for name in layout.names)
 
 
 def _stem(heading: str) -> str:

@@ -40,6 +40,12 @@ def heading_of(name: str) -> tuple[str, str]:
     return "_".join(base.lower().split()), unit
 
 
+def released_kind(heading: str) -> str:
+    """The kind that a heading gave alone. Without its format, `Rain, mm (LGR S/N: 1)` was still `rain`."""
+    kind, _ = heading_of(heading)
+    return kind.rsplit(",_", 1)[0] if "S/N" in heading else kind
+
+
 def former_kinds(names: Sequence[str]) -> list[str]:
     """The kinds that headings give without a known format, such as `rain,_mm`. Released jobs name them."""
     fields = [Field(heading_of(name)[0], at) for at, name in enumerate(names)]

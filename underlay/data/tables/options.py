@@ -10,9 +10,10 @@ import msgspec
 
 from underlay.errors import InputError
 
-MissedKeys = Literal["add-or-stop", "add", "leave", "keep"]
-"""When a job asks about further columns that separate a device's series: always; only if one answer is
-likely; never, because it tells its rows apart itself; never, because the user wants all values to count."""
+MissedKeys = Literal["stop", "add-or-stop", "add", "leave", "keep"]
+"""What to do about further columns that separate a device's series: ask, because the devices have names
+already; add them if that is clear, or else ask; the same, but rows may still share an instant; nothing,
+because the job tells its rows apart itself; nothing, because the user wants all values to count."""
 
 
 class TableOptions(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):

@@ -145,6 +145,7 @@ def _with_value(layout: Layout) -> Layout:
         fields = fields[:1]
     fields = [each for each in fields if each.numeric] or fields or list(layout.fields)
     meant = [each for each in fields if is_short_for(heading_key(each.name), layout.kind_name)]
+    meant = meant or [each for each in fields[:1] if is_one_of(each.name, "celsius percent")]
     value, *others = meant or fields
     layout = replace(layout, fields=(value, *(each for each in layout.fields if each != value)))
     if not others:

@@ -13,12 +13,11 @@ from msgspec.structs import replace
 from underlay.data.meaning import UNIX_S_MAX, unit_name
 from underlay.data.tables import times
 from underlay.data.tables.cells import QUANTITY, name_of, value_parser
-from underlay.data.tables.compatibility import released_kind
 from underlay.data.tables.copies import EACH_FILE
 from underlay.data.tables.event_logs import EVENT_KIND
 from underlay.data.tables.header_rows import joined
 from underlay.data.tables.headers import below_units, filled_rows, first_rows, header_line_of
-from underlay.data.tables.headings import distinct_fields, heading_of
+from underlay.data.tables.headings import distinct_fields, heading_of, released_kind
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.notations import shown_day_order, shown_decimal, zone_of_times
 from underlay.data.tables.options import TableOptions, mismatch

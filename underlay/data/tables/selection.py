@@ -36,10 +36,12 @@ def layouts_for(
 ) -> list[Layout]:
     """The layouts of a job's tables, ready for `view`. It selects `kind`, if given. Raises InputError."""
     layouts = []
-    for path, meaning in zip(paths, _meanings(paths, options, needs_time=wanted.time), strict=True):
+    meanings = _meanings(paths, options, needs_time=wanted.time)
+    meanings = compatibility.as_selected(paths, meanings, options, missed, wanted)
+    for path, meaning in zip(paths, meanings, strict=True):
         if wanted.time and not meaning.time:
             raise NoTimeColumn("the schema has no column with the role t_event", file=path)
-        layout = compatibility.with_released_kinds(meaning, options, kind, wanted)
+        layout = compatibility.with_released_kinds(path, meaning, options, kind, wanted)
         layout = compatibility.with_released_devices(path, layout, missed, wanted)
         questions = list(layout.questions)
         if not options.schema and len(values := possible_values(layout, wanted)) > 1:
@@ -71,6 +73,8 @@ def _meanings(paths: Sequence[Path], options: TableOptions, *, needs_time: bool)
 
 
 def _affects(question: Question, missed: MissedKeys, wanted: Wanted) -> bool:
+    if question.about == "time":
+        return wanted.time
     if question.about == "value":
         return "value" in wanted.attributes
-    return missed == "add-or-stop" or (missed == "add" and bool(question.likely))
+    return missed in ("stop", "add-or-stop") or (missed == "add" and bool(question.likely))

@@ -1,9 +1,10 @@
 """The rules that find, in a sample of rows, signs of series that device and kind do not tell apart.
 
-They never rename a device, because another sample of the same source would then get other names.
+They never rename a device, because another sample of the same source would then get other names. They leave
+a question, and `compatibility` answers a clear one as release 0.3.0 did.
 
-1. If a column with the name of an identifier varies within a series, the user must choose.
-2. So must they if a series has two values at one instant, and some columns separate them.
+1. If a column with the name of an identifier varies within a series, it may name devices.
+2. So may the columns that separate two values of a series at one instant.
 3. If values jump back and forth with a column, or its names take turns, it may name series. A valve's state
    can do the same to a flow, so this is only a warning.
 """
@@ -24,7 +25,7 @@ from underlay.data import rules
 from underlay.data.meaning import QUANTITIES, is_one_of
 from underlay.data.tables.ambiguity import Choice, Question, column_argument
 from underlay.data.tables.cells import QUANTITY, number_of
-from underlay.data.tables.devices import may_name_devices
+from underlay.data.tables.devices import may_be_a_code, may_name_devices, with_device_columns
 from underlay.data.tables.distinct import distinct_rows
 from underlay.data.tables.headings import ROW_COUNTER, heading_of, listed, platform_of
 from underlay.data.tables.layout import Layout
@@ -67,6 +68,10 @@ def check_series(files: Sequence[tuple[Path, Layout]], rows: Rows, *, whole: boo
         question = _about_conflicts(sample, keys, stated=stated)
     if keys and not question:
         question = _about_identifiers(sample, keys)
+    if question and question.is_clear:  # its answer may leave series mixed
+        layout = layout.noting(
+            *islice(_alternating(with_device_columns(layout, sorted(question.likely)), rows), 1)
+        )
     if question:
         return replace(layout, questions=(*layout.questions, question))
     doubts = sorted(_alternating(layout, rows), key=lambda each: bool(each.key))[:1]
@@ -202,7 +207,18 @@ def _about_identifiers(sample: _Sample, keys: list[int]) -> Question:
     else:
         otherwise = as_device(layout, [])
     problem = f"{listed([layout.names[at] for at in keys])} may tell devices apart"
-    return Question("device", problem, (as_device(layout, keys), otherwise), likely=tuple(keys))
+    is_clear = otherwise == AS_EVENTS or not any(_may_be_a_state(sample, at) for at in keys)
+    choices = (as_device(layout, keys), otherwise)
+    return Question("device", problem, choices, likely=tuple(keys), is_clear=is_clear)
+
+
+def _may_be_a_state(sample: _Sample, at: int) -> bool:
+    """Whether a column has tags or numeric codes that each last for a while. Devices would report in turn."""
+    has_names = sample.has_text(at) and at not in sample.layout.series_tags
+    if has_names or not may_be_a_code(sample.layout.names[at]):
+        return False
+    cells = [row[at] for _, row in sorted(_timed(sample.layout, sample.rows))]
+    return 3 * sum(before != after for before, after in pairwise(cells)) < len(cells)
 
 
 def as_device(layout: Layout, keys: Sequence[int]) -> Choice:
@@ -227,7 +243,8 @@ def _about_conflicts(sample: _Sample, keys: list[int], *, stated: bool) -> Quest
     choices = _resolving(clashing, keys, names)
     alike = not any(sample.varies(at, [*keys, *choices[0]]) for choice in choices for at in choice)
     likely = tuple(keys)
-    if choices and common and alike and not stated:
+    is_clear = bool(choices) and common and alike and not stated
+    if is_clear:
         likely += choices[0]
     if common and not choices:
         # Names that resolve nearly all conflicts are better than numbers that happen to resolve the rest.
@@ -236,7 +253,7 @@ def _about_conflicts(sample: _Sample, keys: list[int], *, stated: bool) -> Quest
         return None
     problem = f"a series has several values at {time_cell(clashing.rows[0], layout)}"
     devices = [as_device(layout, [*keys, *each]) for each in choices[:4]]
-    return Question("device", problem, (*devices, AS_EVENTS), likely=likely)
+    return Question("device", problem, (*devices, AS_EVENTS), likely=likely, is_clear=is_clear)
 
 
 def _resolving(

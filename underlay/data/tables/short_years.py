@@ -18,8 +18,8 @@ SHORT_DATE = re.compile(r"(?<![\d:./-])\d\d([./-])\d\d\1\d\d(?!\d)")
 _MONTH_DAYS = 28
 """A part with this many different values is not the year."""
 _OTHER_CELLS_MAX = 20
-_OLDER_YEARS_MAX = 10
-"""An assumption: of two readings of a date, one that is older by more than this is implausible."""
+_OLDER_YEARS_MAX, _RECENT_YEAR = 10, 2015
+"""Assumptions: a date is doubtful if it lies before that year, and its other reading is so much later."""
 
 
 def short_dates(column: Iterable[str]) -> tuple[str, ...]:
@@ -61,16 +61,13 @@ def year_place(cells: tuple[str, ...]) -> Literal["first", "last", "either", ""]
 def may_begin_with_year(cell: str) -> bool:
     """Whether a date is plausible with the year first, if no other date shows the order.
 
-    It is not if it lies long before the date with the year last. With dots the year is last by convention,
-    unless that is the implausible reading.
+    The year is last by convention, unless that reading is old, and much older than the other.
 
-    >>> [may_begin_with_year(cell) for cell in ("22/08/04", "13/03/24", "22.08.24", "22.08.04")]
+    >>> [may_begin_with_year(cell) for cell in ("22/08/04", "13/03/24", "22/08/24", "22.08.04")]
     [True, False, False, True]
     """
     first, last = int(cell[:2]), int(cell[6:8])
-    if cell[2] == ".":
-        return first - last > _OLDER_YEARS_MAX
-    return last - first <= _OLDER_YEARS_MAX
+    return first - last > _OLDER_YEARS_MAX and 2000 + last < _RECENT_YEAR
 
 
 def _days(cells: Iterable[str], order: str) -> list[date]:

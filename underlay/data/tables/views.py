@@ -31,6 +31,8 @@ class Wanted(msgspec.Struct, frozen=True):
 
     kinds: tuple[str, ...] = ()
     """The patterns by which it selects kinds."""
+    has_default_kind: bool = False
+    """Whether the user could have chosen the kind, and has not."""
     columns: tuple[str, ...] = ()
     """The fields that it names."""
     numbers: tuple[str, ...] = ()

@@ -1,0 +1,152 @@
+"""Keeps an import from storing a file again that release 0.3.0 has stored under other names.
+
+Such imports are not in the catalogue. So the store is searched for a sample of the file's readings, under
+each set of names that the release may have given them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from gateway.api_client import ApiClient, ApiError
+from gateway.formats.reading import device_name, kind_name
+from gateway.identity import flattened
+from gateway.importing.results import ImportFailed
+from gateway.importing.units import with_unit
+from gateway.validation import EVENT_S_MAX
+from underlay.data.tables.ambiguity import Ambiguous, Choice
+from underlay.data.tables.compatibility import FormerNaming, former_namings
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.named_zones import named_zone
+from underlay.data.tables.options import MissedKeys, TableOptions
+from underlay.data.tables.rows import Reading, readings
+from underlay.data.tables.series import in_one_unit
+from underlay.data.tables.series_rules import as_device
+from underlay.data.tables.survey import sample_blocks
+from underlay.data.tables.views import as_rows
+from underlay.errors import InputError
+
+_SERIES_MAX = 8
+_Series = tuple[str, str]
+"""A stored device and kind."""
+
+
+def continued_layouts(
+    client: ApiClient, files: dict[Path, Layout], options: TableOptions, missed: MissedKeys
+) -> dict[Path, Layout]:
+    """The layouts of those files that must keep their former names. Raises Ambiguous or ImportFailed."""
+    groups: dict[tuple[str, ...], list[Path]] = {}
+    for path, layout in files.items():
+        groups.setdefault(layout.names, []).append(path)
+    continued: dict[Path, Layout] = {}
+    for paths in groups.values():
+        for naming in _namings(paths, options, missed):
+            former = dict(zip(paths, naming.layouts, strict=True))
+            for path in paths if not options.timezone else ():
+                _check_zone(client, path, files[path], former[path])
+            found = {path: _stored_as(client, path, files[path], former[path]) for path in paths}
+            renamed = [path for path in paths if found[path] is former[path]]
+            if renamed and not naming.separates_all:
+                raise _outgrown(renamed[0], files[renamed[0]])
+            if renamed:  # a new file of the same source gets the former names too
+                continued |= {path: former[path] for path in paths if found[path] is not files[path]}
+                break
+    return continued
+
+
+def _namings(paths: Sequence[Path], options: TableOptions, missed: MissedKeys) -> list[FormerNaming]:
+    namings = []
+    with suppress(InputError):  # then the release has refused this command
+        for naming in former_namings(paths, options, missed):
+            with suppress(InputError):
+                namings.append(naming._replace(layouts=in_one_unit(paths, naming.layouts, options)))
+    return namings
+
+
+def _check_zone(client: ApiClient, path: Path, current: Layout, former: Layout) -> None:
+    """The release read the times under a heading such as `Date-Time (PDT)` as UTC. Raises Ambiguous."""
+    zone = named_zone(current.names[current.time[0]])
+    if not zone or zone != current.timezone:
+        return
+    in_utc = msgspec.structs.replace(former, timezone="UTC")
+    sample = list(_sample(path, in_utc).items())[:_SERIES_MAX]
+    if sample and all(_is_stored(client, series, own, in_utc) for series, own in sample):
+        choices = [
+            Choice("continue those readings", TableOptions(timezone="UTC")),
+            Choice("store all rows again, at the right times", TableOptions(timezone=zone)),
+        ]
+        raise Ambiguous(f"it was imported with its times in UTC, but they are in {zone}", choices, file=path)
+
+
+def _outgrown(path: Path, layout: Layout) -> Ambiguous:
+    choice = as_device(layout, [])
+    description = f"{choice.description}; first remove the imported rows from the file, or they count twice"
+    problem = "release 0.3.0 has imported some of its rows under names that do not tell its devices apart"
+    return Ambiguous(problem, [msgspec.structs.replace(choice, description=description)], file=path)
+
+
+def _stored_as(client: ApiClient, path: Path, current: Layout, former: Layout) -> Layout | None:
+    """The layout under whose names the store has readings of the file, if they differ. `current` wins."""
+    if _names(current) == _names(former):
+        return None
+    new, old = _sample(path, current), _sample(path, former)
+    for layout, own, others in ((current, new, old), (former, old, new)):
+        distinctive = [series for series in own if series not in others]
+        if any(_is_stored(client, series, own[series], layout) for series in distinctive[:_SERIES_MAX]):
+            return layout
+    return None
+
+
+def _names(layout: Layout) -> tuple[object, ...]:
+    kinds = [field.name for field in layout.fields] if layout.wide else (layout.kind, layout.kind_name)
+    return layout.device, layout.tags, layout.device_name, layout.device_prefix, layout.shape, kinds
+
+
+def _sample(path: Path, layout: Layout) -> dict[_Series, list[Reading]]:
+    if layout.shape == "events":
+        layout = as_rows(layout)
+    found: dict[tuple[str, str], list[Reading]] = {}
+    for reading in readings(layout, sample_blocks(path, layout)[0], Reading, lambda *_: None):
+        if 0 <= reading.t_event < EVENT_S_MAX:
+            found.setdefault((reading.device, reading.kind), []).append(reading)
+    stored = {}
+    for (device, kind), own in found.items():
+        with suppress(ValueError):  # the import reports such rows
+            stored[device_name(device), kind_name(kind)] = own
+    return stored
+
+
+def _is_stored(client: ApiClient, series: _Series, sample: list[Reading], layout: Layout) -> bool:
+    """Whether the values mostly agree at the first shared times. Another logger may have the same times."""
+    by_time = {reading.t_event: reading for reading in sample}
+    times_s = sorted(by_time)
+    while times_s and (page := _page(client, series, since_s=times_s[0])):
+        shared = [stored for stored in page if stored["t_event"] in by_time]
+        equal = [each for each in shared if _has_value(each["payload"], by_time[each["t_event"]], layout)]
+        if shared:
+            return 2 * len(equal) > len({stored["t_event"] for stored in shared})
+        times_s = [time_s for time_s in times_s[1:] if time_s > page[-1]["t_event"]]
+    return False
+
+
+def _page(client: ApiClient, series: _Series, *, since_s: float) -> list[dict[str, Any]]:
+    device, kind = series
+    try:
+        answer = client.request("GET", f"/api/v1/devices/{device}/{kind}/observations?since={since_s!r}")
+    except ApiError as error:
+        raise ImportFailed(f"{error}; nothing was stored") from error
+    observations: list[dict[str, Any]] = msgspec.json.decode(answer)["observations"]
+    return observations
+
+
+def _has_value(payload: object, reading: Reading, layout: Layout) -> bool:
+    cells = [cell for _, cell in flattened(payload)] if isinstance(payload, dict) else [payload]
+    value = reading.value
+    if layout.shape == "readings":
+        value = with_unit(layout, reading.kind, reading.fields, set()).get("celsius", value)
+    return value in cells
