@@ -54,6 +54,17 @@ def test_a_late_crash_does_not_excuse_a_pause_that_had_no_end(runs):
     laws.idle_and_late_faults_do_not_change_the_past(case, runs)
 
 
+def test_a_late_crash_does_not_make_a_long_outage_permanent_from_its_start(runs):
+    case = small_case("star", fault=[crash("hub", 8, for_s=100), crash("cam1", 20, for_s=1)])
+    laws.idle_and_late_faults_do_not_change_the_past(case, runs)
+
+
+def test_a_flooded_observation_is_not_lost_before_its_last_copy(runs):
+    names = "seconds own-protocol grid 802.15.4 job-on-the-way narrow-links simple-radio"
+    case = Case((*names.split(), "empty-battery", "link-down", "cascade"), seed=9856)
+    laws.cooldown_only_settles_what_was_under_way(case, runs)
+
+
 def test_a_frame_that_ends_in_the_cooldown_does_not_change_the_utilisation(runs):
     names = "seconds caching tree halow positions roaming listen-windows photographs narrow-links long-delay"
     case = Case((*names.split(), "paxos", "two-gateways"), seed=3204)

@@ -52,6 +52,8 @@ class Undelivered:
         self._journeys = journeys
         self._trace, self._ways, self._obstacles = journeys.trace, journeys.ways, journeys.obstacles
         self._whereabouts = Whereabouts(self._trace, self._ways)
+        self._endless_s = {each.number: each.t_s for each in self._trace.faults if each.until_s is None}
+        """By number, the start of each fault that has no planned end after the run."""
         self._cut_off = cache(self._find_cut_off)
         self._dead_end = cache(self._find_dead_end)
 
@@ -74,13 +76,26 @@ class Undelivered:
         if (drop := location.loss) is None:
             return Place(location.device)
         finding = self._on_hop(drop) or self._in_outage(case, drop) or self._in_device(case, drop)
-        return Place(location.device, drop.t_s, finding and finding._replace(recorded=location.recorded))
+        lost_s = drop.t_s
+        if case.id in self._trace.sightings.tracks:  # A copy on a detour may have outlived the nearest one.
+            drops = self._trace.copies.drops.get(case.id, ())
+            lost_s = max([lost_s, *(each.t_s for each in drops if each.link)])
+        return Place(location.device, lost_s, finding and finding._replace(recorded=location.recorded))
 
     def _no_path(self, case: Case, place: Place) -> tuple[float, Finding]:
         """Since when the observation cannot get any further, and why."""
         dead_end = self._dead_end(self._journeys.architecture.ahead(case, place.device))
         cut_off = self._cut_off(place.device, self._journeys.targets(case.receiver))
-        return min(dead_end, cut_off, key=lambda each: each[0])
+        return min(map(self._once_final, (dead_end, cut_off)), key=lambda each: each[0])
+
+    def _once_final(self, cut: tuple[float, Finding]) -> tuple[float, Finding]:
+        """An outage that would have ended becomes permanent only when a fault without an end joins it."""
+        since_s, finding = cut
+        for outage in finding.faults:
+            starts_s = [self._endless_s[number] for number in outage.numbers if number in self._endless_s]
+            if outage.joined and starts_s:
+                since_s = max(since_s, min(starts_s))
+        return since_s, finding
 
     def _on_hop(self, drop: Drop) -> Finding | None:
         hop, media = (drop.device, drop.peer), self._ways.reachability.media
