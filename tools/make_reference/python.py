@@ -15,7 +15,7 @@ Every public name of the package, as in `from birdhouse import compare`. A class
 Those that it inherits from another public class are listed there."""
 _SECTIONS = {
     "Experiments": ("topologies",),
-    "Jobs": ("gateway",),
+    "Jobs": ("gateway", "birdhouse.queries"),
     "Protocols and nodes": ("edge", "underlay.node", "underlay.messages"),
     "Simulation": ("underlay.simulation", "underlay.link", "underlay.trace"),
     "Faults": ("underlay.faults",),

@@ -290,7 +290,7 @@ def parquet_errors(path: Path) -> Iterator[None]:
             raise MemoryError(reason) from error
         if failed_request := re.search(rf"InputError: {re.escape(str(path))}: (.*)", str(error)):
             raise InputError(failed_request[1], file=path) from None  # DuckDB quotes the errors of S3Path
-        # The decoders raise the base class. So does a failed request to S3, with our own error as its text.
+        # The decoders raise the base class.
         about_data = (duckdb.InvalidInputException, duckdb.DataError, duckdb.NotSupportedError)
         is_damaged = type(error) is duckdb.Error or isinstance(error, about_data)
         if is_damaged:
