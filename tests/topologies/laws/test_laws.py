@@ -65,6 +65,13 @@ def test_a_flooded_observation_is_not_lost_before_its_last_copy(runs):
     laws.cooldown_only_settles_what_was_under_way(case, runs)
 
 
+def test_a_frame_that_is_lost_after_a_long_pause_leaves_the_blame_with_the_pause(runs):
+    pause = {"kind": "pause", "device": "cam1", "at_s": 3, "for_s": 27}
+    run = runs.of(small_case("unconfirmed", "lossy-links", fault=[pause]).spec())
+    lost = [miss for miss in run.misses if (miss.source, miss.fate) == ("cam1", "lost") and miss.due_s < 24]
+    assert {miss.finding.cause for miss in lost} == {"fault"}
+
+
 def test_a_frame_that_ends_in_the_cooldown_does_not_change_the_utilisation(runs):
     names = "seconds caching tree halow positions roaming listen-windows photographs narrow-links long-delay"
     case = Case((*names.split(), "paxos", "two-gateways"), seed=3204)

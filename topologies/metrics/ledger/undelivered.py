@@ -66,7 +66,7 @@ class Undelivered:
         if since_s >= place.lost_s:
             if place.lost_s == inf:
                 return "under_way", journeys.held_back(case), place.device
-            return "lost", place.loss or journeys.lost(case), place.device
+            return "lost", self._why_lost(case, place), place.device
         return "no_path", cut, place.device
 
     def place(self, case: Case, *, retained: bool = True) -> Place:
@@ -81,6 +81,16 @@ class Undelivered:
             drops = self._trace.copies.drops.get(case.id, ())
             lost_s = max([lost_s, *(each.t_s for each in drops if each.link)])
         return Place(location.device, lost_s, finding and finding._replace(recorded=location.recorded))
+
+    def _why_lost(self, case: Case, place: Place) -> Finding:
+        """A frame that is lost after a fault has held it beyond its deadline is not why it missed that."""
+        if place.loss is None:
+            return self._journeys.lost(case)
+        if place.loss.cause in FRAME_LOSSES and place.lost_s > case.made_s + self._journeys.deadline_s:
+            waiting = self._journeys.held_back(case)
+            if waiting.faults:
+                return waiting.followed_by(place.loss)
+        return place.loss
 
     def _no_path(self, case: Case, place: Place) -> tuple[float, Finding]:
         """Since when the observation cannot get any further, and why."""
