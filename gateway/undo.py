@@ -51,7 +51,7 @@ def undo_some(import_id: str) -> Script[UndoProgress | Unsafe | None]:
     """Begin or continue an undo. None if there is no such import."""
     if (yield (b"EXISTS", merged_key(import_id)), ""):
         return Unsafe(
-            f"import {import_id} cannot be undone: since `kv restore --merge`, "
+            f"import {import_id} cannot be undone: since `kv restore`, "
             "the store cannot tell which of its readings also came live"
         )
     description = yield from read_description(import_id)

@@ -1,7 +1,8 @@
-"""Makes imports permanent when a backup is merged into a store.
+"""Makes imports permanent when a backup is merged into a running store.
 
 A reading may have come by an import on one side and live on the other. A merge keeps one value for each key,
 so the claims (`gateway.retention.claims`) no longer show that, and an undo would remove the live reading.
+Every restore is such a merge, because sensors may send while it runs.
 """
 
 from __future__ import annotations
@@ -20,8 +21,15 @@ from underlay.errors import InputError, RunFailed
 
 def prepare_merge(backup: Path, where: Where) -> None:
     """Call before the first key is restored. Raises InputError or RunFailed."""
-    script = forbid_undo(_imports_in(backup))
+    _run(forbid_undo(_imports_in(backup)), where, failure="nothing was restored")
 
+
+def finish_restore(backup: Path, where: Where) -> None:
+    """Call after restoring to a store that was empty. Raises RunFailed."""
+    _run(_make_permanent(_imports_in(backup)), where, failure="repeat the restore with --merge")
+
+
+def _run(script: Script[None], where: Where, *, failure: str) -> None:
     async def run(client: Connection) -> None:
         value = None
         while True:
@@ -34,7 +42,7 @@ def prepare_merge(backup: Path, where: Where) -> None:
     try:
         use(where, run)
     except StoreFailed as error:
-        raise RunFailed(f"nothing was restored: {error} (is `birdhouse serve` running?)") from error
+        raise RunFailed(f"{failure}: {error} (is `birdhouse serve` running?)") from error
 
 
 def forbid_undo(backup_ids: list[str]) -> Script[None]:
@@ -44,7 +52,11 @@ def forbid_undo(backup_ids: list[str]) -> Script[None]:
         if entry.state == "undoing" and not (yield (b"EXISTS", merged_key(entry.id)), ""):
             hint = f"finish that first with `birdhouse imports undo {entry.id}`"
             raise InputError(f"import {entry.id} is being undone", hint=hint)
-    for import_id in backup_ids + [entry.id for entry in entries if entry.state != "undone"]:
+    yield from _make_permanent(backup_ids + [entry.id for entry in entries if entry.state != "undone"])
+
+
+def _make_permanent(import_ids: list[str]) -> Script[None]:
+    for import_id in import_ids:
         yield (b"SET", merged_key(import_id), b""), ""
 
 

@@ -320,7 +320,7 @@ def test_an_undo_is_refused_after_a_merge(imported_in):
     store.tier.result(forbid_undo(ids))
     for key, value in backup.tier.items().items():
         store.tier.do(b"SET", key, value, b"NX")
-    assert "--merge" in store.tier.result(undo.undo_some("1")).reason
+    assert "kv restore" in store.tier.result(undo.undo_some("1")).reason
     store.import_("2", map(Imported, (reading(1), reading(2)))).run()
     store.undo("2").run()
     store.assert_holds(reading(1))

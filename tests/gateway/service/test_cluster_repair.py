@@ -96,7 +96,8 @@ def test_a_local_service_is_repaired_backed_up_and_restored(tmp_path):
         target.patiently("/api/v1/retention")  # starts a sweep
         until(lambda: not service.scan(store, b"obs:"), 0.2)
 
-        assert undo_import(imported.id, new) == 0
+        with pytest.raises(InputError, match="cannot be undone"):
+            undo_import(imported.id, new)
         service.put(store, b"b", b"new")
         service.delete(store, b"{a}2")
         with pytest.raises(InputError, match="not empty"):

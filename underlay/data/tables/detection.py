@@ -127,7 +127,7 @@ def _with_shared_roles(
         rows = rows_of(n)
         traits = _traits(layout, rows) if len(files) > 1 else ()
         pool = pools.setdefault(
-            (traits, id(schemas[n]), *partition_roles(path, layout, stated[n]).items()), {}
+            (traits, schemas.index(schemas[n]), *partition_roles(path, layout, stated[n]).items()), {}
         )
         pool[n] = rows[:share]
     found = {}
