@@ -14,6 +14,7 @@ from gateway.api_client import ApiClient
 from gateway.catalogue import ImportEntry
 from gateway.importing.former_names import continued_layouts
 from gateway.importing.losses import check_losses
+from gateway.importing.repeats import check_repeats
 from gateway.importing.sources import Remembered, SourceMemory, stated_options
 from gateway.mapreduce.aggregates import Count
 from gateway.mapreduce.compute.examination import examine
@@ -98,6 +99,14 @@ class InputFiles:
             for each in table.layout.diagnostics if table.layout else ():
                 if each.code == YEAR_GUESSED.code:  # a second import would not replace the wrong dates
                     raise BadFile(f"{each.message}. {each.hint}", file=table.name)
+        if client:
+            check_repeats(
+                client,
+                {file.path: file.layout for file in self.files},
+                entries,
+                has_stated_device=bool(stated_options(self._memory.options).device),
+                keep_conflicts=keep_conflicts,
+            )
 
     def _add(self, paths: list[Path], earlier: Remembered | None) -> None:
         given = self._memory.options

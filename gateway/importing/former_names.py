@@ -9,31 +9,20 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
 
 import msgspec
 
-from gateway.api_client import ApiClient, ApiError
-from gateway.formats.reading import device_name, kind_name
-from gateway.identity import flattened
-from gateway.importing.results import ImportFailed
-from gateway.importing.units import with_unit
-from gateway.validation import EVENT_S_MAX
+from gateway.api_client import ApiClient
+from gateway.importing.samples import SERIES_MAX, Series, has_value, sample_of, stored_at
 from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.compatibility import FormerNaming, former_namings
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.named_zones import named_zone
 from underlay.data.tables.options import MissedKeys, TableOptions
-from underlay.data.tables.rows import Reading, readings
+from underlay.data.tables.rows import Reading
 from underlay.data.tables.series import in_one_unit
 from underlay.data.tables.series_rules import as_device
-from underlay.data.tables.survey import sample_blocks
-from underlay.data.tables.views import as_rows
 from underlay.errors import InputError
-
-_SERIES_MAX = 8
-_Series = tuple[str, str]
-"""A stored device and kind."""
 
 
 def continued_layouts(
@@ -74,7 +63,7 @@ def _check_zone(client: ApiClient, path: Path, current: Layout, former: Layout) 
     if not zone or zone != current.timezone:
         return
     in_utc = msgspec.structs.replace(former, timezone="UTC")
-    sample = list(_sample(path, in_utc).items())[:_SERIES_MAX]
+    sample = list(sample_of(path, in_utc).items())[:SERIES_MAX]
     if sample and all(_is_stored(client, series, own, in_utc) for series, own in sample):
         choices = [
             Choice("continue those readings", TableOptions(timezone="UTC")),
@@ -94,10 +83,10 @@ def _stored_as(client: ApiClient, path: Path, current: Layout, former: Layout) -
     """The layout under whose names the store has readings of the file, if they differ. `current` wins."""
     if _names(current) == _names(former):
         return None
-    new, old = _sample(path, current), _sample(path, former)
+    new, old = sample_of(path, current), sample_of(path, former)
     for layout, own, others in ((current, new, old), (former, old, new)):
         distinctive = [series for series in own if series not in others]
-        if any(_is_stored(client, series, own[series], layout) for series in distinctive[:_SERIES_MAX]):
+        if any(_is_stored(client, series, own[series], layout) for series in distinctive[:SERIES_MAX]):
             return layout
     return None
 
@@ -107,46 +96,9 @@ def _names(layout: Layout) -> tuple[object, ...]:
     return layout.device, layout.tags, layout.device_name, layout.device_prefix, layout.shape, kinds
 
 
-def _sample(path: Path, layout: Layout) -> dict[_Series, list[Reading]]:
-    if layout.shape == "events":
-        layout = as_rows(layout)
-    found: dict[tuple[str, str], list[Reading]] = {}
-    for reading in readings(layout, sample_blocks(path, layout)[0], Reading, lambda *_: None):
-        if 0 <= reading.t_event < EVENT_S_MAX:
-            found.setdefault((reading.device, reading.kind), []).append(reading)
-    stored = {}
-    for (device, kind), own in found.items():
-        with suppress(ValueError):  # the import reports such rows
-            stored[device_name(device), kind_name(kind)] = own
-    return stored
-
-
-def _is_stored(client: ApiClient, series: _Series, sample: list[Reading], layout: Layout) -> bool:
+def _is_stored(client: ApiClient, series: Series, sample: list[Reading], layout: Layout) -> bool:
     """Whether the values mostly agree at the first shared times. Another logger may have the same times."""
     by_time = {reading.t_event: reading for reading in sample}
-    times_s = sorted(by_time)
-    while times_s and (page := _page(client, series, since_s=times_s[0])):
-        shared = [stored for stored in page if stored["t_event"] in by_time]
-        equal = [each for each in shared if _has_value(each["payload"], by_time[each["t_event"]], layout)]
-        if shared:
-            return 2 * len(equal) > len({stored["t_event"] for stored in shared})
-        times_s = [time_s for time_s in times_s[1:] if time_s > page[-1]["t_event"]]
-    return False
-
-
-def _page(client: ApiClient, series: _Series, *, since_s: float) -> list[dict[str, Any]]:
-    device, kind = series
-    try:
-        answer = client.request("GET", f"/api/v1/devices/{device}/{kind}/observations?since={since_s!r}")
-    except ApiError as error:
-        raise ImportFailed(f"{error}; nothing was stored") from error
-    observations: list[dict[str, Any]] = msgspec.json.decode(answer)["observations"]
-    return observations
-
-
-def _has_value(payload: object, reading: Reading, layout: Layout) -> bool:
-    cells = [cell for _, cell in flattened(payload)] if isinstance(payload, dict) else [payload]
-    value = reading.value
-    if layout.shape == "readings":
-        value = with_unit(layout, reading.kind, reading.fields, set()).get("celsius", value)
-    return value in cells
+    shared = stored_at(client, series, by_time)
+    equal = [each for each in shared if has_value(each["payload"], by_time[each["t_event"]], layout)]
+    return 2 * len(equal) > len({stored["t_event"] for stored in shared})

@@ -98,9 +98,7 @@ class SourceMemory:
 
     def __init__(self, entries: Sequence[ImportEntry], name: str, options: TableOptions) -> None:
         self._name = name
-        self._remembered = [
-            earlier for earlier in _newest_first(entries) if name in ("", earlier.source.name)
-        ]
+        self._remembered = [earlier for earlier in newest_first(entries) if name in ("", earlier.source.name)]
         self._candidates: dict[Path, list[Remembered]] = {}
         self.options = options
         """The user's, with those of a named source."""
@@ -164,7 +162,7 @@ class SourceMemory:
 
     def _matching(self, path: Path, names: Sequence[str]) -> list[Remembered]:
         """The earlier imports that are most likely of this file's source, newest first."""
-        headings, device = _headings(names), self.options.device
+        headings, device = headings_of(names), self.options.device
         by_likeness: dict[tuple[bool, ...], list[Remembered]] = {}
         for earlier in self._remembered:
             same_file = path.name in earlier.file_names
@@ -202,7 +200,7 @@ def stated_options(options: TableOptions) -> TableOptions:
     return replace(options, schema="", missing=())
 
 
-def _newest_first(entries: Sequence[ImportEntry]) -> Iterator[Remembered]:
+def newest_first(entries: Sequence[ImportEntry]) -> Iterator[Remembered]:
     for entry in reversed(entries):
         if entry.state in ("undoing", "undone"):
             continue
@@ -219,12 +217,12 @@ def _newest_first(entries: Sequence[ImportEntry]) -> Iterator[Remembered]:
                 import_id=entry.id,
                 source=source,
                 schema=schema,
-                headings=_headings([column.heading for column in schema.columns]),
+                headings=headings_of([column.heading for column in schema.columns]),
                 file_names=frozenset(map(os.path.basename, source.files)),
             )
 
 
-def _headings(names: Sequence[str]) -> frozenset[str]:
+def headings_of(names: Sequence[str]) -> frozenset[str]:
     return frozenset(filter(None, map(name_of, names)))
 
 

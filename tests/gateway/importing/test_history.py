@@ -12,6 +12,7 @@ from gateway.importing import upload
 from gateway.importing.history import list_imports, undo_import
 from tests.gateway.service.served import served
 from underlay.data.tables.ambiguity import Ambiguous
+from underlay.data.tables.series import layout_of
 
 pytestmark = pytest.mark.slow
 
@@ -85,7 +86,9 @@ def test_only_a_named_source_keeps_its_device(load):
     load({"may.csv": LOG}, device="shed", source="garden")
     assert load({"pond.csv": LOG}, dry_run=True).devices == ("pond",)
     assert load({"june.csv": LOG}, source="garden").new == 0
-    assert not load({"june.csv": LOG}, source="forest", dry_run=True).remembered
+    with pytest.raises(Ambiguous, match="as 'shed'"):
+        load({"june.csv": LOG}, source="forest")
+    assert not load({"june.csv": LOG.replace(",1", ",2")}, source="forest", dry_run=True).remembered
 
 
 @pytest.mark.parametrize(
@@ -176,3 +179,42 @@ def test_a_later_import_of_another_measurement_is_a_question(load):
     with pytest.raises(Ambiguous, match="'garden' in import") as raised:
         load(roof)
     assert load(roof, columns=raised.value.choices[0].options.columns).devices != ("tank",)
+
+
+def hourly(values):
+    return "time,level\n" + "".join(f"2025-05-01 0{n}:00,{value}\n" for n, value in enumerate(values))
+
+
+@pytest.mark.parametrize("options", [{}, {"source": "tank"}, {"shape": "events"}])
+def test_a_growing_export_under_a_new_name_is_a_question(load, options):
+    load({"w1.csv": hourly([1, 2, 3, 4])}, **options)
+    assert load({"neighbour.csv": hourly([1, 2, 3, 5])}, **options).new == 4
+    grown = {"w2.csv": hourly([1, 2, 3, 4, 5])}
+    with pytest.raises(Ambiguous, match="as 'w1'") as raised:
+        load(grown, **options)
+    added = [load(grown, device=choice.options.device, **options).new for choice in raised.value.choices]
+    assert added == [1, 5]
+
+
+def test_loggers_may_agree_on_a_constant(load):
+    load({"north.csv": hourly([0] * 5)})
+    assert load({"south.csv": hourly([0] * 5)}).new == 5
+
+
+@pytest.mark.parametrize(
+    "changed", [{"timezone": "Asia/Tokyo"}, {"time_format": "dmy"}, {"columns": "device=device+side"}]
+)
+def test_a_file_that_is_read_differently_needs_an_undo(service, load, changed):
+    files = {"dam.csv": "time,device,side,level\n10/2/2019 04:00,dam,left,1.5\n"}
+    first = load(files, time_format="mdy")
+    with pytest.raises(InputError, match=f"birdhouse imports undo {first.id}"):
+        load(files, **changed)
+    assert import_files(files, service.folder, table=TableOptions(**changed), keep_conflicts=True).new == 1
+    assert load(files, **changed).new == 0
+
+
+def test_a_state_is_not_suggested_as_a_device(tmp_path):
+    path = tmp_path / "pump.csv"
+    rows = (f"2025-05-01 10:{n:02},pump,{n % 2},{n % 2 * 800 + n}.5\n" for n in range(20))
+    path.write_text("time,device,prev_state,power\n" + "".join(rows))
+    assert not [each for each in layout_of(path, TableOptions()).diagnostics if each.code == "mixed-series"]

@@ -254,7 +254,9 @@ def _without_lists(layout: Layout, rows: Rows) -> Layout:
         if len(layout.fields) == 1 or (field is layout.value and not layout.wide):
             raise InputError(problem, hint="for one number, use --decimal .")
         skipped = rules.DATA_SKIPPED(
-            f"{problem} and is not used", "Use --decimal . to read one number.", key=layout.names[field.at]
+            f"{problem}, so it is not read as a number",
+            "Use --decimal . to read one number.",
+            key=layout.names[field.at],
         )
         fields = tuple(each for each in layout.fields if each is not field)
         layout = replace(layout, fields=fields).noting(skipped)

@@ -39,6 +39,9 @@ from underlay.diagnostics import Diagnostic
 Rows = Sequence[list[str]]
 _AFFIXES = re.compile(r"(?i)^(mean|avg|min|max)_|_(dbm?|pct|m?v|k?wh?|hpa|ppm|lux)$")
 """What may surround the name of a quantity, as in `mean_rssi` and `snr_db`."""
+_STATE = re.compile(r"(?i)(\b|_)(state|status|running)$")
+_STATE_CELL = re.compile(r"(?i)\d*|true|false|on|off")
+"""A device's state is expected to move its values. A `state` with other cells may be a place."""
 AS_EVENTS = Choice("the rows are events, which may share an instant", TableOptions(shape="events"))
 _SENDERS, _RECEIVERS = "src source from sender", "dst dest destination target to receiver"
 _CANDIDATES_MAX, _KEYS_MAX, _ROWS_MAX = 12, 3, 1000
@@ -279,6 +282,8 @@ def _alternating(layout: Layout, rows: Rows) -> Iterator[Diagnostic]:
         at for at in sample.free if not any(layout.decimal in r[at] and r[at][-1].isdigit() for r in rows)
     )
     for at in islice(filter(sample.is_label, whole), _CANDIDATES_MAX):
+        if _STATE.search(layout.names[at]) and all(map(_STATE_CELL.fullmatch, sample.column(at).values)):
+            continue
         if at in values and sum(one[at] != other[at] for _, one, other in sample.successive()) < _STEPS_MIN:
             continue  # a state that lasts, such as occupancy
         others = [each for each in values if each != at][:_VALUES_MAX]
