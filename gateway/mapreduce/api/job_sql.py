@@ -27,6 +27,7 @@ from gateway.mapreduce.sql.any_table import plan_source
 from gateway.mapreduce.sql.database import check_query, open_database, run_query, sql_zone
 from gateway.mapreduce.sql.export import export_source
 from gateway.mapreduce.sql.readings import readings_of_export, readings_of_files
+from gateway.mapreduce.sql.series_warnings import relevant_warnings
 from gateway.mapreduce.sql.source import FILE_COLUMN, source_of_files
 from gateway.mapreduce.sql.stored_readings import spell_as_in_query
 from gateway.mapreduce.sql.stored_source import source_of_store
@@ -84,6 +85,8 @@ def run_sql(
         if has_readings:
             outcome = _load_readings(database, folder, export, plan, at)
         loaded, found = outcome.result, list(outcome.diagnostics)
+        if not paths:
+            found = relevant_warnings(database, found, imported, usage)
         if has_source and paths:
             names_files = len(paths) > 1 or FILE_COLUMN in usage.names
             found += source_of_files(database, plan, table, selection, casts or {}, names_files=names_files)

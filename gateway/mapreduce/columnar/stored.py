@@ -47,6 +47,8 @@ def scan_stored(file: BinaryIO, wanted: Wanted, view: StoredView, budget_bytes: 
         decoded = defaultdict[tuple[str, Naming], dict[bytes, _Payload | None]](dict)
         for (device, kind), found in groupby(chunk, attrgetter("id.device", "kind")):
             series = [each for each in found if since_s <= each.t_event < until_s]
+            if view.row_filter:
+                series = list(filter(view.row_filter.keeps, series))
             if not (series and takes(first := view.record(series[0]))):
                 continue
             known = decoded[kind, view.naming(device, kind)]

@@ -77,6 +77,7 @@ class MapAttempt:
             wanted_of(order.job, job),
             self._convert,
             counts_rows=job.counts_rows and not job.needs_sequence,
+            groups_by_heading=job.groups_by_heading,
             remainders=isinstance(job.does, DeclaresUsage) and REMAINDER_KIND in job.does.usage.attributes,
             imported=job.imported,
         )

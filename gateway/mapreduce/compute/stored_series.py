@@ -34,6 +34,7 @@ from underlay.data.tables.profile import Coded, Profile, outliers
 from underlay.data.tables.units import may_differ_in_unit
 from underlay.wording import abridged_list
 
+MIXES_UNITS = "mixes the units"
 _VALUES_MAX = 16
 """Of each field, only so many different values are followed."""
 _FIELDS_MAX = 32
@@ -111,7 +112,7 @@ class StoredSeries:
             traits_of[series][trait][label] = row
         readings = {series: _total(traits[_Trait.READING]) for series, traits in traits_of.items()}
         found = [
-            (f"the series {series[0]!r}, {series[1]!r} {problem}", readings[series])
+            (about_series(series[0], series[1], problem), readings[series])
             for series, traits in traits_of.items()
             for problem in _problems(series[1], traits, counted=not self._is_piece)
         ]
@@ -161,6 +162,10 @@ def aggregates_across_kinds(grouping: Grouping) -> bool:
     """Whether a job computes with `record.value`, and does not name `kind` in its key."""
     computes = any(each.value is VALUE and takes_numbers(each.aggregate) for each in grouping.columns)
     return computes and ATTRIBUTES["kind"] not in grouping.key_parts
+
+
+def about_series(device: str, kind: str, problem: str) -> str:
+    return f"the series {device!r}, {kind!r} {problem}"
 
 
 def about_kinds(kinds: Sequence[str]) -> str:
@@ -214,7 +219,7 @@ def _problems(kind: str, traits: _Traits, *, counted: bool) -> Iterator[str]:
             "time of arrival; send a zone, or give a source `time` and `timezone`"
         )
     if len(units) > 1:
-        yield f"mixes the units {_listed(units)}; their values are taken as they are"
+        yield f"{MIXES_UNITS} {_listed(units)}; their values are taken as they are"
     elif kind == "temperature" and units.keys() & {"°F", "K"}:
         yield f"is in {_listed(units)} and is not converted; most stored temperatures are in °C"
     if len(units) == 1 and may_differ_in_unit(kind, fields):

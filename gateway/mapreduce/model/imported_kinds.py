@@ -8,6 +8,7 @@ import msgspec
 
 from gateway.imported_tables import ImportedTable
 from gateway.mapreduce.model.imported_columns import NamedTable
+from gateway.mapreduce.model.imported_rows import WideTable
 from underlay.data.tables.event_logs import EVENT_KIND
 from underlay.data.tables.views import spelling_in
 
@@ -34,6 +35,10 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
 
     kinds: tuple[ImportedKind, ...] = ()
     tables: tuple[NamedTable, ...] = ()
+    headings: tuple[str, ...] = ()
+    """The names that mean a column of any imported table, including event logs."""
+    wide_tables: tuple[WideTable, ...] = ()
+    """Only for a job that may count rows."""
 
 
 def imported_kinds(tables: Iterable[ImportedTable], names: Sequence[str]) -> list[ImportedKind]:

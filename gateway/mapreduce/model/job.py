@@ -26,6 +26,7 @@ from gateway.mapreduce.model.errors import OBJECT_FILE, JobFailed, describe_erro
 from gateway.mapreduce.model.filling import Filling
 from gateway.mapreduce.model.imported_columns import named_tables
 from gateway.mapreduce.model.imported_kinds import ImportedNames, imported_kinds
+from gateway.mapreduce.model.imported_rows import wide_tables
 from gateway.mapreduce.model.inputs import ExpectedInput, Selection, as_bad_file
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.key_ranges import KeyRanges
@@ -36,7 +37,7 @@ from gateway.mapreduce.model.units import Targets
 from gateway.mapreduce.model.usage import Usage, find_usage, find_wanted, may_read_payloads
 from underlay.data.meaning import unit_name
 from underlay.data.tables.options import MissedKeys, TableOptions
-from underlay.data.tables.views import Wanted
+from underlay.data.tables.views import Wanted, column_called
 from underlay.errors import suggestion
 from underlay.support.bounded import BoundedMap
 
@@ -136,6 +137,13 @@ class Job:
         return Functions(self.mapper, self.reducer, self.combiner)
 
     @property
+    def groups_by_heading(self) -> bool:
+        """Whether the key has a column of an imported table. `unit` is also a field of any reading."""
+        parts = self.operator.key_parts if isinstance(self.operator, Grouping) else ()
+        names = {part.name for part in parts if isinstance(part, Field)} - {"unit"}
+        return not names.isdisjoint(self.imported.headings)
+
+    @property
     def key_ranges(self) -> KeyRanges:
         """The stored keys that the job needs. A join needs those of both its sides."""
         join, source = self.mapper, self.source
@@ -218,9 +226,12 @@ def with_imported(source: JobSource, tables: tuple[ImportedTable, ...]) -> JobSo
         with suppress(csv.Error):  # a list, as in `by=site,depth`
             columns |= dict.fromkeys(map(str.strip, next(csv.reader([name], skipinitialspace=True))))
     attributes = {"value"} if ".fields" in source.text else {"value", "device", "kind"}
+    fields = [name for name in columns if name and name not in attributes]
     imported = ImportedNames(
         kinds=tuple(imported_kinds(tables, names)),
-        tables=tuple(named_tables(tables, [name for name in columns if name and name not in attributes])),
+        tables=tuple(named_tables(tables, fields)),
+        headings=tuple(name for name in fields if any(column_called(table.layout, name) for table in tables)),
+        wide_tables=wide_tables(tables) if "counts_rows" in source.text else (),
     )
     if imported == ImportedNames():
         return source

@@ -18,6 +18,7 @@ from gateway.formats.values import unit_of
 from gateway.imported_tables import READINGS, REMAINDER_KIND
 from gateway.mapreduce.model.imported_columns import NamedColumn, NeedsRows, RowAccess, SeriesColumns
 from gateway.mapreduce.model.imported_kinds import ImportedNames
+from gateway.mapreduce.model.imported_rows import RowFilter
 from gateway.mapreduce.model.inputs import Selection
 from gateway.mapreduce.model.payload_units import Converter
 from gateway.mapreduce.model.records import Record
@@ -96,6 +97,7 @@ class StoredView:
         convert: Converter | None = None,
         *,
         counts_rows: bool = False,
+        groups_by_heading: bool = False,
         remainders: bool = False,
         imported: ImportedNames | None = None,
     ) -> None:
@@ -103,8 +105,15 @@ class StoredView:
         self._rows = RowAccess(imported.tables, wanted)
         self._refusal: NeedsRows | None = None
         self._convert = convert or Converter()
-        self._wanted, self._counts_rows = wanted, counts_rows and bool(wanted.columns)
-        self._remainders = remainders
+        self._wanted = wanted
+        self._needs_columns = groups_by_heading or (counts_rows and bool(wanted.columns))
+        reads_cells = (
+            wanted.columns or wanted.words or wanted.kinds or {"kind", "value"} & {*wanted.attributes}
+        )
+        self.row_filter: RowFilter | None = None
+        if counts_rows and imported.wide_tables and not reads_cells:
+            self.row_filter = RowFilter(imported.wide_tables)
+        self._remainders = remainders or bool(self.row_filter)
         self.operands = lru_cache(maxsize=1024)(self._find_operands)
         self._imported = [
             each
@@ -120,7 +129,10 @@ class StoredView:
         """The selected records in a file of `SplitReader`, where each has a 4-byte length prefix."""
         takes = selection.takes()
         while size_bytes := int.from_bytes(file.read(4)):
-            record = self.record(Observation.decode(file.read(size_bytes)))
+            observation = Observation.decode(file.read(size_bytes))
+            if self.row_filter and not self.row_filter.keeps(observation):
+                continue
+            record = self.record(observation)
             if takes(record) and not self.is_foreign(record):
                 yield self.with_columns(record)
                 if self._refusal:  # the job's own code may have caught it
@@ -161,7 +173,7 @@ class StoredView:
         return record
 
     def is_foreign(self, record: Record) -> bool:
-        """Whether a record is a row's remainder, or lacks the columns that the job counts or selects."""
+        """Whether a record is a row's remainder, or lacks the columns that the job groups by or selects."""
         if isinstance(record, _NamedRecord):
             row_kind = record.columns.row_kind
             if record.stored_kind == REMAINDER_KIND:
@@ -171,7 +183,9 @@ class StoredView:
             return not self._remainders
         if record.kind in self._event_kinds and is_event(record.payload) and record.value is None:
             return True
-        return self._counts_rows and self.with_columns(record).fields.keys().isdisjoint(self._wanted.columns)
+        return self._needs_columns and self.with_columns(record).fields.keys().isdisjoint(
+            self._wanted.columns
+        )
 
     def _add_table_columns(self, record: _NamedRecord) -> None:
         columns, fields = record.columns, record.fields

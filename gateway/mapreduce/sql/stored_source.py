@@ -15,7 +15,7 @@ from typing import Any
 import msgspec
 
 from gateway.imported_tables import REMAINDER_KIND, ImportedTable
-from gateway.mapreduce.output.parquet import literal
+from gateway.mapreduce.output.parquet import literal, quoted
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.sql.cell_table import CellTable
 from gateway.mapreduce.sql.column_types import typed_columns
@@ -57,7 +57,56 @@ def source_of_store(
     database.execute("CREATE VIEW other_records AS FROM rebuilt WHERE imported IS NULL")
     if len(database.view("other_records")):
         selects.append(_records(database, "other_records", timezone))
+    if len(selects) > 1 and (names := _selecting_columns(database, selects, tables, usage)):
+        _create_source(database, list(_having(database, names, selects, table_count=len(tables))))
+        if not usage.fails_to_bind(database):
+            return
+    _create_source(database, selects)
+
+
+def _create_source(database: Any, selects: list[str]) -> None:
     database.execute(f"CREATE OR REPLACE VIEW source AS {united(selects)}")
+
+
+def _selecting_columns(
+    database: Any, selects: list[str], tables: Sequence[ImportedTable], usage: QueryUsage
+) -> set[str]:
+    """The columns that tell which tables a query is about. Empty if it reads no imported heading.
+
+    Unrelated tables often share the headings of their times and devices, so these count only if the query
+    reads nothing else. The columns that live readings have never count.
+    """
+    read, everything = set(), united(selects)
+    for name in sorted(_columns(database, everything) & usage.names - {*_ADDED, *VALUE_FIELDS}):
+        # A name such as `count` or `date` may also be a function, a type or an alias.
+        _create_source(database, [f"SELECT * EXCLUDE ({quoted(name)}) FROM ({everything})"])
+        if usage.fails_to_bind(database):
+            read.add(name)
+    if read.isdisjoint(_columns(database, united(selects[: len(tables)]))):
+        return set()
+    times, devices = set(), set()
+    for table in tables:
+        for at, heading in enumerate(table.headings()):
+            if at in table.layout.time:
+                times.add(heading.lower())
+            elif at == table.layout.device:
+                devices.add(heading.lower())
+    return (read - times - devices) or (read - times) or read
+
+
+def _having(database: Any, names: set[str], selects: list[str], *, table_count: int) -> Iterator[str]:
+    """Select the tables that have one of the columns, then the other records that have a value in one."""
+    for number, select in enumerate(selects):
+        own = sorted(names & _columns(database, select))
+        if own and number < table_count:
+            yield select
+        elif own:
+            has_value = " OR ".join(f"{quoted(name)} IS NOT NULL" for name in own)
+            yield f"SELECT * FROM ({select}) WHERE {has_value}"
+
+
+def _columns(database: Any, select: str) -> set[str]:
+    return {name.lower() for name in database.sql(select).columns}
 
 
 def _asks_for_records(usage: QueryUsage, table: ImportedTable) -> bool:

@@ -76,6 +76,19 @@ class QueryUsage:
         pairs = pairwise(self._tokens)
         return any(token == _Token("name", column) and previous.text != "as" for previous, token in pairs)
 
+    def excludes(self, column: str, values: list[str]) -> bool:
+        """Whether a simple query has the condition `column = 'text'`, with a text that is not in `values`."""
+        texts = [token.text for token in self._tokens]
+        if texts.count("from") != 1 or self.names & {"or", "case", "filter", "join", "if", "not"}:
+            return False
+        for at, token in enumerate(self._tokens):
+            if token.kind == "string" and texts[at - 3 : at] in (
+                ["where", column, "="],
+                ["and", column, "="],
+            ):
+                return "where" in texts[:at] and token.text not in values
+        return False
+
     def may_select_all(self) -> bool:
         """Whether the query may read columns that it does not name. `count(*)` reads none."""
         has_star = any(token.text == "*" and previous != _OPEN for previous, token in pairwise(self._tokens))

@@ -17,15 +17,18 @@ from gateway.mapreduce.api import job_sql
 from gateway.mapreduce.api.job_runs import Outcome
 from gateway.mapreduce.compute import map_attempt
 from gateway.mapreduce.compute.scratch import DiskScratch
+from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_with_retries, reduce_task
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model import imported_columns
+from gateway.mapreduce.model.facts import Facts
 from gateway.mapreduce.model.inputs import BadFile
 from gateway.mapreduce.model.job import JobSource, load, wanted_of, with_imported
 from gateway.mapreduce.model.sorted_runs import write_run
 from gateway.mapreduce.model.stored_view import StoredView
 from gateway.mapreduce.output.results import Result
+from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.validation import UNNUMBERED
 from tests.gateway.mapreduce.scene import IMPORT
 from underlay.data.tables.options import TableOptions
@@ -61,15 +64,17 @@ class Store:
     def run(self, source, *_, **__):
         job = load(source)
         view = StoredView(wanted_of(source, job), remainders="remainders" in source.parameters)
-        collector = job.operator.collector()
-        for record in map(view.record, self.records):
+        collector, series = job.operator.collector(), StoredSeries(job)
+        for record in series.watched(map(view.record, self.records)):
             if not view.is_foreign(record):
                 collector.take(record)
         with open("part", "wb") as part:
             write_run(
                 part, ((key, *job.operator.finish(key, iter([data]), 0)) for key, data in collector.drain())
             )
-        return Outcome("sql", Result((), 0.0, (Path("part").read_bytes(),)), from_files=False)
+        facts = Facts(suspect_series=series.warnings())
+        result = Result((), 0.0, (Path("part").read_bytes(),), facts=facts)
+        return Outcome("sql", result, diagnostics=tuple(task_diagnostics(result)), from_files=False)
 
     def job(self, source):
         source, scratch = with_imported(source, self.tables), DiskScratch(Path("tasks"), isolated=False)
@@ -143,7 +148,7 @@ def test_queries_for_rows_and_for_records_work_beside_live_readings(store):
     assert len(store.records) == 3
     for device in ("Site_1", "pond"):
         store.records.append(Observation(ObservationId(device, UNNUMBERED), "p2", 1.8e9, 1.8e9, b"\x06"))
-    assert answer("select count(*), sum(P2) from source")[1] == [(4, 10)]
+    assert answer("select count(*), sum(P2) from source")[1] == [(3, 10)]
     assert answer("select count(*), sum(value) from source where kind = 'p2'")[1] == [(3, 16)]
     assert answer("select count(*) from readings where kind = 'P2' and device = 'Site 1'")[1] == [(2,)]
 
@@ -208,6 +213,8 @@ def _either_path(request, monkeypatch):
         (NUMBERED, "hourly by=station"),
         (SITES, "hourly value=b by=Habitat"),
         (WIDE, "count by=Station"),
+        (NUMBERED, "count window=1h"),
+        (NUMBERED, "count by=kind"),
         (WIDE, "count by=Station,Temp"),
         (WIDE, "count by=Station,kind"),
         (WIDE, "Observations().key('Station').aggregate(r=('Rain', Sum()), t=('Temp', Max()))"),
@@ -267,9 +274,46 @@ def test_text_that_a_later_import_changes_is_no_longer_constant(store, heading):
         store.job(job_of("hourly value=b by=Habitat"))
 
 
-def test_a_plain_count_counts_records(store):
+def live(device, kind, value):
+    return Observation(ObservationId(device, UNNUMBERED), kind, 1.8e9, 1.8e9, msgspec.msgpack.encode(value))
+
+
+@pytest.mark.usefixtures("_either_path")
+def test_a_plain_count_counts_rows_if_a_column_has_no_gaps_and_otherwise_readings(store):
     store.add(written(WIDE))
-    assert store.job(job_of("count")) == [("007", 6), ("Site_1", 5)]
+    store.add(written("time,device,a,b\n1700000000,x,1,\n1700000060,x,,2\n1700000120,x,3,4\n"))
+    store.records += [live("007", kind, 2) for kind in ("rain", "temp", "soil")]
+    assert store.job(job_of("count")) == [("007", 2 + 3), ("Site_1", 3), ("x", 4)]
+
+
+@pytest.mark.slow
+def test_a_heading_selects_the_tables_and_records_that_have_it(store):
+    store.add(
+        written("time,Species,count\n2024-05-01T06:00Z,Robin,1\n2024-05-01T07:00Z,,1\n"), shape="events"
+    )
+    store.add(written(SITES))
+    store.records += [live("pond", "song", {"value": 1, "Species": "Wren"}), live("pond", "light", 6)]
+    by_species = answer("select Species, count(*), count(time) from source group by 1")[1]
+    assert by_species == [("Robin", 1, 1), ("Wren", 1, 0), (None, 1, 1)]
+    assert answer("select count(*) as a from source order by a")[1] == [(6,)]
+    assert {row[0] for row in store.job(job_of("hourly value=value by=Habitat"))} == {"wood"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("query", "warns"),
+    [
+        ("select sum(P2) from source", False),
+        ('select max("Temp (°F)") from source', True),
+        ("select max(value) from readings where kind = 'p2'", False),
+        ("select max(value) from readings where kind = 'temperature' and device = 'Site 1'", True),
+    ],
+)
+def test_only_a_query_that_may_read_a_series_is_warned_of_its_units(store, query, warns):
+    store.add(written(GARDEN))
+    store.records.append(live("Site_1", store.records[-1].kind, 20))
+    found = job_sql.run_sql(query, (), TableOptions(), at="store").diagnostics
+    assert any("mixes the units" in warning.message for warning in found) == warns
 
 
 def test_a_catalogue_that_is_too_large_for_a_job_gives_no_other_answer(store, monkeypatch):

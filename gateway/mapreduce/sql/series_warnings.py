@@ -1,0 +1,47 @@
+"""Drops the warnings about mixed units in series that a query does not read. Its export reads them all."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from gateway.imported_tables import ImportedTable
+from gateway.mapreduce.compute.stored_series import MIXES_UNITS, about_series
+from gateway.mapreduce.model.imported_kinds import imported_kinds
+from gateway.mapreduce.sql.usage import QueryUsage
+from underlay.diagnostics import Diagnostic
+
+_SERIES = "SELECT device, kind, flatten(list(DISTINCT json_keys(fields))) FROM exported GROUP BY 1, 2"
+
+
+def relevant_warnings(
+    database: Any, found: list[Diagnostic], tables: Sequence[ImportedTable], usage: QueryUsage
+) -> list[Diagnostic]:
+    """Call this while `exported` has the stored names. In doubt, a warning stays."""
+    if not any(MIXES_UNITS in warning.message for warning in found):
+        return found
+    unread = tuple(
+        about_series(device, kind, MIXES_UNITS)
+        for device, kind, fields in database.execute(_SERIES).fetchall()
+        if not _may_read(usage, device, kind, fields, tables)
+    )
+    return [warning for warning in found if not warning.message.startswith(unread)]
+
+
+def _may_read(
+    usage: QueryUsage, device: str, kind: str, fields: list[str], tables: Sequence[ImportedTable]
+) -> bool:
+    tables = [table for table in tables if device in table.devices and kind in table.kinds]
+    devices = [device, *(table.devices[device].name for table in tables)]
+    kinds = [
+        kind,
+        *(each.name for each in imported_kinds(tables, sorted(usage.strings)) if each.kind == kind),
+    ]
+    if usage.excludes("device", devices) or usage.excludes("kind", kinds):
+        return False
+    columns = ["value", "fields", *fields]
+    for table in tables:
+        column = table.value_columns().get(kind)
+        if column:
+            columns.append(table.headings()[column.at])
+    return usage.may_select_all() or not usage.names.isdisjoint(map(str.lower, columns))
