@@ -178,7 +178,8 @@ def _same_logger(path: Path, earlier: Remembered, device: str) -> Ambiguous:
 def _read_differently(path: Path, found: Sequence[Remembered]) -> InputError:
     lines = [
         "its rows were imported with other times or device columns, and would count twice.",
-        "To keep both, add --keep-conflicts. To replace them, run this and import those files again:",
+        "To keep both, add --keep-conflicts.",
+        "To replace them, run this with the same --dir or --at, and import those files again:",
     ]
     for import_id, source in {earlier.import_id: earlier.source for earlier in found}.items():
         files = abridged_list(list(source.files), 3)
