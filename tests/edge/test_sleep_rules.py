@@ -113,6 +113,22 @@ def test_an_urgent_kind_does_not_wait_for_its_batch():
     assert device.awake
 
 
+def test_the_schedule_begins_within_its_first_interval():
+    device, _ = duty_cycle(batch=3, interval_s=5)
+    device.tell(reading(1))
+    device.wait(5)
+    assert device.events(Woke) == [Woke("schedule")]
+
+
+def test_a_restart_does_not_postpone_the_last_batch():
+    device, calls = duty_cycle(batch=2, period_s=10, stop_s=105)
+    device.wait(100)
+    device.node.on_start(device)
+    device.tell(reading(1))
+    device.wait(10)
+    assert calls == [("wake", 110)]
+
+
 def test_the_schedule_sends_an_incomplete_batch_and_skips_an_empty_one():
     device, calls = duty_cycle(batch=3, interval_s=5)
     device.wait(20)

@@ -21,6 +21,8 @@ from gateway.formats.source import Source
 from gateway.large_observations import Manifest
 from gateway.messages import Decision, HandedOn, HandOn, Judged, Offered, Undated, Unidentified
 from gateway.node import Gateway, GatewayConfig
+from gateway.retention.limits import Retention
+from gateway.retention.sweeper import IDLE_S
 from gateway.service.mqtt_intake import Intake, Origin
 from gateway.store_monitor import StoreMonitor
 from gateway.validation import UNNUMBERED
@@ -577,6 +579,21 @@ def test_what_a_full_route_drops_is_not_acknowledged():
     assert gateway.tier.items() == items_of(FIRST, SECOND)
 
 
+def test_what_another_destination_drops_is_still_acknowledged_by_the_store():
+    lossy = Route("onward", overflow="drop-oldest", spool_max_observations=1, goes_on=True)
+    routing = replace(ONWARD, route=(lossy, Route("store")))
+    assert Scripted(routing=routing, **SERVICE).offer_and_store(FIRST, SECOND) == ["kept", "kept"]
+
+
+def test_a_small_keep_bytes_leaves_room_for_an_acknowledged_dead_letter():
+    gateway = Scripted(retention=Retention(keep_bytes=1000), **SERVICE)
+    gateway.tell(GARBAGE)
+    gateway.tier.run()
+    gateway.wait(IDLE_S)
+    gateway.tier.run()
+    assert (gateway.outcomes(), gateway.letters()) == (["kept"], [GARBAGE.sample])
+
+
 # -- observations without a time
 
 
@@ -637,6 +654,16 @@ def test_equal_readings_that_two_gateways_stamp_alike_are_both_stored():
         gateway = Scripted(tier, name, peers=(peer,), **SERVICE)
         gateway.offer_and_store(undated(0, b"1", 5.0, Unidentified))
     assert gateway.payloads() == [b"1", b"1"]
+
+
+def test_the_retry_of_a_picture_gets_both_times_of_its_first_arrival():
+    gateway = Scripted(**SERVICE)
+    first, retry = (replace(undated(0, b"\xff\xd8", t_s, Unidentified), t_gen=t_s - 2) for t_s in (5.0, 8.0))
+    gateway.offer_and_store(first)
+    assert gateway.tier.do(b"DEL", *gateway.tier.items(b"obs:*")) == 1
+    gateway.offer_and_store(retry)
+    (stored,) = map(Observation.decode, gateway.tier.items(b"obs:*").values())
+    assert (stored.t_event, stored.t_gen) == (5.0, 3.0)
 
 
 def test_two_pictures_are_no_retries_of_each_other():

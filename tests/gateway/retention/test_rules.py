@@ -1,7 +1,9 @@
 """One test for each rule that keeps retention from deleting too much, or too little."""
 
+import zlib
 from contextlib import suppress
 from itertools import count, islice
+from random import Random
 
 import msgspec
 import pytest
@@ -13,6 +15,7 @@ from gateway.large_observations import Manifest
 from gateway.messages import Answer, ClockState, Inquire, Offered, Told
 from gateway.node import Gateway, GatewayConfig
 from gateway.peers import TIMEOUT_S
+from gateway.retention import ledger
 from gateway.retention.census import ABANDONED_S, REBUILD_INTERVAL_S
 from gateway.retention.clocks import ClockHistory, cutoff_s
 from gateway.retention.limits import Budget, KindLimits, Retention
@@ -156,6 +159,19 @@ def test_the_ledger_of_an_earlier_release_stays_until_the_store_has_its_rows():
         tier.run()
         assert len(gateway.store) == records
     assert [*map(decode_rows, tier.items().values())] == [[Row(OLD.key(), 5, READING_BYTES)]]
+
+
+@pytest.mark.parametrize("head", [0, 2, 258, 513])
+def test_a_ledger_gives_the_ages_of_exactly_the_rows_from_its_head_on(head):
+    encode = msgspec.msgpack.encode
+    rows = [(number, b"key", 1) for number in range(515)]
+    store = OrderedMap({b"r:state": encode([head])})
+    for number, chunk in enumerate((rows[:256], rows[256:512])):
+        store.put(b"r:chunk" + number.to_bytes(8), zlib.compress(encode(chunk)))
+    for number in range(512, 515):
+        store.put(b"r:row" + number.to_bytes(8), encode(rows[number]))
+    _, converted = ledger.first_part(store)
+    assert [row.stored_s for row in converted] == list(range(head, 515))
 
 
 # -- clocks
@@ -409,6 +425,13 @@ def test_a_users_value_under_the_key_of_an_observation_is_never_deleted(value):
     assert store.held() == keys(OLD)
 
 
+def test_a_users_copy_of_an_observation_under_a_longer_key_is_never_deleted():
+    store, copy = store_with(OLD), OLD.key() + b":copy"
+    store.do(b"SET", copy, OLD.encode())
+    store.sweep(Retention(keep_bytes=1))
+    assert store.held() == {copy}
+
+
 def test_the_weekly_rebuild_forgets_an_observation_that_a_user_has_overwritten():
     store = store_with(OLD, NEW)
     store.sweep(ONE_DAY)
@@ -491,6 +514,14 @@ def test_pages_share_a_span_if_they_overlap_or_fit_in_one(small_pages):
 )
 def test_a_window_of_a_rebuild_is_bounded(small_pages, bounds, end):
     assert _window_end(pages_of(*bounds), b"b", b"x") == end
+
+
+def test_a_shortened_window_counts_no_observation_of_the_next(small_pages):
+    tier = tier_with(*map(observed, range(6)))
+    slot = SlotAccess(Sweep(0, Random(1), ()), "g1", slot_of(OLD.key()))
+    rebuilder = Rebuilder(slot, series_of(OLD.key()))
+    spans = tier.result(rebuilder.rebuild(observed(0).key(), observed(6).key()))
+    assert [span.size_bytes for span in spans] == [4 * READING_BYTES, 2 * READING_BYTES]
 
 
 def test_bounded_reads_leave_out_no_key():

@@ -271,6 +271,16 @@ async def test_puback_ends_an_exchange_and_pubrec_does_not(port, qos, copies):
 
 
 @in_loop
+async def test_a_refused_connect_does_not_end_the_exchanges_of_its_session(port):
+    for connack in (NEW_SESSION, REFUSED, RESUMED):
+        client, _ = await port.session(connack)
+        await client.send(publish(2))
+        await port.judge()
+        await client.leave()
+    assert len(port.stored) == 1
+
+
+@in_loop
 async def test_clients_without_an_identifier_share_no_exchange(port):
     clients = [(await port.session(client_id=b""))[0] for _ in range(2)]
     for client in clients:
@@ -318,6 +328,15 @@ async def test_a_replay_waits_until_its_original_is_stored_and_remembered(port, 
     port.node.wait(1)
     await port.judge()
     assert (broker.take(), port.stored) == (messages, {})
+
+
+def test_the_store_client_gets_the_timers_and_lost_peers_that_make_it_retry():
+    client = Mock()
+    ctx = ScriptedContext(LocalIngest(lambda lanes: client, (), LIMITS))
+    ctx.node.on_timer(ctx, "retry")
+    ctx.node.on_peer_down(ctx, "store1/g1")
+    client.on_timer.assert_called_once_with(ctx, "retry")
+    client.on_peer_down.assert_called_once_with(ctx, "store1/g1")
 
 
 # -- roles

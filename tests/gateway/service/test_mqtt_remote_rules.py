@@ -13,8 +13,11 @@ from edge.mqtt.messages import (
     Ping,
     Pinged,
     Received,
+    Subscribe,
+    Subscribed,
 )
-from edge.sink import Kept, Unreadable
+from edge.sink import BrokerState, Kept, Unreadable
+from gateway.formats.source import Source
 from gateway.messages import Decision, Judged, Offered, Unidentified
 from gateway.service import mqtt_deliveries
 from gateway.service.mqtt_claim import POLL_S, SILENT_POLLS, SessionRecord
@@ -24,11 +27,13 @@ from gateway.validation import UNNUMBERED_MIN, Limits
 from tests.gateway.scripted_tier import ScriptedTier
 from tests.scripted import ScriptedContext
 
+LIMITS = Limits.for_payloads(1000)
+
 
 class Reader(ScriptedContext):
-    def __init__(self, tier=None, name="a"):
+    def __init__(self, tier=None, name="a", sources=()):
         self.tier = tier or ScriptedTier()
-        node = RemoteIngest("hub", "id", self.tier.connect, (), print, Limits.for_payloads(1000))
+        node = RemoteIngest("hub", "id", self.tier.connect, sources, print, LIMITS)
         super().__init__(node, f"{name}/mqtt", seed=name)
 
     def connect(self):
@@ -179,6 +184,28 @@ def test_a_failed_renewal_disconnects_stores_nothing_and_is_tried_again(failure)
     reader.connect()
 
 
+@pytest.mark.parametrize(("last_code", "granted"), [(1, True), (REFUSED, False)])
+def test_a_connection_is_given_up_only_when_all_subscriptions_are_refused(last_code, granted):
+    reader = Reader(sources=[Source("barn/{device}/{kind}")]).connect()
+    *others, last = reader.take(Subscribe)
+    assert others
+    reader.receive(*(Subscribed("hub", request.filter, REFUSED) for request in others))
+    assert reader.take(Disconnect) == []
+    reader.receive(Subscribed("hub", last.filter, last_code))
+    assert bool(reader.take(Disconnect)) != granted
+    assert (reader.take(BrokerState)[-1] == BrokerState(True, "")) == granted
+
+
+def test_the_pause_between_failed_connections_is_bounded(monkeypatch):
+    monkeypatch.setattr("gateway.service.mqtt_remote._PAUSE_POLLS_MAX", 3)
+    reader = Reader()
+    for _ in range(5):
+        reader.connect().receive(Disconnected("hub", "closed"))
+        for _ in range(3):
+            reader.poll()
+    assert reader.take(Connect)
+
+
 def test_only_one_of_two_simultaneous_claims_succeeds():
     tier = ScriptedTier()
     readers = Reader(tier, "a"), Reader(tier, "b")
@@ -215,6 +242,13 @@ def test_a_bad_message_is_kept_whole_or_else_refused(payload, omitted_bytes):
     reader.tell(Kept(letter.id))
     (reply,) = reader.take(Acknowledge)
     assert (letter.sample, reply.reason_code) == ((b"", REFUSED) if omitted_bytes else (payload, 0))
+
+
+@pytest.mark.parametrize(("excess_bytes", "kept_as"), [(0, Offered), (1, Unreadable)])
+def test_a_message_is_read_up_to_exactly_the_size_limit(excess_bytes, kept_as):
+    document = b'{"device": "cam", "kind": "level", "sequence": 1, "payload": 7}'
+    padded = document.ljust(LIMITS.message_bytes_max + excess_bytes)
+    assert list(map(type, Reader().connect().receive(message(1, padded)))) == [kept_as]
 
 
 def test_a_retained_message_is_stored_only_if_it_has_a_time():

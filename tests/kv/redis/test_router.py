@@ -199,6 +199,14 @@ def test_commands_that_the_router_answers_reach_no_group(command: tuple[bytes, .
     assert told.count(b"\r\n") == 1
 
 
+@pytest.mark.parametrize("earlier", [[], [(b"READONLY",), (b"RESET",)]], ids=["new", "reset"])
+def test_a_new_or_reset_connection_gets_no_stale_reads(earlier) -> None:
+    harness = Harness(HERE)
+    harness.open(1)
+    harness.ask([*earlier, GET])
+    assert [submit.stale for submit in harness.submits()] == [False]
+
+
 def test_stale_reads_are_asked_for_by_readonly_and_only_reads_are_stale() -> None:
     harness = Harness(HERE)
     harness.open(1)

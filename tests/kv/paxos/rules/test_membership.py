@@ -171,6 +171,18 @@ def test_a_newcomer_is_admitted_only_when_it_has_nearly_caught_up():
     assert proposed_members(replica)
 
 
+def test_the_writes_in_flight_do_not_cancel_the_admission_of_a_newcomer():
+    replica = admitting()
+    for _ in range(20):
+        replica.ask(append(b"x"))
+        replica.commit()
+    replica.ask(append(b"y"))
+    replica.accepted_by(D, 5)
+    assert not proposed_members(replica)
+    replica.commit()
+    assert proposed_members(replica)
+
+
 def test_a_newcomer_is_not_admitted_during_its_snapshot():
     replica = admitting()
     replica.receive(D, m.Greet(D.disk, C.address, empty=True))
