@@ -2,7 +2,7 @@
 
 One transmission reaches every neighbour there, so the tree is not used. `relay` decides whether a device
 repeats an item, and `outbox` when. `requests` asks for what was lost.
- Announcements are broadcast too. They are as short as a batch, because a
+Announcements are broadcast too. They are as short as a batch, because a
 packet is lost with any of its fragments, and redundant ones are suppressed as in Trickle (RFC 6206 §4.2).
 """
 
@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from edge.events import Paced
 from edge.gossip.config import GossipConfig
 from edge.gossip.fetch import MISSING_MAX
-from edge.gossip.messages import STREAMS_MAX, Copy, Graft, ItemId, Offer, Part, StreamId, Want
+from edge.gossip.messages import STREAMS_MAX, Copy, Gossip, Graft, ItemId, Offer, Part, StreamId, Want
 from edge.gossip.outbox import Entry, Outbox, Urgency
 from edge.gossip.overlay import Overlay
 from edge.gossip.relay import Relay
@@ -35,6 +35,7 @@ OWN_WAIT_PACKETS = 8
 once would do so every time."""
 GAP_MAX = 16
 """Items that are requested because a later one was heard. Digests reveal longer gaps."""
+BROADCAST_REPAIRS_MAX = 2
 _SENT_MAX = 256
 _SLACK_S = 1e-3
 """Added to a timer, so that clock rounding cannot make it fire before the round is due."""
@@ -62,6 +63,8 @@ class OnChannel(Overlay):
         self._behind = BoundedMap[StreamId, None](STREAMS_MAX)
         """Streams of which a neighbour has shown that it lacks items."""
         self._askers = BoundedMap[ItemId, set[str]](_SENT_MAX)
+        self._repairs = BoundedMap[tuple[ItemId, str], int](_SENT_MAX)
+        """How often a neighbour has asked for a small item."""
         self._sent = BoundedMap[tuple[ItemId, int], float](_SENT_MAX)
 
     def on_start(self, ctx: Context) -> None:
@@ -83,8 +86,18 @@ class OnChannel(Overlay):
             self._enqueue(ctx, Entry(content, urgency, ctx.now, unreached))
 
     def _repair(self, ctx: Context, content: Copy, peer: str) -> None:
-        """Broadcast an item that `peer` lacks. Others have often lost the same transmission."""
-        self._enqueue(ctx, Entry(content, Urgency.REPAIR, ctx.now, self.relay.bits[peer]))
+        """Broadcast an item that `peer` lacks. Others have often lost the same transmission.
+
+        If `peer` keeps asking, a hidden sender probably drowns the broadcasts there. It then gets a unicast,
+        which the link layer repeats. That bypasses the outbox, so it needs spare airtime.
+        """
+        earlier = self._repairs.get((content.item, peer), 0)
+        self._repairs.put((content.item, peer), earlier + 1)
+        has_airtime = not self.outbox.entries and self.config.duty_cycle_ratio == 1
+        if earlier >= BROADCAST_REPAIRS_MAX and has_airtime:
+            ctx.send(self._address_of(peer), Gossip(content.item, 0, 1, content.hops, False, content.data))
+        else:
+            self._enqueue(ctx, Entry(content, Urgency.REPAIR, ctx.now, self.relay.bits[peer]))
 
     def _on_overheard(self, ctx: Context, peer: str, key: ItemId) -> None:
         """Take another broadcast of an item into account."""

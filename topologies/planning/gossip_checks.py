@@ -31,7 +31,7 @@ def quiet_settings(
     interval_s = max(speed.announce_interval_s for speed in speeds)
     timeout_s = max(speed.graft_timeout_s for speed in speeds)
     rate = sum(1 / sensor.period_s for sensors in experiment.sources.values() for sensor in sensors)
-    broadcast = experiment.spec.subscribers == "all" and experiment.topology.network.channels
+    broadcast = experiment.spec.subscribers == "all" and _mostly_broadcasts(experiment)
     gap_intervals = GAP_INTERVALS_MIN_BROADCAST if broadcast else GAP_INTERVALS_MIN
     if rate * gap_intervals * interval_s > 1 or scale.deadline_s < DEADLINE_TIMEOUTS_MIN * timeout_s:
         return {}
@@ -43,6 +43,12 @@ def quiet_settings(
         device: Quiet(scale.period_s, scale.deadline_s, alert_s, {peer: waits_s[peer] for peer in peers})
         for device, peers in _witnesses(experiment).items()
     }
+
+
+def _mostly_broadcasts(experiment: Experiment) -> bool:
+    network = experiment.topology.network
+    members = {device for channel in network.channels for device in channel.members}
+    return 2 * len(members) > len(network.devices)
 
 
 def _peers_change(experiment: Experiment) -> bool:

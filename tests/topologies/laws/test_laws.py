@@ -59,6 +59,16 @@ def test_a_late_crash_does_not_make_a_long_outage_permanent_from_its_start(runs)
     laws.idle_and_late_faults_do_not_change_the_past(case, runs)
 
 
+def test_a_small_second_radio_leaves_gossip_quiet(runs):
+    names = "minutes gossip spokes wifi all-subscribe second-radio"
+    laws.harmless_features_cost_little(Case(tuple(names.split()), seed=20200), runs)
+
+
+def test_gossip_repairs_beside_a_hidden_sender(runs):
+    names = "seconds gossip grid halow all-subscribe positions roaming"
+    assert runs.of(Case(tuple(names.split()), seed=20280).spec()).summary.delivery.undelivered == 0
+
+
 def test_a_flooded_observation_is_not_lost_before_its_last_copy(runs):
     names = "seconds own-protocol grid 802.15.4 job-on-the-way narrow-links simple-radio"
     case = Case((*names.split(), "empty-battery", "link-down", "cascade"), seed=9856)
