@@ -316,6 +316,57 @@ def test_a_cut_of_the_way_back_is_not_blamed_if_the_protocol_sends_without_waiti
     assert "was cut" not in headline(runs.of(Case(tuple(names.split()), seed=8998).spec()))
 
 
+@pytest.mark.parametrize(
+    ("names", "seed", "words"),
+    [
+        (
+            "minutes star line ble events lossy-links lose-disk degrade random-faults",
+            9724,
+            "frames were lost",
+        ),
+        ("seconds star ring cellular lossy-links", 20230, "delay was too long"),
+        ("seconds caching tree halow positions roaming narrow-links out-of-range", 20171, "was saturated"),
+        (
+            "seconds gossip survey 802.15.4 cable positions motion narrow-links fail-disk partition",
+            20896,
+            "was saturated",
+        ),
+        (
+            "minutes unconfirmed tree lorawan positions roaming paxos two-gateways cascade",
+            20619,
+            "between access points",
+        ),
+    ],
+    ids=["before an outage", "connected modem", "overload ahead", "overload nearby", "second handover"],
+)
+def test_the_headline_passes_over_a_bystander(names, seed, words, runs):
+    assert words in headline(runs.of(Case(tuple(names.split()), seed).spec()))
+
+
+def test_an_outage_with_a_detour_is_no_part_of_a_later_cut(runs):
+    faults = [
+        {"kind": "partition", "groups": [["cam4"]], "at_s": 5},
+        {"kind": "link-down", "between": ["hub", "sink"], "at_s": 15},
+    ]
+    run = runs.of(plant("caching ring wifi", fault=faults, route_convergence_s=0))
+    misses = [miss for miss in run.misses if miss.source == "cam3" and miss.due_s > 15]
+    assert {fault.kind for miss in misses for fault in miss.finding.faults} == {"link-down"}
+
+
+def test_a_crash_that_has_ended_is_not_why_a_damaged_device_stays_away(runs):
+    names = "quarter-hours own-protocol line ble all-subscribe job-on-the-way rot-disk"
+    run = runs.of(Case(tuple(names.split()), seed=20473).spec())
+    misses = [miss for miss in run.misses if (miss.fate, miss.place) == ("no_path", "cam4")]
+    assert {fault.cause for miss in misses for fault in miss.finding.faults} == {"disk-damaged"}
+
+
+def test_a_full_route_is_not_blamed_on_a_replica_that_was_not_needed(runs):
+    gateway = limited_route(overflow="drop-oldest", spool_max_observations=3)
+    crash = {"kind": "crash", "device": "store3", "at_s": 2}
+    lost = runs.of(plant("star spokes wifi paxos", gateway=gateway, fault=[crash])).verdict.checks["lost"]
+    assert {evidence.blame for evidence in lost.evidence} == {()}
+
+
 def test_a_wrong_cause_breaks_the_law(runs):
     spec = PLANTED["the next listen window of relay1"]
     wrong = harms(runs.of(spec))["missed deadlines"]._replace(findings=[Finding("processor", "relay1")])

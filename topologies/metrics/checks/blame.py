@@ -51,6 +51,11 @@ class Blame:
                 faults += claim.finding.faults
         return labels(faults)
 
+    def of_stall(self, start_s: float, end_s: float) -> tuple[str, ...]:
+        """The faults that kept the gateways from writing to the store in an interval."""
+        claims = self._replication.claims(start_s, end_s)
+        return labels(fault for claim in claims for fault in claim.finding.faults)
+
     def in_storage(self, start_s: float, end_s: float) -> tuple[str, ...]:
         """Lost disks and outages of gateways and storage hosts in an interval."""
         disks = (

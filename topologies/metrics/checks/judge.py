@@ -110,6 +110,8 @@ def _conclusion(checks: dict[str, Check]) -> tuple[State, str]:
     elif causes[0] == "unavailable":  # its evidence covers more subjects than its sentence
         first = check.evidence[0]
         blamed = ", ".join(first.blame if first.subject == service.STORAGE else first.blame[:1])
+    if blamed and check.result == "broken":  # A guarantee must hold despite these, so they are no cause.
+        blamed = f"at that time: {blamed}"
     sentence = f"{check.sentence.removesuffix('.')} ({blamed})." if blamed else check.sentence
     return "broken" if check.result == "broken" else "degraded", sentence
 

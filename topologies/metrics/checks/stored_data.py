@@ -116,7 +116,7 @@ def _allowed_losses(trace: TraceData, absent: list[str], blame: Blame) -> Iterat
             continue
         if id_ in trace.evicted:
             times_s = custody.acknowledged[id_], trace.evicted[id_]
-            yield Evidence(id_, *times_s, "a drop-oldest route was full", blame.in_storage(*times_s))
+            yield Evidence(id_, *times_s, "a drop-oldest route was full", blame.of_stall(*times_s))
             continue
         spools, destroyed = custody.spooled.get(id_, {}), []
         for gateway, since_s in spools.items():

@@ -45,6 +45,16 @@ class Flow:
         """The first arrival of an observation that was made later."""
         return float(self._first_s[bisect_right(self.made_s, made_s)])
 
+    def idle_s(self, made_s: float) -> float:
+        """The time since the previous observation; inf for the first."""
+        index = bisect_left(self.made_s, made_s)
+        return made_s - self.made_s[index - 1] if index else inf
+
+    def stalled_since_s(self, t_s: float) -> float:
+        """When the first observation was made that has neither arrived nor been overtaken by `t_s`."""
+        index = bisect_right(self._first_s, t_s)
+        return self.made_s[index] if index < len(self.made_s) else inf
+
     def was_healthy(self, t_s: float) -> bool:
         """Whether the last observation whose deadline passed before `t_s` met it, or else any at all."""
         index = bisect_right(self.made_s, t_s - self._deadline_s) - 1

@@ -58,7 +58,7 @@ class Journeys:
             finding = next(filter(None, self._distant_clues(wait)), finding)
             finding, expires_s = self._slow_repair(finding, wait) or finding, case.made_s
         if finding.cause == "fault" and not any(fault.permanent for fault in finding.faults):
-            finding = self._lasting_overload(case) or finding
+            finding = self._lasting_overload(case) or self._earlier_loss(wait, finding) or finding
         finding = self.architecture.root_cause(wait, finding)
         self._previous[case.source, case.receiver] = case, finding, inf if finding.faults else expires_s
         return self.architecture.unexplained(case) if finding is UNKNOWN else finding
@@ -114,6 +114,23 @@ class Journeys:
             return None
         return before
 
+    def _earlier_loss(self, wait: Wait, outage: Finding) -> Finding | None:
+        """Lost frames that had stalled the flow. Without them, the pair would have beaten the outage."""
+        case, start_s = wait.case, min(fault.start_s for fault in outage.faults)
+        stalled_s = case.flow.stalled_since_s(start_s)
+        if not self.architecture.retries or start_s <= case.made_s:
+            return None
+        if start_s - stalled_s < SHARE_MIN * wait.seconds:
+            return None
+        earlier = Wait(case._replace(made_s=stalled_s), wait.way, start_s)
+        claim = self._largest_claim(earlier)
+        if claim.seconds >= SHARE_MIN * earlier.seconds and claim.finding.cause not in FRAME_LOSSES:
+            return None
+        loss = self.obstacles.loss(wait.way.hops, stalled_s, start_s)
+        if loss is None or self.obstacles.is_stray(loss, stalled_s, start_s):
+            return None
+        return loss
+
     def _slow_repair(self, clue: Finding, wait: Wait) -> Finding | None:
         """Repeating a lost frame costs a round trip. If listen windows make that long, they are the cause."""
         if clue.cause != "air" or not self.architecture.retries:
@@ -129,6 +146,7 @@ class Journeys:
             wait.seconds,
             round_trips=self.architecture.round_trips(wait) + repairs,
             hop_round_trips=self.architecture.hop_round_trips(wait),
+            idle_s=wait.case.flow.idle_s(wait.case.made_s),
         )
 
     def _claims(self, wait: Wait) -> Iterator[Claim | None]:

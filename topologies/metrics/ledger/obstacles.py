@@ -167,20 +167,24 @@ class Obstacles:
         return (f"{table}.signal.tx_power_dbm",)
 
     def listen_windows(
-        self, way: Way, wait_s: float, round_trips: int = 0, hop_round_trips: int = 0
+        self, way: Way, wait_s: float, round_trips: int = 0, hop_round_trips: int = 0, idle_s: float = inf
     ) -> Claim | None:
         """On average, a frame waits for half of its receiver's listen interval.
 
         Not every observation waits for an answer, so the route back claims half of `wait_s` at most.
         Each of the `round_trips` that must come first waits in both directions.
         The `hop_round_trips` wait only at the device with the longest interval.
-        A cellular radio still listens when the answer comes.
+        A cellular radio still listens when the answer comes, and perhaps after the `idle_s` since the
+        route's last use.
         """
         waits_s: defaultdict[str, float] = defaultdict(float)
         round_trip_s: defaultdict[str, float] = defaultdict(float)
         back_left_s = wait_s / 2
         for hop, medium in way.hops.items() if self._listeners else ():
-            interval_s, stays_connected = self._listeners.get((hop[1], medium.name), (0.0, False))
+            interval_s, tail_s = self._listeners.get((hop[1], medium.name), (0.0, 0.0))
+            if idle_s < tail_s:
+                continue
+            stays_connected = tail_s > 0
             if not stays_connected:
                 waits_s[hop[1]] += round_trips * interval_s / 2
                 round_trip_s[hop[1]] += interval_s / 2
@@ -200,8 +204,8 @@ class Obstacles:
         return Claim(sum(waits_s.values()), Finding("listen-window", device, keys=keys))
 
     @cached_property
-    def _listeners(self) -> dict[tuple[str, str], tuple[float, bool]]:
-        """By device and medium: the listen interval, and whether the radio stays connected after sending."""
+    def _listeners(self) -> dict[tuple[str, str], tuple[float, float]]:
+        """By device and medium: the listen interval, and how long the radio stays connected after sending."""
         listeners = {}
         for device in self._trace.manifest.devices:
             if device.power is None or device.name in self._trace.schedule.sleepers:
@@ -209,7 +213,7 @@ class Obstacles:
             for fitted in device.power.radios:
                 interval_s = wait_max_s(Device(device.name), fitted)
                 for medium in fitted.media if interval_s else ():
-                    listeners[device.name, medium] = interval_s, fitted.radio.tail_s > 0
+                    listeners[device.name, medium] = interval_s, fitted.radio.tail_s
         return listeners
 
     def limit(self, limits: Mapping[Resource, list[Period]], start_s: float, end_s: float) -> Claim | None:
@@ -391,7 +395,7 @@ class Obstacles:
         )
 
     def _find_overloaded_after(self, hop: Pair) -> Resource | None:
-        """Where a hop's channel is too slow for the observations, between that hop and the sink.
+        """Where a hop's channel is too slow for the observations, around its receiver or nearer the sink.
 
         ALOHA is left out. Its senders never wait for the channel, and may use several frequencies.
         """
@@ -399,7 +403,8 @@ class Obstacles:
         usages = (usage for usage in self._trace.access.values() if usage.channel == name)
         if not any(usage.retries or usage.abandoned for usage in usages):
             return None
-        for device in (*hop, *graph.route(hop[1], self._trace.manifest.sink, -inf)):
+        onward = graph.route(hop[1], self._trace.manifest.sink, -inf)
+        for device in (*hop, *onward, *graph.neighbours[hop[1]]):
             channel = Resource("channel", device, name)
             if channel in self._ways.resources.at_limit and self._is_overloaded(channel):
                 return channel
@@ -416,6 +421,7 @@ class Obstacles:
             return False
         return any(
             self._has_hidden_sender((peer, channel.device))
+            and not self._overloaded_after((peer, channel.device))
             and self._collided((peer, channel.device), start_s, end_s)
             for peer in peers
         )

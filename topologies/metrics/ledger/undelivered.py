@@ -136,7 +136,12 @@ class Undelivered:
             lines = ways.suspects.at(drop.peer or drop.device), ways.suspects.at((drop.device, drop.peer))
             found = [each for line in lines for each in line.during(case.made_s, t_s + _RECORD_LAG_S)]
         outage = min((each for each in found if each.kind in _STOPPING), key=_START, default=None)
-        return self._obstacles.blamed(outage, way, t_s) if outage else None
+        if outage is None:
+            return None
+        for own in ways.suspects.at(drop.device).during(t_s, t_s):
+            if own.kind == "handover" and own.start_s > outage.start_s:  # The station had found a detour.
+                outage = own
+        return self._obstacles.blamed(outage, way, t_s)
 
     def _in_device(self, case: Case, drop: Drop) -> Finding | None:
         suspects, device = self._ways.suspects, drop.device
@@ -205,7 +210,9 @@ class Undelivered:
             return inf, UNKNOWN
         way = ways.at(tuple(Leg(Host(device), Host(target), answered=False) for target in targets), -inf)
         on_way = [each for each in way.outages(since_s, since_s) if blocks(each, way)]
-        found = [each for each in (*on_way, *ways.cuts(way, since_s)) if each.permanent]
+        # An earlier outage had a detour. It counts only if its repair would open a path.
+        latest = [each for each in on_way if each.start_s == since_s] or on_way
+        found = [each for each in (*latest, *ways.cuts(way, since_s)) if each.permanent]
         if not found:  # The cut that began at that moment took the last path.
             cuts = (each for each in ways.suspects.all.during(since_s, since_s) if blocks(each, way))
             found = [each for each in cuts if each.permanent and each.start_s == since_s]
@@ -238,4 +245,4 @@ def _is_never_repaired(outage: Outage, others: list[Outage]) -> bool:
     if outage.permanent:
         return True
     successors = (each for each in others if (each.subject, each.start_s) == (outage.subject, outage.end_s))
-    return any(each.permanent for each in successors)
+    return any(each.permanent and each.kind == "crash" for each in successors)
