@@ -336,8 +336,18 @@ def test_a_cut_of_the_way_back_is_not_blamed_if_the_protocol_sends_without_waiti
             20619,
             "between access points",
         ),
+        ("minutes caching tree lorawan positions sleep link-down", 32105, "were cut"),
+        (
+            "minutes star grid halow shared-channel no-session crash corrupt-frames",
+            32123,
+            "time: the sink was down",
+        ),
+        (
+            "quarter-hours own-protocol spokes lorawan route-repair switch-on cascade",
+            32315,
+            "relay1 was down.",
+        ),
     ],
-    ids=["before an outage", "connected modem", "overload ahead", "overload nearby", "second handover"],
 )
 def test_the_headline_passes_over_a_bystander(names, seed, words, runs):
     assert words in headline(runs.of(Case(tuple(names.split()), seed).spec()))

@@ -69,6 +69,11 @@ def test_gossip_repairs_beside_a_hidden_sender(runs):
     assert runs.of(Case(tuple(names.split()), seed=20280).spec()).summary.delivery.undelivered == 0
 
 
+def test_a_source_with_nothing_left_to_send_has_not_failed_to_recover(runs):
+    names = "seconds star survey cellular no-session one-way-cut"
+    laws.faults_break_no_promise(Case(tuple(names.split()), seed=32143), runs)
+
+
 def test_a_flooded_observation_is_not_lost_before_its_last_copy(runs):
     names = "seconds own-protocol grid 802.15.4 job-on-the-way narrow-links simple-radio"
     case = Case((*names.split(), "empty-battery", "link-down", "cascade"), seed=9856)

@@ -51,7 +51,9 @@ def not_recovered(books: Books, blame: Blame) -> Check:
     if not shown:
         if silent and not halted and manifest.duration_s - ended_s > patience_s:
             names = [each.subject for each in silent]
-            return Check("not applicable", f"The run ended before {abridged_list(names, 2)} woke to retry.")
+            sleeps = all(name in books.trace.schedule.sleepers for name in names)
+            attempt = "woke to retry" if sleeps else "had more to send"
+            return Check("not applicable", f"The run ended before {abridged_list(names, 2)} {attempt}.")
         if silent or halted:
             wait_s = storage_patience_s if halted else patience_s
             sentence = f"Service had not recovered yet, but may take {wait_s:g} s after the last fault."
@@ -68,7 +70,10 @@ def not_recovered(books: Books, blame: Blame) -> Check:
 
 
 def _has_tried(books: Books, source: str, since_s: float) -> bool:
-    """A sleeping source notices a repair only at its next attempt."""
+    """Whether it had anything to send by then. A sleeper notices a repair only at its next attempt."""
+    misses = (miss for miss in books.accounts.misses if miss.source == source)
+    if not any(miss.fate == "under_way" or miss.due_s >= since_s for miss in misses):
+        return False
     attempts = books.trace.sleep.connections.get(source, ())
     failed = any(since_s <= each.woke_s and each.slept_s < inf for each in attempts)
     return failed or source not in books.trace.schedule.sleepers

@@ -167,7 +167,9 @@ class Journeys:
         schedule, table_of = self.trace.schedule, self.ways.resources.table_of
         for hop, medium in way.hops.items():
             if schedule.class_a.get(hop[1]) == medium.name and self.architecture.must_listen(hop[1]):
-                yield Claim(inf, self.obstacles.class_a(hop[1]))
+                # If that has sufficed at other times, an outage is the better explanation.
+                seconds = wait.seconds / 2 if case.flow.ever_on_time else inf
+                yield Claim(seconds, self.obstacles.class_a(hop[1]))
             ratio = mean_loss_ratio(medium)
             if ratio > SHARE_MIN and (loss := self.obstacles.loss([hop], 0.0, until_s)):
                 yield Claim(ratio * wait.seconds, loss)

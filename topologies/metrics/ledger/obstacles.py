@@ -136,7 +136,9 @@ class Obstacles:
         host, others = way.hosts.get(outage.subject), []
         if host is None or host.replaceable:
             others = self._ways.cuts(way, _nearest(outage, t_s)) or self._ways.cuts(way, outage.start_s)
-        if self._ways.convergence_s and not (host or others or self._has_no_detour(outage, way, t_s)):
+        convergence_s = self._ways.convergence_s
+        is_converging = convergence_s > 0 and t_s <= outage.start_s + convergence_s + self.aftermath_s
+        if is_converging and not (host or others or self._has_no_detour(outage, way, t_s)):
             return by_fault(outage, keys=("route_convergence_s",), cause="convergence")
         finding = by_fault(*dict.fromkeys((outage, *others)))
         if outage.kind in ("crash", *CUTS) and 0 < self._lag_s < outage.until(inf) - outage.start_s < inf:

@@ -32,7 +32,6 @@ _AFTER_WAITING = {
     "receive-buffer": "receive-buffer",
     "evicted": "evicted",
     "expired": "no-session",
-    "no-subscriber": "no-session",
 }
 """The causes for the drops that usually follow a wait."""
 _ERASING = ("crash", "stop-service", "process-ended", "fail-disk")
@@ -173,6 +172,8 @@ class Undelivered:
                 )
             case "buffer-full" if drop.node == BROKER:
                 return Finding("broker-queue", device, behind=self._backlog(case))
+            case "no-subscriber":
+                return Finding("no-session", device, behind=self._why_away(case, drop) or self._backlog(case))
             case "stream-reset":
                 return Finding("connection-lost", device, behind=self._behind(case))
             case reason if reason in _AFTER_WAITING:
@@ -185,6 +186,13 @@ class Undelivered:
         if finding.cause == "fault" and all(each.until(inf) < until_s < inf for each in finding.faults):
             return finding._replace(cause="aftermath")
         return None if finding.cause in ("held", "delay") else finding
+
+    def _why_away(self, case: Case, drop: Drop) -> Finding | None:
+        """The outage between the broker and the subscriber that explains a missing session."""
+        targets = self._journeys.targets(case.receiver)
+        way = self._ways.at(tuple(Leg(Host(drop.device, BROKER), Host(end)) for end in targets), drop.t_s)
+        claim = self._obstacles.outage(case, way, drop.t_s)
+        return claim.finding if claim else None
 
     def _backlog(self, case: Case) -> Finding | None:
         """Why a device had too much to keep. Any radio loses some frames, so these are no evidence."""
