@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
@@ -31,9 +30,8 @@ from gateway.mapreduce.sql.series_warnings import relevant_warnings
 from gateway.mapreduce.sql.source import FILE_COLUMN, source_of_files
 from gateway.mapreduce.sql.stored_readings import spell_as_in_query
 from gateway.mapreduce.sql.stored_source import source_of_store
-from gateway.mapreduce.sql.unit_check import check_units
+from gateway.mapreduce.sql.unit_check import check_units, may_convert
 from gateway.mapreduce.sql.usage import QueryUsage, without_comments
-from underlay.data.meaning import names_a_unit
 from underlay.data.tables.locations import InputName, input_files
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.schema import embedded
@@ -74,7 +72,7 @@ def run_sql(
     has_readings = (not has_source or usage.reads_from("readings")) if paths else needs_data(query)
     imported = _imported_tables(at) if at and has_readings and not paths else ()
     export = with_table(export_source(selection, remainders=has_source and bool(imported)), table)
-    if any(map(names_a_unit, re.findall(r"\w+", query))):
+    if may_convert(query):
         export = replace(export, parameters={**export.parameters, KEEP_UNITS_PARAMETER: "keep"})
     plan = _plan_readings(paths, export, usage) if has_readings else plan_source(paths, table)
     if not _adds_up_devices(usage):

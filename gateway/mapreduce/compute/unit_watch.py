@@ -23,6 +23,7 @@ from gateway.mapreduce.aggregates import (
     takes_numbers,
 )
 from gateway.mapreduce.columnar.batch import Batch
+from gateway.mapreduce.columnar.grouping import is_vectorizable
 from gateway.mapreduce.compute.key_watch import KeyWatch
 from gateway.mapreduce.compute.profiling import series_of
 from gateway.mapreduce.model.errors import JobFailed
@@ -30,65 +31,63 @@ from gateway.mapreduce.model.inputs import FileSplit
 from gateway.mapreduce.model.job import KEEP_UNITS_PARAMETER, Job, JobSource, wanted_of
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.operators import Collector, Column, Field, Functions, Grouping
+from gateway.mapreduce.model.own_conversion import may_convert_by
 from gateway.mapreduce.model.payload_units import stated_unit, unit_in_name
 from gateway.mapreduce.model.query import ATTRIBUTES, TIMED, VALUE
 from gateway.mapreduce.model.records import AnyRecord, Record
 from gateway.mapreduce.model.stored_view import StoredView
-from gateway.mapreduce.model.units import Separation, Targets, UnitReport
+from gateway.mapreduce.model.units import WATCH_KEYS, Separation, Targets, UnitReport, spells_a_unit
 from gateway.mapreduce.model.usage import DeclaresUsage, find_usage
-from underlay.data.meaning import base_unit, names_a_unit, unit_name
+from underlay.data.meaning import names_a_unit, unit_name
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.units import units_as_read
 
 _REPORT_BYTES_MAX = 768 * 1024
 """For the names of kinds and units, so that the report fits in a value of the store."""
 _UNIT_LENGTH_MAX = 20
-_MIXED_KINDS_MAX = 32
 KEEP_THE_UNIT = (First, Last, Max, Mean, Min, Quantile, Sum, TimeWeightedMean)
 
 
 class UnitWatch:
     """Notes the units of the values that a job uses."""
 
-    def __init__(self, source: JobSource, job: Job) -> None:
+    def __init__(self, source: JobSource, job: Job, targets: Targets = ()) -> None:
         self._job = job
         self._wanted = wanted_of(source, job)
         usage = find_usage(job.does, source.text)
-        self._reads_units = (
-            KEEP_UNITS_PARAMETER in source.parameters
-            or any(map(names_a_unit, (*self._wanted.columns, *self._wanted.words)))
-            or ("fields" in usage.attributes and any(map(unit_in_name, sorted(usage.strings))))
-        )
+        self._keeps_units = KEEP_UNITS_PARAMETER in source.parameters
         self._reads_fields = "fields" in usage.attributes
         self._reads_device = "device" in usage.attributes | usage.declared
         self._grouping = grouping = job.operator if isinstance(job.operator, Grouping) else None
         self._names_values = "value" in self._wanted.attributes
-        self._key_fields: list[Field] = []
-        self._is_needed = True
-        if grouping is not None:
-            self._key_fields = [part for part in grouping.key_parts if isinstance(part, Field)]
-            self._is_needed = self._names_values or any(map(_may_use_values, grouping.columns))
+        self._is_needed = (
+            grouping is None or self._names_values or any(map(_may_use_values, grouping.columns))
+        )
+        self._unit_strings: list[str] = []
+        """The constants with which the job's code may tell units apart."""
+        if self._reads_fields:
+            self._unit_strings += filter(None, map(unit_in_name, sorted(usage.strings)))
+        reads_units = any(map(names_a_unit, (*self._wanted.columns, *self._wanted.words)))
+        if reads_units and self._reads_fields:
+            self._unit_strings += self._wanted.strings
+        self._may_convert = self._keeps_units or reads_units or bool(self._unit_strings)
+        if not isinstance(job.does, DeclaresUsage):
+            origins = {"device", "fields"} if self._wanted.columns else {"device"}
+            self._may_convert |= may_convert_by(origins & usage.attributes, job.does, source.text)
+        self._view = StoredView(self._wanted)
         self._readings = defaultdict[str, Counter[str]](Counter)
-        self._first_units: dict[tuple[str, ...], str] = {}
-        """By kind, device and the fields by which the job groups."""
-        self._mixed_series: dict[str, str] = {}
         self._field_units = defaultdict[str, set[str]](set)
         """The units of the fields that the job aggregates."""
-        self._keys: KeyWatch | None = None
+        clashing_kinds = [kind for kind, unit in targets if unit == WATCH_KEYS]
+        self._keys = KeyWatch(job.does, clashing_kinds)
+        self.watches_keys = bool(clashing_kinds)
+        """If so, every record must go through `collector`."""
 
     def collector(self) -> Collector:
-        """The job's collector. If only a mapper's keys can show that it mixes units, they are watched."""
-        operator = self._job.does
-        if not isinstance(operator, Functions) or isinstance(operator.mapper, NearestJoin):
-            return operator.collector()
-        if not self._names_values or self._separation() == "nothing":
-            return operator.collector()
-        self._keys = KeyWatch(operator.mapper)
-        return Functions(self._keys.map, operator.reducer, operator.combiner).collector()
+        return self._keys.collector() if self.watches_keys else self._job.does.collector()
 
     def begin_file(self, file: FileSplit) -> None:
-        if self._keys:
-            self._keys.begin_file(file.layout)
+        self._keys.begin_file(file.layout)
 
     def watched(self, records: Iterable[AnyRecord]) -> Iterator[AnyRecord]:
         """Yield records with payloads. Each is looked at after the job, and only if that has decoded it."""
@@ -103,14 +102,8 @@ class UnitWatch:
         if not self._is_needed:
             return
         series, codes = series_of(batch)
-        for (device, kind), readings in zip(series, np.bincount(codes), strict=True):
+        for (_, kind), readings in zip(series, np.bincount(codes), strict=True):
             self._readings[kind][unit[:_UNIT_LENGTH_MAX]] += int(readings)
-            self._compare((kind, device, *["None"] * len(self._key_fields)), unit)
-
-    def end_piece(self, following: Iterable[Record]) -> None:
-        """Look at the first record of a slot's next piece: a series may change its unit at the cut."""
-        for record in following:
-            self._compare(self._series_of(record), stated_unit(record) or "")
 
     def report(self, files: Sequence[FileSplit], converted: Targets = ()) -> UnitReport | None:
         """The report about the records so far, and the tables among `files`. Raises JobFailed."""
@@ -121,9 +114,8 @@ class UnitWatch:
             if file.layout and not file.layout.has_payloads:
                 self._add_table(file.layout, tables)
         value_units = [(kind, unit) for kind, units in self._readings.items() for unit in units]
-        view = StoredView(self._wanted)
         for kind, unit in value_units:
-            for name in view.operands(kind):
+            for name in self._view.operands(kind):
                 self._field_units[name].add(unit)
         value_units += [(kind, unit) for kind, units in tables.items() for unit in sorted(units)]
         if not value_units and not self._field_units:
@@ -133,10 +125,10 @@ class UnitWatch:
             tables={kind: tuple(sorted(units)) for kind, units in tables.items()},
             columns=dict(self._result_units(value_units)),
             converted=converted,
-            mixed_series=dict(list(self._mixed_series.items())[:_MIXED_KINDS_MAX]),
             separates=self._separation(),
-            reads_units=self._reads_units,
-            keys=self._keys.samples() if self._keys else {},
+            may_convert=self._may_convert,
+            handled=tuple(kind for kind, unit in value_units if spells_a_unit(self._unit_strings, [unit])),
+            keys=self._keys.report(),
         )
 
     def _add_record(self, record: Record) -> None:
@@ -144,18 +136,8 @@ class UnitWatch:
         if unit is None:
             return
         self._readings[record.kind][unit[:_UNIT_LENGTH_MAX]] += 1
-        if unit:
-            self._compare(self._series_of(record), unit)
-
-    def _series_of(self, record: Record) -> tuple[str, ...]:
-        return (record.kind, record.device, *[repr(field(record)) for field in self._key_fields])
-
-    def _compare(self, series: tuple[str, ...], unit: str) -> None:
-        if not unit:
-            return
-        first = self._first_units.setdefault(series, unit)
-        if first != unit and base_unit(first) != base_unit(unit):
-            self._mixed_series.setdefault(series[0], series[1])
+        if self.watches_keys and self._view.operands(record.kind) and is_vectorizable(self._job.does):
+            self._keys.filter(record)  # it may reach the collector only as a cell of an imported row
 
     def _add_table(self, layout: Layout, tables: dict[str, set[str]]) -> None:
         selection = self._job.source
@@ -163,7 +145,7 @@ class UnitWatch:
             if field.name in self._wanted.aggregated:
                 is_converted = bool(layout.units) or layout.unit >= 0
                 self._field_units[field.name].add("" if is_converted else unit_name(field.unit))
-        if not self._names_values:
+        if not self._names_values and not (layout.value and layout.value.name in self._wanted.columns):
             return
         found = list(units_as_read(layout))
         if self._job.mapper is not None and "kind" in self._wanted.attributes:  # it may skip other kinds
@@ -203,21 +185,17 @@ class UnitWatch:
                 yield column.name, unit
 
     def _separation(self) -> Separation:
-        """A job fails only if it certainly computes across units. In doubt, it gets a warning."""
-        wanted, grouping = self._wanted, self._grouping
-        if isinstance(self._job.does, DeclaresUsage):  # SQL's export; the query is checked instead
+        operator = self._job.does
+        if self._keeps_units or isinstance(self._job.mapper, NearestJoin):
             return "units"
-        if any(map(names_a_unit, (*wanted.columns, *wanted.words))):
-            return "units"
-        if grouping is None:
-            if wanted.columns or not self._names_values or isinstance(self._job.mapper, NearestJoin):
+        if isinstance(operator, Grouping):
+            if not any(takes_numbers(each.aggregate) for each in filter(_may_use_values, operator.columns)):
                 return "units"
-            return "series" if self._reads_device else "nothing"
-        if not any(takes_numbers(column.aggregate) for column in filter(_may_use_values, grouping.columns)):
+            if ATTRIBUTES["device"] in operator.key_parts:
+                return "devices"
+        elif not isinstance(operator, Functions):  # SQL's export; the query is checked instead
             return "units"
-        if self._reads_device or self._key_fields or self._reads_fields:
-            return "series"
-        return "nothing"
+        return "unknown" if self._reads_device or self._reads_fields or self._wanted.columns else "nothing"
 
 
 def _may_use_values(column: Column) -> bool:

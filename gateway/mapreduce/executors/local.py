@@ -58,6 +58,7 @@ def run_local(
         orders = [msgspec.structs.replace(map_orders[number], units=units) for number in repeated]
         for number, mapped in zip(repeated, run_limited(map_with_retries, orders, scratch), strict=True):
             maps[number] = mapped
+        unit_targets(source.name, (mapped.facts for mapped in maps))  # checks the keys of a clash
         check_bad_records(source, maps)
         watermark_s = max((mapped.watermark_s for mapped in maps), default=-inf)
         reduce_orders = [

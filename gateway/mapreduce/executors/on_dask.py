@@ -103,6 +103,7 @@ def _run(cluster: DaskCluster, source: JobSource, paths: Inputs, split_bytes: in
             if must_repeat(head.facts, units):
                 mapped[number] = cluster.start(_map, source, splits[number], number == 0, units)
         heads = _outcomes(cluster, mapped)
+        unit_targets(source.name, (head.facts for head in heads))  # checks the keys of a clash
     check_bad_records(source, heads)
     watermark_s = max((head.watermark_s for head in heads), default=-inf)
     reduced = [

@@ -46,5 +46,5 @@ def unit_targets(job_name: str, of_maps: Iterable[Facts | None]) -> Targets:
 
 
 def must_repeat(of_map: Facts | None, targets: Targets) -> bool:
-    """Whether a map task has read values that it should have converted."""
+    """Whether a map task has read values that it should have converted or watched."""
     return of_map is not None and of_map.units is not None and of_map.units.misses(targets)

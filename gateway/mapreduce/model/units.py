@@ -1,32 +1,42 @@
 """Decides the units of a job's readings, for every executor.
 
-The units of a kind that convert exactly become one, which `meaning.common_unit` chooses. A job that would
-combine units that do not convert fails. Readings that are all in one unit stay as they are.
+The units of a kind that convert exactly become one, which `meaning.common_unit` chooses. The exception is
+stored or exported readings that the job's own code may convert: it gets them as they are. If a kind still has
+several units, that is a clash. No result may then be computed from two of them, unless the job's code handles
+the units explicitly.
 
 The choice depends on the whole input. A table's units are known when it is planned (`tables.units`). Those
 of stored or exported readings are inside their payloads, and a pass to find them would double the cost of
 every job. So each map task reports the units that it has read. Nearly always they agree. Otherwise the
 executor repeats the tasks that read another unit than the chosen one, before anything is reduced: if one
 split has W and another kW, only the second is mapped again, with the target ("power", "W").
+
+A clash repeats tasks in the same way. This time they report which keys got the values of each unit, and the
+job fails if two units share a key. So a job without a clash pays nothing for that check.
 """
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Collection, Sequence
+from itertools import combinations
 from typing import Literal
 
 import msgspec
 
 from gateway.mapreduce.model.counters import sum_counters
-from underlay.data.meaning import base_unit, common_unit
+from underlay.data.meaning import base_unit, common_unit, unit_name
 
 Targets = tuple[tuple[str, str], ...]
 """Pairs of a kind and a unit. The kind's readings are converted to that unit if they can be."""
-Separation = Literal["nothing", "series", "units"]
-"""What a job may keep in separate rows."""
-KeySamples = dict[str, dict[str, tuple[int, ...]]]
-"""By kind and unit, the smallest hashes of the keys that got its values. Empty if a value was changed."""
-SAMPLED_KEYS = 32
+WATCH_KEYS = "?"
+"""In the place of a target's unit: the kind has a clash, so tasks must report its keys."""
+Separation = Literal["nothing", "unknown", "devices", "units"]
+"""What a job certainly keeps apart. It is `units` if no clash can affect the job."""
+KeysByUnit = dict[str, tuple[int, ...]]
+"""The hashes of the keys that got each unit's values."""
+ANY_KEY = 0
+"""The hash that stands for more keys than a task can report."""
 _SHOWN_KINDS_MAX = 200
 
 
@@ -40,13 +50,13 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
     columns: dict[str, str] = {}
     """The units of the result's columns. Empty text if the rows differ."""
     converted: Targets = ()
-    mixed_series: dict[str, str] = {}
-    """By kind, a device whose own readings have units that do not convert."""
     separates: Separation = "units"
-    reads_units: bool = False
-    """Whether the job looks at the units itself. It then gets the payloads as they are."""
-    keys: KeySamples = {}
-    """Only for a mapper that may keep units apart. See `compute.key_watch`."""
+    may_convert: bool = False
+    """Whether the job may convert values itself. It then gets the payloads as they are."""
+    handled: tuple[str, ...] = ()
+    """The kinds whose units the job's code handles explicitly."""
+    keys: dict[str, KeysByUnit] = {}
+    """For each kind with the target `WATCH_KEYS`."""
 
     @classmethod
     def merged(cls, reports: Sequence[UnitReport]) -> UnitReport | None:
@@ -55,7 +65,7 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
         payloads: dict[str, dict[str, int]] = {}
         tables: dict[str, tuple[str, ...]] = {}
         columns: dict[str, str] = {}
-        mixed_series: dict[str, str] = {}
+        keys: dict[str, KeysByUnit] = {}
         for report in reports:
             for kind, counts in report.payloads.items():
                 payloads[kind] = sum_counters(payloads.get(kind, {}), counts)
@@ -64,16 +74,19 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
             for column, unit in report.columns.items():
                 if columns.setdefault(column, unit) != unit:
                     columns[column] = ""
-            mixed_series |= report.mixed_series
+            for kind, by_unit in report.keys.items():
+                merged = keys.setdefault(kind, {})
+                for unit, hashes in by_unit.items():
+                    merged[unit] = merged.get(unit, ()) + hashes
         return cls(
             payloads=payloads,
             tables=tables,
             columns=columns,
             converted=tuple(sorted({target for report in reports for target in report.converted})),
-            mixed_series=mixed_series,
             separates=reports[0].separates,
-            reads_units=reports[0].reads_units,
-            keys=_merged_samples([report.keys for report in reports]),
+            may_convert=reports[0].may_convert,
+            handled=tuple(sorted({kind for report in reports for kind in report.handled})),
+            keys=keys,
         )
 
     @property
@@ -95,14 +108,16 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
             payloads={kind: counts for kind, counts in self.payloads.items() if kind in shown},
             tables={kind: units for kind, units in self.tables.items() if kind in shown},
             converted=self.converted[:_SHOWN_KINDS_MAX],
+            handled=(),
             keys={},
         )
 
     def targets(self) -> Targets:
-        """The conversions that the job needs, given the report of all its map tasks."""
-        if self.reads_units:
-            return self.converted
+        """What the job's map tasks must do, given the report of all of them."""
         targets = list(self.converted)
+        targets += [(kind, WATCH_KEYS) for kind in self.kinds if self._may_mix(kind)]
+        if self.may_convert:
+            return tuple(targets)
         for kind in self.payloads:
             convertible: dict[str, list[str]] = {}
             for unit in self.units_of(kind):
@@ -114,49 +129,53 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
         return tuple(dict.fromkeys(targets))
 
     def misses(self, targets: Targets) -> bool:
-        """Whether a task has read values that it should have converted."""
+        """Whether a task has read values that it should have converted or watched."""
+        if any((kind, WATCH_KEYS) in targets and kind not in self.keys for kind in self.kinds):
+            return True
         return any(
             unit != target and base_unit(unit) == base_unit(target)
             for kind, target in targets
             for unit in self.payloads.get(kind, ())
         )
 
-    def problem(self, words: Collection[str] = ()) -> str:
-        """Why the job has no valid result, or an empty string. If `words` name kinds, only those count."""
-        for kind in filter(self._shares_a_key, self.keys):
-            return f"{kind} {self.clash(kind)}; add the device or the unit to the mapper's key"
-        if self.separates == "units":
-            return ""
-        for kind in [kind for kind in self.kinds if kind in words] or self.kinds:
-            clash = self.clash(kind)
-            if kind in self.mixed_series:
-                device = self.mixed_series[kind]
-                return f"{device} {kind} {clash}; group by `unit`, or select other kinds or times"
-            if self.separates == "nothing" and self.has_clash(kind):
-                return f"{kind} {clash}; group by `device`, or select devices with one unit"
+    def problem(self) -> str:
+        """Why the job has no valid result, or an empty string."""
+        for kind, by_unit in self.keys.items():
+            for one, other in combinations(sorted(by_unit), 2):
+                hashes, others = set(by_unit[one]), set(by_unit[other])
+                if not hashes & others and ANY_KEY not in hashes | others:
+                    continue
+                keep = "--set 'input.unit.*=keep'"
+                advice = (
+                    f"group by `device` or `unit`, or select one unit. To combine them anyway, add {keep}"
+                )
+                if base_unit(one) == base_unit(other):
+                    target = shlex.quote(f"input.unit.{kind}={common_unit([one, other])}")
+                    advice = f"if it does, add {keep}, and otherwise --set {target}"
+                return f"{describe_clash(kind, [one, other])}; {advice}"
         return ""
 
-    def has_clash(self, kind: str) -> bool:
-        """Whether a kind has units that do not convert."""
-        return len(set(map(base_unit, self.stated_units_of(kind)))) > 1
-
-    def clash(self, kind: str) -> str:
-        return f"is in {' and in '.join(self.stated_units_of(kind)[:4])}, which Birdhouse cannot convert"
-
-    def _shares_a_key(self, kind: str) -> bool:
-        first_units: dict[int, str] = {}
-        for unit, hashes in self.keys[kind].items():
-            if any(first_units.setdefault(key, base_unit(unit)) != base_unit(unit) for key in hashes):
-                return True
-        return False
+    def _may_mix(self, kind: str) -> bool:
+        if self.separates == "units" or kind in self.handled:
+            return False
+        if self.separates == "devices" and kind not in self.payloads:  # a table's series has one unit
+            return False
+        units = self.stated_units_of(kind)
+        return len(units if self.may_convert else set(map(base_unit, units))) > 1
 
 
-def _merged_samples(of_tasks: Sequence[KeySamples]) -> KeySamples:
-    merged: KeySamples = {}
-    for samples in of_tasks:
-        for kind, units in samples.items():
-            for unit, hashes in units.items():
-                earlier = merged.setdefault(kind, {}).get(unit, hashes)
-                both = sorted({*earlier, *hashes}) if earlier and hashes else []
-                merged[kind][unit] = tuple(both[:SAMPLED_KEYS])
-    return merged
+def describe_clash(kind: str, units: Sequence[str]) -> str:
+    clash = f"{kind} is in {' and in '.join(units[:4])}"
+    if len(set(map(base_unit, units))) > 1:
+        return f"{clash}, which Birdhouse cannot convert"
+    return f"{clash}, and Birdhouse cannot tell whether your code converts them"
+
+
+def spells_a_unit(strings: Collection[str], units: Collection[str]) -> bool:
+    """Whether code has a unit, or its prefix, as a string constant. Code that converts by unit needs one.
+
+    >>> [spells_a_unit([string], ["W", "kW"]) for string in ("kw", "k", "unit", "")]
+    [True, True, False, False]
+    """
+    spellings = {unit.lower() for unit in units} | {unit.removesuffix(base_unit(unit)) for unit in units}
+    return any(unit_name(string).lower() in spellings - {""} for string in strings)

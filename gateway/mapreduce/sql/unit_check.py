@@ -1,65 +1,71 @@
-"""Refuses a query that computes across units that do not convert.
+"""Applies the rule of `model.units` to a query: no result may be computed from two units of a kind.
 
-A query that names `device` or `unit` may or may not keep them apart. So it is tried with the values of one
-unit at a time. If 1000 W and 1 VA give 500.5, which neither trial gives, the query has mixed them.
+A query has no keys to watch, so it is tried instead. A cell that comes from one unit stays the same when the
+values of all other units become much larger or much smaller. The mean or maximum of 1000 W and 1 VA does not.
 """
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
+from collections.abc import Sequence
+from contextlib import suppress
 from typing import Any
 
 import duckdb
-from msgspec.structs import replace
+import numpy as np
+from numpy.typing import NDArray
 
 from gateway.mapreduce.model.inputs import InputPlan
-from gateway.mapreduce.model.units import UnitReport
+from gateway.mapreduce.model.payload_units import unit_in_name
+from gateway.mapreduce.model.units import UnitReport, describe_clash, spells_a_unit
 from gateway.mapreduce.output.parquet import quoted
 from gateway.mapreduce.sql.usage import QueryUsage
-from underlay.data.meaning import UNIT_NAMES, base_unit, is_one_of, names_a_unit, unit_name
+from underlay.data.meaning import UNIT_NAMES, is_one_of, names_a_unit, unit_name
 from underlay.data.tables.units import units_as_read
 from underlay.errors import InputError
 
-_COMBINING = (
-    "avg", "mean", "favg", "sum", "fsum", "min", "max", "median", "quantile", "quantile_cont",
-    "quantile_disc", "stddev", "stddev_pop", "stddev_samp", "variance", "var_pop", "var_samp",
-)  # fmt: skip
-_MAY_CONVERT = {"case", "if", "join"}
-"""With these, a query can apply its own factor to each unit."""
+
+def may_convert(query: str) -> bool:
+    """Whether a query may convert values itself, by their unit or by where they come from."""
+    if any(map(names_a_unit, re.findall(r"\w+", query))):
+        return True
+    usage = QueryUsage(query)
+    return usage.has_arithmetic() and (usage.tests("device") or bool(usage.names & {"case", "if", "join"}))
 
 
 def check_units(database: Any, query: str, plan: InputPlan, report: UnitReport | None) -> None:
-    """Raise InputError if the query combines values of `readings` whose units do not convert."""
+    """Raise InputError if the query combines values of `readings` in different units, and spells none."""
     usage = QueryUsage(query)
-    if report is None or "value" not in usage.names or not any(map(usage.calls, _COMBINING)):
+    if report is None or not usage.names & {"value", "columns"}:
         return
-    if not any(map(names_a_unit, sorted(usage.names | usage.strings))):
-        report = replace(report, separates="series" if "device" in usage.names else "nothing")
-        if problem := report.problem(usage.strings):
-            raise InputError(problem)
-    if usage.names & _MAY_CONVERT:
-        return
-    for kind in filter(report.has_clash, report.kinds):
-        if _mixes(database, query, plan, kind):
-            raise InputError(f"{kind} {report.clash(kind)}; group by `device` or `unit`, or select one unit")
+    for kind in report.kinds:
+        units = report.stated_units_of(kind)
+        if len(units) < 2 or spells_a_unit(usage.strings, units):
+            continue
+        if _mixes(database, query, _rows_by_unit(database, plan, kind)):
+            raise InputError(
+                f"{describe_clash(kind, units)}; group by `device` or `unit`, or select one unit. "
+                f"If the query converts them, say so with a column such as '{units[0]}' AS result_unit"
+            )
 
 
-def _mixes(database: Any, query: str, plan: InputPlan, kind: str) -> bool:
-    rows_by_unit = _rows_by_unit(database, plan, kind)
-    try:
-        together = _numbers(database, query, hidden_rows=[])
-        alone: set[tuple[str, str]] = set()
-        for unit in rows_by_unit:
-            others = [row for other, rows in rows_by_unit.items() if other != unit for row in rows]
-            alone |= _numbers(database, query, hidden_rows=others)
-    except duckdb.Error:  # running the query will explain it
+def _mixes(database: Any, query: str, rows_by_unit: dict[str, list[int]]) -> bool:
+    cells, again = _cells(database, query), _cells(database, query)
+    if cells is None or again is None or len(rows_by_unit) < 2:  # running the query will explain an error
         return False
-    # A column that needs both units, such as their ratio, is meant to combine them.
-    return bool({column for column, _ in together - alone} & {column for column, _ in alone})
+    explained = ~np.isin(cells, again)  # such as now()
+    for unit in rows_by_unit:
+        others = [row for other, rows in rows_by_unit.items() if other != unit for row in rows]
+        trials = [_cells(database, query, changed_rows=others, sign=sign) for sign in (1, -1)]
+        unchanged = [np.isin(cells, trial) for trial in trials if trial is not None]
+        if unchanged:
+            explained |= np.all(unchanged, axis=0)
+    return not explained.all()
 
 
 def _rows_by_unit(database: Any, plan: InputPlan, kind: str) -> dict[str, list[int]]:
-    """The rows of `exported` that state a unit, by its base unit."""
+    """The rows of `exported` that state each unit."""
     planned: dict[str, str] = {}
     for file in plan.files:
         if file.layout and not file.layout.has_payloads:
@@ -67,30 +73,36 @@ def _rows_by_unit(database: Any, plan: InputPlan, kind: str) -> dict[str, list[i
     fields = [name for name in database.view("readings").columns if is_one_of(name, UNIT_NAMES)]
     field = ", ".join([*(f"{quoted(name)}::VARCHAR" for name in fields), "''"])
     series = f"""
-        SELECT device, coalesce({field}), list(places.place)
+        SELECT device, coalesce({field}), coalesce(json_keys(fields)[1], ''), list(places.place)
         FROM readings POSITIONAL JOIN (SELECT rowid AS place FROM exported) AS places
-        WHERE kind = ? GROUP BY 1, 2
+        WHERE kind = ? GROUP BY 1, 2, 3
     """
     rows_by_unit = defaultdict[str, list[int]](list)
-    for device, stated, rows in database.execute(series, [kind]).fetchall():
-        if unit := unit_name(stated) or planned.get(device) or planned.get(""):
-            rows_by_unit[base_unit(unit)] += rows
+    for device, stated, first_field, rows in database.execute(series, [kind]).fetchall():
+        if unit := unit_name(stated) or planned.get(device) or planned.get("") or unit_in_name(first_field):
+            rows_by_unit[unit] += rows
     return rows_by_unit
 
 
-def _numbers(database: Any, query: str, *, hidden_rows: list[int]) -> set[tuple[str, str]]:
-    """The columns and rounded doubles of the query's result, while some rows have no value."""
+def _cells(
+    database: Any, query: str, *, changed_rows: Sequence[int] = (), sign: int = 1
+) -> NDArray[Any] | None:
+    """A hash of each cell and its column, while some values lie above or below all others. None on errors."""
+    change = """
+        UPDATE exported
+        SET value = 2 * value + ? * (SELECT 4 * max(abs(value)) + 1 FROM exported AS other
+                                     WHERE other.kind = exported.kind AND isfinite(other.value))
+        WHERE rowid IN (SELECT unnest(?::BIGINT[]))
+    """
     database.begin()
     try:
-        hide = "UPDATE exported SET value = NULL WHERE rowid IN (SELECT unnest(?::BIGINT[]))"
-        database.execute(hide, [str(hidden_rows)])
-        result = database.sql(query)
-        places = [at for at, type_ in enumerate(result.types) if type_.id in ("double", "float", "decimal")]
-        if not places:
-            return set()
-        names = [result.columns[at] for at in places]
-        rows = result.project(", ".join(f"#{at + 1}" for at in places)).fetchall()
-        cells = (cell for row in rows for cell in zip(names, row, strict=True))
-        return {(name, f"{number:.10g}") for name, number in cells if number is not None}
+        database.execute(change, [sign, str(list(changed_rows))])
+        with suppress(duckdb.Error):
+            result = database.sql(query)
+            hashes = ", ".join(
+                f"hash('{at}:' || hash(#{at + 1})) AS c{at}" for at in range(len(result.columns))
+            )
+            return np.concatenate(list(result.project(hashes).fetchnumpy().values()))
+        return None
     finally:
         database.rollback()

@@ -26,6 +26,9 @@ _BEFORE_EXPRESSIONS = ("select", "where", "and", "or", "not", "by", "on", "when"
 _PIVOTS = ("pivot", "unpivot", "pivot_wider", "pivot_longer")
 _BEFORE_TABLES = ("from", "join", "describe", "desc", "summarize", "show", "table", "query_table", *_PIVOTS)
 _BEFORE_COLUMNS = ("select", "where", "by")
+_BEFORE_ITEMS = ("select", "distinct", "by", ",", ".")
+_AFTER_ITEMS = (",", ")", ";", "from", "order", "having", "limit", "asc", "desc")
+_ARITHMETIC = ("*", "/", "//", "+", "-", "<", "<=", ">", ">=", "between")
 
 
 class QueryUsage:
@@ -87,6 +90,27 @@ class QueryUsage:
                 ["and", column, "="],
             ):
                 return "where" in texts[:at] and token.text not in values
+        return False
+
+    def tests(self, column: str) -> bool:
+        """Whether a column is used other than as a whole item of SELECT, GROUP BY or ORDER BY."""
+        texts = ["", *(token.text for token in self._tokens), ";"]
+        return any(
+            text == column and not (texts[at - 1] in _BEFORE_ITEMS and texts[at + 1] in _AFTER_ITEMS)
+            for at, text in enumerate(texts)
+        )
+
+    def has_arithmetic(self) -> bool:
+        """Whether the query computes with numbers, or compares their size.
+
+        >>> [QueryUsage(f"select {each}").has_arithmetic() for each in ("2 * a", "count(*)", "t > '2024'")]
+        [True, False, False]
+        """
+        for at, token in enumerate(self._tokens[1:-1], 1):
+            before, after = self._tokens[at - 1], self._tokens[at + 1]
+            is_time = after.kind == "string" or after.text in ("interval", "now", "timestamp", "date")
+            if token.text in _ARITHMETIC and before.text not in ("(", *_BEFORE_ITEMS) and not is_time:
+                return True
         return False
 
     def may_select_all(self) -> bool:

@@ -30,8 +30,8 @@ SQL = "select avg(value) as mean from readings"
 METERS = [(f"m{n}", *((1000, "W") if n == 0 else (1, "kW"))) for n in range(12)]
 
 
-def job(query):
-    return JobSource("j", "j.py", f"{IMPORT}from statistics import fmean\njob = {query}")
+def job(query, parameters=()):
+    return JobSource("j", "j.py", f"{IMPORT}from statistics import fmean\njob = {query}", dict(parameters))
 
 
 def means(result):
@@ -39,9 +39,12 @@ def means(result):
 
 
 def table(folder, readings):
-    rows = (f"{name},power,{MAY_S + n},{value},{unit}\n" for n, (name, value, unit) in enumerate(readings))
+    rows = (
+        f"{name},power,{MAY_S + n},{value},{unit},x,r{name}\n"
+        for n, (name, value, unit) in enumerate(readings)
+    )
     path = folder / "table.csv"
-    path.write_text("device,kind,time,value,unit\n" + "".join(rows))
+    path.write_text("device,kind,time,value,unit,site,room\n" + "".join(rows))
     return path
 
 
@@ -50,7 +53,8 @@ def export(folder, readings):
     with path.open("w") as file:
         for n, (device, value, unit) in enumerate(readings):
             head = {"device": device, "sequence": n, "kind": "power", "t_event": MAY_S + n}
-            print(json.dumps(head | {"payload": {"value": value, "unit": unit}}), file=file)
+            payload = {"value": value, "unit": unit, "site": "x", "room": f"r{device}"}
+            print(json.dumps(head | {"payload": payload}), file=file)
     return path
 
 
@@ -124,7 +128,7 @@ def test_stored_units_that_do_not_convert_stop_only_jobs_that_combine_them():
     scene = stored([("a", 1000, "W"), ("a", 1, "VA")])
     state = scene.finished(scene.submit(ready_made("hourly", {"kind": "power"})))
     assert (state.state, state.cause) == ("failed", "bad-file")
-    assert "a power is in VA and in W" in state.problem
+    assert "power is in VA and in W" in state.problem
     for name, parameters in {"age": {}, "count": {}, "hourly": {"kind": "power", "by": "unit"}}.items():
         assert scene.finished(scene.submit(ready_made(name, parameters))).state == "done"
 
@@ -166,7 +170,14 @@ def mapper(pairs):
         (mapper("[(0, r.value)] if r.fields['unit'] else []"), None),
         (mapper("[(r.device.upper(), r.value)]"), [1000, 2]),
         (mapper("[(0, r.value)] if r.device == 'a' else []"), [1000]),
-        (mapper("[(0, r.value * (500 if r.device == 'b' else 1))]"), [1000]),
+        (mapper("[(0, r.value * 2)] if r.device != 'c' else []"), None),
+        (mapper("[(0, r.value * (500 if r.fields['unit'] == 'VA' else 1))]"), [1000]),
+        (MEAN.replace(".key", ".where(lambda r: r.device != 'c').key"), None),
+        (MEAN.replace(".key", ".where(lambda r: r.device != 'b').key"), [1000]),
+        (MEAN.replace('"kind"', '"site"'), None),
+        (MEAN.replace('"kind"', '"room"'), [1000, 2]),
+        ("select max(if(device = 'c', 0, value))::int from readings join (select 1) on true", None),
+        ("select avg(if(device = 'b', 500, 1) * value) as mean, 'W' as result_unit from readings", [1000]),
     ],
 )
 def test_naming_the_device_or_the_unit_does_not_excuse_mixing(tmp_path, write, query, expected):
@@ -176,6 +187,33 @@ def test_naming_the_device_or_the_unit_does_not_excuse_mixing(tmp_path, write, q
     else:
         with pytest.raises(InputError, match="is in VA and in W"):
             result_of(query, path)
+
+
+def test_a_job_that_may_convert_by_device_is_never_converted_twice():
+    scene = stored([("a", 1000, "W"), ("b", 1, "kW")])
+
+    def answer(query, parameters=()):
+        state = scene.finished(scene.submit(job(query, parameters)))
+        return state.problem or means(scene.result(state.id))
+
+    watts = "r.value * (1000 if r.device == 'b' else 1)"
+    by_device = mapper("[(r.device, r.value)]")
+    assert answer(by_device) == [1000, 1000]
+    assert answer(by_device.replace("fmean(", "{'a': 1, 'b': 1000}[_] * fmean(")) == [1000, 1000]
+    assert answer(mapper(f"[(r.device, {watts})]")) == [1000, 1000]
+    assert "'input.unit.*=keep', and otherwise --set input.unit.power=W" in answer(mapper(f"[(0, {watts})]"))
+    assert answer(mapper(f"[(0, {watts})]"), {"input.unit.*": "keep"}) == [1000]
+    assert answer(mapper("[(0, r.value)] if r.device else []"), {"input.unit.power": "W"}) == [1000]
+
+
+def test_a_query_that_may_convert_by_device_is_never_converted_twice(tmp_path):
+    path = export(tmp_path, [("a", 1000, "W"), ("b", 1, "kW")])
+    query = "select avg(value * if(device = 'b', 1000, 1)) as mean from readings"
+    assert means(result_of(f"{query} group by device", path)) == [1000, 1000]
+    assert means(result_of(f"{SQL} where device in ('a', 'b')", path)) == [1000]
+    with pytest.raises(InputError, match="'W' AS result_unit"):
+        result_of(query, path)
+    assert means(result_of(query.replace(" from", ", 'W' AS result_unit from"), path)) == [1000]
 
 
 def test_a_mapper_may_not_mix_the_units_of_different_splits():
