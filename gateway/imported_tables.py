@@ -4,7 +4,7 @@ Readings are stored as live ones are: by series and time, without headings. The 
 `ImportedTable`, which says where each column went. For most tables that is enough. If a row has cells that
 its readings do not hold, such as a note or a row number, these are stored as its *remainder*. That is an
 observation of the row's device and time, so duplicates, retention and undo treat it like the readings.
-Only SQL's `source` reads its cells.
+`mapreduce.model.imported_rows` joins them again.
 """
 
 from __future__ import annotations
@@ -51,10 +51,6 @@ class ImportedTable(msgspec.Struct, omit_defaults=True):
     kinds: dict[str, Spelling] = {}
     event_kinds: dict[str, str] = {}
     """The kinds that a job may select from a log's columns of numbers, and the fields that hold them."""
-    gapless_kinds: tuple[str, ...] = ()
-    """Of a table with a column for each kind, those that are in every row that has any reading."""
-    constants: dict[int, dict[str, str]] = {}
-    """The remainders' columns in which each device has only one cell, and that cell by stored device."""
     first_s: float = inf
     last_s: float = 0.0
 
@@ -99,21 +95,10 @@ def merged(tables: Iterable[ImportedTable]) -> tuple[ImportedTable, ...]:
             devices=table.devices | earlier.devices,
             kinds=table.kinds | earlier.kinds,
             event_kinds=table.event_kinds | earlier.event_kinds,
-            gapless_kinds=tuple(kind for kind in table.gapless_kinds if kind in earlier.gapless_kinds),
-            constants=_common_constants(table, earlier),
             first_s=min(table.first_s, earlier.first_s),
             last_s=max(table.last_s, earlier.last_s),
         )
     return tuple(alike.values())
-
-
-def _common_constants(one: ImportedTable, other: ImportedTable) -> dict[int, dict[str, str]]:
-    common = {}
-    for at, cells in one.constants.items():
-        other_cells = other.constants.get(at)
-        if other_cells and all(other_cells.get(device, cell) == cell for device, cell in cells.items()):
-            common[at] = cells | other_cells
-    return common
 
 
 def checksum(kind: str, value: Any) -> int:

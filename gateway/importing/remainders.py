@@ -26,9 +26,6 @@ from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.recording_times import is_offset
 
-_CONSTANTS_SIZE_MAX = 8000
-"""In characters. It keeps the catalogue small."""
-
 
 class Remainders:
     """Call `add` for each reading of a row, and then `end_row` or `abandon_row`."""
@@ -51,8 +48,6 @@ class Remainders:
         if self.table.time_type:
             held += layout.time
         self._other_columns = [at for at in range(len(layout.names)) if at not in held]
-        self.table.constants = {at: {} for at in self._other_columns if at not in layout.bookkeeping}
-        self._constants_size = 0
 
         self._value_columns = self.table.value_columns()
         has_temperatures = any(unit_name(field.unit) in ("°F", "K") for field in layout.fields)
@@ -61,8 +56,6 @@ class Remainders:
         )
         self._row: list[tuple[str, Observation]] = []
         self._spans_s: dict[str, tuple[float, float]] = {}
-        if layout.wide:
-            self.table.gapless_kinds = tuple(self._value_columns)
 
     def add(self, kind: str, reading: Observation) -> None:
         """`kind` is spelled as in the file."""
@@ -75,7 +68,6 @@ class Remainders:
         """Return the row's remainder, if it needs one."""
         stored_device = self._device_name(device)
         self._note_time(cells, t_event)
-        self._note_constants(cells, stored_device)
         kept = [at for at in self._other_columns if cells[at].strip()]
         kept += _respelled(self.table.devices, stored_device, device, self._device_columns, cells)
         for kind, reading in self._row:
@@ -85,9 +77,6 @@ class Remainders:
         # If rows share an instant, only a remainder tells which readings belong together.
         shares_instant = self._layout.wide and self._may_repeat(device, t_event)
         row, self._row = self._row, []
-        if self.table.gapless_kinds and 0 < len(row) < len(self._value_columns):
-            present = {reading.kind for _, reading in row}
-            self.table.gapless_kinds = tuple(kind for kind in self.table.gapless_kinds if kind in present)
         if row and not kept and not shares_instant:
             return []
 
@@ -109,14 +98,6 @@ class Remainders:
         if self._layout.unit >= 0:  # the store may have this reading in another of the column's units
             return checksum(record.kind, in_base_unit(record.value, unit_of(record.fields)))
         return checksum(record.kind, record.value)
-
-    def _note_constants(self, cells: list[str], device: str) -> None:
-        for at, by_device in list(self.table.constants.items()):
-            if device not in by_device and self._constants_size < _CONSTANTS_SIZE_MAX - len(cells[at]):
-                by_device[device] = _encodable(cells[at])
-                self._constants_size += len(device) + len(cells[at])
-            if by_device.get(device) != cells[at]:
-                del self.table.constants[at]
 
     def _note_time(self, cells: list[str], t_event: float) -> None:
         table, layout = self.table, self._layout

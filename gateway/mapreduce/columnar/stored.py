@@ -16,7 +16,6 @@ from typing import Any, BinaryIO, NamedTuple
 import numpy as np
 
 from edge.observation import Observation
-from gateway.imported_tables import REMAINDER_KIND
 from gateway.mapreduce.columnar.batch import Batch, Texts, Values, is_held_number
 from gateway.mapreduce.columnar.readings import VALUE, Wanted
 from gateway.mapreduce.model.records import Record
@@ -47,8 +46,6 @@ def scan_stored(file: BinaryIO, wanted: Wanted, view: StoredView, budget_bytes: 
         decoded = defaultdict[tuple[str, Naming], dict[bytes, _Payload | None]](dict)
         for (device, kind), found in groupby(chunk, attrgetter("id.device", "kind")):
             series = [each for each in found if since_s <= each.t_event < until_s]
-            if view.row_filter:
-                series = list(filter(view.row_filter.keeps, series))
             if not (series and takes(first := view.record(series[0]))):
                 continue
             known = decoded[kind, view.naming(device, kind)]
@@ -60,7 +57,7 @@ def scan_stored(file: BinaryIO, wanted: Wanted, view: StoredView, budget_bytes: 
                 continue
             payloads = list(filter(None, [known[each.payload] for each in series]))
             name, *other_names = dict.fromkeys([each.value_field for each in payloads])
-            if name is None or other_names or kind == REMAINDER_KIND:
+            if name is None or other_names:
                 others += (view.with_columns(view.record(each)) for each in series)
             else:
                 builders[name].add(first.kind, series, payloads)

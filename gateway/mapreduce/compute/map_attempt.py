@@ -18,9 +18,10 @@ from itertools import chain, islice
 from math import inf
 from typing import Any, cast
 
+import msgspec
 from msgspec.structs import replace
 
-from gateway.imported_tables import REMAINDER_KIND
+from gateway.imported_tables import REMAINDER_KIND, ImportedTable
 from gateway.mapreduce.aggregates import Unsuitable
 from gateway.mapreduce.columnar.batch import Batch
 from gateway.mapreduce.columnar.grouping import aggregated, job_obstacle, wanted_by, without_fields
@@ -33,14 +34,13 @@ from gateway.mapreduce.compute.map_output import MapOutput
 from gateway.mapreduce.compute.profiling import Profiler, profiling
 from gateway.mapreduce.compute.requests import SAMPLES_MAX, BadRecord, Mapped, MapRequest
 from gateway.mapreduce.compute.scratch import NO_RECORD, Scratch
-from gateway.mapreduce.compute.sql_hint import sql_hint
 from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.compute.unit_watch import UnitWatch
 from gateway.mapreduce.model.counters import Counters
 from gateway.mapreduce.model.errors import JobFailed, describe_error
 from gateway.mapreduce.model.facts import Facts
-from gateway.mapreduce.model.imported_columns import NeedsRows
-from gateway.mapreduce.model.inputs import FOLLOWING, BadFile, FileSplit, Selection
+from gateway.mapreduce.model.imported_columns import RowView
+from gateway.mapreduce.model.inputs import FOLLOWING, TABLES, FileSplit, Selection
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, target_units, wanted_of
 from gateway.mapreduce.model.keys import BadKey
 from gateway.mapreduce.model.operators import Collector, Grouping, UserCodeError
@@ -81,6 +81,12 @@ class MapAttempt:
             remainders=isinstance(job.does, DeclaresUsage) and REMAINDER_KIND in job.does.usage.attributes,
             imported=job.imported,
         )
+        self._rows: RowView | None = None
+        if job.rebuilds_rows and isinstance(order.given, str):
+            with scratch.reading(order.given + TABLES) as file:
+                tables = msgspec.msgpack.decode(file.read(), type=list[ImportedTable])
+            if tables:
+                self._rows = RowView(tables, wanted_of(order.job, job), self._view)
         counts_once = order.job.parameters.get(SAME_INSTANT_PARAMETER) == "once"
         self._drops_stored_copies = counts_once and isinstance(order.given, str)
         self._scratch = scratch
@@ -91,7 +97,7 @@ class MapAttempt:
     def _start(self) -> None:
         self._output = MapOutput(self._job, self._scratch, self._order.output)
         self._series = StoredSeries(self._job)
-        self._units = UnitWatch(self._order.job, self._job)
+        self._units = UnitWatch(self._order.job, self._job, self._order.units)
         self._slow = Counter[str]()
         """Records that were read one by one, by reason."""
         self._records = 0
@@ -102,19 +108,18 @@ class MapAttempt:
         """Records that failed for the first time."""
 
     def run(self) -> Mapped:
-        try:
-            return self._run()
-        except NeedsRows as error:
-            raise BadFile(f"job {self._order.job.name}: {error}; {sql_hint(self._job, error)}") from error
-
-    def _run(self) -> Mapped:
         given = self._order.given
         files = given.files if isinstance(given, FileSplit) else ()
         files_bytes = sum(map(_file_bytes, files))
         if self._order.checks and (problem := self._checked()):
             raise JobFailed(f"job {self._order.job.name}: {problem}")
-        self._units = UnitWatch(self._order.job, self._job)  # forget the sample of that check
-        if not isinstance(self._operator, Grouping) or self._drops_stored_copies:
+        self._units = UnitWatch(self._order.job, self._job, self._order.units)  # forget the sample
+        if (
+            not isinstance(self._operator, Grouping)
+            or self._units.watches_keys
+            or self._drops_stored_copies
+            or self._rows
+        ):
             return self._by_records()
         mapped = self._aggregate(self._operator)
         if files_bytes >= NOTICE_BYTES_MIN:
@@ -223,7 +228,6 @@ class MapAttempt:
             with suppress(FileNotFoundError), Counters(), self._scratch.reading(given + FOLLOWING) as file:
                 following = list(self._view.records(file, self._job.source))
                 self._series.end_piece(following)
-                self._units.end_piece(following)
         self._records += sum(bad.index < 0 for bad in self._bad)
         failed = len(self._failing) + len(self._bad)
         if failed > self._job.bad_records_max:
@@ -342,7 +346,10 @@ class MapAttempt:
             )
         else:
             with self._scratch.reading(given) as stored:
-                records = self._view.records(stored, selection)
+                if self._rows:
+                    records = self._rows.records(stored, selection, self._units.watched)
+                else:
+                    records = self._view.records(stored, selection)
                 yield self._units.watched(distinct(records) if self._drops_stored_copies else records)
 
     def _records_of(

@@ -14,12 +14,15 @@ task's process. Each attempt reports its outcome once, through `Resources.ended`
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 
+import msgspec
 from msgspec.structs import replace
 
 from edge.datasets import SENSOR_UNITS
+from gateway.catalogue import read_catalogue, tables_of
+from gateway.imported_tables import ImportedTable
 from gateway.mapreduce.compute.scratch import NO_RECORD, Scratch, read_progress
 from gateway.mapreduce.compute.tasks import (
     SAMPLES_MAX,
@@ -47,11 +50,14 @@ from gateway.mapreduce.engine.messages import (
 from gateway.mapreduce.engine.shuffle import Fetcher
 from gateway.mapreduce.engine.split_reader import SplitReader
 from gateway.mapreduce.model.facts import Facts
-from gateway.mapreduce.model.inputs import FileSplit, StoreSplit
+from gateway.mapreduce.model.inputs import TABLES, FileSplit, RangeSplit, StoreSplit
 from gateway.mapreduce.model.job import JobSource
 from gateway.store_reader import problem_of
+from gateway.store_script import Script, run_script
 from kv.client import Client, Reply
+from kv.slots import slot_of
 from underlay.node import Address, Context, Work, device_of
+from underlay.support.bounded import BoundedMap
 
 CHUNK_BYTES = 24 * 1024
 """Size of a result chunk, which is one value in the store."""
@@ -77,6 +83,8 @@ class Resources:
     record_cost_s: float
     ended: Callable[[Context, Report], None]
     """Called once per attempt, unless the attempt is stopped first."""
+    catalogues: BoundedMap[str, tuple[ImportedTable, ...]] = field(default_factory=lambda: BoundedMap(2))
+    """By job, so that its tasks read the catalogue once."""
 
 
 class MapAttempt:
@@ -114,7 +122,34 @@ class MapAttempt:
         self._reader = SplitReader(
             resources.client, split, nearest, job.pattern, resources.scratch, name, read
         )
-        self._reader.start(ctx)
+        if isinstance(split, RangeSplit) and split.ranges and split.ranges.whole_rows:
+            run_script(ctx, resources.client, self._imported_tables(split), self._on_tables)
+        else:
+            self._reader.start(ctx)
+
+    def _imported_tables(self, split: RangeSplit) -> Script[list[ImportedTable]]:
+        """The tables of readings that have a device in the split."""
+        known = self._resources.catalogues
+        if self.id.job not in known:
+            known.put(self.id.job, tables_of((yield from read_catalogue())))
+        slots = [bounds for part in split.parts for bounds in part.slots]
+        tables = []
+        for table in known[self.id.job]:
+            own = (slot_of(device.encode()) for device in table.devices)
+            is_in_split = any(first <= slot <= last for slot in own for first, last in slots)
+            if table.layout.shape == "readings" and is_in_split:
+                tables.append(table)
+        return tables
+
+    def _on_tables(self, ctx: Context, tables: list[ImportedTable] | None) -> None:
+        assert self._reader is not None
+        if self._reader.stopped:
+            return
+        if tables is None:
+            self._resources.ended(ctx, Failed(self.id, "the store did not send its list of imports"))
+        else:
+            self._resources.scratch.append(f"{self.id}.split{TABLES}", msgspec.msgpack.encode(tables))
+            self._reader.start(ctx)
 
     def on_mapped(self, ctx: Context, mapped: Mapped) -> None:
         """Report the outcome of the task's process."""

@@ -7,6 +7,7 @@ ones are open-ended, so they cover the slot whatever is written meanwhile.
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import partial
@@ -34,6 +35,7 @@ from kv.slots import slot_of
 from underlay.node import Context
 
 _PAGES_PER_SPLIT = 8
+_TIME_IN_KEY = re.compile(rb":(\d{13}\.\d{3}):")
 
 
 def plan_ranges(
@@ -136,11 +138,25 @@ class _Counting:
             replicas = tuple(self._client.directory.replicas(group))
             for slot in sorted(slot for slot in whole.keys if counts[slot] > KEYS_PER_SPLIT):
                 where = group, replicas, ((slot, slot),), whole.revision
+                if self._ranges.whole_rows:
+                    periods = self._periods(slot, size)
+                    yield from (RangeSplit(*where, counts[slot] // len(periods), each) for each in periods)
+                    continue
                 for (start, before), (end, through) in pairwise(self._cuts(slot, size)):
                     yield RangeSplit(*where, through - before, self._ranges, start, end)
             small = {slot: counts[slot] for slot in whole.keys if 0 < counts[slot] <= KEYS_PER_SPLIT}
             for split in cut(group, replicas, [SlotCounts(whole.revision, (), small)], size):
                 yield RangeSplit(group, replicas, split.slots, split.revision, split.keys, self._ranges)
+
+    def _periods(self, slot: int, size: int) -> list[KeyRanges]:
+        """Cut a slot by time. The ends of its pages are an even sample of its keys."""
+        ranges = self._ranges
+        matches = (_TIME_IN_KEY.search(key) for key, _ in self._page_ends.get(slot, ()))
+        times = sorted(match[1] for match in matches if match)
+        step = max(1, len(times) * size // self._counts[slot])
+        cuts = [time for time in times[step::step] if ranges.low < time < (ranges.high or b"\xff")]
+        bounds = [ranges.low, *dict.fromkeys(cuts), ranges.high]
+        return [msgspec.structs.replace(ranges, low=low, high=high) for low, high in pairwise(bounds)]
 
     def _cuts(self, slot: int, size: int) -> list[tuple[bytes, int]]:
         """The bounds of a slot's pieces, which have about `size` keys or fewer."""

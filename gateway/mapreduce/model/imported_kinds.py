@@ -6,14 +6,13 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
-from gateway.imported_tables import ImportedTable
-from gateway.mapreduce.model.imported_columns import NamedTable
-from gateway.mapreduce.model.imported_rows import WideTable
+from gateway.imported_tables import REMAINDER_KIND, ImportedTable
 from underlay.data.tables.event_logs import EVENT_KIND
-from underlay.data.tables.views import spelling_in
+from underlay.data.tables.views import Wanted, column_called, spelling_in
 
 _DEVICES_MAX = 200
 """A job has to fit in one message. With more devices, a name applies to all that have the kind."""
+_KINDS_MAX = 100
 
 
 class ImportedKind(msgspec.Struct, frozen=True, array_like=True):
@@ -34,11 +33,52 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
     """What the catalogue says about the names in one job."""
 
     kinds: tuple[ImportedKind, ...] = ()
-    tables: tuple[NamedTable, ...] = ()
     headings: tuple[str, ...] = ()
     """The names that mean a column of any imported table, including event logs."""
-    wide_tables: tuple[WideTable, ...] = ()
-    """Only for a job that may count rows."""
+    kind_columns: tuple[str, ...] = ()
+    """Those of them whose cells are stored as a kind of their own."""
+    row_columns: tuple[str, ...] = ()
+    """The others that a stored reading does not have as a field."""
+    row_kinds: tuple[str, ...] = ()
+    """Patterns for the kinds from which rows with these columns are rebuilt."""
+    has_wide_tables: bool = False
+
+    @classmethod
+    def of(
+        cls, tables: Sequence[ImportedTable], kinds: Sequence[str], columns: Sequence[str]
+    ) -> ImportedNames:
+        """Look up the names by which a job may mean kinds, and columns."""
+        headings, kind_columns, row_columns, row_kinds = set(), set(), set(), set[str]()
+        for table in tables:
+            layout = table.layout
+            for field in filter(None, (column_called(layout, name) for name in columns)):
+                headings.add(field.name)
+                is_field = any(own.at == field.at for own in layout.fields)
+                is_value = layout.value is not None and layout.value.at == field.at
+                if layout.shape == "events" or (field in layout.fields and not layout.wide and not is_value):
+                    continue
+                row_kinds.update(table.kinds, [REMAINDER_KIND])
+                if layout.wide and is_field:
+                    kind_columns.add(field.name)
+                else:
+                    row_columns.add(field.name)
+        return cls(
+            kinds=tuple(imported_kinds(tables, kinds)),
+            headings=tuple(sorted(headings)),
+            kind_columns=tuple(sorted(kind_columns)),
+            row_columns=tuple(sorted(row_columns)),
+            row_kinds=tuple(sorted(row_kinds)) if len(row_kinds) <= _KINDS_MAX else ("*",),
+            has_wide_tables=any(table.layout.wide for table in tables),
+        )
+
+    def needs_rows(self, wanted: Wanted) -> bool:
+        """Aggregates of single columns do not depend on which readings share a row."""
+        if wanted.rows and self.has_wide_tables:
+            return True
+        return any(
+            name in self.row_columns or (name in self.kind_columns and name not in wanted.separable)
+            for name in (*wanted.columns, *wanted.words)
+        )
 
 
 def imported_kinds(tables: Iterable[ImportedTable], names: Sequence[str]) -> list[ImportedKind]:

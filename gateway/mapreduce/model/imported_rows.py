@@ -1,62 +1,204 @@
-"""Lets a `count` that names no column count the rows of imported tables that have a column for each kind.
-
-The readings of a column without gaps stand for the rows. A record does not tell where it came from, so it
-belongs to a table if it is in one of the table's series and within its time span.
-"""
+"""Joins stored records to the rows of the tables that they came from. See `gateway.imported_tables`."""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from datetime import UTC, datetime
+from typing import Any, NamedTuple
 
 import msgspec
 
-from edge.observation import Observation
-from gateway.imported_tables import READINGS, REMAINDER_KIND, ImportedTable
+from gateway.formats.values import in_base_unit, unit_of
+from gateway.identity import flattened
+from gateway.imported_tables import READINGS, REMAINDER_KIND, ImportedTable, checksum
 from gateway.mapreduce.model.records import Record
+from gateway.validation import UNNUMBERED_MIN
+from underlay.data.meaning import TIME_NAMES, plain_names
+from underlay.data.tables.times import table_zone
 
-_BYTES_MAX = 12 * 1024
-"""A job has to fit in one message."""
-
-
-class WideTable(msgspec.Struct, frozen=True, array_like=True):
-    """The part of an `ImportedTable` that a count needs."""
-
-    devices: tuple[str, ...]
-    kinds: tuple[str, ...]
-    gapless_kinds: tuple[str, ...]
-    first_s: float
-    last_s: float
+VALUE_FIELDS = ("value", "celsius", "percent", "unit")
+"""The fields in which the store has a reading, whatever its heading was."""
 
 
-def wide_tables(tables: Iterable[ImportedTable]) -> tuple[WideTable, ...]:
-    """Describe as many of the wide tables as fit in a job."""
-    described: list[WideTable] = []
-    for table in tables:
-        if table.layout.wide:
-            devices, kinds = tuple(table.devices), tuple(table.kinds)
-            described.append(WideTable(devices, kinds, table.gapless_kinds, table.first_s, table.last_s))
-            if len(msgspec.json.encode(described)) > _BYTES_MAX:
-                described.pop()
-    return tuple(described)
+class Exported(msgspec.Struct, eq=False):
+    """A line of `export.json_line`."""
+
+    device: str
+    kind: str
+    t_event: float
+    sequence: int | None = None
+    value: Any = None
+    text: Any = None
+    fields: dict[str, Any] | None = None
+    iso_times: Any = None
+    remainder: dict[str, Any] = {}
+
+    @classmethod
+    def of(cls, record: Record) -> Exported:
+        fields = record.fields
+        line = cls(record.device, record.kind, record.t_event)
+        if record.sequence < UNNUMBERED_MIN:
+            line.sequence = record.sequence
+        if record.kind == REMAINDER_KIND:
+            line.remainder = fields
+        else:  # `record.value` would warn about records that the job does not use
+            line.value, line.fields = fields.get("value", next(iter(fields.values()), None)), fields
+        return line
 
 
-class RowFilter:
-    """Keeps one record for each row of the tables, and all other readings."""
+class TableRow(NamedTuple):
+    table: int
+    cells: list[str]
+    first: Exported
+    """One of its records."""
+    later: bool
+    """Whether a local time that a clock change repeats means the later moment."""
+    readings: list[Exported]
+    is_uncertain: bool = False
+    """Whether its instant has several rows, and nothing records which readings belong together."""
 
-    def __init__(self, tables: Sequence[WideTable]) -> None:
-        self._of_device = defaultdict[str, list[WideTable]](list)
-        for table in tables:
+    def uncertainty(self) -> str:
+        """The error for a job or a query that compares the row's readings."""
+        moment = datetime.fromtimestamp(self.first.t_event, UTC).isoformat()
+        return (
+            f"{self.first.device} has conflicting readings at {moment}, and the store cannot tell which "
+            "share a row; undo the outdated import (`birdhouse imports list`), or read one column at a time"
+        )
+
+
+class RowBuilder:
+    """Live records also become rows of a table, if they continue its series and fit its columns."""
+
+    def __init__(self, tables: Sequence[ImportedTable]) -> None:
+        self._of_device = defaultdict[str, list[_Table]](list)
+        for number, table in enumerate(tables):
+            indexed = _Table(number, table)
             for device in table.devices:
-                self._of_device[device].append(table)
+                self._of_device[device].append(indexed)
 
-    def keeps(self, observation: Observation) -> bool:
-        kind, tables = observation.kind, self._of_device.get(observation.id.device, [])
-        tables = [table for table in tables if table.first_s <= observation.t_event <= table.last_s]
-        if kind == REMAINDER_KIND:  # it stands for a row without readings
-            counts_rows = any(table.gapless_kinds for table in tables)
-            return counts_rows and not Record.of(observation).fields.get(READINGS)
-        # Overlapping exports with different columns share rows, so they must use the same column.
-        neighbours = {each for table in tables if kind in table.kinds for each in table.kinds}
-        gapless = [set(table.gapless_kinds) for table in tables if not neighbours.isdisjoint(table.kinds)]
-        return kind == min(neighbours.intersection(*gapless), default=kind)
+    def may_join(self, device: str, kind: str) -> bool:
+        """Whether records of a series can be part of a row."""
+        return any(kind == REMAINDER_KIND or kind in table.kinds for table in self._of_device[device])
+
+    def rows(self, records: list[Exported]) -> Iterator[TableRow | Exported]:
+        """The rows of one device, time and sequence number, and the records that belong to no table."""
+        tables = self._of_device[records[0].device]
+        readings = [record for record in records if record.kind != REMAINDER_KIND]
+        remainders = [record for record in records if READINGS in record.remainder]
+        unused = dict.fromkeys(readings)
+        remainders.sort(key=lambda record: (-len(record.remainder[READINGS]), -len(record.remainder)))
+        for remainder in remainders if tables else ():
+            # Two rows may share a reading, but an unused copy of it comes first.
+            by_checksum = {}
+            for reading in (*readings, *unused):
+                for value in (reading.value, in_base_unit(reading.value, unit_of(reading.fields))):
+                    by_checksum[checksum(reading.kind, value)] = reading
+            own = [by_checksum[each] for each in remainder.remainder[READINGS] if each in by_checksum]
+            table, own = _best_table(tables, own, remainder)
+            if remainder.remainder[READINGS] and unused.keys().isdisjoint(own):
+                continue  # its readings were deleted, or another file has the same row
+            for reading in own:
+                unused.pop(reading, None)
+            yield table.row(own, remainder)
+        conflicting = _conflicting_kinds(unused)
+        while tables and unused:
+            table, own = _best_table(tables, list(unused), next(iter(unused)))
+            if not own:
+                break
+            for reading in own:
+                del unused[reading]
+            row = table.row(own, own[0])
+            if len(own) > 1 and any(reading.kind in conflicting for reading in own):
+                row = row._replace(is_uncertain=True)
+            yield row
+        yield from unused
+
+
+def _conflicting_kinds(readings: Iterable[Exported]) -> set[str]:
+    firsts: dict[str, Exported] = {}
+    conflicting = set()
+    for reading in readings:
+        first = firsts.setdefault(reading.kind, reading)
+        if (first.value, first.text) != (reading.value, reading.text):
+            conflicting.add(reading.kind)
+    return conflicting
+
+
+def _best_table(
+    tables: list[_Table], readings: list[Exported], first: Exported
+) -> tuple[_Table, list[Exported]]:
+    """The table for the next row, and the readings in that row."""
+
+    def fit(candidate: tuple[_Table, list[Exported]]) -> tuple[int, ...]:
+        table, own = candidate
+        cells = sum(heading in table.places for heading in first.remainder)
+        return bool(own), cells, table.covers(first.t_event), len(own)
+
+    return max(((table, table.next_row(readings)) for table in tables), key=fit)
+
+
+class _Table:
+    def __init__(self, number: int, table: ImportedTable) -> None:
+        self._number, self._table, self._layout = number, table, table.layout
+        self._zone = table_zone(table.layout.timezone)
+        self.kinds = table.kinds
+        self._values = table.value_columns()
+        self.places = {heading: at for at, heading in enumerate(table.headings())}
+        self._fields = {} if table.layout.wide else {field.name: field.at for field in table.layout.fields}
+        known = {*self.places, *self._fields, *VALUE_FIELDS, *TIME_NAMES.split()}
+        self._known_fields = {kind: known | plain_names(kind) for kind in table.kinds}
+
+    def covers(self, time_s: float) -> bool:
+        return self._table.first_s <= time_s <= self._table.last_s
+
+    def next_row(self, readings: list[Exported]) -> list[Exported]:
+        """As many of the readings as fit into one row."""
+        by_kind: dict[str, Exported] = {}
+        for reading in readings:
+            known = self._known_fields.get(reading.kind)
+            if known and all(name in known for name, _ in flattened(reading.fields or {})):
+                by_kind.setdefault(reading.kind, reading)
+                if not self._layout.wide:
+                    break
+        return list(by_kind.values())
+
+    def row(self, readings: list[Exported], first: Exported) -> TableRow:
+        """`first` is the row's remainder if it has one."""
+        table, layout = self._table, self._layout
+        written = dict(table.devices[first.device].cells)
+        for reading in readings:
+            written |= table.kinds[reading.kind].cells
+        written |= {self.places[name]: cell for name, cell in first.remainder.items() if name in self.places}
+        cells = [written.get(at, "") for at in range(len(layout.names))]
+
+        values: dict[int, Any] = {layout.sequence: first.sequence}
+        for reading in readings:
+            fields = dict(flattened(reading.fields or {"value": reading.value}))
+            values |= {at: fields.get(name) for name, at in self._fields.items()}
+            if column := self._values.get(reading.kind):
+                value = reading.text if reading.value is None else reading.value
+                values[column.at] = table.written_value(value, reading.fields or {}, column, cells)
+        for at, value in values.items():
+            if at >= 0 and at not in written:
+                cells[at] = self._cell(value)
+
+        moment = datetime.fromtimestamp(first.t_event, self._zone)
+        if table.time_type == "date":
+            cells[layout.time[0]] = moment.date().isoformat()
+        elif table.time_type:
+            cells[layout.time[0]] = repr(first.t_event).removesuffix(".0")
+        return TableRow(
+            self._number,
+            cells,
+            readings[0] if readings else first,
+            later=bool(moment.fold),
+            readings=readings,
+        )
+
+    def _cell(self, value: Any) -> str:
+        if value is None or isinstance(value, str):
+            return value or ""
+        if isinstance(value, float):
+            return repr(value).replace(".", self._layout.decimal)
+        return msgspec.json.encode(value).decode()

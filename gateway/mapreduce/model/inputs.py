@@ -48,6 +48,8 @@ CLUSTER_TASKS_MIN = 16
 """Small files share tasks only as far as this many workers stay busy."""
 FOLLOWING = ".following"
 """The suffix of a scratch file beside a piece of a slot. It holds the next piece's first record, if any."""
+TABLES = ".tables"
+"""Likewise, for the imported tables whose rows the task rebuilds."""
 
 
 class Selection(msgspec.Struct, frozen=True):

@@ -24,9 +24,7 @@ from gateway.imported_tables import ImportedTable
 from gateway.mapreduce.model.bounds import BOUNDS, narrowed
 from gateway.mapreduce.model.errors import OBJECT_FILE, JobFailed, describe_error
 from gateway.mapreduce.model.filling import Filling
-from gateway.mapreduce.model.imported_columns import named_tables
-from gateway.mapreduce.model.imported_kinds import ImportedNames, imported_kinds
-from gateway.mapreduce.model.imported_rows import wide_tables
+from gateway.mapreduce.model.imported_kinds import ImportedNames
 from gateway.mapreduce.model.inputs import ExpectedInput, Selection, as_bad_file
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.key_ranges import KeyRanges
@@ -37,7 +35,7 @@ from gateway.mapreduce.model.units import Targets
 from gateway.mapreduce.model.usage import Usage, find_usage, find_wanted, may_read_payloads
 from underlay.data.meaning import unit_name
 from underlay.data.tables.options import MissedKeys, TableOptions
-from underlay.data.tables.views import Wanted, column_called
+from underlay.data.tables.views import Wanted
 from underlay.errors import suggestion
 from underlay.support.bounded import BoundedMap
 
@@ -88,6 +86,7 @@ class Job:
             aggregation selects or groups by kinds.
         in_zone: moves the job's windows to a time zone. `Observations.window` sets it if they name none.
         imported: the imported series and columns that the job may name. The gateway sets it.
+        rebuilds_rows: whether tasks join imported readings to rows. It follows from `imported`.
     """
 
     mapper: Mapper | None = None
@@ -110,6 +109,7 @@ class Job:
     counts_rows: bool = False
     in_zone: Callable[[Job, str], Job] | None = field(default=None, compare=False, repr=False)
     imported: ImportedNames = field(default_factory=ImportedNames, repr=False, hash=False)
+    rebuilds_rows: bool = field(default=False, repr=False)
 
     def __post_init__(self) -> None:
         own = self.mapper is not None and self.reducer is not None
@@ -155,12 +155,20 @@ class Job:
                 *(each.kind for each in self.imported.kinds if each.name == side.kind),
             ]
             imported += [Selection(kind, side.device) for kind in kinds]
+        patterns = [side.stored.pattern for side in (*sides, *imported)]
+        if self.rebuilds_rows:
+            for side in sides:
+                patterns += [Selection(kind, side.stored.device).pattern for kind in self.imported.row_kinds]
         ranges = KeyRanges.of(
-            (side.stored.pattern for side in (*sides, *imported)),
+            patterns,
             max(source.since_s, min(side.since_s for side in sides)),
             min(source.until_s, max(side.until_s for side in sides)),
         )
-        return msgspec.structs.replace(ranges, whole_pictures=may_read_payloads(self.operator or self.does))
+        return msgspec.structs.replace(
+            ranges,
+            whole_pictures=may_read_payloads(self.operator or self.does),
+            whole_rows=self.rebuilds_rows,
+        )
 
     def part_of(self, key: Key, packed: bytes) -> int:
         """Return a key's partition. Raises ValueError if `partition` returns an invalid one."""
@@ -207,6 +215,8 @@ def load(source: JobSource) -> Job:
         job = _job_of(msgspec.structs.replace(source, parameters=own), module)
         with as_bad_file():
             job = replace(job, table=TableOptions.updated(job.table, table), imported=imported)
+        if IMPORTED_PARAMETER in source.parameters:
+            job = replace(job, rebuilds_rows=imported.needs_rows(wanted_of(source, job)))
         if bounds:
             job = _bounded(source, job, bounds)
         if same_instant == "once" and not isinstance(job.operator, Grouping):
@@ -227,12 +237,7 @@ def with_imported(source: JobSource, tables: tuple[ImportedTable, ...]) -> JobSo
             columns |= dict.fromkeys(map(str.strip, next(csv.reader([name], skipinitialspace=True))))
     attributes = {"value"} if ".fields" in source.text else {"value", "device", "kind"}
     fields = [name for name in columns if name and name not in attributes]
-    imported = ImportedNames(
-        kinds=tuple(imported_kinds(tables, names)),
-        tables=tuple(named_tables(tables, fields)),
-        headings=tuple(name for name in fields if any(column_called(table.layout, name) for table in tables)),
-        wide_tables=wide_tables(tables) if "counts_rows" in source.text else (),
-    )
+    imported = ImportedNames.of(tables, names, fields)
     if imported == ImportedNames():
         return source
     given = {**source.parameters, IMPORTED_PARAMETER: msgspec.json.encode(imported).decode()}

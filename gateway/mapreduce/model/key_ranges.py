@@ -22,6 +22,8 @@ class KeyRanges(msgspec.Struct, frozen=True, array_like=True):
     high: bytes = b""
     whole_pictures: bool = True
     """False if the job cannot look into a payload. Only the start of a large JPEG is then read."""
+    whole_rows: bool = False
+    """Whether the records of one device and instant must be in one split."""
 
     @classmethod
     def of(cls, patterns: Iterable[bytes], since_s: float, until_s: float) -> KeyRanges:

@@ -41,6 +41,8 @@ class Record:
 
     numbered = True
     """Whether `sequence` is the device's own number."""
+    added_fields: tuple[str, ...] = ()
+    """The fields that are not in the payload, such as other cells of an imported row."""
 
     def __init__(
         self, device: str, sequence: int, kind: str, t_event: float, t_gen: float, payload: bytes
@@ -87,6 +89,12 @@ class Record:
         if is_guess(self.kind, str(name)) or (len(fields) > 1 and is_unclear(self.kind, fields)):
             count(GUESSED)
         return value
+
+    def add_field(self, name: str, cell: Any) -> None:
+        """Add a field, unless the record has it."""
+        if name not in self.fields:
+            self.fields[name] = cell
+            self.added_fields += (name,)
 
     def _column(self, heading: str) -> Any:
         if heading not in self.fields:

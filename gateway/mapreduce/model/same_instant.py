@@ -24,10 +24,10 @@ def as_read(layout: Layout, view: Layout, wanted: Wanted) -> Layout:
 
 def distinct(stored: Iterable[Record]) -> Iterator[Record]:
     """Leave out the repeated readings of the store, whose keys are adjacent."""
-    for _, records in groupby(stored, attrgetter("device", "kind", "t_event", "sequence")):
+    for _, records in groupby(stored, attrgetter("device", "t_event", "sequence")):
         seen: list[object] = []
         for record in records:
-            content = record.fields or record.payload
+            content = record.kind, record.fields or record.payload
             if content not in seen:
                 seen.append(content)
                 yield record

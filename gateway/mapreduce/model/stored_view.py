@@ -7,18 +7,15 @@ Imports by 0.3.0 are not in it, so their kinds are derived from the heading, as 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from functools import lru_cache, partial
-from typing import Any, BinaryIO, NamedTuple, NoReturn
+from functools import lru_cache
+from typing import Any, BinaryIO, NamedTuple
 
 from edge.observation import Observation
 from gateway.formats.reading import CELSIUS_DIGITS, Reading, kind_name, stored_pattern
-from gateway.formats.values import unit_of
-from gateway.imported_tables import READINGS, REMAINDER_KIND
-from gateway.mapreduce.model.imported_columns import NamedColumn, NeedsRows, RowAccess, SeriesColumns
+from gateway.imported_tables import REMAINDER_KIND
 from gateway.mapreduce.model.imported_kinds import ImportedNames
-from gateway.mapreduce.model.imported_rows import RowFilter
 from gateway.mapreduce.model.inputs import Selection
 from gateway.mapreduce.model.payload_units import Converter
 from gateway.mapreduce.model.records import Record
@@ -31,6 +28,14 @@ from underlay.data.tables.views import Wanted, columns_called
 
 _parse_number = value_parser(Layout(wide=True), Field("value", 0))
 """An event keeps `045` and `NA` as text."""
+
+
+def observations_in(file: BinaryIO) -> Iterator[tuple[int, Observation]]:
+    """The offsets and contents of a file of `SplitReader`, where each has a 4-byte length prefix."""
+    offset = file.tell()
+    while size_bytes := int.from_bytes(file.read(4)):
+        yield offset, Observation.decode(file.read(size_bytes))
+        offset += 4 + size_bytes
 
 
 def stored_kind(pattern: str) -> str:
@@ -57,39 +62,10 @@ class Naming(NamedTuple):
     """°F or K, if the job names a heading with that unit."""
     field: str = ""
     """As in `ImportedKind`."""
-    columns: SeriesColumns | None = None
-
-
-class _NamedRecord(Record):
-    """A record of an imported table whose columns the job names."""
-
-    stored_kind: str
-    columns: SeriesColumns
-
-
-class _PartialFields(dict[str, Any]):
-    """Fields without the rest of their row. A job may name a column that it reads only of other records."""
-
-    absent: tuple[str, ...]
-    refuse: Callable[[], NoReturn]
-
-    def __contains__(self, name: object) -> bool:
-        is_present = super().__contains__(name)
-        if not is_present and name in self.absent:
-            self.refuse()
-        return is_present
-
-    def __missing__(self, name: str) -> Any:
-        if name in self.absent:
-            self.refuse()
-        raise KeyError(name)
-
-    def get(self, name: str, default: Any = None) -> Any:
-        return self[name] if name in self else default  # noqa: SIM401 (this is `get`)
 
 
 class StoredView:
-    """Gives stored records the kinds and fields that one job names. Raises NeedsRows."""
+    """Gives stored records the kinds and fields that one job names."""
 
     def __init__(
         self,
@@ -102,18 +78,10 @@ class StoredView:
         imported: ImportedNames | None = None,
     ) -> None:
         imported = imported or ImportedNames()
-        self._rows = RowAccess(imported.tables, wanted)
-        self._refusal: NeedsRows | None = None
         self._convert = convert or Converter()
         self._wanted = wanted
-        self._needs_columns = groups_by_heading or (counts_rows and bool(wanted.columns))
-        reads_cells = (
-            wanted.columns or wanted.words or wanted.kinds or {"kind", "value"} & {*wanted.attributes}
-        )
-        self.row_filter: RowFilter | None = None
-        if counts_rows and imported.wide_tables and not reads_cells:
-            self.row_filter = RowFilter(imported.wide_tables)
-        self._remainders = remainders or bool(self.row_filter)
+        self.needs_columns = groups_by_heading or (counts_rows and bool(wanted.columns))
+        self._remainders = remainders
         self.operands = lru_cache(maxsize=1024)(self._find_operands)
         self._imported = [
             each
@@ -126,25 +94,21 @@ class StoredView:
         self._sources = lru_cache(maxsize=1024)(self._find_sources)
 
     def records(self, file: BinaryIO, selection: Selection) -> Iterator[Record]:
-        """The selected records in a file of `SplitReader`, where each has a 4-byte length prefix."""
-        takes = selection.takes()
-        while size_bytes := int.from_bytes(file.read(4)):
-            observation = Observation.decode(file.read(size_bytes))
-            if self.row_filter and not self.row_filter.keeps(observation):
-                continue
-            record = self.record(observation)
+        """The selected records in a file of `SplitReader`."""
+        return self.selected((observation for _, observation in observations_in(file)), selection.takes())
+
+    def selected(
+        self, observations: Iterable[Observation], takes: Callable[[Record], bool]
+    ) -> Iterator[Record]:
+        for record in map(self.record, observations):
             if takes(record) and not self.is_foreign(record):
                 yield self.with_columns(record)
-                if self._refusal:  # the job's own code may have caught it
-                    raise self._refusal
 
     def record(self, observation: Observation) -> Record:
         """The record with its kind as the job spells it, and its value in the job's unit."""
-        kind, unit, field, columns = self.naming(observation.id.device, observation.kind)
-        record = _NamedRecord.of(observation) if columns else Record.of(observation)
+        kind, unit, field = self.naming(observation.id.device, observation.kind)
+        record = Record.of(observation)
         record.kind = kind
-        if columns and isinstance(record, _NamedRecord):
-            record.stored_kind, record.columns = observation.kind, columns
         if field:
             cell = record.fields.get(field)
             record.fields["value"] = _parse_number(cell) if isinstance(cell, str) else cell
@@ -155,10 +119,8 @@ class StoredView:
 
     def with_columns(self, record: Record) -> Record:
         """Add the fields that the job names."""
-        if not self._wanted.columns and not isinstance(record, _NamedRecord):
+        if not self._wanted.columns:
             return record
-        if isinstance(record, _NamedRecord) and record.kind == REMAINDER_KIND:  # a row without readings
-            record.kind, record.fields = record.columns.row_kind, {"value": None}
         fields, of_log = record.fields, is_event(record.payload)
         if self.operands(record.kind):
             _ = record.value  # `StoredSeries` checks the records whose value was read
@@ -167,52 +129,27 @@ class StoredView:
             if of_log and name in self._wanted.numbers and isinstance(cell, str):
                 with suppress(ValueError):  # digits such as `045` are stored as text
                     cell = number_of(cell, ".")
-            fields[name] = cell
-        if isinstance(record, _NamedRecord):
-            self._add_table_columns(record)
+            if name == source:
+                fields[name] = cell
+            else:
+                record.add_field(name, cell)
         return record
 
     def is_foreign(self, record: Record) -> bool:
         """Whether a record is a row's remainder, or lacks the columns that the job groups by or selects."""
-        if isinstance(record, _NamedRecord):
-            row_kind = record.columns.row_kind
-            if record.stored_kind == REMAINDER_KIND:
-                return not row_kind or bool(record.fields.get(READINGS))
-            return row_kind not in ("", record.stored_kind)
         if record.kind == REMAINDER_KIND:
             return not self._remainders
         if record.kind in self._event_kinds and is_event(record.payload) and record.value is None:
             return True
-        return self._needs_columns and self.with_columns(record).fields.keys().isdisjoint(
-            self._wanted.columns
-        )
-
-    def _add_table_columns(self, record: _NamedRecord) -> None:
-        columns, fields = record.columns, record.fields
-        if columns.lacks_rows:
-            self._refuse(record.device, record.stored_kind)
-        for column in columns.own:
-            if column.name not in fields:
-                fields[column.name] = _own_cell(record, column)
-        for name, cell in columns.cells:
-            fields.setdefault(name, cell)
-        if any(name not in fields for name in columns.absent):
-            record.fields = guarded = _PartialFields(fields)
-            guarded.absent = columns.absent
-            guarded.refuse = partial(self._refuse, record.device, record.stored_kind)
-
-    def _refuse(self, device: str, kind: str) -> NoReturn:
-        self._refusal = self._rows.refusal(device, kind)
-        raise self._refusal
+        return self.needs_columns and self.with_columns(record).fields.keys().isdisjoint(self._wanted.columns)
 
     def _find_naming(self, device: str, kind: str) -> Naming:
-        columns = self._rows.of_series(device, kind)
         for imported in self._imported:
             if imported.covers(device, kind) and kind not in self._wanted.kinds:
                 unit = unit_name(heading_of(imported.name)[1]) if _is_converted(imported.name) else ""
                 name = imported.name if imported.name in self._wanted.kinds else kind
-                return Naming(name, unit, imported.field, columns)
-        return Naming(self._kinds.get(kind, kind), columns=columns)
+                return Naming(name, unit, imported.field)
+        return Naming(self._kinds.get(kind, kind))
 
     def _find_operands(self, kind: str) -> list[str]:
         """The aggregated names of a kind."""
@@ -235,13 +172,3 @@ class StoredView:
             elif values and name in self.operands(kind) and (values[0] == "value" or not _is_converted(name)):
                 sources[name] = values[0]
         return sources
-
-
-def _own_cell(record: Record, column: NamedColumn) -> Any:
-    """A record's stored unit, or its value in the unit of its column."""
-    unit = unit_of(record.fields)
-    if column.role == "unit":
-        return unit or None
-    if unit == "°C" and column.unit in ("°F", "K") and isinstance(record.value, int | float):
-        return round(convert(record.value, unit, column.unit), CELSIUS_DIGITS - 1)
-    return record.value

@@ -15,6 +15,7 @@ from typing import Any
 import msgspec
 
 from gateway.imported_tables import REMAINDER_KIND, ImportedTable
+from gateway.mapreduce.model.imported_rows import VALUE_FIELDS, Exported, RowBuilder, TableRow
 from gateway.mapreduce.output.parquet import literal, quoted
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.sql.cell_table import CellTable
@@ -23,10 +24,10 @@ from gateway.mapreduce.sql.database import distinct_names
 from gateway.mapreduce.sql.export import write_export
 from gateway.mapreduce.sql.readings import field_columns
 from gateway.mapreduce.sql.source import united
-from gateway.mapreduce.sql.stored_rows import VALUE_FIELDS, Exported, RowBuilder, TableRow
 from gateway.mapreduce.sql.usage import QueryUsage
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
+from underlay.errors import InputError
 
 _ADDED = {"device": "device", "kind": "kind", "t_event": "to_timestamp(t_event)"}
 _REBUILT = {
@@ -52,16 +53,21 @@ def source_of_store(
         database.execute(f"CREATE VIEW source AS {_records(database, 'exported', timezone)}")
         if not tables or not usage.fails_to_bind(database):
             return
-    _rebuild(database, folder, exported, tables)
+    uncertain = _rebuild(database, folder, exported, tables)
     selects = [_rows(database, number, table, usage) for number, table in enumerate(tables)]
     database.execute("CREATE VIEW other_records AS FROM rebuilt WHERE imported IS NULL")
     if len(database.view("other_records")):
         selects.append(_records(database, "other_records", timezone))
+    chosen = selects
     if len(selects) > 1 and (names := _selecting_columns(database, selects, tables, usage)):
-        _create_source(database, list(_having(database, names, selects, table_count=len(tables))))
-        if not usage.fails_to_bind(database):
-            return
-    _create_source(database, selects)
+        chosen = list(_having(database, names, selects, table_count=len(tables)))
+        _create_source(database, chosen)
+        if usage.fails_to_bind(database):
+            chosen = selects
+    _create_source(database, chosen)
+    for number, row in uncertain.items():
+        if selects[number] in chosen and _reads_several_values(usage, tables[number]):
+            raise InputError(row.uncertainty())
 
 
 def _create_source(database: Any, selects: list[str]) -> None:
@@ -162,18 +168,30 @@ def _rows(database: Any, number: int, table: ImportedTable, usage: QueryUsage) -
     return cells.select(columns)
 
 
-def _rebuild(database: Any, folder: Path, exported: Result, tables: Sequence[ImportedTable]) -> None:
-    """Create the table `rebuilt`."""
+def _rebuild(
+    database: Any, folder: Path, exported: Result, tables: Sequence[ImportedTable]
+) -> dict[int, TableRow]:
+    """Create the table `rebuilt`, and return each table's first uncertain row."""
+    uncertain: dict[int, TableRow] = {}
     builder, lines = RowBuilder(tables), folder / "rebuilt.jsonl"
     instants = groupby(
         _in_time_order(database, folder, exported), attrgetter("t_event", "device", "sequence")
     )
     with lines.open("wb") as file:
         for _, records in instants:
-            file.writelines(map(_json_line, builder.rows(list(records))))
+            for row in builder.rows(list(records)):
+                file.write(_json_line(row))
+                if isinstance(row, TableRow) and row.is_uncertain:
+                    uncertain.setdefault(row.table, row)
     database.read_json(glob.escape(str(lines)), format="newline_delimited", columns=_REBUILT).create(
         "rebuilt"
     )
+    return uncertain
+
+
+def _reads_several_values(usage: QueryUsage, table: ImportedTable) -> bool:
+    headings = [table.headings()[column.at].lower() for column in table.value_columns().values()]
+    return usage.may_select_all() or sum(heading in usage.names for heading in headings) > 1
 
 
 def _in_time_order(database: Any, folder: Path, exported: Result) -> Iterator[Exported]:

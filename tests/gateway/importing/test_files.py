@@ -166,14 +166,12 @@ def test_a_job_names_imported_columns_as_in_the_file(service, tmp_path, table, j
 
 
 @pytest.mark.slow
-def test_a_job_groups_by_the_heading_of_the_device_but_not_by_notes(service, tmp_path):
+def test_a_job_groups_by_the_heading_of_the_device_and_by_notes(service, tmp_path):
     text = "time,Logger,ozone,dust,Remark\n2001-05-01T06:00Z,Mast 1,1,2,wet\n2001-05-01T06:10Z,Mast 1,3,4,\n"
     import_files(write(tmp_path / "masts.csv", text), service.folder)
     job = Observations("ozone").key("Logger").aggregate(sum=Sum())
     assert query(job, service.folder).rows == [{"Logger": "Mast 1", "sum": 4}]
-    result = CliRunner().invoke(app, ["job", "run", "count", "--set=by=Remark", f"--dir={service.folder}"])
-    assert result.exit_code == 2
-    assert """birdhouse job sql 'select "Remark", count(*)""" in result.stderr
+    assert dict(stored_rows(service, "count", by="Remark")) == {"wet": 1, None: 1}
 
 
 def test_a_guess_does_not_lose_a_column(tmp_path):
@@ -217,6 +215,17 @@ def test_a_converted_temperature_is_reported_and_not_taken_for_fahrenheit(servic
         source = ready_made("hourly", {"device": "porch", "value": name})
         _, result = run_deployed(JobApiClient(client_of(service.folder, Role.ADMIN)), source)
         assert any(-10 in row for row in result.table().rows) == found
+
+
+@pytest.mark.slow
+def test_a_device_that_needs_several_tasks_keeps_its_rows_together(service, tmp_path):
+    numbers = range(8000)
+    lines = (f"{1_700_000_000 + n},long,{n % 2},{n},{n % 3 or ''}\n" for n in numbers)
+    import_files(write(tmp_path / "a.csv", "time,device,lux,wind,rain\n" + "".join(lines)), service.folder)
+    found = stored_rows(service, "count", device="long", by="lux", sum="wind")
+    assert list(map(tuple, found)) == [(0, 4000, sum(numbers[::2])), (1, 4000, sum(numbers[1::2]))]
+    found = stored_rows(service, "count", device="long", kind="rain", by="lux", until="1700000006")
+    assert list(map(tuple, found)) == [(0, 2), (1, 2)]
 
 
 def stored_rows(service, job, **parameters):

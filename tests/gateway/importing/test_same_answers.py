@@ -1,8 +1,8 @@
 """Jobs and SQL give the same answers over imported records as over their files. A list plays the store."""
 
 import shlex
-from math import inf
 from pathlib import Path
+from random import Random
 
 import duckdb
 import msgspec
@@ -15,13 +15,11 @@ from gateway.importing.sorting import SortedReadings
 from gateway.importing.tables import TableReader
 from gateway.mapreduce.api import job_sql
 from gateway.mapreduce.api.job_runs import Outcome
-from gateway.mapreduce.compute import map_attempt
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_with_retries, reduce_task
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
-from gateway.mapreduce.model import imported_columns
 from gateway.mapreduce.model.facts import Facts
 from gateway.mapreduce.model.inputs import BadFile
 from gateway.mapreduce.model.job import JobSource, load, wanted_of, with_imported
@@ -32,6 +30,7 @@ from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.validation import UNNUMBERED
 from tests.gateway.mapreduce.scene import IMPORT
 from underlay.data.tables.options import TableOptions
+from underlay.errors import InputError
 
 GARDEN = "time,device,P2,Temp (°F)\n2024-05-01T10:00Z,Site 1,4,70\n2024-05-01T11:00Z,Site 1,,71\n"
 TABLES = {
@@ -80,6 +79,8 @@ class Store:
         source, scratch = with_imported(source, self.tables), DiskScratch(Path("tasks"), isolated=False)
         for data in map(Observation.encode, self.records):
             scratch.append("split", len(data).to_bytes(4) + data)
+        readings = [table for table in self.tables if table.layout.shape == "readings"]
+        scratch.append("split.tables", msgspec.msgpack.encode(readings))
         mapped = map_with_retries(MapRequest(source, "split", "m"), scratch)
         if mapped.bad_file:
             raise BadFile(mapped.failure)
@@ -200,12 +201,6 @@ def rows_of(result):
     return sorted(result.table().rows, key=repr)
 
 
-@pytest.fixture(params=[pytest.param(0, marks=pytest.mark.slow), inf], ids=["columns", "records"])
-def _either_path(request, monkeypatch):
-    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", request.param)
-
-
-@pytest.mark.usefixtures("_either_path")
 @pytest.mark.parametrize(
     ("table", "job"),
     [
@@ -221,69 +216,86 @@ def _either_path(request, monkeypatch):
         (WIDE, "Observations('rain').where(lambda r: r.fields['Station'] == '007').aggregate(s=Sum())"),
         (WIDE, "Observations().where(lambda r: (r.fields['Soil'] or 0) > 55).aggregate(n=Count())"),
         (WIDE, "Observations().where(lambda r: r.kind != 'visit' or r.fields['Rain']).aggregate(n=Count())"),
+        (WIDE, "hourly value=Rain by=field_notes"),
+        (WIDE, "hourly kind=rain by=Temp"),
+        (WIDE, "count 'by=Station,Field notes' sum=Rain"),
+        (WIDE, "count by=Rain"),
+        (WIDE, "Observations('temp').where(lambda r: r.fields.get('Rain')).aggregate(m=Mean())"),
+        (WIDE, "Observations().where(lambda r: r.fields['Temp']).aggregate(m=('Soil (°F)', Mean()))"),
+        (WIDE, FORGIVING),
+        (NUMBERED, "hourly value=Rain"),
+        ("date,device,a,b\n2024-05-01,x,1,5\n2024-05-02,x,7,7\n2024-05-01,x,2,3\n", "count by=date,a sum=b"),
+        ("time,device,seq,a,b\n1700000000,x,1,1,2\n1700000060,x,2,,\n1700000120,x,4,3,4\n", "gaps"),
         (LONG, "count by=Station,Variable sum=Value"),
     ],
     ids=lambda text: "" if "\n" in text else text,
 )
-def test_a_job_gets_the_columns_of_the_device_the_kind_and_the_value(store, table, job):
+def test_a_job_gets_the_columns_of_the_file(store, table, job):
     store.add(path := written(table))
     assert store.job(job_of(job)) == rows_of(run_local(job_of(job), [Path(path)])) != []
 
 
-@pytest.mark.slow
-@pytest.mark.usefixtures("_either_path")
-@pytest.mark.parametrize(
-    "job",
-    [
-        "hourly value=Rain by=field_notes",
-        "hourly kind=rain by=Temp",
-        "count 'by=Station,Field notes' sum=Rain",
-    ],
-)
-def test_a_refusal_has_sql_that_gives_the_answer(store, job):
-    store.add(path := written(WIDE))
-    store.records.append(Observation(ObservationId("live", UNNUMBERED), "light", 1.8e9, 1.8e9, b"\x06"))
-    with pytest.raises(BadFile, match="needs whole rows") as refusal:
-        store.job(job_of(job))
-    (query,) = shlex.split(str(refusal.value).partition("birdhouse job sql")[2])
-    expected = rows_of(run_local(job_of(job), [Path(path)]))
-    assert {(row[0], *row[-3:]) for row in answer(query)[1]} == {(row[0], *row[-3:]) for row in expected}
+@pytest.mark.sweep(3)
+def test_random_overlapping_exports_give_the_answers_of_the_whole_table(store, seed):
+    rng = Random(seed)
+    lines = []
+    for minute in range(12):
+        cells = [rng.choice(("", "1", "2", "2.5")) for _ in "abc"] + [rng.choice(("", "", "wet", "dry"))]
+        if minute == 6:  # Both exports need a value in each column.
+            cells = ["1.5", "2.5", "3.5", "wet"]
+        lines.append(f"2024-05-01T10:{minute:02}Z,{rng.choice('xy')},{','.join(cells)}\n")
+    whole, *exports = (
+        written("time,device,a,b,c,note\n" + "".join(part), f"{number}.csv")
+        for number, part in enumerate((lines, lines[:9], lines[4:]))
+    )
+    store.add(*exports)
+    first, second = rng.sample("abc", 2)
+    key = rng.choice(("device", "note", second))
+    for job in (
+        f"count by={key} sum={first}",
+        f"hourly value={first} by={key}",
+        f"hourly kind={first} by={key}",
+        f"Observations().key('{key}').aggregate(s=('{first}', Sum()), m=('{second}', Max()))",
+        f"Observations().map(lambda r: [(r.fields['{first}'], r.fields['{second}'] or 0)], "
+        "lambda _, values: sum(values))",
+    ):
+        assert store.job(job_of(job)) == rows_of(run_local(job_of(job), [Path(whole)])), job
 
 
-@pytest.mark.parametrize(
-    "job",
-    [
-        "count by=Rain",
-        "count by=time",
-        "Observations('temp').where(lambda r: r.fields.get('Rain')).aggregate(m=Mean())",
-        "Observations().where(lambda r: r.fields['Temp']).aggregate(m=('Soil', Mean()))",
-        pytest.param(FORGIVING, id="code that catches the error"),
-    ],
-)
-def test_a_job_that_needs_the_rest_of_a_row_is_refused(store, job):
-    store.add(written(WIDE))
-    with pytest.raises(BadFile, match=r"needs whole rows.*from source"):
-        store.job(job_of(job))
-
-
-@pytest.mark.parametrize("heading", ["Habitat", "habitat"])
-def test_text_that_a_later_import_changes_is_no_longer_constant(store, heading):
+def test_a_job_gets_text_that_a_later_import_changes(store):
     store.add(written(SITES))
-    store.add(written(SITES.replace("05-01", "06-01").replace("wood", "field").replace("Habitat", heading)))
-    with pytest.raises(BadFile, match="needs whole rows"):
-        store.job(job_of("hourly value=b by=Habitat"))
+    store.add(written(SITES.replace("05-01", "06-01").replace("wood", "field").replace("Habitat", "habitat")))
+    assert store.job(job_of("count by=Habitat sum=b")) == [("field", 2, 6), ("wood", 2, 6)]
+
+
+def test_a_job_that_needs_the_text_of_the_times_is_refused(store):
+    store.add(written(WIDE))
+    with pytest.raises(BadFile, match="use t_event"):
+        store.job(job_of("count by=time"))
+
+
+def test_the_readings_of_conflicting_imports_are_never_paired_by_guessing(store):
+    for cells in ("1,5", "2,3"):
+        store.add(written(f"time,device,a,b\n1700000000,x,{cells}\n"))
+    assert store.job(job_of("count")) == [("x", 2)]
+    assert answer("select count(*), sum(b) from source")[1] == [(2, 8)]
+    with pytest.raises(BadFile, match="which share a row"):
+        store.job(job_of("count by=a sum=b"))
+    for query in ("select sum(a * b) from source", "from source"):
+        with pytest.raises(InputError, match="which share a row"):
+            answer(query)
 
 
 def live(device, kind, value):
     return Observation(ObservationId(device, UNNUMBERED), kind, 1.8e9, 1.8e9, msgspec.msgpack.encode(value))
 
 
-@pytest.mark.usefixtures("_either_path")
-def test_a_plain_count_counts_rows_if_a_column_has_no_gaps_and_otherwise_readings(store):
+def test_a_plain_count_counts_rows_and_other_readings(store):
     store.add(written(WIDE))
     store.add(written("time,device,a,b\n1700000000,x,1,\n1700000060,x,,2\n1700000120,x,3,4\n"))
-    store.records += [live("007", kind, 2) for kind in ("rain", "temp", "soil")]
-    assert store.job(job_of("count")) == [("007", 2 + 3), ("Site_1", 3), ("x", 4)]
+    store.records += [live("007", kind, 2) for kind in ("rain", "temp", "light")]
+    store.records.append(msgspec.structs.replace(live("x", "b", 7), t_event=1700000030.0))
+    assert store.job(job_of("count")) == [("007", 2 + 2), ("Site_1", 3), ("x", 3 + 1)]
 
 
 @pytest.mark.slow
@@ -314,10 +326,3 @@ def test_only_a_query_that_may_read_a_series_is_warned_of_its_units(store, query
     store.records.append(live("Site_1", store.records[-1].kind, 20))
     found = job_sql.run_sql(query, (), TableOptions(), at="store").diagnostics
     assert any("mixes the units" in warning.message for warning in found) == warns
-
-
-def test_a_catalogue_that_is_too_large_for_a_job_gives_no_other_answer(store, monkeypatch):
-    monkeypatch.setattr(imported_columns, "_BYTES_MAX", 0)
-    store.add(written(WIDE))
-    with pytest.raises(BadFile, match="needs whole rows"):
-        store.job(job_of("hourly value=Rain by=Station"))
