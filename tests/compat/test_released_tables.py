@@ -109,21 +109,25 @@ def test_accepting_conflicts_does_not_rename_an_import():
     assert import_files(path, keep_conflicts=True, dry_run=True).devices == ("x",)
 
 
-def history(entity, state):
-    return written(f"entity_id,state,last_changed\n{entity},{state},{A}\n")
+@pytest.mark.parametrize(
+    ("entity", "kind"),
+    [
+        ("sensor.phone", "state"),
+        ("sensor.temp_sensor_battery", "state"),
+        ("sensor.oven_temperature", "temperature"),
+    ],
+)
+def test_a_state_keeps_its_numbers_under_its_true_kind(entity, kind):
+    path = written(f"entity_id,state,last_changed\n{entity},80,{A}\n")
+    assert [(row["kind"], row["mean"]) for row in query("hourly", path).rows] == [(kind, 80)]
+    temperatures = query("select value from readings where kind = 'temperature'", path).rows
+    assert bool(temperatures) == (kind == "temperature")
+    assert daily(path, kind="temperature") == {entity: 80}
 
 
-@pytest.mark.parametrize(("entity", "state"), [("sensor.tv_power", 20), ("sensor.heater", 2000)])
-def test_a_power_is_no_temperature_by_default(entity, state):
-    with pytest.raises(Ambiguous) as asked:
-        daily(history(entity, state))
-    assert daily("log.csv", **asked.value.choices[0].parameters) == {entity: state}
-    assert daily("log.csv", kind="temperature") == {entity: state}
-
-
-@pytest.mark.parametrize(("entity", "state"), [("sensor.oven_temperature", 200), ("sensor.hall", 20)])
-def test_a_thermometer_needs_no_kind(entity, state):
-    assert daily(history(entity, state)) == {entity: state}
+def test_a_measurement_is_no_temperature_by_default():
+    (row,) = query("hourly", written(f"name,tags,time,value\ncpu_load,host=a,{A},1\n")).rows
+    assert (row["kind"], row["mean"]) == ("value", 1)
 
 
 def store(service, device, kind, payloads):

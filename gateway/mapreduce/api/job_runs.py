@@ -24,6 +24,7 @@ from gateway.mapreduce.model.job import (
     Job,
     JobSource,
     Plain,
+    expected_input,
     has_file_options,
     load,
     with_table,
@@ -32,6 +33,7 @@ from gateway.mapreduce.output.diagnosis import Series, diagnose, explaining_no_o
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from underlay.data.tables import times
+from underlay.data.tables.compatibility import kind_instead_of_default
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.schema import embedded
 from underlay.data.tables.series import summary
@@ -129,6 +131,9 @@ def run(
 
         inputs = plan_on_dask(inputs, source, scheduler)
     plan = plan_job(source, inputs)
+    if kind := kind_instead_of_default(list(filter(None, plan.layouts)), expected_input(source).wanted):
+        source = msgspec.structs.replace(source, parameters={**source.parameters, "kind": kind})
+        plan = plan_job(source, plan.paths)
     paths = plan.paths
     if not paths and executor != "birdhouse":
         raise InputError(

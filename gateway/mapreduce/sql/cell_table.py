@@ -102,9 +102,9 @@ def load_cells(database: Any, name: str, tables: list[Table], left_out: OnSkippe
     if irregular:
         columns = ", ".join(f"cells[{at + 1}]" for at in range(len(irregular[0])))
         database.execute(f"INSERT INTO {name} SELECT {columns} FROM {_GIVEN_ROWS}", [json.dumps(irregular)])
-    totals = [(table.number, table.layout.total_line) for table in tables if table.layout.total_line]
+    totals = [(table.number, list(table.layout.total_lines)) for table in tables if table.layout.total_lines]
     for place in totals:
-        database.execute(f"DELETE FROM {name} WHERE file = ? AND line = ?", place)
+        database.execute(f"DELETE FROM {name} WHERE file = ? AND line IN (SELECT unnest(?))", place)
     if irregular or totals:  # `rowid` must number the rows in their order
         database.execute(f"CREATE OR REPLACE TABLE {name} AS FROM {name} ORDER BY file, line")
     database.execute(f"ALTER TABLE {name} ADD later BOOLEAN DEFAULT false")

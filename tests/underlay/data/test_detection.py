@@ -16,7 +16,7 @@ from underlay.data.tables.options import TableOptions
 from underlay.data.tables.rows import Reading, readings
 from underlay.data.tables.schema_saving import common_schema
 from underlay.data.tables.selection import layouts_for
-from underlay.data.tables.series import layouts_of
+from underlay.data.tables.series import layout_of, layouts_of
 from underlay.data.tables.times import day_order
 from underlay.data.tables.views import Wanted, view
 from underlay.errors import InputError
@@ -232,10 +232,21 @@ def test_short_years(cells, form):
     assert detected().time_format == form
 
 
-def test_one_dashed_date_is_read_as_released_with_a_warning():
-    Path("0.csv").write_text(dated(["13-03-24 09:01", "13-03-24 09:02"]))
-    layout = detected(timezone="UTC")
-    assert (layout.time_format, [each.code for each in layout.diagnostics]) == ("dmy", ["year-guessed"])
+@pytest.mark.parametrize("sign", "/-.")
+def test_one_short_date_follows_the_name_or_states_the_convention(sign):
+    for name in ("0.csv", "2022-08-24.csv"):
+        Path(name).write_text(dated(["22/08/24 09:01".replace("/", sign)]))
+    assumed = detected(timezone="UTC")
+    assert assumed.time_format == "dmy"
+    assert "a date in 2024" in assumed.diagnostics[0].message
+    named = layout_of(Path("2022-08-24.csv"), TableOptions(timezone="UTC"))
+    assert (named.time_format, named.diagnostics) == ("ymd", ())
+
+
+def test_a_year_in_the_future_is_not_assumed(monkeypatch):
+    monkeypatch.setattr("underlay.data.tables.short_years._today", datetime(2025, 1, 1, tzinfo=UTC).date)
+    with pytest.raises(InputError, match="24 August 2030 or 30 August 2024"):
+        read([dated(["24/08/30 10:00"])])
 
 
 def test_dates_that_may_be_daily_or_yearly_are_an_error():

@@ -281,3 +281,28 @@ def test_files_that_differ_in_measurement_are_a_question():
         read(*paths)
     results = [records(*paths, columns=choice.options.columns) for choice in raised.value.choices]
     assert [row.device for rows in results for row in rows] == ["tank/garden", "tank/roof", "tank", "tank"]
+
+
+@pytest.mark.parametrize(
+    ("header", "row"),
+    [
+        ("timestamp,individual-local-identifier,speed", f"{AT},7,2"),
+        ("#,Date-Time (Pacific Standard Time),Ch: 2 - RH (%)", f"1,{AT},2"),
+        ("Date/Time,Unit,Value", f"{AT},C,2"),
+    ],
+)
+def test_the_case_of_the_headings_does_not_matter(header, row):
+    assert read(written(f"{header.upper()}\n{row}")) == read(written(f"{header}\n{row}"))
+
+
+def test_the_order_of_the_tags_does_not_rename_a_device():
+    path = written(f"host,_measurement,_time,_field,_value\ntank,garden,{AT},level,2")
+    assert read(path) == [("garden/tank", "level", AT, 2)]
+
+
+@pytest.mark.parametrize("text", [HOBO, IBUTTON.format("C")], ids=["HOBOware", "iButton"])
+def test_an_export_without_rows_does_not_stop_the_others(text):
+    paths = [written(text.rpartition("\n")[0], "empty"), written(text)]
+    empty, filled = layouts_of(paths, TableOptions())
+    assert filled.format_name
+    assert not list(blocks(paths[0], empty))

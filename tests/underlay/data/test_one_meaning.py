@@ -78,7 +78,7 @@ def test_every_job_gets_the_same_roles_and_types_or_asks(tmp_path, headings):
         ("logger,t", "box1,1", {}, ("box1", "t", 1)),
         ("room,outside", "21,5", {}, ("a", "room", 21)),
         ("state", "1", {"kind": "power"}, ("a", "power", 1)),
-        ("state", "1", {"wanted": Wanted(strings=("temperature",))}, ("a", "temperature", 1)),
+        ("state (°C)", "1", {"wanted": Wanted(strings=("temperature",))}, ("a", "temperature", 1)),
         ("state,level", "1,2", {"kind": "level"}, ("a", "level", 2)),
         ("kind,state,level", "level,1,2", {"kind": "level"}, ("a", "level", 2)),
         ("reading,battery", "1,2", {"kind": "level"}, ("a", "level", 1)),

@@ -7,6 +7,7 @@ one meaning, and rename kinds and devices for a job or a store that relies on th
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from fnmatch import fnmatchcase
@@ -19,7 +20,6 @@ from msgspec.structs import replace
 from underlay.data import rules
 from underlay.data.meaning import QUANTITIES, base_unit, is_one_of, key_of, unit_name
 from underlay.data.tables.ambiguity import Question
-from underlay.data.tables.cells import number_of
 from underlay.data.tables.devices import with_device_columns
 from underlay.data.tables.distinct import distinct_rows
 from underlay.data.tables.event_logs import EVENT_KIND
@@ -43,8 +43,8 @@ from underlay.data.tables.views import Wanted, columns_called, with_kind_names
 from underlay.errors import InputError
 
 _DEFAULT_KIND = "temperature"
-_COLDEST, _HOTTEST = -60, 130
-"""An assumption: a home's thermometers stay within these, in °C or °F."""
+_THERMOMETER = re.compile(r"(?i)(?<![a-z])(?<!color_)temp(eratur[ae]?)?[_ ]?\d*(/|$)")
+"""The word must come last: `temperature_sensor_battery` is no thermometer."""
 _KEYS_MAX = 3
 
 
@@ -127,8 +127,9 @@ def with_released_kinds(
     """The layout in which `kind`, the one that a job selects, has the readings that it had."""
     if layout.wide:
         layout = _with_units_in_kinds(layout, (kind, *wanted.kinds, *wanted.strings))
-    if not wanted.kinds and _DEFAULT_KIND in wanted.strings and _is_unnamed(layout, wanted):
-        kind = kind or _DEFAULT_KIND  # SQL selects the rows that `hourly` has printed under this kind
+    is_assumed = wanted.has_default_kind and kind == _DEFAULT_KIND
+    if not (kind or wanted.kinds) and _DEFAULT_KIND in wanted.strings and _is_unnamed(layout, wanted):
+        kind, is_assumed = _DEFAULT_KIND, True  # SQL selects the rows that `hourly` prints under this kind
     if not kind or options.kind:
         return layout
     if layout.wide:
@@ -137,10 +138,24 @@ def with_released_kinds(
     named = _called(kind, layout, (field for field in layout.fields if field.numeric))
     if named and not is_stated:
         return _with_value(layout, named, kind)
-    is_assumed = wanted.has_default_kind and kind == _DEFAULT_KIND
-    if is_assumed and layout.kind_name == "state" and not _may_be_temperatures(path, layout, wanted):
-        return layout
+    is_neutral = bool(layout.kind_name) and layout.kind_name == _neutral_kind(layout)
+    if is_assumed and is_neutral and not _has_only_thermometers(path, layout, wanted):
+        problem = f"the readings have the kind {layout.kind_name!r}: nothing shows that all are temperatures"
+        return layout.noting(rules.DATA_SKIPPED(problem, "If they are, use --kind temperature."))
     return _with_common_kind(layout, kind, options)
+
+
+def kind_instead_of_default(layouts: Sequence[Layout], wanted: Wanted) -> str:
+    """The kind that a job should select instead of its default, if any.
+
+    Release 0.3.0 gave it any `state` as a temperature. It keeps those numbers, under their own kind.
+    """
+    if not wanted.has_default_kind or wanted.kinds != (_DEFAULT_KIND,) or not layouts:
+        return ""
+    kind, *others = dict.fromkeys(map(_neutral_kind, layouts))
+    if others or all(layout.kind_name != kind for layout in layouts):
+        return ""
+    return kind
 
 
 def with_released_devices(path: Path, layout: Layout, missed: MissedKeys, wanted: Wanted) -> Layout:
@@ -246,23 +261,27 @@ def _without_added_columns(path: Path, layout: Layout) -> Layout:
     return former
 
 
-def _may_be_temperatures(path: Path, layout: Layout, wanted: Wanted) -> bool:
-    """Whether no unit, name or value of a selected entity shows that its `state` is something else."""
+def _neutral_kind(layout: Layout) -> str:
+    """The heading under which a platform exports any quantity: `state`, or InfluxDB's `value`."""
+    heading = heading_key(layout.names[layout.value.at]) if layout.value else ""
+    if heading == "state" or (heading == "value" and layout.series_tags):
+        return heading
+    return ""
+
+
+def _has_only_thermometers(path: Path, layout: Layout, wanted: Wanted) -> bool:
+    """Whether each selected entity has the unit of a temperature, or else a name that ends in the word."""
     assert layout.value is not None
-    for row in _complete_rows(path, layout)[0]:
-        device = device_of(row, layout)
-        if wanted.devices and not any(fnmatchcase(device, pattern) for pattern in wanted.devices):
-            continue
+    places = [at for at in (layout.device, *layout.tags, layout.unit) if at >= 0]
+    rows = distinct_rows(path, layout, places, layout.value.at) if places else first_rows(path, layout)
+    patterns = wanted.devices or ("*",)
+    selected = [row for row in rows if len(_unmatched(patterns, [device_of(row, layout)])) < len(patterns)]
+    for row in selected or rows:
         unit = row[layout.unit].strip() if layout.unit >= 0 else layout.value.unit
         if unit and base_unit(unit_name(unit)) != "°C":
             return False
-        if unit or "temp" in key_of(device):
-            continue
-        if any(quantity in key_of(device) for quantity in QUANTITIES.split()):
+        if not unit and not _THERMOMETER.search(device_of(row, layout)):
             return False
-        with suppress(ValueError):
-            if not _COLDEST <= number_of(row[layout.value.at], layout.decimal) <= _HOTTEST:
-                return False
     return True
 
 

@@ -101,8 +101,8 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     """How many lines were joined to give `names`."""
     copies: Copies | None = None
     """What readers skip, because another file of the input has it too."""
-    total_line: int = 0
-    """A line that sums up the others, and is no row. See `totals`."""
+    total_lines: tuple[int, ...] = ()
+    """Lines that sum up others, and are no rows. See `totals`."""
     is_set_apart: bool = False
     """Whether its devices were renamed because of the readings of other files. See `file_rules`."""
 

@@ -13,7 +13,7 @@ from underlay.data.tables.ambiguity import Choice, Question
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.times import OFFSETS_H
 
-_HEADING = re.compile(r"Date-Time \(([A-Z]{2,4}T(?:/[A-Z]{3,5})?|[A-Z][\w. ]+ Time)\)")
+_HEADING = re.compile(r"(?i)Date-Time \((?!local)([A-Z]{2,4}T(?:/[A-Z]{3,5})?|[A-Z][\w. ]+ Time)\)")
 _REGIONS = {
     "America/Los_Angeles": ("PDT/PST", "Pacific Standard Time", "Pacific Daylight Time"),
     "America/Denver": ("MDT/MST", "Mountain Standard Time", "Mountain Daylight Time"),
@@ -48,7 +48,7 @@ def _possible_zones(heading: str) -> list[str]:
     match = _HEADING.fullmatch(heading)
     if not match:
         return []
-    name = "/".join(sorted(match[1].split("/")))
+    name = "/".join(sorted(match[1].upper().split("/")))
     if name in OFFSETS_H:
         return [f"UTC{OFFSETS_H[name]:+03}:00"]
-    return [zone for zone, names in _REGIONS.items() if name in names]
+    return [zone for zone, names in _REGIONS.items() if name in map(str.upper, names)]

@@ -28,7 +28,7 @@ from underlay.data.tables.options import TableOptions
 from underlay.data.tables.recording_times import format_for_file
 from underlay.data.tables.repeated_hours import all_lines_have
 from underlay.data.tables.rows import aligned_cells, cells_of, time_cell
-from underlay.data.tables.short_years import short_dates, year_place
+from underlay.data.tables.short_years import short_dates, year_place, year_place_in_name
 from underlay.diagnostics import Diagnostic
 
 _DECIMAL_BLOCKS_MAX = 32
@@ -44,6 +44,7 @@ class Evidence(NamedTuple):
     zone: str
     short_dates: tuple[str, ...]
     """If there are any, `time_format` holds only if the year comes last."""
+    named_year_place: str = ""
 
 
 def evidence_in(path: Path, layout: Layout, rows: list[list[str]], options: TableOptions) -> Evidence:
@@ -59,7 +60,8 @@ def evidence_in(path: Path, layout: Layout, rows: list[list[str]], options: Tabl
     dates = () if form else short_dates(_dates(path, layout))
     if not form:
         form, date = shown_day_order(path, layout)
-    return Evidence(decimal, number, form, date, zone_of_times(path, layout, options), dates)
+    zone = zone_of_times(path, layout, options)
+    return Evidence(decimal, number, form, date, zone, dates, year_place_in_name(path.name, dates))
 
 
 def shown_decimal(path: Path, layout: Layout, rows: list[list[str]]) -> tuple[str, str]:
@@ -121,11 +123,11 @@ def with_notations(
         problem = f"the comma is read as the decimal separator, but {number!r} has a point"
         layout = layout.noting(rules.AMBIGUOUS_NUMBER(problem, "Use --decimal . to change that."))
     heading, sample = time_heading(layout), [time_cell(row, layout) for row in rows]
-    year = times.shown_year_place(own.short_dates, (cell for each in group for cell in each.short_dates))
+    all_dates = (cell for each in group for cell in each.short_dates)
+    year = times.shown_year_place(own.short_dates, all_dates, own.named_year_place)
     form = "ymd" if year == "first" else _time_format(own, group, sample)
-    if not year and own.short_dates[0][2] == "-":  # not an error, because released jobs read such files
-        problem = f"nothing shows whether {own.short_dates[0]!r} has the year last, as assumed, or first"
-        layout = layout.noting(rules.YEAR_GUESSED(problem, f"Use --time-format {form} or --time-format ymd."))
+    if not year:
+        layout = layout.noting(_about_year(own.short_dates[0], form))
     zone, missing = own.zone, tuple(map(str, options.missing))
     layout = replace(layout, missing=missing, time_format=form, timezone=zone)
     if options.timezone and times.table_zone(options.timezone) != times.table_zone(zone):
@@ -187,6 +189,13 @@ def _with_point(layout: Layout, rows: list[list[str]]) -> str:
     """A number whose point cannot separate thousands."""
     cells = (row[field.at].strip() for row in rows for field in layout.fields if field.numeric)
     return next((cell for cell in cells if re.fullmatch(r"[-+]?\d+\.(\d\d?|\d{4,})", cell)), "")
+
+
+def _about_year(cell: str, form: str) -> Diagnostic:
+    """Dashes suggest the order of ISO 8601. They make the assumption a warning, at which an import stops."""
+    rule = rules.YEAR_GUESSED if cell[2] == "-" else rules.TIME_FORMAT_GUESSED
+    problem = f"{cell[:8]!r} is read as a date in 20{cell[6:8]}, but nothing shows that the year comes last"
+    return rule(problem, f"Use --time-format {form} or --time-format ymd.")
 
 
 def _about_format(form: str, heading: str, sample: list[str]) -> Iterator[Diagnostic]:

@@ -63,9 +63,14 @@ def _match(schema: Schema, names: Sequence[str], rows: Rows) -> tuple[Columns, l
     columns: Columns = {}
     absent = []
     for column in schema.columns:
-        pattern = re.compile(column.heading if column.pattern else re.escape(name_of(column.heading)))
+        pattern = re.compile(re.escape(name_of(column.heading)))
+        if column.pattern:
+            pattern = re.compile(column.heading, re.IGNORECASE)
         count = len(columns)
-        for at, name in enumerate(names):
+        candidates = list(enumerate(names))
+        if column.role == "tag":  # a device's name must not depend on the order of the columns
+            candidates.sort(key=lambda candidate: candidate[1].casefold())
+        for at, name in candidates:
             match = pattern.fullmatch(name_of(name))
             if at in columns or not match or not _has_cells(column, rows, at):
                 continue

@@ -99,7 +99,7 @@ def readings(
             try:
                 if len(cells) != width:
                     cells = fitted(cells, layout)
-                if not layout.time and (line == layout.total_line or is_filler(cells, layout)):
+                if not layout.time and (line in layout.total_lines or is_filler(cells, layout)):
                     continue  # no missing time shows that it is not a row
                 try:
                     t_event = time_of(time_cell(cells, layout) if joined else cells[time_at])

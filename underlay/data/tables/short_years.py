@@ -1,6 +1,8 @@
 """Finds the year in dates such as `22-08-04`, which are valid with the year at either end.
 
-With the wrong end as the year, a logger's rows jump a year at each midnight.
+With the wrong end as the year, a logger's rows jump a year at each midnight. So the steps between dates
+are the best evidence, and a date in the file's name is the next. Without evidence the year is last, by
+convention, and the output says so. If that gives an unlikely date, the user must choose.
 """
 
 from __future__ import annotations
@@ -8,7 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from contextlib import suppress
-from datetime import date, timedelta
+from datetime import UTC, date, datetime, timedelta
 from functools import lru_cache
 from itertools import pairwise
 from statistics import median_low
@@ -20,6 +22,8 @@ _MONTH_DAYS = 28
 _OTHER_CELLS_MAX = 20
 _OLDER_YEARS_MAX, _RECENT_YEAR = 10, 2015
 """Assumptions: a date is doubtful if it lies before that year, and its other reading is so much later."""
+_FORECAST = timedelta(days=31)
+"""An assumption: a date that lies further ahead is doubtful."""
 
 
 def short_dates(column: Iterable[str]) -> tuple[str, ...]:
@@ -58,16 +62,40 @@ def year_place(cells: tuple[str, ...]) -> Literal["first", "last", "either", ""]
     return "first" if is_daily and len(first) > 2 else "either"
 
 
-def may_begin_with_year(cell: str) -> bool:
-    """Whether a date is plausible with the year first, if no other date shows the order.
+def year_place_in_name(name: str, cells: tuple[str, ...]) -> Literal["first", "last", ""]:
+    """Where `short_dates` have the year, if a file's name has one of them in full.
 
-    The year is last by convention, unless that reading is old, and much older than the other.
+    >>> [year_place_in_name(name, ("22/08/24",)) for name in ("a_2022-08-24", "20240822T10", "plot2022")]
+    ['first', 'last', '']
+    """
 
-    >>> [may_begin_with_year(cell) for cell in ("22/08/04", "13/03/24", "22/08/24", "22.08.04")]
+    def is_named(order: str) -> bool:
+        return any(re.search(rf"(?<!\d){day:%Y[-_.]?%m[-_.]?%d}", name) for day in _days(cells, order))
+
+    if is_named("dmy") or is_named("mdy"):
+        return "last"
+    return "first" if is_named("ymd") else ""
+
+
+def is_unlikely_with_year_last(cell: str) -> bool:
+    """Whether a date would be old or in the future, unlike with the year first.
+
+    The clock only decides whether to ask. It never changes how a date is read.
+
+    >>> [is_unlikely_with_year_last(cell) for cell in ("22/08/04", "13/03/24", "22/08/24", "22.08.04")]
     [True, False, False, True]
     """
-    first, last = int(cell[:2]), int(cell[6:8])
-    return first - last > _OLDER_YEARS_MAX and 2000 + last < _RECENT_YEAR
+    first = min(_days([cell], "ymd"), default=None)
+    last = min(_days([cell], "dmy") + _days([cell], "mdy"), default=None)
+    if not first or not last:
+        return False
+    if last > max(first, _today() + _FORECAST):
+        return True
+    return first.year - last.year > _OLDER_YEARS_MAX and last.year < _RECENT_YEAR
+
+
+def _today() -> date:
+    return datetime.now(UTC).date()  # noqa: TID251 - a file that is read today is read alike on any later day
 
 
 def _days(cells: Iterable[str], order: str) -> list[date]:

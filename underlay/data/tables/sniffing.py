@@ -34,10 +34,12 @@ from underlay.data.tables.header_rows import with_second_row
 from underlay.data.tables.headers import SAMPLE_ROWS, filled_rows, first_rows, has_data, header_line_of
 from underlay.data.tables.headings import is_known
 from underlay.data.tables.json_lines import objects_with_new_keys
+from underlay.data.tables.known_formats import known_formats
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.notations import evidence_in
 from underlay.data.tables.option_checks import checked
 from underlay.data.tables.options import TableOptions, mismatch
+from underlay.data.tables.partial_schemas import fits
 from underlay.data.tables.rows import cells_of
 from underlay.data.tables.schema import Column
 from underlay.data.tables.time_columns import NoTimeColumn
@@ -376,6 +378,7 @@ def _separator(path: Path, layout: Layout) -> str:
     for sign in _SEPARATORS:
         rows = [row for row in islice(cells_of(block, sign), 200) if len(row[1]) > 1]
         headed = any(sum(map(is_known, cells)) > 1 for _, cells in rows[:3])
+        headed = headed or any(cells[0] == "#" and _has_known_format(cells) for _, cells in rows[:1])
         rows = [row for row in rows if not row[1][0].startswith("#")] or (rows if headed else [])
         if rows and (sign != " " or not counts):
             counts[sign] = (headed, _usual_width(rows)[1] + 5 * (sign != "," and len(rows) > 5))
@@ -402,13 +405,20 @@ def _header_line(rows: Rows, options: TableOptions) -> int:
             has_rows = has_rows or (best[0] > 0 and dated and 2 * len(filled) > len(header) > 1)
             if data_rows > 20:
                 break
-        elif len(filled) >= min(width, max(2, width / 2)) and (line < rows[-1][0] or len(rows) == 1):
+        elif len(filled) >= min(width, max(2, width / 2)):
+            is_last = line == rows[-1][0] and len(rows) > 1
+            if is_last and not _has_known_format(filled):
+                break  # a footer, and not the header of an export without rows
             rating = (known, len(filled))
             if has_rows and 2 * len(set(header) & set(filled)) >= len(header):
                 break  # a second table, which must not hide the first
             if rating > best or (rating == best and not known and width == 2):
                 best, best_line, header, has_rows = rating, line, filled, False
     return best_line
+
+
+def _has_known_format(header: list[str]) -> bool:
+    return any(fits(schema, header) for schema in known_formats())
 
 
 def _without_comments(rows: Rows) -> Rows:
@@ -426,7 +436,7 @@ def _without_comments(rows: Rows) -> Rows:
 
     def may_be_header(at: int, cells: list[str]) -> bool:
         """`first` can also be a title above such a line, or its units below it."""
-        if any(map(is_known, cells)) and at > line:
+        if at > line and (any(map(is_known, cells)) or _has_known_format(cells)):
             return True
         is_prose = len(cells) != len(first) or len(cells[0].split()) > 3
         return not is_prose and not any(map(is_known, first))

@@ -15,7 +15,7 @@ from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.cells import number_of
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.recording_times import FROM_NAME, is_offset, start_and_offset_s
-from underlay.data.tables.short_years import SHORT_DATE, may_begin_with_year, short_dates, year_place
+from underlay.data.tables.short_years import SHORT_DATE, is_unlikely_with_year_last, short_dates, year_place
 from underlay.data.times import OFFSET, parse_iso, zone_names, zone_of
 from underlay.errors import InputError
 
@@ -158,16 +158,18 @@ def detect_format(sample: Sequence[str], column: Sequence[str], *, unix: bool) -
     return "ymd" if shown_year_place(dates) == "first" else order or assumed_order(date, set())
 
 
-def shown_year_place(dates: tuple[str, ...], others: Iterable[str] = ()) -> str:
-    """`first` or `last`, by a file's `short_dates` or else those of all files. Empty without evidence.
+def shown_year_place(dates: tuple[str, ...], others: Iterable[str] = (), named: str = "") -> str:
+    """`first` or `last`, by a file's `short_dates`, those of all files, or the place that its name shows.
 
-    Raises InputError if both are plausible.
+    Empty if the convention applies. Raises InputError if the user must choose.
     """
     unclear = next((cell for cell in dates if cell[:2] != cell[6:8] and is_date(cell)), "")
-    place = year_place(dates) if dates else "last"
+    place: str = year_place(dates) if dates else "last"
     if place in ("", "either"):
         place = year_place(tuple(cell for cell in others if cell[2] == dates[0][2])) or place
-    if unclear and (place == "either" or (not place and may_begin_with_year(unclear))):
+    if place in ("", "either"):
+        place = named or place
+    if unclear and (place == "either" or (not place and is_unlikely_with_year_last(unclear))):
         raise _ambiguous(unclear, ("dmy", "mdy", "ymd"))
     return place if unclear or place == "first" else "last"
 

@@ -1,12 +1,12 @@
-"""Finds the total below a table without times. In other tables, its missing time shows that it is no row."""
+"""Finds the totals and subtotals in a table without times. In other tables, they lack a time."""
 
 from __future__ import annotations
 
 import re
-from collections import deque
 from contextlib import suppress
 from math import isclose
 from pathlib import Path
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -15,38 +15,88 @@ from underlay.data.tables.blocks import blocks
 from underlay.data.tables.cells import number_of
 from underlay.data.tables.headers import filled_rows
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.rows import aligned_cells, is_filler
+from underlay.data.tables.rows import is_filler
+from underlay.wording import abridged_list
 
-_LABEL = re.compile(r"(?i)((grand )?totals?|sum):?")
+_LABEL = re.compile(r"(?i)(.+ )?totals?:?|sum:?|(.+ )?sub[- ]?totals?\b.*|totals?( for|:) .+")
+_PREFIX = re.compile(r"(?i)(?:totals?|sum) (.+)")
+"""`Total north` is a label only below a row of `north`, unlike `Total nitrogen`."""
 _ROUNDING = 1e-3
 """A spreadsheet adds its numbers before it rounds them."""
+_GROUPS_MAX = 100
+"""How many subtotals a total may span, unless it covers the whole table."""
+
+
+class _Tally(NamedTuple):
+    """The rows from the start of the table to some line."""
+
+    rows: int
+    sums: dict[int, float]
 
 
 def with_total(path: Path, layout: Layout) -> Layout:
-    """Leave out a last line such as `Total,12`. The word may be a name, so the numbers must confirm it."""
+    """Leave out lines such as `Total,12`. The word may be a name, so the numbers must confirm it."""
     if layout.time or layout.container not in ("text", "workbook"):
         return layout
-    rows = (row for block in deque(blocks(path, layout), 2) for row in aligned_cells(block, layout))
-    line, cells = max((row for row in rows if not is_filler(row[1], layout)), default=(0, []))
-    label = next(filter(None, map(str.strip, cells)), "")
-    notations = (replace(layout, decimal=sign) for sign in ".,")  # SQL's `source` decides that later
-    if not _LABEL.fullmatch(label) or not any(_sums_up(path, each, line, cells) for each in notations):
-        return replace(layout, total_line=0)
-    problem = f"line {line}, {layout.separator.join(cells)!r:.60}, is read as a total and not as a row"
-    return replace(layout, total_line=line).noting(rules.DATA_SKIPPED(problem))
+    lines: list[int] = []
+    if any(re.search(rb"total|sum\b", data.lower()) for _, data in blocks(path, layout)):
+        notations = (replace(layout, decimal=sign) for sign in ".,")  # SQL's `source` decides that later
+        lines = max((_total_lines(path, notation) for notation in notations), key=len)
+    if lines:
+        problem = f"totals are not read as rows: line {abridged_list(list(map(str, lines)), 8)}"
+        layout = layout.noting(rules.DATA_SKIPPED(problem))
+    return replace(layout, total_lines=tuple(lines))
 
 
-def _sums_up(path: Path, layout: Layout, total_line: int, total: list[str]) -> bool:
-    """Whether a number is the sum of its column, or the count of rows below a column of text."""
-    sums: dict[int, float] = {}
-    count = 0
+def _total_lines(path: Path, layout: Layout) -> list[int]:
+    """The lines that sum up the rows since the start, or since an earlier total.
+
+    In a list of eclipses, some row `Total` matches by chance. So most lines with a label must be confirmed,
+    by more than one row. Otherwise only the table's last line can be a total.
+    """
+    tally = first = _Tally(0, {})
+    starts: list[_Tally] = []
+    confirmed, labelled, last_line = [], 0, 0
+    above: list[str] = []
     for line, cells in filled_rows(path, layout):
-        if line < total_line and not is_filler(cells, layout):
-            count += 1
-            for at, number in _numbers(cells, layout).items():
-                sums[at] = sums.get(at, 0.0) + number
-    stated = _numbers(total, layout).items()
-    return any(number and isclose(number, sums.get(at, count), rel_tol=_ROUNDING) for at, number in stated)
+        if is_filler(cells, layout):
+            continue
+        numbers, last_line = _numbers(cells, layout), line
+        if _has_label(cells, above):
+            labelled += 1
+            if any(_sums_up(numbers, start, tally) for start in (first, *starts[-_GROUPS_MAX:])):
+                confirmed.append(line)
+                starts.append(tally)
+                continue
+        sums = {at: tally.sums.get(at, 0.0) + number for at, number in numbers.items()}
+        tally, above = _Tally(tally.rows + 1, tally.sums | sums), cells
+    if 2 * len(confirmed) > labelled and starts[-1].rows > 1:
+        return confirmed
+    return [last_line] if last_line in confirmed else []
+
+
+def _has_label(cells: list[str], above: list[str]) -> bool:
+    for cell in map(str.strip, cells):
+        group = _PREFIX.fullmatch(cell)
+        if _LABEL.fullmatch(cell) or (group and group[1] in above):
+            return True
+    return False
+
+
+def _sums_up(numbers: dict[int, float], start: _Tally, end: _Tally) -> bool:
+    """Whether a number is the sum of its column, or the count of rows below a column of text.
+
+    A total of one row must repeat all its numbers, since any two rows may share a year.
+    """
+    count = end.rows - start.rows
+    matches = []
+    for at, number in numbers.items():
+        expected = end.sums[at] - start.sums.get(at, 0.0) if at in end.sums else count
+        if isclose(number, expected, rel_tol=_ROUNDING):
+            matches.append(number)
+    if count > 1 and any(matches):
+        return True
+    return count > 0 and 0 < len(matches) == len(numbers)
 
 
 def _numbers(cells: list[str], layout: Layout) -> dict[int, float]:
