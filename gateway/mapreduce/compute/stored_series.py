@@ -177,7 +177,8 @@ def about_kinds(kinds: Sequence[str]) -> str:
 
 def _traits(record: Record) -> dict[_Trait | str, Any]:
     """A reading's traits, and its fields that could separate series."""
-    if not (fields := {str(name): each for name, each in record.fields.items()}):
+    fields = {str(name): each for name, each in record.fields.items() if name not in record.added_fields}
+    if not fields:
         is_list = not is_large_file(record.payload) and isinstance(json_value(record.payload), list)
         return {_Trait.LIST if is_list else _Trait.BYTES: ""}
     value_field = "value" if "value" in fields else next(iter(fields))

@@ -24,7 +24,7 @@ from gateway.mapreduce.aggregates import (
 )
 from gateway.mapreduce.columnar.batch import Batch
 from gateway.mapreduce.columnar.grouping import is_vectorizable
-from gateway.mapreduce.compute.key_watch import KeyWatch
+from gateway.mapreduce.compute.key_watch import KeyWatch, column_units
 from gateway.mapreduce.compute.profiling import series_of
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import FileSplit
@@ -78,6 +78,8 @@ class UnitWatch:
         self._readings = defaultdict[str, Counter[str]](Counter)
         self._field_units = defaultdict[str, set[str]](set)
         """The units of the fields that the job aggregates."""
+        self._column_units = defaultdict[str, set[str]](set)
+        """By kind, the units of the columns that the job names."""
         clashing_kinds = [kind for kind, unit in targets if unit == WATCH_KEYS]
         self._keys = KeyWatch(job.does, clashing_kinds)
         self.watches_keys = bool(clashing_kinds)
@@ -87,7 +89,7 @@ class UnitWatch:
         return self._keys.collector() if self.watches_keys else self._job.does.collector()
 
     def begin_file(self, file: FileSplit) -> None:
-        self._keys.begin_file(file.layout)
+        self._keys.begin_file(file.layout, self._wanted.columns)
 
     def watched(self, records: Iterable[AnyRecord]) -> Iterator[AnyRecord]:
         """Yield records with payloads. Each is looked at after the job, and only if that has decoded it."""
@@ -118,7 +120,9 @@ class UnitWatch:
             for name in self._view.operands(kind):
                 self._field_units[name].add(unit)
         value_units += [(kind, unit) for kind, units in tables.items() for unit in sorted(units)]
-        if not value_units and not self._field_units:
+        for kind, units in self._column_units.items():
+            tables[kind] |= units
+        if not value_units and not tables and not self._field_units:
             return None
         return UnitReport(
             payloads=self._bounded_readings(),
@@ -145,6 +149,8 @@ class UnitWatch:
             if field.name in self._wanted.aggregated:
                 is_converted = bool(layout.units) or layout.unit >= 0
                 self._field_units[field.name].add("" if is_converted else unit_name(field.unit))
+        for _, kind, unit in column_units(layout, self._wanted.columns):
+            self._column_units[kind].add(unit)
         if not self._names_values and not (layout.value and layout.value.name in self._wanted.columns):
             return
         found = list(units_as_read(layout))

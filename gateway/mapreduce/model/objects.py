@@ -24,7 +24,7 @@ import cloudpickle
 from gateway.mapreduce.model import query
 from gateway.mapreduce.model.bounds import BOUNDS
 from gateway.mapreduce.model.errors import OBJECT_FILE
-from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource, Plain
+from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, UNIT_PARAMETER, Job, JobSource, Plain
 from gateway.mapreduce.model.usage import find_wanted
 from underlay.errors import InputError
 
@@ -40,7 +40,7 @@ _GETTER_NAMES = {getter: name for name, getter in _GETTERS.items()}
 def object_source(given: Job, parameters: dict[str, Plain]) -> JobSource:
     """The job file that loads a copy of this job. Raises InputError."""
     for name in parameters:
-        if name not in (*BOUNDS, SAME_INSTANT_PARAMETER):
+        if name not in (*BOUNDS, SAME_INSTANT_PARAMETER) and not name.startswith(UNIT_PARAMETER):
             raise InputError(f"a Job object has no parameter {name!r}", key="parameters")
     data = BytesIO()
     pickler = _Pickler(data)
@@ -49,7 +49,10 @@ def object_source(given: Job, parameters: dict[str, Plain]) -> JobSource:
     except (pickle.PicklingError, TypeError) as error:
         hint = "its functions must not refer to an open file, a connection or a lock"
         raise InputError(f"cannot be sent to workers: {error}", key="job", hint=hint) from error
-    text = f"from {__name__} import job\nreads = lambda record: [{', '.join(sorted(pickler.reads))}]\n"
+    reads = f"[{', '.join(sorted(pickler.reads))}]"
+    if not pickler.has_arithmetic:  # it cannot convert units, so `own_conversion` may take all for a key
+        reads = f"[({reads}, None)]"
+    text = f"from {__name__} import job\nreads = lambda record: {reads}\n"
     # The gateway looks these names up in its catalogue, and cannot read the pickle.
     wanted = find_wanted(given.does, given.source, text, ())
     text += f"# {[*wanted.kinds, *wanted.columns]!r}\n"
@@ -67,11 +70,13 @@ class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
     def __init__(self, file: BytesIO) -> None:
         super().__init__(file)
         self.reads: set[str] = set()
+        self.has_arithmetic = False
 
     def persistent_id(self, value: Any) -> str | None:
         if callable(value) and not str(getattr(value, "__module__", "")).startswith(_OWN_MODULES):
             if isinstance(value, FunctionType):
                 self.reads.update(_reads(value.__code__, value.__globals__))
+                self.has_arithmetic |= _has_arithmetic(value.__code__)
                 bound = [
                     *(value.__defaults__ or ()),
                     *(each.cell_contents for each in value.__closure__ or ()),
@@ -113,6 +118,13 @@ def _reads(code: CodeType, variables: dict[str, Any]) -> Iterator[str]:
         elif step.opname in ("LOAD_CONST", "LOAD_GLOBAL"):
             yield from _strings([value])
         chain = "" if step.opname == "LOAD_GLOBAL" or step.argval == "self" else "record"
+
+
+def _has_arithmetic(code: CodeType) -> bool:
+    for step in dis.get_instructions(code):
+        if step.opname in ("BINARY_OP", "COMPARE_OP") and any(sign in step.argrepr for sign in "*/+-<>"):
+            return True
+    return any(_has_arithmetic(inner) for inner in code.co_consts if isinstance(inner, CodeType))
 
 
 def _strings(values: list[Any]) -> Iterator[str]:

@@ -6,6 +6,7 @@ import duckdb
 import msgspec
 import pytest
 
+import birdhouse
 from birdhouse.queries import QueryResult
 from edge.observation import Observation, ObservationId
 from gateway.http import answers
@@ -214,6 +215,23 @@ def test_a_query_that_may_convert_by_device_is_never_converted_twice(tmp_path):
     with pytest.raises(InputError, match="'W' AS result_unit"):
         result_of(query, path)
     assert means(result_of(query.replace(" from", ", 'W' AS result_unit from"), path)) == [1000]
+
+
+def test_a_named_column_has_the_unit_of_its_heading(tmp_path):
+    paths = [tmp_path / "W.csv", tmp_path / "VA.csv"]
+    for value, path in enumerate(paths):
+        path.write_text(f"time,Volts,Power ({path.stem})\n{MAY_S},230,{value}\n")
+    assert means(run_local(ready_made("hourly", {"value": "Power"}), paths)) == [1, 0]
+    with pytest.raises(InputError, match="is in VA and in W"):
+        run_local(ready_made("hourly", {"value": "Power", "by": "kind"}), paths)
+
+
+def test_a_job_object_can_keep_its_own_conversion(tmp_path):
+    path, factors = export(tmp_path, [("a", 1000, "W"), ("b", 1, "kW")]), {"a": 1, "b": 1000}
+    total = birdhouse.Observations().map(lambda r: [(0, r.value * factors[r.device])], lambda _, v: sum(v))
+    with pytest.raises(InputError, match="cannot tell"):
+        birdhouse.query(total, path)
+    assert birdhouse.query(total, path, parameters={"input.unit.*": "keep"}).rows[0]["value"] == 2000
 
 
 def test_a_mapper_may_not_mix_the_units_of_different_splits():

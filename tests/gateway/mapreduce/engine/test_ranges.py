@@ -141,7 +141,7 @@ def test_one_device_gives_several_tasks_that_notice_a_new_unit_at_their_cut() ->
     assert [split.keys for split in plan.splits] == [50] * 4
     state = scene.finished(scene.submit(source))
     assert (state.maps, state.records) == (4, 200)
-    assert "well level is in l and in m" in state.problem
+    assert "level is in l and in m" in state.problem
 
 
 @pytest.mark.usefixtures("small_splits")
