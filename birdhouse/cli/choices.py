@@ -16,6 +16,8 @@ def with_commands(error: Ambiguous, arguments: Sequence[str]) -> str:
     lines = [error.question]
     for choice in error.choices:
         lines += [f"  # {choice.description}", f"  birdhouse {shlex.join(_choosing(choice, arguments))}"]
+    if any(word.partition("=")[0] == "--token" for word in arguments):
+        lines.append("Add your --token, or set BIRDHOUSE_TOKEN.")
     return "\n".join(lines)
 
 
@@ -29,6 +31,9 @@ def _choosing(choice: Choice, arguments: Sequence[str]) -> list[str]:
         flag, equals, value = word.partition("=")
         if flag == "--columns":
             columns |= TableOptions(columns=value if equals else next(words)).column_map()
+        elif flag == "--token":  # messages end up in logs
+            if not equals:
+                next(words)
         else:
             kept.append(word)
     columns |= choice.options.column_map()

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import inspect
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Annotated
+from dataclasses import dataclass
+from functools import wraps
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
@@ -20,6 +23,7 @@ from underlay.data.tables.options import TableOptions
 from underlay.wording import abridged_list, counted
 
 if TYPE_CHECKING:
+    from gateway.api_client import ApiClient
     from gateway.catalogue import ImportEntry
     from gateway.importing.results import ImportResult, OnProgress, Progress
 
@@ -28,18 +32,52 @@ LOG_INTERVAL_S = 10.0
 app = typer.Typer(name="imports", cls=Commands, help="List and undo imports.", no_args_is_help=True)
 
 
+@dataclass(frozen=True)
+class _Gateway:
+    """The options that select a store."""
+
+    directory: DirOption = None
+    at: AtOption = ""
+    token: TokenOption = ""
+    token_file: TokenFileOption = None
+    ca: CaOption = None
+
+    def client(self) -> ApiClient:
+        from underlay.security.credentials import Role
+
+        return api_client(self.at, self.directory, self.token, self.token_file, self.ca, Role.ADMIN)
+
+    def flags(self) -> list[str]:
+        """For a printed command, and so without the token."""
+        values = {"--dir": self.directory, "--at": self.at, "--token-file": self.token_file, "--ca": self.ca}
+        return [word for flag, value in values.items() if value for word in (flag, str(value))]
+
+
+def _with_gateway(command: Callable[..., None]) -> Callable[..., None]:
+    """Replace a command's parameter `gateway` by one flag for each of its fields."""
+    flags = inspect.signature(_Gateway, eval_str=True).parameters
+
+    @wraps(command)
+    def with_flags(**arguments: Any) -> None:
+        gateway = _Gateway(**{name: arguments.pop(name) for name in flags})
+        command(**arguments, gateway=gateway)
+
+    parameters: list[inspect.Parameter] = []
+    for parameter in inspect.signature(command, eval_str=True).parameters.values():
+        parameters += flags.values() if parameter.name == "gateway" else [parameter]
+    vars(with_flags)["__signature__"] = inspect.Signature(parameters)
+    return with_flags
+
+
 @with_diagnostics
 @with_table_options
+@_with_gateway
 def import_(
     files: Annotated[
         list[str],
         typer.Argument(metavar="FILES", help="CSV, Excel, JSON or Parquet files, folders or globs."),
     ],
-    directory: DirOption = None,
-    at: AtOption = "",
-    token: TokenOption = "",
-    token_file: TokenFileOption = None,
-    ca: CaOption = None,
+    gateway: _Gateway,
     source: Annotated[
         str, typer.Option(metavar="NAME", help="Remember all options under this name, or use them again.")
     ] = "",
@@ -63,24 +101,27 @@ def import_(
     """
     with loading():
         from gateway.importing.files import run_import
+        from gateway.importing.repeats import ReadDifferently
         from gateway.service.cluster import DEFAULT_FOLDER
-        from underlay.security.credentials import Role
 
     client = None
-    if not dry_run or at or (directory or DEFAULT_FOLDER).is_dir():
-        client = api_client(at, directory, token, token_file, ca, Role.ADMIN)
-    with _progress() as on_progress:
-        result = run_import(
-            files,
-            client,
-            table=table,
-            source=source,
-            bad_rows_max=bad_rows_max,
-            keep_conflicts=keep_conflicts,
-            allow_deletions=allow_deletions,
-            dry_run=dry_run,
-            on_progress=on_progress,
-        )
+    if not dry_run or gateway.at or (gateway.directory or DEFAULT_FOLDER).is_dir():
+        client = gateway.client()
+    try:
+        with _progress() as on_progress:
+            result = run_import(
+                files,
+                client,
+                table=table,
+                source=source,
+                bad_rows_max=bad_rows_max,
+                keep_conflicts=keep_conflicts,
+                allow_deletions=allow_deletions,
+                dry_run=dry_run,
+                on_progress=on_progress,
+            )
+    except ReadDifferently as error:
+        raise ReadDifferently(error.path, error.imports, gateway.flags()) from error
     if as_json:
         print_json_result(result)
     else:
@@ -90,21 +131,14 @@ def import_(
 
 @app.command("list")
 @with_diagnostics
-def list_(
-    directory: DirOption = None,
-    at: AtOption = "",
-    token: TokenOption = "",
-    token_file: TokenFileOption = None,
-    ca: CaOption = None,
-    as_json: JsonOption = False,
-) -> None:
+@_with_gateway
+def list_(gateway: _Gateway, as_json: JsonOption = False) -> None:
     """List the imports, oldest first. --json adds their schemas."""
     with loading():
         from birdhouse.cli.tables import print_json
         from gateway.importing.upload import read_history
-        from underlay.security.credentials import Role
 
-    entries = read_history(api_client(at, directory, token, token_file, ca, Role.ADMIN))
+    entries = read_history(gateway.client())
     if as_json:
         print_json(entries)
     else:
@@ -113,22 +147,18 @@ def list_(
 
 @app.command()
 @with_diagnostics
+@_with_gateway
 def undo(
     import_id: Annotated[str, typer.Argument(metavar="ID", help="As `birdhouse imports list` shows it.")],
-    directory: DirOption = None,
-    at: AtOption = "",
-    token: TokenOption = "",
-    token_file: TokenFileOption = None,
-    ca: CaOption = None,
+    gateway: _Gateway,
     as_json: JsonOption = False,
 ) -> None:
     """Remove an import's readings, except those that also came live or by another import."""
     with loading():
         from gateway.importing.history import run_undo
         from gateway.importing.results import Progress
-        from underlay.security.credentials import Role
 
-    client = api_client(at, directory, token, token_file, ca, Role.ADMIN)
+    client = gateway.client()
     with _progress() as on_progress:
         removed = run_undo(client, import_id, lambda count: on_progress(Progress("removing", count)))
     if as_json:

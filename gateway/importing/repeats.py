@@ -1,13 +1,16 @@
 """Keeps an import from storing rows again that an earlier one has under other device names or times.
 
-The store would take them for new readings. So a sample of each file is read as the earlier imports with its
-headings would have read it, and the store is searched for the result.
+The store would take them for new readings. So each file is read as the earlier imports with its headings
+would have read it, and compared with their devices until it is clear whether they have its rows.
 """
 
 from __future__ import annotations
 
 import shlex
+from bisect import bisect_left
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -16,9 +19,10 @@ from gateway.api_client import ApiClient
 from gateway.catalogue import ImportEntry
 from gateway.formats.reading import device_name
 from gateway.identity import flattened
-from gateway.importing.samples import SERIES_MAX, Series, has_value, sample_of, stored_at
+from gateway.importing.samples import SERIES_MAX, Page, Series, StoredPages, by_series, has_value, sample_of
 from gateway.importing.sources import Remembered, headings_of, newest_first
 from underlay.data.tables.ambiguity import Ambiguous, Choice
+from underlay.data.tables.blocks import blocks
 from underlay.data.tables.cells import name_of
 from underlay.data.tables.copies import EACH_FILE
 from underlay.data.tables.layout import Layout
@@ -30,12 +34,29 @@ from underlay.data.tables.schema import Role
 from underlay.errors import InputError
 from underlay.wording import abridged_list
 
-_Sample = dict[Series, list[Reading]]
 _DISTINCT_MIN = 3
-"""Two loggers may agree on fewer values by chance, as rain gauges do in a dry week."""
-_EQUAL_RATIO_MIN = 0.9
-_PAIRS_MAX = 1000
-"""Of a file and another device. Each takes a request or more."""
+"""Two loggers may agree on fewer values by chance, so the rest of the file is compared too."""
+_EQUAL_PER_UNEQUAL = 9
+"""A later export may have corrected a few values."""
+_ALTERNATIONS_MAX = 16
+"""If a file's times and the stored ones alternate more often and never meet, they are from two clocks."""
+
+
+class ReadDifferently(InputError):
+    """Only an undo can make a file's rows count once. `flags` select the store in the printed commands."""
+
+    def __init__(self, path: Path, imports: Sequence[Remembered], flags: Sequence[str] = ()) -> None:
+        lines = [
+            "its rows were imported with other times or device columns, and would count twice.",
+            "To keep both, add --keep-conflicts.",
+            "To replace them, run this, and import those files again:",
+        ]
+        for import_id, source in {earlier.import_id: earlier.source for earlier in imports}.items():
+            files = abridged_list(list(source.files), 3)
+            lines.append(f"  # {files} {shlex.join(flags_of(source.options))}".rstrip())
+            lines.append(f"  birdhouse imports undo {shlex.join([import_id, *flags])}")
+        super().__init__("\n".join(lines), file=path)
+        self.path, self.imports = path, imports
 
 
 def check_repeats(
@@ -46,93 +67,139 @@ def check_repeats(
     has_stated_device: bool,
     keep_conflicts: bool,
 ) -> None:
-    """Raise Ambiguous if an option would make a file's rows count once, or InputError if only an undo can."""
-    remembered = list(newest_first(entries))
+    """Raise Ambiguous if an option would make a file's rows count once, or else ReadDifferently."""
+    remembered, pages = list(newest_first(entries)), StoredPages(client)
     for path, layout in files.items():
         headings = headings_of(layout.names)
         alike = [earlier for earlier in remembered if earlier.headings == headings]
         if not alike or layout.has_payloads:
             continue
         names = _possible_names(layout, alike, has_stated_device=has_stated_device)
-        search = _Search(client, path, layout, names[: 2 + _PAIRS_MAX // len(files)])
-        unchanged = [earlier for earlier in alike if search.reads_alike(earlier)]
-        changed = [earlier for earlier in alike if earlier not in unchanged]
-        if changed and not keep_conflicts and not any(map(search.repeats, unchanged)):
-            found = [earlier for earlier in changed if any(search.stored_devices(earlier))]
-            if found:
-                raise _read_differently(path, found)
+        unchanged, changed = _by_layout(path, layout, alike)
+        own_name = layout.device_name or layout.device_prefix
+        was_accepted = any(earlier.source.files.get(str(path)) == own_name for earlier in unchanged)
+        if not keep_conflicts and not was_accepted:
+            to_undo = []
+            for former, imports in changed:
+                to_undo += _having(imports, list(_repeated_devices(pages, path, former, imports, names)))
+            if to_undo:
+                raise ReadDifferently(path, to_undo)
         if layout.device < 0 and len(names) > 1:
-            for earlier in unchanged:
-                for device in search.stored_devices(earlier):
-                    raise _same_logger(path, earlier, device)
+            for device in _repeated_devices(pages, path, layout, unchanged, names):
+                earlier = _having(unchanged, [device])[0]
+                raise _same_logger(path, earlier, names[device], is_alone=len(files) == 1)
 
 
-def _possible_names(layout: Layout, alike: Sequence[Remembered], *, has_stated_device: bool) -> list[str]:
-    """The devices that the file may have been taken for without a device column, newest first."""
+def _possible_names(
+    layout: Layout, alike: Sequence[Remembered], *, has_stated_device: bool
+) -> dict[str, str]:
+    """What the file may have been called without a device column, by the stored name, newest first."""
     names = [name for earlier in alike for name in earlier.source.files.values() if name]
     if layout.device < 0:
         if has_stated_device or layout.device_name in names:
-            return [layout.device_name]
+            names = []
         names.insert(0, layout.device_name)
-    return list(dict.fromkeys(names))
+    return {device_name(name): name for name in names if name.strip()}
 
 
-class _Search:
-    """Looks for the rows of one file."""
+def _by_layout(
+    path: Path, layout: Layout, imports: Sequence[Remembered]
+) -> tuple[list[Remembered], list[tuple[Layout, list[Remembered]]]]:
+    """The imports that would give the file the same devices and times, and the others by their layout."""
+    groups: dict[str, tuple[Layout, list[Remembered]]] = {}
+    for earlier in imports:
+        former = _as_read_by(earlier, layout)
+        groups.setdefault(repr(former), (former, []))[1].append(earlier)
+    unchanged, changed = [], []
+    for former, group in groups.values():
+        # Another zone does nothing to Unix times.
+        if former == layout or _instants(path, former) == _instants(path, layout):
+            unchanged += group
+        else:
+            changed.append((former, group))
+    return unchanged, changed
 
-    def __init__(self, client: ApiClient, path: Path, layout: Layout, names: Sequence[str]) -> None:
-        self._client, self._path, self._layout, self._names = client, path, layout, names
-        self._samples: dict[str, _Sample] = {}
 
-    def reads_alike(self, earlier: Remembered) -> bool:
-        """Whether its options give the same devices and times. A zone does nothing to Unix times."""
-        former = _as_read_by(earlier, self._layout)
-        return former == self._layout or self._instants(former) == self._instants(self._layout)
+def _instants(path: Path, layout: Layout) -> dict[Series, list[float]]:
+    return {series: [reading.t_event for reading in own] for series, own in sample_of(path, layout).items()}
 
-    def repeats(self, earlier: Remembered) -> bool:
-        """Whether that import had this file, for this device."""
-        name = self._layout.device_name or self._layout.device_prefix
-        return earlier.source.files.get(str(self._path)) == name
 
-    def stored_devices(self, earlier: Remembered) -> Iterator[str]:
-        """The devices of that import which have rows of the file."""
-        former, source = _as_read_by(earlier, self._layout), earlier.source
-        by_device: dict[str, _Sample] = {}
-        for (own, kind), readings in self._sample(former).items():
-            for name in self._names if former.device < 0 else [own]:
-                device = device_name(name)
-                if device in source.devices and kind in source.kinds:
-                    by_device.setdefault(name, {})[device, kind] = readings
-        is_same_file = str(self._path) in source.files
-        for name, sample in list(by_device.items())[: None if former.device < 0 else SERIES_MAX]:
-            if self._distinct_matches(sample) >= (1 if is_same_file else _DISTINCT_MIN):
-                yield name
+def _having(imports: Sequence[Remembered], devices: Sequence[str]) -> list[Remembered]:
+    return [earlier for earlier in imports if not set(devices).isdisjoint(earlier.source.devices)]
 
-    def _distinct_matches(self, sample: _Sample) -> int:
-        """The most distinct values that a series shares with the store, or 0 if one contradicts it."""
-        most = 0
-        for series, readings in list(sample.items())[:SERIES_MAX]:
+
+@dataclass
+class _Evidence:
+    """How a file compares with one stored series so far. It counts instants."""
+
+    equal: int = 0
+    unequal: int = 0
+    alternations: int = 0
+    equal_values: set[str] = field(default_factory=set)
+
+    def add(
+        self, page: Page, by_time: dict[float, Reading], sorted_times_s: list[float], layout: Layout
+    ) -> None:
+        shared, equal = set(), set()
+        for stored in page:
+            reading = by_time.get(stored["t_event"])
+            if reading is None:
+                continue
+            shared.add(reading.t_event)
+            if _is_equal(stored["payload"], reading, layout):
+                equal.add(reading.t_event)
+                self.equal_values.add(repr(reading.t_event if layout.shape == "events" else reading.value))
+        self.equal += len(equal)
+        self.unequal += len(shared - equal)
+        if not self.equal:
+            places = {bisect_left(sorted_times_s, stored["t_event"]) for stored in page}
+            self.alternations += len(places - {0, len(sorted_times_s)})
+
+    @property
+    def is_other_logger(self) -> bool:
+        if not self.equal and self.alternations > _ALTERNATIONS_MAX:
+            return True
+        return self.unequal > min(self.equal / _EQUAL_PER_UNEQUAL, len(self.equal_values))
+
+    @property
+    def is_same_logger(self) -> bool:
+        return len(self.equal_values) >= _DISTINCT_MIN
+
+
+def _repeated_devices(
+    pages: StoredPages, path: Path, layout: Layout, imports: Sequence[Remembered], names: dict[str, str]
+) -> Iterator[str]:
+    """The imports' devices that share several values with the file, or agree at all shared instants."""
+    stored_devices = {device for earlier in imports for device in earlier.source.devices}
+    candidates = [device for device in names if device in stored_devices]
+    if layout.device >= 0:
+        in_file = dict.fromkeys(device for device, _ in sample_of(path, layout))
+        candidates = [device for device in in_file if device in stored_devices][:SERIES_MAX]
+    undecided = {device: defaultdict[str, _Evidence](_Evidence) for device in candidates}
+    for block in blocks(path, layout):
+        if not undecided:
+            return
+        for (own, kind), readings in by_series(layout, [block]).items():
             by_time = {reading.t_event: reading for reading in readings}
-            shared = stored_at(self._client, series, by_time)
-            equal = {
-                each["t_event"]: by_time[each["t_event"]].value
-                for each in shared
-                if _is_equal(each["payload"], by_time[each["t_event"]], self._layout)
-            }
-            if len(equal) < _EQUAL_RATIO_MIN * len({each["t_event"] for each in shared}):
-                return 0
-            distinct = len(equal) if self._layout.shape == "events" else len(set(map(repr, equal.values())))
-            most = max(most, distinct)
-        return most
-
-    def _instants(self, layout: Layout) -> dict[Series, list[float]]:
-        return {series: [each.t_event for each in own] for series, own in self._sample(layout).items()}
-
-    def _sample(self, layout: Layout) -> _Sample:
-        key = repr(layout)
-        if key not in self._samples:
-            self._samples[key] = sample_of(self._path, layout)
-        return self._samples[key]
+            times_s = sorted(by_time)
+            for device in [device for device in undecided if layout.device < 0 or device == own]:
+                evidence = undecided[device][kind]
+                for page in pages.covering((device, kind), times_s):
+                    evidence.add(page, by_time, times_s, layout)
+                    if evidence.is_other_logger or evidence.is_same_logger:
+                        break
+                if evidence.is_other_logger:
+                    del undecided[device]
+        for device, by_kind in list(undecided.items()):
+            if any(evidence.is_same_logger for evidence in by_kind.values()):
+                del undecided[device]
+                yield device
+    for device, by_kind in undecided.items():
+        all_evidence = by_kind.values()
+        if any(evidence.equal for evidence in all_evidence) and not any(
+            evidence.unequal for evidence in all_evidence
+        ):
+            yield device
 
 
 def _as_read_by(earlier: Remembered, layout: Layout) -> Layout:
@@ -166,23 +233,13 @@ def _is_equal(payload: object, reading: Reading, layout: Layout) -> bool:
     return all(cell in stored for name, cell in flattened(dict(reading.fields)) if name not in ignored)
 
 
-def _same_logger(path: Path, earlier: Remembered, device: str) -> Ambiguous:
+def _same_logger(path: Path, earlier: Remembered, device: str, *, is_alone: bool) -> Ambiguous:
+    same = f"it is from {device}"
+    if not is_alone:
+        same = f"all files are from {device} (if only this one is, import it alone)"
     choices = [
-        Choice(f"it is from {device}", TableOptions(device=device)),
+        Choice(same, TableOptions(device=device)),
         Choice("each file is a different device", TableOptions(device=EACH_FILE)),
     ]
     problem = f"has no device column, and import {earlier.import_id} has some of its readings as {device!r}"
     return Ambiguous(problem, choices, file=path)
-
-
-def _read_differently(path: Path, found: Sequence[Remembered]) -> InputError:
-    lines = [
-        "its rows were imported with other times or device columns, and would count twice.",
-        "To keep both, add --keep-conflicts.",
-        "To replace them, run this with the same --dir or --at, and import those files again:",
-    ]
-    for import_id, source in {earlier.import_id: earlier.source for earlier in found}.items():
-        files = abridged_list(list(source.files), 3)
-        lines.append(f"  # {files} {shlex.join(flags_of(source.options))}".rstrip())
-        lines.append(f"  birdhouse imports undo {import_id}")
-    return InputError("\n".join(lines), file=path)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from bisect import bisect_right
+from collections import defaultdict, deque
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -15,6 +17,7 @@ from gateway.identity import flattened
 from gateway.importing.results import ImportFailed
 from gateway.importing.units import with_unit
 from gateway.validation import EVENT_S_MAX
+from underlay.data.tables.blocks import Block
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.rows import Reading, readings
 from underlay.data.tables.survey import sample_blocks
@@ -23,13 +26,21 @@ from underlay.data.tables.views import as_rows
 SERIES_MAX = 8
 Series = tuple[str, str]
 """A stored device and kind."""
+Page = list[dict[str, Any]]
+"""Consecutive stored readings, as the HTTP API has them."""
+_CACHED_PAGES = 4
+"""For each series."""
 
 
 def sample_of(path: Path, layout: Layout) -> dict[Series, list[Reading]]:
+    return by_series(layout, sample_blocks(path, layout)[0])
+
+
+def by_series(layout: Layout, blocks: Iterable[Block]) -> dict[Series, list[Reading]]:
     if layout.shape == "events":
         layout = as_rows(layout)
     found: dict[tuple[str, str], list[Reading]] = {}
-    for reading in readings(layout, sample_blocks(path, layout)[0], Reading, lambda *_: None):
+    for reading in readings(layout, blocks, Reading, lambda *_: None):
         if 0 <= reading.t_event < EVENT_S_MAX:
             found.setdefault((reading.device, reading.kind), []).append(reading)
     stored = {}
@@ -39,24 +50,42 @@ def sample_of(path: Path, layout: Layout) -> dict[Series, list[Reading]]:
     return stored
 
 
-def stored_at(client: ApiClient, series: Series, times: Collection[float]) -> list[dict[str, Any]]:
+def stored_at(client: ApiClient, series: Series, times: Collection[float]) -> Page:
     """The stored readings at the first of these times that the series has."""
-    times_s = sorted(times)
-    while times_s and (page := _page(client, series, since_s=times_s[0])):
+    for page in StoredPages(client).covering(series, sorted(times)):
         if shared := [stored for stored in page if stored["t_event"] in times]:
             return shared
-        times_s = [time_s for time_s in times_s[1:] if time_s > page[-1]["t_event"]]
     return []
 
 
-def _page(client: ApiClient, series: Series, *, since_s: float) -> list[dict[str, Any]]:
-    device, kind = series
-    try:
-        answer = client.request("GET", f"/api/v1/devices/{device}/{kind}/observations?since={since_s!r}")
-    except ApiError as error:
-        raise ImportFailed(f"{error}; nothing was stored") from error
-    observations: list[dict[str, Any]] = msgspec.json.decode(answer)["observations"]
-    return observations
+class StoredPages:
+    """Reads series from the store. The files of a folder have similar times, and so share most requests."""
+
+    def __init__(self, client: ApiClient) -> None:
+        self._client = client
+        self._cache = defaultdict[Series, deque[tuple[float, Page]]](lambda: deque(maxlen=_CACHED_PAGES))
+
+    def covering(self, series: Series, sorted_times_s: Sequence[float]) -> Iterator[Page]:
+        """Pages that include the readings at these times. Raises ImportFailed."""
+        index = 0
+        while index < len(sorted_times_s) and (page := self._page(series, sorted_times_s[index])):
+            yield page
+            index = bisect_right(sorted_times_s, page[-1]["t_event"], lo=index + 1)
+
+    def _page(self, series: Series, time_s: float) -> Page:
+        for since_s, cached in self._cache[series]:
+            if since_s <= time_s and (not cached or time_s <= cached[-1]["t_event"]):
+                return cached
+        device, kind = series
+        try:
+            answer = self._client.request(
+                "GET", f"/api/v1/devices/{device}/{kind}/observations?since={time_s!r}"
+            )
+        except ApiError as error:
+            raise ImportFailed(f"{error}; nothing was stored") from error
+        page: Page = msgspec.json.decode(answer)["observations"]
+        self._cache[series].append((time_s, page))
+        return page
 
 
 def has_value(payload: object, reading: Reading, layout: Layout) -> bool:

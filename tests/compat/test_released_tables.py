@@ -188,7 +188,8 @@ def test_a_grown_file_continues_its_former_names(service, name, text, kind, payl
     for new in (1, 0):
         result = import_files(written(text, name), service.folder)
         assert (result.devices, result.kinds, result.new) == ((name,), (kind,), new)
-    other = import_files(written(text, f"new-{name}"), service.folder, dry_run=True)
+    later = text.replace("2025-05", "2025-06")
+    other = import_files(written(later, f"new-{name}"), service.folder, dry_run=True)
     assert (other.devices, other.kinds) != ((f"new-{name}",), (kind,))
 
 

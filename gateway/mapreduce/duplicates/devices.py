@@ -2,6 +2,7 @@
 
 If two exports overlap, the earliest rows of one are in the other, as far as its times reach. Two loggers also
 agree at times, and two rain gauges nearly always. So only rows that differ from the row above are evidence.
+A short or constant overlap has too few of those. It counts if the files agree at all shared instants.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import numpy as np
+from numpy.typing import NDArray
 
 from gateway.mapreduce.duplicates.identity import Compared, fields_hash, names_hash, time_bits
 from gateway.mapreduce.duplicates.passes import Task, Workspace, run_pass
@@ -26,6 +28,7 @@ _FILTER_SIZE = 1 << 22
 
 _Probe = tuple[float, int]
 """A row's time and hash."""
+_HASHES = np.dtype([("instant", np.uint64), ("row", np.uint64)])
 
 
 class _Rows(NamedTuple):
@@ -34,24 +37,40 @@ class _Rows(NamedTuple):
     table: int
     first_s: float
     last_s: float
+    first_row: int
     probes: list[_Probe]
     path: Path
     offset: int
     size: int
 
+    def hashes(self) -> NDArray[np.void]:
+        return np.fromfile(self.path, _HASHES, self.size, offset=self.offset)
+
 
 def same_logger(tables: Sequence[Compared], workspace: Workspace) -> tuple[Compared, Compared] | None:
     """Two files with different names as their devices, of which one repeats the other. Raises BadFile."""
-    named = {table.number: table for table in tables if table.layout.device < 0}
-    if len({table.layout.device_name for table in named.values()}) < 2:
+    named = [table for table in tables if table.layout.device < 0]
+    if len({table.layout.device_name for table in named}) < 2:
         return None
-    parts: dict[int, list[_Rows]] = defaultdict(list)
-    for written in run_pass(_write_hashes, prefixes(list(named.values())), workspace):
-        for rows in written:
-            parts[rows.table].append(rows)
-    for one, other in map(sorted, _repeating(parts)):
-        if named[one].layout.device_name != named[other].layout.device_name:
-            return named[one], named[other]
+    by_number = {table.number: table for table in named}
+    compared = {table.number: table for table in prefixes(named)}
+    while compared:
+        parts: dict[int, list[_Rows]] = defaultdict(list)
+        for written in run_pass(_write_hashes, list(compared.values()), workspace):
+            for rows in written:
+                parts[rows.table].append(rows)
+        to_read_whole: dict[int, Compared] = {}
+        for numbers, is_certain in _repeating(parts):
+            one, other = (by_number[number] for number in sorted(numbers))
+            if one.layout.device_name == other.layout.device_name:
+                continue
+            if is_certain:
+                return one, other
+            if any(compared[table.number].file.end != table.file.end for table in (one, other)):
+                to_read_whole |= {one.number: one, other.number: other}
+            elif _agree(parts[one.number], parts[other.number]):
+                return one, other
+        compared = dict(sorted(to_read_whole.items()))
     return None
 
 
@@ -59,44 +78,60 @@ def _write_hashes(task: Task) -> list[_Rows]:
     found = []
     with task.output.open("wb") as file:
         for batch in task.batches():
-            contents = fields_hash(batch.fields, len(batch))
-            hashes = hashed([time_bits(batch), names_hash(batch.kind) + contents])
+            converted = {column.kind: column.values(batch) for column in task.columns}
+            contents = fields_hash({**batch.fields, **converted}, len(batch))
+            times, kinds = time_bits(batch), names_hash(batch.kind)
+            hashes = np.empty(len(batch), _HASHES)
+            hashes["instant"] = times + kinds
+            hashes["row"] = hashed([times, kinds + contents])
             for start, end in pairwise([*np.flatnonzero(np.diff(batch.file, prepend=-1)), len(batch)]):
-                times_s, own = batch.t_event[start:end], hashes[start:end]
+                times_s, own = batch.t_event[start:end], hashes["row"][start:end]
                 changes = np.flatnonzero(np.diff(contents[start:end])) + 1
                 earliest = changes[np.argsort(times_s[changes], kind="stable")[:_PROBES]]
                 rows = _Rows(
                     table=int(batch.file[start]),
                     first_s=float(times_s.min()),
                     last_s=float(times_s.max()),
+                    first_row=int(own[times_s.argmin()]),
                     probes=list(zip(times_s[earliest].tolist(), own[earliest].tolist(), strict=True)),
                     path=task.output,
                     offset=file.tell(),
                     size=len(own),
                 )
                 found.append(rows)
-                file.write(own.data)
+                file.write(hashes[start:end].tobytes())
     return found
 
 
-def _repeating(parts: dict[int, list[_Rows]]) -> Iterator[tuple[int, int]]:
-    """The pairs of tables of which the first has the earliest rows of the second. They may be the same."""
+def _repeating(parts: dict[int, list[_Rows]]) -> Iterator[tuple[tuple[int, int], bool]]:
+    """Pairs of tables of which the first has the second's earliest rows, and whether those suffice."""
     probes = {}
     owners: dict[int, list[int]] = defaultdict(list)
     may_be_probe = np.zeros(_FILTER_SIZE, bool)
     for table, own in parts.items():
-        probes[table] = sorted({probe for rows in own for probe in rows.probes})[:_PROBES]
+        first = min((rows.first_s, rows.first_row) for rows in own)
+        probes[table] = sorted({first, *(probe for rows in own for probe in rows.probes)})[:_PROBES]
         for _, row in probes[table]:
             owners[row].append(table)
             may_be_probe[row % _FILTER_SIZE] = True
     for table, own in parts.items():
         candidates = set()
         for rows in own:
-            hashes = np.fromfile(rows.path, np.uint64, rows.size, offset=rows.offset)
+            hashes = rows.hashes()["row"]
             candidates.update(hashes[may_be_probe[hashes % _FILTER_SIZE]].tolist())
         first_s, last_s = min(rows.first_s for rows in own), max(rows.last_s for rows in own)
         matches = Counter(owner for row in sorted(candidates) for owner in owners.get(row, ()))
         for owner, matched in matches.items():
             misses = sum(first_s < time_s < last_s and row not in candidates for time_s, row in probes[owner])
-            if matched >= _MATCHES_MIN + _MATCHES_PER_MISS * misses:
-                yield table, owner
+            changes = matched - (probes[owner][0][1] in candidates)
+            is_certain = changes >= _MATCHES_MIN + _MATCHES_PER_MISS * misses
+            if is_certain or not misses:
+                yield (table, owner), is_certain
+
+
+def _agree(one: list[_Rows], other: list[_Rows]) -> bool:
+    """Whether one table has all rows of the other at the instants that both have."""
+    left, right = (np.concatenate([rows.hashes() for rows in table]) for table in (one, other))
+    left = left[np.isin(left["instant"], right["instant"])]
+    right = right[np.isin(right["instant"], left["instant"])]
+    return bool(np.isin(left["row"], right["row"]).all() or np.isin(right["row"], left["row"]).all())

@@ -1,6 +1,7 @@
 """A running store remembers the sources of its imports, and can undo them."""
 
 import json
+import shlex
 from pathlib import Path
 
 import pytest
@@ -10,9 +11,11 @@ from birdhouse import ImportFailed, InputError, TableOptions, import_files
 from birdhouse.cli.app import app
 from gateway.importing import upload
 from gateway.importing.history import list_imports, undo_import
+from gateway.service.cluster_folder import TOKENS
 from tests.gateway.service.served import served
 from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.series import layout_of
+from underlay.security.credentials import Role, token_file
 
 pytestmark = pytest.mark.slow
 
@@ -84,7 +87,7 @@ def test_a_kind_that_the_cells_state_is_not_carried_over(load):
 
 def test_only_a_named_source_keeps_its_device(load):
     load({"may.csv": LOG}, device="shed", source="garden")
-    assert load({"pond.csv": LOG}, dry_run=True).devices == ("pond",)
+    assert load({"pond.csv": LOG.replace(",1", ",3")}, dry_run=True).devices == ("pond",)
     assert load({"june.csv": LOG}, source="garden").new == 0
     with pytest.raises(Ambiguous, match="as 'shed'"):
         load({"june.csv": LOG}, source="forest")
@@ -102,7 +105,7 @@ def test_only_a_named_source_keeps_its_device(load):
 )
 def test_an_option_that_may_not_carry_over_is_a_question(load, text, options, name):
     for number, stated in enumerate(options):
-        load({f"{number}.csv": text}, **stated)
+        load({f"{number}.csv": text.replace(",1", f",{number + 2}")}, **stated)
     with pytest.raises(Ambiguous) as question:
         load({name: text})
     assert question.value.choices[0].options == TableOptions(**options[-1])
@@ -115,8 +118,9 @@ def test_units_and_devices_do_not_depend_on_what_else_is_imported(load):
     load({"a/log.csv": LOG, "b/log.csv": LOG.replace(",1", ",2"), "meter.csv": power})
     again = load({"a/log.csv": LOG, "meter.csv": power + "2025-05-01T11:00Z,500,W\n"})
     assert (again.new, again.devices) == (1, ("a.log", "meter"))
-    load({"a/box.csv": LOG})
-    assert load({"a/box.csv": LOG, "b/box.csv": LOG.replace(",1", ",2")}).devices == ("b.box", "box")
+    box = {"a/box.csv": LOG.replace(",1", ",3")}
+    load(box)
+    assert load(box | {"b/box.csv": LOG.replace(",1", ",4")}).devices == ("b.box", "box")
 
 
 def test_an_undone_import_is_forgotten(service, load):
@@ -196,9 +200,54 @@ def test_a_growing_export_under_a_new_name_is_a_question(load, options):
     assert added == [1, 5]
 
 
-def test_loggers_may_agree_on_a_constant(load):
-    load({"north.csv": hourly([0] * 5)})
-    assert load({"south.csv": hourly([0] * 5)}).new == 5
+def minutely(values, start=0):
+    return "time,level\n" + "".join(
+        f"{1_750_000_000 + 60 * n},{value}\n" for n, value in enumerate(values, start)
+    )
+
+
+@pytest.mark.parametrize(
+    ("values", "start"),
+    [([0] * 5, 0), ([0, 7], 4), ([7] * 9000 + [0], -9000)],
+    ids=["constant", "first row", "last row"],
+)
+def test_any_overlap_that_agrees_is_a_question(load, values, start):
+    load({"north.csv": minutely([0] * 5)})
+    folder = {"south.csv": minutely(values, start), "west.csv": minutely([3, 4])}
+    with pytest.raises(Ambiguous, match="as 'north'") as raised:
+        load(folder)
+    assert load(folder, device=raised.value.choices[1].options.device, dry_run=True).devices == (
+        "south",
+        "west",
+    )
+
+
+def test_gauges_that_differ_only_after_a_dry_spell_are_two_devices(load):
+    load({"north.csv": minutely([0] * 1100 + [1])})
+    assert load({"south.csv": minutely([0] * 1100 + [2])}, dry_run=True).devices == ("south",)
+
+
+def test_every_pair_of_a_file_and_a_device_is_compared(load):
+    load({f"old{n:02}.csv": minutely([n, n + 1, n + 2]) for n in range(20)})
+    with pytest.raises(Ambiguous, match="as 'old19'"):
+        load({f"new{n:02}.csv": minutely([n, n + 1, n + 2]) for n in range(80, 18, -1)})
+
+
+def test_printed_commands_have_the_store_but_not_the_token(service, load):
+    token = token_file(service.folder / TOKENS, Role.ADMIN).read_text().strip()
+
+    def message(*words):
+        text = (
+            CliRunner().invoke(app, ["import", *words, "--dir", str(service.folder), "--token", token]).stderr
+        )
+        assert token not in text
+        return text
+
+    load({"shed.csv": LOG})
+    Path("copy.csv").write_text(LOG)
+    assert "--device shed" in message("copy.csv")
+    command = message("shed.csv", "--timezone", "Asia/Tokyo").splitlines()[-1]
+    assert "removed 2 readings" in CliRunner().invoke(app, shlex.split(command)[1:]).stdout
 
 
 @pytest.mark.parametrize(
