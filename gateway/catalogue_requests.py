@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from gateway import catalogue
 from gateway.catalogue import CatalogueRequest
 from gateway.import_writer import TRY_S
 from gateway.messages import Answer
-from gateway.peers import Peers
 from gateway.recovery import Recovery
 from gateway.store_script import CommandFailed, Script, run_script
-from gateway.undo import UndoProgress, Unsafe, undo_some
+from gateway.undo import UndoProgress, undo_some
+from gateway.undo_safety import begin_with_permit
 from kv.client import Client
 from underlay.node import Address, Context
 
@@ -18,7 +20,7 @@ def answer_catalogue_request(
     ctx: Context,
     client: Client[Context],
     recovery: Recovery,
-    peers: Peers,
+    peers: Sequence[str],
     sender: Address,
     request: CatalogueRequest,
 ) -> None:
@@ -31,34 +33,24 @@ def answer_catalogue_request(
         else:
             ctx.send(sender, answer)
 
-    def start(ctx: Context, outdated: list[str]) -> None:
-        if outdated:
-            reason = (
-                f"upgrade {', '.join(outdated)} first: an earlier release does not record "
-                "that an imported reading also came live"
-            )
-            ctx.send(sender, Answer(request.token, Unsafe(reason)))
-        else:
-            run_script(ctx, client, _answer(request, ctx.unix_now), done, try_s=TRY_S)
-
-    if request.action in ("begin", "undo"):
-        peers.find_outdated(ctx, start)
-    else:
-        start(ctx, outdated=[])
-
-
-def _answer(request: CatalogueRequest, unix_s: float) -> Script[Answer]:
     script: Script[object]
     match request.action:
         case "list":
             script = catalogue.read_catalogue()
         case "begin":
-            script = catalogue.begin(request.id, request.description, unix_s)
+            identity = f"{ctx.unix_now} {ctx.rng.getrandbits(64):x}".encode()
+            script = begin_with_permit(
+                request.id, request.description, ctx.unix_now, peers=peers, new_identity=identity
+            )
         case "complete":
             script = catalogue.complete(request.id)
         case "undo":
             script = undo_some(request.id)
+    run_script(ctx, client, _answer(request.token, script), done, try_s=TRY_S)
+
+
+def _answer(token: int, script: Script[object]) -> Script[Answer]:
     try:
-        return Answer(request.token, (yield from script))
+        return Answer(token, (yield from script))
     except CommandFailed as error:
-        return Answer(request.token, problem=str(error))
+        return Answer(token, problem=str(error))

@@ -19,14 +19,7 @@ from gateway.catalogue import read_status
 from gateway.identity import is_imported_as, own_keys
 from gateway.imported import Import, ImportCounts, Imported
 from gateway.imported_tables import REMAINDER_KIND
-from gateway.large_observations import (
-    Call,
-    Manifest,
-    Then,
-    stored_observation,
-    stored_value,
-    write_chunks,
-)
+from gateway.large_observations import Call, Manifest, Then, chunk_of, stored_observation, stored_value
 from gateway.messages import Answer
 from gateway.registry import Registry
 from gateway.retention import claims
@@ -35,7 +28,6 @@ from gateway.retention.recording import Recorder
 from gateway.retention.sweeper import Sweeper
 from gateway.store_reader import DEADLINE_S, problem_of
 from gateway.store_script import Script, call_script, is_vacant, read_existing
-from gateway.undo import discard_chunks
 from kv.client import Client, Reply
 from kv.limits import INLINE_BYTES_MAX
 from kv.operations import Command
@@ -45,6 +37,7 @@ LANES = 4
 """Concurrent writes of one request. The client's other lanes stay free for live readings."""
 BATCH_READINGS_MAX = 500
 TRY_S = 4.0
+UPLOAD_EXPIRY_S = 600
 
 
 class _Item(msgspec.Struct, frozen=True, gc=False):
@@ -160,20 +153,22 @@ class _Batch:
 
     def _look_up(self) -> Script[_Plan | None]:
         plan = yield from _planned(self._items)
-        if self._import_id:
-            # This is read after the plan's revision, so an undo that it misses will fail the write.
-            status = yield from read_status(self._import_id)
-            if status is None or not status.accepts_readings:
-                if status and self._manifest:
-                    yield from discard_chunks(self._manifest)
-                return None
-        else:
+        if (yield from self._is_undone()):
+            return None
+        if not self._import_id:
             new_values = {key: item.value for key, item in plan.new.items()}
             plan.unmarked = yield from claims.without_marks((plan.known | new_values).items())
         if self._manifest:
             chunk_keys = self._manifest.chunk_keys()
             plan.lacks_chunks = (yield (b"EXISTS", *chunk_keys), "") < len(chunk_keys)
         return plan
+
+    def _is_undone(self) -> Script[bool]:
+        """Read this after the revision of a write. An undo that it misses will then fail the write."""
+        if not self._import_id:
+            return False
+        status = yield from read_status(self._import_id)
+        return status is None or not status.accepts_readings
 
     def _write(self, ctx: Context, plan: _Plan | None) -> None:
         if plan is None:
@@ -193,19 +188,34 @@ class _Batch:
             self._commit(ctx, plan, commands, lambda ctx: self._done(ctx, plan))
 
     def _write_chunks(self, ctx: Context, plan: _Plan, manifest: Manifest) -> None:
-        payload = self._items[0].reading.observation.payload
-
         def claimed(ctx: Context) -> None:
             self._recorder.announce_chunks(ctx, self._call, manifest, announced)
 
         def announced(ctx: Context) -> None:
-            write_chunks(ctx, self._call, manifest.chunk_keys(), payload, 0, self.store)
+            upload = self._upload(manifest.chunk_keys(), plan.revision)
+            call_script(ctx, self._call, upload, lambda ctx, _: self.store(ctx))
 
         if self._import_id:
             claim = claims.upload_claim(self._import_id, manifest, ctx.rng)
             self._commit(ctx, plan, [self._recorder.insertion(ctx, {}, [claim])], claimed)
         else:
             claimed(ctx)
+
+    def _upload(self, keys: Sequence[bytes], revision: int) -> Script[None]:
+        """Write the chunks behind the fence, because nothing would delete one that arrives after the undo.
+
+        A transaction would carry a chunk through the store's log. So it only renames a key that would expire.
+        """
+        observation = self._items[0].reading.observation
+        device = observation.id.device
+        for number, key in enumerate(keys):
+            temporary, chunk = b"upload:" + key, chunk_of(observation.payload, number)
+            yield (b"SET", temporary, chunk, b"EX", b"%d" % UPLOAD_EXPIRY_S), ""
+            commands: list[Command] = [(b"RENAME", temporary, key), (b"PERSIST", key)]
+            while not (yield claims.fenced_write(device, revision, commands, [], stops_undo=False), ""):
+                revision = yield (b"BH.REVISION", key), ""
+                if (yield from self._is_undone()):
+                    return
 
     def _commit(
         self, ctx: Context, plan: _Plan, commands: list[Command], then: Callable[[Context], None]

@@ -105,8 +105,12 @@ def write_chunks(
     if first == len(keys):
         done(ctx)
         return
-    command = b"SET", keys[first], bytes(payload[first * CHUNK_BYTES : (first + 1) * CHUNK_BYTES]), b"NX"
+    command = b"SET", keys[first], chunk_of(payload, first), b"NX"
     call(ctx, command, lambda ctx, _: write_chunks(ctx, call, keys, payload, first + 1, done))
+
+
+def chunk_of(payload: bytes | memoryview, number: int) -> bytes:
+    return bytes(payload[number * CHUNK_BYTES : (number + 1) * CHUNK_BYTES])
 
 
 class Resolver:

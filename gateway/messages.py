@@ -208,8 +208,6 @@ class Told(Message, frozen=True, array_like=True, tag=113):
     token: int
     rows: tuple[bytes, ...]
     total: int
-    takes_imports: bool = False
-    """Whether the peer protects live readings from an undo. Release 0.3.0 does not."""
 
 
 # -- results

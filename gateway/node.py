@@ -64,6 +64,7 @@ from gateway.retention.limits import LETTERS_MIN, Retention
 from gateway.retention.sweeper import SWEEP, OnClocks, Sweeper
 from gateway.store_monitor import StoreMonitor
 from gateway.times import gateway_time
+from gateway.undo_safety import REGISTER, register_gateway
 from gateway.validation import Limits
 from kv.client import Client
 from kv.messages import CLIENT_MESSAGES
@@ -209,6 +210,8 @@ class Gateway(Node):
         if self._config.follow_store or (self._config.durable_registry and self._table.leading_to(STORE)):
             self._recovery.run(ctx)
         self._monitor.on_start(ctx)
+        if self._config.takes_imports and self._config.peers:
+            register_gateway(ctx, self._client)
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         self._registry.update_clock(ctx.now, ctx.unix_now)
@@ -240,12 +243,12 @@ class Gateway(Node):
                 ImportWriter(self._client, self._registry, self._sweeper, sender, message).run(ctx)
             case CatalogueRequest():
                 answer_catalogue_request(
-                    ctx, self._client, self._recovery, self._queries.peers, sender, message
+                    ctx, self._client, self._recovery, self._config.peers, sender, message
                 )
             case Ask():
                 self._queries.ask(ctx, sender, message)
             case Inquire():
-                self._queries.peers.on_inquire(ctx, sender, message, takes_imports=self._config.takes_imports)
+                self._queries.peers.on_inquire(ctx, sender, message)
             case Told():
                 self._queries.peers.on_told(ctx, sender, message)
             case BrokerState():
@@ -263,6 +266,8 @@ class Gateway(Node):
             self._sweeper.sweep(ctx)
         elif timer == RECOVER:
             self._recovery.run(ctx)
+        elif timer == REGISTER:
+            register_gateway(ctx, self._client)
         elif timer == CHECK:
             self._confirmations.check(ctx)
         elif timer in self._paces:

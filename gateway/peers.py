@@ -63,8 +63,6 @@ class Peers:
         """When to probe each unresponsive peer again."""
         self._rounds: dict[int, _PendingQuery] = {}
         self._number = 0
-        self._takes_imports: dict[str, bool] = {}
-        """What each peer has said in its last answer."""
 
     def ask(self, ctx: Context, question: MergedQuestion, respond: Respond) -> None:
         """Call `respond` with the merged result within `TIMEOUT_S`."""
@@ -85,19 +83,7 @@ class Peers:
         else:
             self._end(ctx, self._number)
 
-    def find_outdated(self, ctx: Context, then: Callable[[Context, list[str]], None]) -> None:
-        """Call `then` with the peers that did not protect live readings from an undo when last heard."""
-
-        def respond(ctx: Context, _: Rows) -> None:
-            then(ctx, sorted(name for name, protects in self._takes_imports.items() if not protects))
-
-        # An old peer seems absent after a question that it does not know. Every release knows this one.
-        self._present = dict.fromkeys(self._present, True)
-        self.ask(ctx, RouteStates(), respond)
-
-    def on_inquire(
-        self, ctx: Context, sender: Address, message: Inquire, *, takes_imports: bool = False
-    ) -> None:
+    def on_inquire(self, ctx: Context, sender: Address, message: Inquire) -> None:
         """Send local rows to a peer. Other senders are ignored."""
         if device_of(sender) not in self._present:
             return
@@ -109,7 +95,7 @@ class Peers:
             if part and size > PART_BYTES_MAX:
                 break
             part.append(row)
-        ctx.send(sender, Told(message.token, tuple(part), len(rows), takes_imports))
+        ctx.send(sender, Told(message.token, tuple(part), len(rows)))
 
     def on_told(self, ctx: Context, sender: Address, message: Told) -> None:
         """Collect a peer's rows and request the rest."""
@@ -117,7 +103,6 @@ class Peers:
         if gateway not in self._present:
             return
         self._present[gateway] = True
-        self._takes_imports[gateway] = message.takes_imports
         found = self._rounds.get(message.token)
         if found is None or gateway not in found.waits_for:
             return

@@ -17,6 +17,7 @@ JOB_MISUSE = Rule("job-api-misuse", "warning", "The job's code has a likely bug,
 MISSING_FONT = Rule("plot-font-missing", "warning", "No installed font has some characters of a job's plot.")
 BAD_ROWS = Rule("bad-rows", "warning", "An import left out rows that it could not read or store.")
 UNNAMED_KIND = Rule("unnamed-kind", "warning", "An imported table does not say what its values measure.")
+PERMANENT_IMPORT = Rule("permanent-import", "warning", "An import cannot be undone.")
 TOKEN_READABLE = Rule("token-file-readable", "warning", "Every user of this machine can read the token file.")
 
 ESTIMATE = Rule("approximate-result", "note", "A distinct count is an estimate.")

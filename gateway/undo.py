@@ -22,6 +22,7 @@ from gateway.retention.claims import UNMARKED, Claim, ClaimKey
 from gateway.retention.pages import Row, end_of, kind_of
 from gateway.retention.slot_access import chunk_owners
 from gateway.store_script import Script
+from gateway.undo_safety import Unsafe, check_permit, hold_restores, release_restores
 
 STEPS_MAX = 40
 """Per request, which must end in time on a slow disk too. A step has at most two writes."""
@@ -36,27 +37,16 @@ class UndoProgress(msgspec.Struct, frozen=True):
     """The number of readings that this request has deleted."""
 
 
-class Unsafe(msgspec.Struct, frozen=True):
-    """The answer to a request that is refused, because an undo could remove readings that also came live."""
-
-    reason: str
-
-
-def merged_key(import_id: str) -> bytes:
-    """It exists if the import was on either side of a merge. See `gateway.service.merged_imports`."""
-    return b"catalogue:{imports}:merged:" + import_id.encode()
-
-
 def undo_some(import_id: str) -> Script[UndoProgress | Unsafe | None]:
     """Begin or continue an undo. None if there is no such import."""
-    if (yield (b"EXISTS", merged_key(import_id)), ""):
-        return Unsafe(
-            f"import {import_id} cannot be undone: since `kv restore`, "
-            "the store cannot tell which of its readings also came live"
-        )
     description = yield from read_description(import_id)
+    if description is None:
+        return None
+    if unsafe := (yield from hold_restores(import_id)):
+        return unsafe
     status = yield from update_status(import_id, lambda status: replace(status, state="undoing"))
-    if description is None or status is None:
+    if status is None:
+        yield from release_restores(import_id)
         return None
     devices = description.devices
     device, start = status.position
@@ -75,17 +65,9 @@ def undo_some(import_id: str) -> Script[UndoProgress | Unsafe | None]:
         return replace(status, position=max(status.position, (devices[index], start)))
 
     status = yield from update_status(import_id, advanced)
+    if status is None or status.state == "undone":
+        yield from release_restores(import_id)
     return UndoProgress(status.state, removed) if status else None
-
-
-def discard_chunks(manifest: Manifest) -> Script[None]:
-    """Delete the chunks that an import may have written behind its undo, unless a reading uses them."""
-    device = manifest.observation.id.device
-    while True:
-        revision = yield (b"BH.REVISION", claims.device_prefix(device)), ""
-        chunks, watched = yield from _unused_chunks(manifest, revision, leaving=frozenset())
-        if not chunks or (yield claims.fenced_undo(device, revision, [(b"DEL", *chunks)], watched), ""):
-            return
 
 
 def _step(import_id: str, device: str, start: bytes) -> Script[tuple[bytes, int]]:
@@ -103,6 +85,9 @@ def _step(import_id: str, device: str, start: bytes) -> Script[tuple[bytes, int]
         own = others.pop(key, None)
         if own is None:  # another gateway was faster
             return key, 0
+        # Another gateway may have finished the undo, and a restore may then have brought this claim back.
+        if (yield from check_permit(import_id)):
+            break
         deleted = yield from _withdraw(device, revision, own, list(others.values()))
         return key, 0 if kind_of(parsed.series) == REMAINDER_KIND else deleted
     return (keys[-1] + b"\0" if more else b""), 0

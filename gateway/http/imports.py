@@ -12,7 +12,7 @@ from gateway.http.body_reader import BodyReader
 from gateway.http.errors import Problem, json_response
 from gateway.http.node_client import NodeClient
 from gateway.imported import LIMITS, READINGS_MAX, Imported, storage_problem
-from gateway.undo import Unsafe
+from gateway.undo_safety import Unsafe
 from gateway.validation import NAME
 from kv.limits import VALUE_BYTES_MAX
 
@@ -53,10 +53,10 @@ def add_imports(app: FastAPI, node: NodeClient, bodies: BodyReader) -> None:
     async def begin_import(request: Request, id_: _ImportId) -> Response:
         """Add an import to the list, and return its state. It must name all its devices. Safe to repeat."""
         async with bodies.read(request, LIMITS.message_bytes_max) as body:
-            state = await node.catalogue("begin", id_, _encoded_description(body))
-        if state is None:
+            begun = await node.catalogue("begin", id_, _encoded_description(body))
+        if begun is None:
             raise Problem(409, f"import {id_} was undone, or began with other devices")
-        return _if_safe(state)
+        return json_response(begun)
 
     @app.post("/api/v1/imports/{id_}/readings")
     async def add_readings(request: Request, id_: _ImportId) -> Response:
@@ -74,18 +74,14 @@ def add_imports(app: FastAPI, node: NodeClient, bodies: BodyReader) -> None:
         progress = await node.catalogue("undo", id_)
         if progress is None:
             raise Problem(404, f"there is no import {id_}")
-        return _if_safe(progress)
+        if isinstance(progress, Unsafe):
+            raise Problem(409, progress.reason)
+        return json_response(progress)
 
     @app.get("/api/v1/retention")
     async def retention() -> Response:
         """Each `keep_bytes`, with its `kind` and `used_bytes`."""
         return json_response(await node.budgets())
-
-
-def _if_safe(answer: object) -> Response:
-    if isinstance(answer, Unsafe):
-        raise Problem(409, answer.reason)
-    return json_response(answer)
 
 
 def _if_open(import_id: str, answer: object) -> Response:

@@ -23,6 +23,7 @@ from gateway.mapreduce.engine.messages import SplitPlan
 from gateway.messages import DeadLetter, DestinationState, IgnoredTopic, RouteState
 from gateway.retention.limits import Budget
 from gateway.undo import UndoProgress
+from gateway.undo_safety import Begun
 from underlay.faults import KINDS
 from underlay.faults.requests import FaultRequest
 
@@ -54,7 +55,7 @@ _ANSWERS: dict[str, Content] = {
     "POST /imports": {JSON: ImportCounts},
     "POST /imports/size": {JSON: dict[str, int]},
     "GET /imports": {JSON: list[ImportEntry]},
-    "PUT /imports/{id_}": {JSON: State},
+    "PUT /imports/{id_}": {JSON: Begun},
     "POST /imports/{id_}/readings": {JSON: ImportCounts},
     "POST /imports/{id_}/complete": {JSON: State},
     "DELETE /imports/{id_}": {JSON: UndoProgress},

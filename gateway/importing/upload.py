@@ -16,6 +16,7 @@ from typing import NamedTuple, TypeVar
 import msgspec
 
 from edge.observation import Observation
+from gateway import rules
 from gateway.api_client import ApiClient, ApiError
 from gateway.catalogue import ROUTE, ImportDescription, ImportEntry, fetch_catalogue
 from gateway.formats.decoder import JSON, MSGPACK
@@ -23,6 +24,8 @@ from gateway.imported import READINGS_MAX, ImportCounts
 from gateway.importing.results import ImportFailed, OnProgress, Progress
 from gateway.importing.sorting import Numbered
 from gateway.retention.limits import Budget
+from gateway.undo_safety import Begun
+from underlay.diagnostics import report
 
 REQUESTS = 3
 REQUEST_BYTES = 1 << 20
@@ -98,11 +101,15 @@ def begin(
     candidates = (blake2b(b"%d %b%b" % (n, digest, names), digest_size=4).hexdigest() for n in count())
     import_id = next(candidate for candidate in candidates if candidate not in finished)
     try:
-        request_patiently(client, "PUT", f"{ROUTE}/{import_id}", msgspec.json.encode(description), JSON)
+        answer = request_patiently(
+            client, "PUT", f"{ROUTE}/{import_id}", msgspec.json.encode(description), JSON
+        )
     except ApiError as error:
         if error.status == HTTPStatus.NOT_FOUND:  # a gateway of an earlier release
             return ""
         raise ImportFailed(f"{error}; nothing was stored") from error
+    if refusal := msgspec.json.decode(answer, type=Begun).undo_refusal:
+        report([rules.PERMANENT_IMPORT(refusal.reason)])
     return import_id
 
 

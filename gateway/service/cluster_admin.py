@@ -25,7 +25,6 @@ from gateway.service.cluster_folder import (
 )
 from gateway.service.cluster_stamp import check_stamp, write_stamp
 from gateway.service.cluster_text import render
-from gateway.service.merged_imports import finish_restore, prepare_merge
 from kv.service import Backup, restore_online
 from underlay.errors import InputError
 from underlay.security.credentials import Credentials
@@ -89,12 +88,7 @@ def renew(folder: Path, *, tokens: bool = False) -> Cluster:
 
 def restore(folder: Path, file: Path, *, merge: bool = False) -> Backup:
     """Write a backup to the running store, as `restore_online` does."""
-    if merge:
-        prepare_merge(file, store_of(folder))
-    backup = restore_online(file, store_of(folder), merge=merge, ignored=_OWN_KEYS)
-    if not merge:
-        finish_restore(file, store_of(folder))
-    return backup
+    return restore_online(file, store_of(folder), merge=merge, ignored=_OWN_KEYS)
 
 
 def load_as_administrator(folder: Path) -> Cluster:

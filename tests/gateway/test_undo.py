@@ -1,5 +1,6 @@
 """After any sequence of imports, live readings, undos and crashes, the store has what a simple model has."""
 
+import asyncio
 from collections import Counter
 from functools import partial
 from random import Random
@@ -9,10 +10,10 @@ import msgspec
 import pytest
 
 from edge.observation import Observation, ObservationId
-from gateway import catalogue, undo
+from gateway import undo
 from gateway.catalogue import CatalogueRequest, ImportDescription, ImportedSource
 from gateway.delivery.destinations.store import StoreDestination
-from gateway.import_writer import ImportWriter
+from gateway.import_writer import UPLOAD_EXPIRY_S, ImportWriter
 from gateway.imported import Import, Imported
 from gateway.large_observations import Manifest, stored_fingerprint
 from gateway.messages import Devices
@@ -23,9 +24,13 @@ from gateway.retention.limits import Retention
 from gateway.retention.recording import Recorder
 from gateway.retention.slot_access import Sweep
 from gateway.retention.sweeper import count_and_delete
-from gateway.service.merged_imports import forbid_undo
 from gateway.store_script import run_script
+from gateway.undo_safety import begin_with_permit, register_gateway
 from gateway.validation import UNNUMBERED
+from kv.client import Reply
+from kv.operations import Outcome
+from kv.service.recovery import online_restore
+from kv.service.recovery.backup_file import Keys
 from kv.slots import slot_of
 from kv.tiers import tier
 from kv.transactions import Transaction
@@ -52,7 +57,7 @@ PHOTOGRAPH = reading(b"x" * 62_000, 5.0)
 class Gateways:
     """Each task is a gateway of its own, and is repeated until it succeeds. This is also their context."""
 
-    now, unix_now = 0.0, NOW_S
+    now, unix_now, device = 0.0, NOW_S, "north"
 
     def __init__(self, seed=0, crash_ratio=0.0):
         self.tier, self.rng, self.crash_ratio = ScriptedTier(), Random(seed), crash_ratio
@@ -83,13 +88,16 @@ class Gateways:
             else:
                 self.tier.step()
 
-    def import_(self, import_id, rows, *, resume=True):
+    def import_(self, import_id, rows, *, resume=True, peers=()):
         def on_answer(answer):
             if answer.problem and resume:
                 self.import_(import_id, rows)
 
         if import_id:
-            self.tier.result(catalogue.begin(import_id, DESCRIPTION, NOW_S))
+            identity = self.rng.randbytes(8)
+            self.tier.result(
+                begin_with_permit(import_id, DESCRIPTION, NOW_S, peers=peers, new_identity=identity)
+            )
         ImportWriter(self.tier, Registry(), self, on_answer, Import(0, tuple(rows), import_id=import_id)).run(
             self
         )
@@ -126,6 +134,7 @@ class Gateways:
         assert Counter(map(stored_fingerprint, values)) == Counter(one.fingerprint() for one in observations)
         for manifest in filter(None, map(Manifest.parse, values)):
             assert all(self.tier.do(b"MGET", *manifest.chunk_keys()))
+            assert self.tier.do(b"TTL", manifest.chunk_keys()[-1]) == -1
 
 
 @pytest.mark.sweep(3, cost=5)
@@ -219,12 +228,17 @@ def test_an_undone_import_leaves_the_chunks_of_a_live_sender():
 
 
 def test_undo_removes_the_chunks_of_an_import_that_ended_at_any_step():
-    for steps in range(16):
+    for steps in range(20):
         gateways = Gateways()
         gateways.import_("1", [Imported(PHOTOGRAPH)]).run(steps)
+        in_flight = [command for _, command, _ in gateways.tier.calls]
         gateways.tier.calls.clear()
         gateways.undo("1").run()
+        for command in in_flight:
+            gateways.tier.do(*command)
         assert not gateways.tier.items(b"chunk:*")
+        for key in gateways.tier.items(b"upload:*"):
+            assert gateways.tier.do(b"TTL", key) == UPLOAD_EXPIRY_S
 
 
 @pytest.mark.parametrize(("at_s", "live_value"), [(60.0, 1), (NOW_S, 1), (NOW_S + 0.5, 1), (NOW_S, 2)])
@@ -300,49 +314,86 @@ def test_undo_follows_a_shard_move_and_the_latest_values_follow_the_undo():
     assert latest() == {"a": b"\4"}
 
 
-def test_an_import_can_be_undone_after_a_restore_during_which_retention_ran():
-    old, new = Gateways(), Gateways()
-    old.import_("1", [Imported(reading(1))]).run()
-    new.live(reading(2, NOW_S)).run()
-    for key, value in old.tier.items().items():
-        new.tier.do(b"SET", key, value)
-        new.sweep()
-    new.undo("1").run()
-    new.assert_holds(reading(2, NOW_S))
+@pytest.fixture
+def restore(monkeypatch):
+    """Restores one store's keys to another, and calls `meanwhile` after each write of them."""
+
+    def run(backup, gateways, meanwhile=lambda: None):
+        async def do(command):
+            return Reply(Outcome(gateways.tier.do(*command)))
+
+        async def write_batch(_, batch):
+            for command in batch:
+                gateways.tier.do(*command)
+                meanwhile()
+
+        items = [(key, value, 0) for key, value in backup.tier.items().items()]
+        monkeypatch.setattr(online_restore, "read", lambda _: [Keys(items)])
+        monkeypatch.setattr(online_restore, "_write_batch", write_batch)
+        asyncio.run(online_restore._fill(SimpleNamespace(store=SimpleNamespace(do=do)), None))
+
+    return run
 
 
 @pytest.mark.parametrize("imported_in", ["backup", "store"])
-def test_an_undo_is_refused_after_a_merge(imported_in):
-    imported, live = Gateways(), Gateways()
+def test_an_undo_is_refused_during_and_after_a_restore(restore, imported_in):
+    imported, live = Gateways(1), Gateways(2)
     imported.import_("1", [Imported(reading(1))]).run()
     live.live(reading(1)).run()
-    backup, store, ids = (imported, live, ["1"]) if imported_in == "backup" else (live, imported, [])
-    store.tier.result(forbid_undo(ids))
-    for key, value in backup.tier.items().items():
-        store.tier.do(b"SET", key, value, b"NX")
+    backup, store = (imported, live) if imported_in == "backup" else (live, imported)
+    restore(backup, store, lambda: store.undo("1").run())
+    store.import_("1", [])
     assert "kv restore" in store.tier.result(undo.undo_some("1")).reason
     store.import_("2", map(Imported, (reading(1), reading(2)))).run()
     store.undo("2").run()
     store.assert_holds(reading(1))
 
 
-def test_a_merge_is_refused_during_an_undo(monkeypatch):
-    monkeypatch.setattr(undo, "STEPS_MAX", 1)
-    gateways = Gateways().import_("1", [])
-    gateways.tier.result(undo.undo_some("1"))
-    with pytest.raises(InputError, match="import 1 is being undone"):
-        gateways.tier.result(forbid_undo([]))
-    assert gateways.tier.result(undo.undo_some("1")).state == "undone"
+def test_an_import_that_begins_during_a_restore_is_permanent(restore):
+    backup, store = Gateways(1), Gateways(2)
+    backup.live(reading(1)).live(reading(2, 90.0)).run()
+    restore(backup, store, lambda: store.import_("1", [Imported(reading(2, 90.0))]).run())
+    store.undo("1").run()
+    store.assert_holds(reading(1), reading(2, 90.0))
 
 
-def test_imports_and_undos_are_refused_while_a_gateway_does_not_protect_live_readings():
+def test_a_restore_at_any_step_of_an_undo_is_refused_or_kept(restore):
+    backup, refusals = Gateways(), []
+    backup.live(reading(1)).run()
+
+    def attempt(gateways):
+        try:
+            restore(backup, gateways)
+        except InputError as error:
+            refusals.append(str(error))
+        return gateways
+
+    rows = [Imported(reading(1))]
+    for store in overtakings(lambda store: store.import_("1", rows), lambda store: store.undo("1"), attempt):
+        if refusals:
+            assert "import 1 is being undone" in refusals.pop()
+            store.assert_holds()
+            restore(backup, store)
+        store.assert_holds(reading(1))
+
+
+def test_only_imports_after_the_upgrade_of_an_absent_gateway_can_be_undone():
+    gateways = Gateways()
+    gateways.import_("1", [Imported(reading(1))], peers=["north"]).run()
+    register_gateway(gateways, gateways.tier)
+    gateways.run()
+    gateways.import_("1", [], peers=["north"]).import_("2", [Imported(reading(2))], peers=["north"]).run()
+    gateways.undo("1").undo("2").run()
+    gateways.assert_holds(reading(1))
+
+
+def test_an_import_learns_which_gateways_do_not_protect_live_readings():
     peers = {}
     for name in ("new", "old"):
         config = GatewayConfig(peers=("sink",), takes_imports=name == "new")
         make = partial(Gateway, partial(client_of, tier("paxos", HOSTS)), config)
         peers[name] = DevicePlan((NodePlan("gateway", make, 7000),))
     scene = Scene(config=GatewayConfig(peers=tuple(peers), takes_imports=True), more=peers)
-    for action in ("begin", "undo"):
-        scene.world.inject("sink/endpoint", ToGateway(CatalogueRequest(0, action, "1", DESCRIPTION)))
-        scene.run(0.5)
-        assert scene.world.node("sink/endpoint").answers.pop().body.reason.startswith("upgrade old first")
+    scene.world.inject("sink/endpoint", ToGateway(CatalogueRequest(0, "begin", "1", DESCRIPTION)))
+    scene.run(0.5)
+    assert "before old had run" in scene.world.node("sink/endpoint").answers.pop().body.undo_refusal.reason

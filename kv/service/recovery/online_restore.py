@@ -10,15 +10,18 @@ import asyncio
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from time import time
+from typing import Any
 
 from msgspec.structs import replace
 
+from kv import history
 from kv.client.tcp_client import Store, StoreFailed, value_of
 from kv.limits import INLINE_BYTES_MAX
 from kv.operations import Command
 from kv.service.connection import Connection, Where, use
 from kv.service.recovery.backup_file import Backup, Keys, read, verify
 from kv.slots import slot_of
+from kv.transactions import Transaction
 from underlay.errors import InputError, RunFailed
 
 _LANES = 16
@@ -48,10 +51,24 @@ def restore_online(
 
 
 async def _check(store: Store, ignored: tuple[bytes, ...], *, merge: bool) -> None:
-    keys = (key async for key in store.scan() if not key.startswith(ignored))
+    keys = (key async for key in store.scan() if not key.startswith((history.PREFIX, *ignored)))
     if await anext(keys, None) is not None and not merge:
         hint = "--merge keeps its keys and adds the missing ones, and so completes an interrupted restore"
         raise InputError("the store is not empty", hint=hint)
+
+
+async def _end_history(store: Store) -> None:
+    """See `kv.history`. Raises InputError if a client holds restores."""
+    while True:
+        first_hold = b"BH.RANGE", history.HOLDS, history.HOLDS + b"\xff", b"1"
+        listing: Any = value_of(await store.do(first_hold))
+        revision, _, reasons, _ = listing
+        if reasons:
+            raise InputError(f"nothing was restored: {reasons[0].decode(errors='replace')}")
+        command = b"SET", history.IDENTITY, history.RESTORING
+        change = Transaction((command,), watched=((history.IDENTITY, revision),))
+        if value_of(await store.do(change.command(history.IDENTITY))):
+            return
 
 
 async def _fill(client: Connection, path: Path) -> int:
@@ -62,6 +79,8 @@ async def _fill(client: Connection, path: Path) -> int:
         nonlocal expired
         for frame in read(path):
             for key, value, expires_ms in frame.items if isinstance(frame, Keys) else ():
+                if key.startswith(history.PREFIX):
+                    continue
                 if not expires_ms:
                     yield (b"SET", key, value, b"NX")
                 elif expires_ms > time() * 1000:
@@ -69,9 +88,11 @@ async def _fill(client: Connection, path: Path) -> int:
                 else:
                     expired += 1
 
+    await _end_history(client.store)
     batches = _batches(commands())
     running: dict[asyncio.Event, bytes] = {}
     await asyncio.gather(*(_write(client.store, batches, running) for _ in range(_LANES)))
+    value_of(await client.store.do((b"DEL", history.IDENTITY)))
     return expired
 
 
