@@ -85,7 +85,7 @@ def check_permit(import_id: str) -> Script[Unsafe | None]:
         permit = msgspec.msgpack.decode(value or b"", type=_Permit)
     except msgspec.DecodeError:  # the import came from a backup
         permit = _Permit()
-    if identity == history.RESTORING:
+    if identity and identity.startswith(history.RESTORING):
         cause = "a `kv restore` is running, or must be completed with --merge"
     elif identity != permit.identity:
         cause = "a `kv restore` has written to the store"

@@ -2,8 +2,8 @@
 
 Such a restore merges two histories, and keeps one value for each key. What a client has noted about the
 origin of a value is then no longer reliable. So the client stores a random `IDENTITY` if there is none, and
-trusts its notes only while that lasts. A restore replaces it with `RESTORING` before its first write, and
-deletes it at its end.
+trusts its notes only while that lasts. A restore replaces it with `RESTORING` and a random suffix before
+its first write, and deletes it at its end.
 
 To act on its notes, the client writes a *hold*, in a transaction that watches and rewrites the identity. No
 restore begins while a hold exists. Its value tells the user why.

@@ -27,6 +27,7 @@ from gateway.retention.sweeper import count_and_delete
 from gateway.store_script import run_script
 from gateway.undo_safety import begin_with_permit, register_gateway
 from gateway.validation import UNNUMBERED
+from kv import history
 from kv.client import Reply
 from kv.operations import Outcome
 from kv.service.recovery import online_restore
@@ -36,7 +37,7 @@ from kv.tiers import tier
 from kv.transactions import Transaction
 from tests.gateway.scene import HOSTS, Scene, ToGateway, client_of
 from tests.gateway.scripted_tier import ScriptedTier
-from underlay.errors import InputError
+from underlay.errors import InputError, RunFailed
 from underlay.plan import DevicePlan, NodePlan
 
 NOW_S = 1_800_000_000.0
@@ -355,6 +356,13 @@ def test_an_import_that_begins_during_a_restore_is_permanent(restore):
     restore(backup, store, lambda: store.import_("1", [Imported(reading(2, 90.0))]).run())
     store.undo("1").run()
     store.assert_holds(reading(1), reading(2, 90.0))
+
+
+def test_a_restore_must_be_repeated_if_another_ended_meanwhile(restore):
+    backup, store = Gateways(1), Gateways(2)
+    backup.live(reading(1)).run()
+    with pytest.raises(RunFailed, match="--merge"):
+        restore(backup, store, lambda: store.tier.do(b"DEL", history.IDENTITY))
 
 
 def test_a_restore_at_any_step_of_an_undo_is_refused_or_kept(restore):

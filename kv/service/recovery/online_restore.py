@@ -7,6 +7,7 @@ would let it vote with a past that it has forgotten. Writing through the log has
 from __future__ import annotations
 
 import asyncio
+import secrets
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from time import time
@@ -57,7 +58,7 @@ async def _check(store: Store, ignored: tuple[bytes, ...], *, merge: bool) -> No
         raise InputError("the store is not empty", hint=hint)
 
 
-async def _end_history(store: Store) -> None:
+async def _end_history(store: Store, marker: bytes) -> None:
     """See `kv.history`. Raises InputError if a client holds restores."""
     while True:
         first_hold = b"BH.RANGE", history.HOLDS, history.HOLDS + b"\xff", b"1"
@@ -65,7 +66,7 @@ async def _end_history(store: Store) -> None:
         revision, _, reasons, _ = listing
         if reasons:
             raise InputError(f"nothing was restored: {reasons[0].decode(errors='replace')}")
-        command = b"SET", history.IDENTITY, history.RESTORING
+        command = b"SET", history.IDENTITY, marker
         change = Transaction((command,), watched=((history.IDENTITY, revision),))
         if value_of(await store.do(change.command(history.IDENTITY))):
             return
@@ -88,11 +89,17 @@ async def _fill(client: Connection, path: Path) -> int:
                 else:
                     expired += 1
 
-    await _end_history(client.store)
+    marker = history.RESTORING + secrets.token_bytes(8)
+    await _end_history(client.store, marker)
     batches = _batches(commands())
     running: dict[asyncio.Event, bytes] = {}
     await asyncio.gather(*(_write(client.store, batches, running) for _ in range(_LANES)))
-    value_of(await client.store.do((b"DEL", history.IDENTITY)))
+    finish = Transaction(((b"GET", history.IDENTITY), (b"DEL", history.IDENTITY)))
+    outcomes: Any = value_of(await client.store.do(finish.command(history.IDENTITY)))
+    if outcomes[0][0] != marker:  # Since the other ended, a client may have deleted keys that this one found.
+        raise RunFailed(
+            "the restore may be incomplete, because another ran meanwhile (repeat it with --merge)"
+        )
     return expired
 
 
