@@ -2,7 +2,8 @@
 
 If two exports overlap, the earliest rows of one are in the other, as far as its times reach. Two loggers also
 agree at times, and two rain gauges nearly always. So only rows that differ from the row above are evidence.
-A short or constant overlap has too few of those. It counts if the files agree at all shared instants.
+A short or constant overlap has too few of those. It counts if the files agree at all shared instants,
+unless one never changes at all: a weekly job over rain gauges must also run in a dry week.
 """
 
 from __future__ import annotations
@@ -130,7 +131,9 @@ def _repeating(parts: dict[int, list[_Rows]]) -> Iterator[tuple[tuple[int, int],
 
 
 def _agree(one: list[_Rows], other: list[_Rows]) -> bool:
-    """Whether one table has all rows of the other at the instants that both have."""
+    """Whether both tables change, and one has all rows of the other at the instants that both have."""
+    if not all(any(rows.probes for rows in table) for table in (one, other)):
+        return False
     left, right = (np.concatenate([rows.hashes() for rows in table]) for table in (one, other))
     left = left[np.isin(left["instant"], right["instant"])]
     right = right[np.isin(right["instant"], left["instant"])]

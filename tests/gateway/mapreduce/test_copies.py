@@ -64,9 +64,9 @@ def test_count_finds_an_overlap_by_columns_that_it_does_not_read(tmp_path: Path)
     assert counts(run(source_of("count", {"by": "place"}, ONE_DEVICE), "local", files)) == [50]
 
 
-@pytest.mark.parametrize(("other", "start"), [([0] * 5, 0), ([0, 7], 4), ([7, 0], -1)])
+@pytest.mark.parametrize(("other", "start"), [([0, 0, 0, 0, 7], 1), ([0, 7], 4), ([7, 3], -1)])
 def test_a_tiny_or_constant_overlap_is_a_question(tmp_path: Path, other: list[int], start: int) -> None:
-    files = [export(tmp_path / "a.csv", [0] * 5, 10), export(tmp_path / "b.csv", other, 10 + start)]
+    files = [export(tmp_path / "a.csv", [3, 0, 0, 0, 0], 10), export(tmp_path / "b.csv", other, 10 + start)]
     with pytest.raises(Ambiguous, match="overlap"):
         run(source_of("hourly", BY_SITE), "local", files)
 
@@ -79,8 +79,9 @@ def test_long_idle_logs_are_compared_to_their_end(tmp_path: Path) -> None:
         run(source_of("hourly", BY_SITE), "local", sorted(tmp_path.iterdir()))
 
 
-def test_count_adds_up_two_loggers_with_the_same_times(tmp_path: Path) -> None:
-    rows = ([(n, f"roof,7.5,{n * logger}.5") for n in range(30)] for logger in (1, 2))
+@pytest.mark.parametrize("step", [0, 1], ids=["idle", "different"])
+def test_count_adds_up_two_loggers_with_the_same_times(tmp_path: Path, step: int) -> None:
+    rows = ([(n, f"roof,7.5,{n * step * logger}.5") for n in range(30)] for logger in (1, 2))
     files = logs(tmp_path, "place,humidity,pm", *rows)
     assert counts(run(source_of("count", {"by": "place"}), "local", files)) == [60]
 
