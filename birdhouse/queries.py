@@ -21,6 +21,7 @@ from gateway.mapreduce.api.job_runs import Outcome
 from gateway.mapreduce.model.job import Job, Plain
 from topologies.formats import cell_text
 from topologies.notebook_view import ROWS_MAX, Displayed, View
+from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.schema import embedded
 from underlay.data.times import zone_of
@@ -218,6 +219,8 @@ def _in_new_process(run: Callable[[], Outcome], folder: str) -> Outcome:
                     os.killpg(group, signal.SIGKILL)
             raise
     if isinstance(outcome, InputError) and str(outcome.file).startswith(folder):
+        if isinstance(outcome, Ambiguous):
+            raise type(outcome)(outcome.problem, outcome.choices, file="DataFrame")
         raise type(outcome)(outcome.problem, file="DataFrame", key=outcome.key, hint=outcome.hint)
     if isinstance(outcome, BirdhouseError):
         raise outcome

@@ -6,11 +6,13 @@ file is sent to workers as text, not pickled, so that errors can name its lines.
 
 from __future__ import annotations
 
+import ast
 import csv
 import inspect
 import linecache
 import re
 import sys
+import warnings
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -55,6 +57,7 @@ UNIT_PARAMETER = "input.unit."
 KEEP_UNITS_PARAMETER = f"{UNIT_PARAMETER}*"
 """Set for the export of an SQL query that reads the units itself. Gateways of release 0.3.0 ignore it."""
 
+_NAME_LENGTH_MAX = 200
 _LINE_ATTRIBUTES = frozenset(("text", "file", "offset", "number"))
 _RECORD_ATTRIBUTES = frozenset(("device", "kind", "t_event", "fields"))
 
@@ -227,7 +230,7 @@ def load(source: JobSource) -> Job:
 
 def with_imported(source: JobSource, tables: tuple[ImportedTable, ...]) -> JobSource:
     """Add `IMPORTED_PARAMETER`. The gateway never executes a job, so any string in it may be a name."""
-    names = [text for _, text in re.findall(r"""(["'])([^"'\n]{1,200})\1""", source.text)]
+    names = _strings_in(source.text)
     if source.file != OBJECT_FILE:  # its parameters hold its pickle
         names += [each for each in source.parameters.values() if isinstance(each, str) and each]
     names = list(dict.fromkeys(names))
@@ -242,6 +245,16 @@ def with_imported(source: JobSource, tables: tuple[ImportedTable, ...]) -> JobSo
         return source
     given = {**source.parameters, IMPORTED_PARAMETER: msgspec.json.encode(imported).decode()}
     return msgspec.structs.replace(source, parameters=given)
+
+
+def _strings_in(text: str) -> list[str]:
+    try:
+        with warnings.catch_warnings(action="ignore"):
+            tree = ast.parse(text[:SOURCE_BYTES_MAX])
+    except (SyntaxError, ValueError, RecursionError, MemoryError):  # loading the job will report it
+        return []
+    constants = (node.value for node in ast.walk(tree) if isinstance(node, ast.Constant))
+    return [each for each in constants if isinstance(each, str) and 0 < len(each) <= _NAME_LENGTH_MAX]
 
 
 def with_bounds(job: Job, selection: Selection) -> Job:

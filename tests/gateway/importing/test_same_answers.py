@@ -223,6 +223,7 @@ def rows_of(result):
         (WIDE, "Observations('temp').where(lambda r: r.fields.get('Rain')).aggregate(m=Mean())"),
         (WIDE, "Observations().where(lambda r: r.fields['Temp']).aggregate(m=('Soil (°F)', Mean()))"),
         (WIDE, FORGIVING),
+        (WIDE.replace("Field", "Keeper's"), FORGIVING.replace("Field", "Keeper's")),
         (NUMBERED, "hourly value=Rain"),
         ("date,device,a,b\n2024-05-01,x,1,5\n2024-05-02,x,7,7\n2024-05-01,x,2,3\n", "count by=date,a sum=b"),
         ("time,device,seq,a,b\n1700000000,x,1,1,2\n1700000060,x,2,,\n1700000120,x,4,3,4\n", "gaps"),

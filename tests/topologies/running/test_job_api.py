@@ -35,6 +35,11 @@ assert birdhouse.query(job.aggregate(sum=Sum()), days).rows == [{"bird": "wren",
 
 counts = birdhouse.query("select unnest([1, null]) as n")
 assert (counts.to_pandas().n.dtype, counts.to_polars()["n"].dtype) == ("Int64", pl.Int64)
+
+try:
+    birdhouse.query("hourly", pd.DataFrame({"time": ["01/02/2024 10:00"], "temperature": [1]}))
+except birdhouse.InputError as error:
+    print(error.file, "time_format='dmy'" in str(error))
 """
 
 
@@ -43,7 +48,7 @@ def test_a_script_without_a_main_guard_runs_jobs_over_frames(tmp_path):
     done = subprocess.run(
         [sys.executable, tmp_path / "script.py"], capture_output=True, text=True, check=False
     )
-    assert (done.returncode, done.stdout) == (0, "started\n"), done.stderr
+    assert (done.returncode, done.stdout) == (0, "started\nDataFrame True\n"), done.stderr
 
 
 def test_a_result_has_typed_rows_and_an_escaped_view(tmp_path):
