@@ -55,7 +55,7 @@ def object_source(given: Job, parameters: dict[str, Plain]) -> JobSource:
     text = f"from {__name__} import job\nreads = lambda record: {reads}\n"
     # The gateway looks these names up in its catalogue, and cannot read the pickle.
     wanted = find_wanted(given.does, given.source, text, ())
-    text += f"# {[*wanted.kinds, *wanted.columns]!r}\n"
+    text += "".join(f"{name!r}\n" for name in (*wanted.kinds, *wanted.columns))
     pickled = b64encode(zlib.compress(data.getvalue())).decode()
     return JobSource("query", OBJECT_FILE, text, {**parameters, "pickled": pickled, "python": _PYTHON})
 
