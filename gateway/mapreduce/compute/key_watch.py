@@ -1,10 +1,16 @@
-"""Notes which keys get the values of each unit, for the kinds that have a clash. See `model.units`."""
+"""Notes which keys get the values of each unit, for the kinds that have a clash. See `model.units`.
+
+Code may also convert a value by its device, or tag it for the reducer. So each key is noted together with the
+value's *treatment*: what the code makes of some test numbers in its place. Only units that reach one key with
+the same treatment are mixed.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from copy import copy
 from fnmatch import fnmatchcase
+from itertools import zip_longest
 from typing import Any
 
 from xxhash import xxh3_64_intdigest
@@ -16,26 +22,26 @@ from gateway.mapreduce.model.operators import Collector, Functions, Grouping, Op
 from gateway.mapreduce.model.payload_units import stated_unit
 from gateway.mapreduce.model.query import VALUE
 from gateway.mapreduce.model.records import Record
-from gateway.mapreduce.model.units import ANY_KEY, KeysByUnit
+from gateway.mapreduce.model.units import KeysByUnit
 from underlay.data.meaning import unit_name
 from underlay.data.tables.headings import heading_of
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.units import units_as_read
 
-KEYS_MAX = 20_000
-"""For each task, so that its report fits in a value of the store."""
-_LARGE = 1_000_003.7
+KEYS_MAX = 50_000
+"""A task with more reports the smallest hashes, so that its report fits in a value of the store."""
+_TEST_NUMBERS = (1_000_003.7, 1.7, -1_000_003.7)
 
 
 class KeyWatch:
-    """Windows do not count as part of a key, because filling and time weighting cross them."""
+    """A window is part of a key, unless the job `crosses_windows` by filling or weighting by time."""
 
-    def __init__(self, operator: Operator, kinds: Sequence[str]) -> None:
+    def __init__(self, operator: Operator, kinds: Sequence[str], *, crosses_windows: bool) -> None:
+        self._crosses_windows = crosses_windows
         self._operator = operator
         self._table_units: dict[tuple[str, str], str] | None = None
         """By device and kind, either of which may be empty. None while the records have payloads."""
         self._hashes: dict[str, dict[str, set[int]]] = {kind: {} for kind in kinds}
-        self._count = 0
         self._columns: list[tuple[str, str, str]] = []
 
     def collector(self) -> Collector:
@@ -53,8 +59,10 @@ class KeyWatch:
             self._columns = list(column_units(layout, names))
 
     def report(self) -> dict[str, KeysByUnit]:
+        sizes = [len(hashes) for by_unit in self._hashes.values() for hashes in by_unit.values()]
+        limit = KEYS_MAX // len(sizes) if sum(sizes) > KEYS_MAX else KEYS_MAX
         return {
-            kind: {unit: tuple(sorted(hashes)) for unit, hashes in by_unit.items()}
+            kind: {unit: tuple(sorted(hashes)[:limit]) for unit, hashes in by_unit.items()}
             for kind, by_unit in self._hashes.items()
         }
 
@@ -64,10 +72,13 @@ class KeyWatch:
         assert isinstance(grouping, Grouping)
         if grouping.where is not None and not grouping.where(record):
             return False
-        for column in grouping.columns:
-            if takes_numbers(column.aggregate) and column.value(record) is not None:
-                for hashes in self._used_by(column.value, record):
-                    self._add(hashes, (*grouping.key(record), column.name))
+        starts: Sequence[float] = [0.0]
+        if grouping.windows and not self._crosses_windows:
+            starts = grouping.windows.starts(record.t_event)
+        getters = dict.fromkeys(each.value for each in grouping.columns if takes_numbers(each.aggregate))
+        for number, getter in enumerate(getters):
+            if getter(record) is not None:
+                self._note(getter, record, [(*grouping.key(record), start, number) for start in starts])
         return True
 
     def _pairs(self, record: Record) -> list[Any]:
@@ -77,29 +88,27 @@ class KeyWatch:
     def _map(self, record: Record) -> Iterator[Any]:
         pairs = self._pairs(record)
         yield from pairs  # first, so that the collector reports a bad one
-        for hashes in self._used_by(self._pairs, record) if pairs else ():
-            for key, _ in pairs:
-                if isinstance(key, tuple) and record.device in key:  # its numbers are usually windows
-                    self._add(hashes, tuple(part for part in key if isinstance(part, str)))
-                else:
-                    self._add(hashes, key)
+        if pairs:
+            self._note(self._emitted, record, [key for key, _ in pairs])
 
-    def _used_by(self, function: Callable[[Record], Any], record: Record) -> Iterator[set[int]]:
-        """The hashes of each watched kind and unit on which a function's result depends."""
+    def _emitted(self, record: Record) -> list[Any]:
+        """The values, and the numbers in their keys, which may be the bins of a histogram."""
+        return [
+            ([part for part in _parts(key) if not isinstance(part, str)], value)
+            for key, value in self._pairs(record)
+        ]
+
+    def _note(self, function: Callable[[Record], Any], record: Record, reached: list[keys.Key]) -> None:
+        """Note the keys for each watched kind and unit on which a function's result depends."""
         cells = copy(record)  # the record itself must show whether the job has read its value
         numbers = [(cells.value, record.kind, self._unit_of(cells))]
         numbers += [(cells.fields.get(name), kind, unit) for name, kind, unit in self._columns]
         for number, kind, unit in numbers:
             for pattern, by_unit in self._hashes.items():
                 is_watched = kind == pattern or fnmatchcase(kind, pattern)
-                if unit and is_watched and _depends_on(number, function, cells):
-                    yield by_unit.setdefault(unit, set())
-
-    def _add(self, hashes: set[int], key: keys.Key) -> None:
-        hashed = xxh3_64_intdigest(keys.pack(key))
-        if hashed not in hashes:
-            self._count += 1
-            hashes.add(hashed if self._count <= KEYS_MAX else ANY_KEY)
+                if unit and is_watched and (treatment := _treatment(number, function, cells)):
+                    hashes = (xxh3_64_intdigest(keys.pack(key) + treatment.encode()) for key in reached)
+                    by_unit.setdefault(unit, set()).update(hashes)
 
     def _unit_of(self, record: Record) -> str | None:
         units = self._table_units
@@ -121,21 +130,39 @@ def column_units(layout: Layout, names: Sequence[str]) -> Iterator[tuple[str, st
             yield field.name, heading_of(layout.names[field.at])[0], unit_name(field.unit)
 
 
-def _depends_on(value: Any, function: Callable[[Record], Any], record: Record) -> bool:
-    """Whether a much larger or smaller value changes the result. If it only counts readings, it does not."""
+def _treatment(value: Any, function: Callable[[Record], Any], record: Record) -> str:
+    """The texts in the result, and the numbers that follow the value. Empty if it only counts readings."""
     if type(value) not in (int, float):
-        return False
+        return ""
     if function is VALUE:
-        return bool(value == record.value)
+        return "unchanged" if value == record.value else ""
+    results = []
     with Counters():  # the job's own counters must not count these calls
-        for other in (_LARGE, -_LARGE):
+        for other in _TEST_NUMBERS:
             trial = copy(record)
             trial.fields = {name: other if cell == value else cell for name, cell in trial.fields.items()}
             if record.value == value:
                 trial.value = other
             try:
-                if function(trial) != function(record):
-                    return True
+                results.append(list(_parts(function(trial))))
             except Exception:  # the job's code rejects that value
-                return True
-    return False
+                results.append([])
+        if all(result == list(_parts(function(record))) for result in results):
+            return ""
+    return ascii(
+        [
+            (place, parts)
+            for place, parts in enumerate(zip_longest(*results))
+            if isinstance(parts[0], str) or parts.count(parts[0]) < len(parts)
+        ]
+    )
+
+
+def _parts(result: Any) -> Iterator[Any]:
+    if isinstance(result, dict):
+        result = list(result.items())
+    if isinstance(result, list | tuple):
+        for part in result:
+            yield from _parts(part)
+    else:
+        yield result

@@ -81,7 +81,7 @@ class UnitWatch:
         self._column_units = defaultdict[str, set[str]](set)
         """By kind, the units of the columns that the job names."""
         clashing_kinds = [kind for kind, unit in targets if unit == WATCH_KEYS]
-        self._keys = KeyWatch(job.does, clashing_kinds)
+        self._keys = KeyWatch(job.does, clashing_kinds, crosses_windows=job.filling is not None)
         self.watches_keys = bool(clashing_kinds)
         """If so, every record must go through `collector`."""
 

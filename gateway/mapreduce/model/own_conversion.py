@@ -9,23 +9,46 @@ from __future__ import annotations
 
 import ast
 import dis
+import sys
 import warnings
 from collections.abc import Collection, Iterator
 from types import FunctionType
 
 from gateway.mapreduce.model.operators import Functions, Operator
+from gateway.mapreduce.model.usage import may_read_payloads
+
+_LIBRARIES = sys.stdlib_module_names | {
+    "birdhouse",
+    "edge",
+    "gateway",
+    "underlay",
+    "numpy",
+    "pandas",
+    "scipy",
+}
 
 
 def may_convert_by(attributes: Collection[str], operator: Operator, text: str) -> bool:
     """Whether these attributes of a record, which the job's code reads, can affect more than its keys."""
-    if not attributes:
-        return False
-    if isinstance(operator, Functions) and _may_read_key(operator.reducer):
-        return True
     with warnings.catch_warnings(action="ignore"):  # loading the job has shown them
         tree = ast.parse(text)
+    if may_read_payloads(operator) and _imports_own_module(tree):
+        return True
+    if attributes and isinstance(operator, Functions) and _may_read_key(operator.reducer):
+        return True
     in_keys = {node for key in _keys(tree) if not _computes_with_value(key) for node in ast.walk(key)}
     return any(_reads(node, attributes) and node not in in_keys for node in ast.walk(tree))
+
+
+def _imports_own_module(tree: ast.AST) -> bool:
+    """Its code is not examined, and may read anything."""
+    names = []
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Import):
+            names += [alias.name for alias in node.names]
+        elif isinstance(node, ast.ImportFrom):
+            names.append(node.module or "")
+    return any(name.partition(".")[0] not in _LIBRARIES for name in names)
 
 
 def _keys(tree: ast.AST) -> Iterator[ast.AST]:

@@ -2,8 +2,8 @@
 
 The units of a kind that convert exactly become one, which `meaning.common_unit` chooses. The exception is
 stored or exported readings that the job's own code may convert: it gets them as they are. If a kind still has
-several units, that is a clash. No result may then be computed from two of them, unless the job's code handles
-the units explicitly.
+several units, that is a clash. No result may then be computed from two of them, unless the job's code names
+a unit or treats their values differently.
 
 The choice depends on the whole input. A table's units are known when it is planned (`tables.units`). Those
 of stored or exported readings are inside their payloads, and a pass to find them would double the cost of
@@ -35,8 +35,6 @@ Separation = Literal["nothing", "unknown", "devices", "units"]
 """What a job certainly keeps apart. It is `units` if no clash can affect the job."""
 KeysByUnit = dict[str, tuple[int, ...]]
 """The hashes of the keys that got each unit's values."""
-ANY_KEY = 0
-"""The hash that stands for more keys than a task can report."""
 _SHOWN_KINDS_MAX = 200
 
 
@@ -142,8 +140,7 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
         """Why the job has no valid result, or an empty string."""
         for kind, by_unit in self.keys.items():
             for one, other in combinations(sorted(by_unit), 2):
-                hashes, others = set(by_unit[one]), set(by_unit[other])
-                if not hashes & others and ANY_KEY not in hashes | others:
+                if set(by_unit[one]).isdisjoint(by_unit[other]):
                     continue
                 keep = "--set 'input.unit.*=keep'"
                 advice = (

@@ -2,6 +2,8 @@
 
 A query has no keys to watch, so it is tried instead. A cell that comes from one unit stays the same when the
 values of all other units become much larger or much smaller. The mean or maximum of 1000 W and 1 VA does not.
+A query may also convert by device, or divide one device's values by another's. Such a cell changes when all
+rows get the same device.
 """
 
 from __future__ import annotations
@@ -24,6 +26,12 @@ from gateway.mapreduce.sql.usage import QueryUsage
 from underlay.data.meaning import UNIT_NAMES, is_one_of, names_a_unit, unit_name
 from underlay.data.tables.units import units_as_read
 from underlay.errors import InputError
+
+_EXTREME_VALUES = """
+    value = 2 * value + ? * (SELECT 4 * max(abs(value)) + 1 FROM exported AS other
+                             WHERE other.kind = exported.kind AND isfinite(other.value))
+"""
+_ONE_DEVICE = "device = (SELECT device FROM exported WHERE rowid = ?)"
 
 
 def may_convert(query: str) -> bool:
@@ -57,11 +65,16 @@ def _mixes(database: Any, query: str, rows_by_unit: dict[str, list[int]]) -> boo
     explained = ~np.isin(cells, again)  # such as now()
     for unit in rows_by_unit:
         others = [row for other, rows in rows_by_unit.items() if other != unit for row in rows]
-        trials = [_cells(database, query, changed_rows=others, sign=sign) for sign in (1, -1)]
+        trials = [_cells(database, query, _EXTREME_VALUES, [sign, str(others)]) for sign in (1, -1)]
         unchanged = [np.isin(cells, trial) for trial in trials if trial is not None]
         if unchanged:
             explained |= np.all(unchanged, axis=0)
-    return not explained.all()
+    mixed = cells[~explained]
+    if len(mixed) and QueryUsage(query).has_arithmetic():
+        rows = [row for own in rows_by_unit.values() for row in own]
+        alike = _cells(database, query, _ONE_DEVICE, [rows[0], str(rows)])
+        return alike is not None and bool(np.isin(mixed, alike).any())
+    return bool(len(mixed))
 
 
 def _rows_by_unit(database: Any, plan: InputPlan, kind: str) -> dict[str, list[int]]:
@@ -85,18 +98,15 @@ def _rows_by_unit(database: Any, plan: InputPlan, kind: str) -> dict[str, list[i
 
 
 def _cells(
-    database: Any, query: str, *, changed_rows: Sequence[int] = (), sign: int = 1
+    database: Any, query: str, change: str = "", arguments: Sequence[object] = ()
 ) -> NDArray[Any] | None:
-    """A hash of each cell and its column, while some values lie above or below all others. None on errors."""
-    change = """
-        UPDATE exported
-        SET value = 2 * value + ? * (SELECT 4 * max(abs(value)) + 1 FROM exported AS other
-                                     WHERE other.kind = exported.kind AND isfinite(other.value))
-        WHERE rowid IN (SELECT unnest(?::BIGINT[]))
-    """
+    """A hash of each cell and its column, or None on errors. The last argument lists the rows to `change`."""
     database.begin()
     try:
-        database.execute(change, [sign, str(list(changed_rows))])
+        if change:
+            database.execute(
+                f"UPDATE exported SET {change} WHERE rowid IN (SELECT unnest(?::BIGINT[]))", arguments
+            )
         with suppress(duckdb.Error):
             result = database.sql(query)
             hashes = ", ".join(

@@ -20,7 +20,7 @@ from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_with_retries, reduce_task
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
-from gateway.mapreduce.model.facts import Facts
+from gateway.mapreduce.model.facts import Facts, unit_targets
 from gateway.mapreduce.model.inputs import BadFile
 from gateway.mapreduce.model.job import JobSource, load, wanted_of, with_imported
 from gateway.mapreduce.model.sorted_runs import write_run
@@ -82,6 +82,9 @@ class Store:
         readings = [table for table in self.tables if table.layout.shape == "readings"]
         scratch.append("split.tables", msgspec.msgpack.encode(readings))
         mapped = map_with_retries(MapRequest(source, "split", "m"), scratch)
+        if units := unit_targets("j", [mapped.facts]):
+            mapped = map_with_retries(MapRequest(source, "split", "m", units=units), scratch)
+            unit_targets("j", [mapped.facts])
         if mapped.bad_file:
             raise BadFile(mapped.failure)
         assert not any([mapped.failure, mapped.counters, mapped.facts and mapped.facts.suspect_series])
@@ -267,6 +270,14 @@ def test_a_job_gets_text_that_a_later_import_changes(store):
     store.add(written(SITES))
     store.add(written(SITES.replace("05-01", "06-01").replace("wood", "field").replace("Habitat", "habitat")))
     assert store.job(job_of("count by=Habitat sum=b")) == [("field", 2, 6), ("wood", 2, 6)]
+
+
+@pytest.mark.parametrize("others", ["", ", v=('Volts', Max())"])
+def test_rebuilt_rows_report_units_that_do_not_convert(store, others):
+    for unit in ("W", "VA"):
+        store.add(written(f"time,device,Volts,Power ({unit}),note\n1700000000,{unit},230,5,wet\n"))
+    with pytest.raises(BadFile, match="is in VA and in W"):
+        store.job(job_of(f"Observations().key('note').aggregate(p=('Power', Sum()){others})"))
 
 
 def test_a_job_that_needs_the_text_of_the_times_is_refused(store):

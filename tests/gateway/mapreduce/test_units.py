@@ -177,6 +177,19 @@ def mapper(pairs):
         (MEAN.replace(".key", ".where(lambda r: r.device != 'b').key"), [1000]),
         (MEAN.replace('"kind"', '"site"'), None),
         (MEAN.replace('"kind"', '"room"'), [1000, 2]),
+        (mapper("[(r.value // 5000, 1)]"), None),
+        (mapper("[(0, (r.t_event, r.value))]").replace("list(values)", "dict(values).values()"), None),
+        (
+            mapper("[(0, (r.device, r.value))]").replace(
+                "fmean(list(values))", "(v := dict(values))['a'] / v['b']"
+            ),
+            [500],
+        ),
+        (
+            "select max(value) filter (device = 'a') / max(value) filter (device = 'b') mean from readings",
+            [500],
+        ),
+        ("select avg(value) / 1000, count(distinct device) from readings where device in ('a', 'b')", None),
         ("select max(if(device = 'c', 0, value))::int from readings join (select 1) on true", None),
         ("select avg(if(device = 'b', 500, 1) * value) as mean, 'W' as result_unit from readings", [1000]),
     ],
@@ -202,8 +215,10 @@ def test_a_job_that_may_convert_by_device_is_never_converted_twice():
     assert answer(by_device) == [1000, 1000]
     assert answer(by_device.replace("fmean(", "{'a': 1, 'b': 1000}[_] * fmean(")) == [1000, 1000]
     assert answer(mapper(f"[(r.device, {watts})]")) == [1000, 1000]
-    assert "'input.unit.*=keep', and otherwise --set input.unit.power=W" in answer(mapper(f"[(0, {watts})]"))
-    assert answer(mapper(f"[(0, {watts})]"), {"input.unit.*": "keep"}) == [1000]
+    assert "'input.unit.*=keep', and otherwise --set input.unit.power=W" in answer(
+        mapper("[(0, r.value)] if r.device else []")
+    )
+    assert answer(mapper(f"[(0, {watts})]")) == [1000]
     assert answer(mapper("[(0, r.value)] if r.device else []"), {"input.unit.power": "W"}) == [1000]
 
 
@@ -213,8 +228,22 @@ def test_a_query_that_may_convert_by_device_is_never_converted_twice(tmp_path):
     assert means(result_of(f"{query} group by device", path)) == [1000, 1000]
     assert means(result_of(f"{SQL} where device in ('a', 'b')", path)) == [1000]
     with pytest.raises(InputError, match="'W' AS result_unit"):
-        result_of(query, path)
-    assert means(result_of(query.replace(" from", ", 'W' AS result_unit from"), path)) == [1000]
+        result_of(query.replace("'b'", "'c'"), path)
+    assert means(result_of(query, path)) == [1000]
+
+
+def test_a_conversion_in_a_module_is_applied_once(tmp_path, monkeypatch):
+    (tmp_path / "meters.py").write_text("watts = lambda r: r.value * (1000 if r.device == 'b' else 1)\n")
+    monkeypatch.syspath_prepend(tmp_path)
+    path = export(tmp_path, [("a", 1000, "W"), ("b", 1, "kW")])
+    assert means(result_of(mapper("[(0, watts(r))]") + "\nfrom meters import watts", path)) == [1000]
+
+
+def test_a_unit_may_change_between_windows_that_stay_apart(tmp_path):
+    path, parameters = export(tmp_path, [("a", 5, "W"), ("a", 7, "VA")]), {"kind": "power", "window": "1s"}
+    assert means(run_local(ready_made("hourly", parameters), [path])) == [5, 7]
+    with pytest.raises(InputError, match="is in VA and in W"):
+        run_local(ready_made("hourly", parameters | {"fill": "linear"}), [path])
 
 
 def test_a_named_column_has_the_unit_of_its_heading(tmp_path):
@@ -229,8 +258,7 @@ def test_a_named_column_has_the_unit_of_its_heading(tmp_path):
 def test_a_job_object_can_keep_its_own_conversion(tmp_path):
     path, factors = export(tmp_path, [("a", 1000, "W"), ("b", 1, "kW")]), {"a": 1, "b": 1000}
     total = birdhouse.Observations().map(lambda r: [(0, r.value * factors[r.device])], lambda _, v: sum(v))
-    with pytest.raises(InputError, match="cannot tell"):
-        birdhouse.query(total, path)
+    assert birdhouse.query(total, path).rows[0]["value"] == 2000
     assert birdhouse.query(total, path, parameters={"input.unit.*": "keep"}).rows[0]["value"] == 2000
 
 
