@@ -174,6 +174,16 @@ def test_whatever_reads_the_unit_gets_stored_values_unconverted(service):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("value", ["value * if(device = 'pipe', 1000, 1)", "value * 1"])
+def test_a_query_of_the_store_converts_once(service, value):
+    store(service, "cable", "length", [{"value": 500, "unit": "m"}])
+    store(service, "pipe", "length", [{"value": 2, "unit": "km"}])
+    sql = f"select sum({value}) as total from readings where kind = 'length'"
+    outcome = run_sql(sql, [], TableOptions(), at=client_of(service.folder, Role.ADMIN))
+    assert [row for _, row in outcome.result.rows()] == [{"total": 2500}]
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "text", "kind", "payloads"),
     [

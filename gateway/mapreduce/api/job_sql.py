@@ -19,7 +19,14 @@ from gateway.mapreduce.duplicates.planning import mark_copies
 from gateway.mapreduce.model.bounds import narrowed
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import BadFile, InputPlan, Selection, plan_inputs
-from gateway.mapreduce.model.job import KEEP_UNITS_PARAMETER, JobSource, expected_input, with_table
+from gateway.mapreduce.model.job import (
+    KEEP_UNITS_PARAMETER,
+    UNIT_PARAMETER,
+    JobSource,
+    expected_input,
+    with_table,
+)
+from gateway.mapreduce.model.units import Targets
 from gateway.mapreduce.output.copies import dropped_copies
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.sql.any_table import plan_source
@@ -53,10 +60,12 @@ def run_sql(
     until: str | None = None,
     at: str | ApiClient = "",
     casts: dict[str, str] | None = None,
+    units: Targets = (),
 ) -> Outcome:
     """Query files, or without `inputs` a snapshot of the store. Raises InputError or JobFailed.
 
-    `casts` are those of `job_frames.sql_casts`, if the file was written from a DataFrame.
+    `casts` are those of `job_frames.sql_casts`, if the file was written from a DataFrame. `units` are the
+    conversions that a trial of the query has shown to be necessary.
     """
     table = embedded(table)
     try:
@@ -73,7 +82,8 @@ def run_sql(
     imported = _imported_tables(at) if at and has_readings and not paths else ()
     export = with_table(export_source(selection, remainders=has_source and bool(imported)), table)
     if may_convert(query):
-        export = replace(export, parameters={**export.parameters, KEEP_UNITS_PARAMETER: "keep"})
+        chosen = {UNIT_PARAMETER + kind: unit for kind, unit in units}
+        export = replace(export, parameters={**export.parameters, **chosen, KEEP_UNITS_PARAMETER: "keep"})
     plan = _plan_readings(paths, export, usage) if has_readings else plan_source(paths, table)
     if not _adds_up_devices(usage):
         plan = replace(plan, files_are_devices=True)
@@ -95,7 +105,10 @@ def run_sql(
             source_of_store(database, folder, loaded, imported, usage, table.timezone)
             loaded = replace(loaded, records=len(database.view("readings")))  # without the remainders
         spell_as_in_query(database, imported, usage)
-        check_units(database, query, plan, loaded.facts.units)
+        needed = check_units(database, query, plan, loaded.facts.units)
+        if not set(needed) <= set(units):
+            units += needed
+            return run_sql(query, paths, table, since=since, until=until, at=at, casts=casts, units=units)
         if has_source:  # its columns have the units of their headings, not those of the readings
             loaded = replace(loaded, facts=replace(loaded.facts, units=None))
         result = run_query(database, query, loaded, table.timezone, _headings(plan))

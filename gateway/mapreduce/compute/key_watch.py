@@ -1,114 +1,134 @@
-"""Notes which keys get the values of each unit, for the kinds that have a clash. See `model.units`.
-
-Code may also convert a value by its device, or tag it for the reducer. So each key is noted together with the
-value's *treatment*: what the code makes of some test numbers in its place. Only units that reach one key with
-the same treatment are mixed.
-"""
+"""Notes how the values of each unit are treated, and which keys they reach. See `model.units`."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from array import array
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from copy import copy
 from fnmatch import fnmatchcase
-from itertools import zip_longest
-from typing import Any
+from itertools import combinations
 
-from xxhash import xxh3_64_intdigest
+import numpy as np
 
 from gateway.mapreduce.aggregates import takes_numbers
+from gateway.mapreduce.compute.treatments import Treatment, Trials, hash_of, outputs_of
 from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.counters import Counters
-from gateway.mapreduce.model.operators import Collector, Functions, Grouping, Operator
-from gateway.mapreduce.model.payload_units import stated_unit
-from gateway.mapreduce.model.query import VALUE
-from gateway.mapreduce.model.records import Record
-from gateway.mapreduce.model.units import KeysByUnit
+from gateway.mapreduce.model.job import Job
+from gateway.mapreduce.model.operators import Collector, Grouping
+from gateway.mapreduce.model.payload_units import stated_unit, value_field
+from gateway.mapreduce.model.records import AnyRecord, Record
+from gateway.mapreduce.model.sorted_runs import Pair
+from gateway.mapreduce.model.units import UnitUse
+from gateway.mapreduce.model.usage import may_read_payloads
 from underlay.data.meaning import unit_name
 from underlay.data.tables.headings import heading_of
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.units import units_as_read
 
-KEYS_MAX = 50_000
-"""A task with more reports the smallest hashes, so that its report fits in a value of the store."""
-_TEST_NUMBERS = (1_000_003.7, 1.7, -1_000_003.7)
+KEYS_MAX = 20_000
+"""For each task, so that its report fits in a value of the store."""
+_OUTLINES_MAX = 50
+"""For each series. A factor that changes with every record would otherwise need trials for each."""
 
 
 class KeyWatch:
-    """A window is part of a key, unless the job `crosses_windows` by filling or weighting by time."""
+    """Collects a map task's `UnitUse` for each unit of some kinds."""
 
-    def __init__(self, operator: Operator, kinds: Sequence[str], *, crosses_windows: bool) -> None:
-        self._crosses_windows = crosses_windows
-        self._operator = operator
+    def __init__(self, job: Job, kinds: Sequence[str]) -> None:
+        self._job, self._operator, self._kinds = job, job.does, kinds
+        self._has_code = may_read_payloads(self._operator)
         self._table_units: dict[tuple[str, str], str] | None = None
         """By device and kind, either of which may be empty. None while the records have payloads."""
-        self._hashes: dict[str, dict[str, set[int]]] = {kind: {} for kind in kinds}
         self._columns: list[tuple[str, str, str]] = []
+        self._value_names: list[str] = []
+        """What the job calls the table's column of values."""
+        self._treatments = defaultdict[object, dict[object, dict[int, Treatment]]](dict)
+        """By series, outline and output."""
+        self._scales = defaultdict[tuple[str, str], set[int]](set)
+        self._destinations: dict[tuple[str, str], array[int]] = defaultdict(lambda: array("Q"))
+        """Both by kind and unit."""
 
     def collector(self) -> Collector:
-        """The operator's collector, which shows its keys to this watch."""
-        operator = self._operator
-        if isinstance(operator, Grouping):
-            return Grouping(operator.key_parts, operator.columns, self.filter, operator.windows).collector()
-        assert isinstance(operator, Functions)
-        return Functions(self._map, operator.reducer, operator.combiner).collector()
+        """The operator's collector, which shows its records to this watch."""
+        return _WatchedCollector(self._operator.collector(), self)
 
     def begin_file(self, layout: Layout | None, names: Sequence[str]) -> None:
-        self._table_units, self._columns = None, []
+        self._table_units, self._columns, self._value_names = None, [], []
         if layout and not layout.has_payloads:
             self._table_units = {(device, kind): unit for device, kind, unit in units_as_read(layout) if unit}
             self._columns = list(column_units(layout, names))
+            if layout.value and not layout.wide:
+                fields = (*layout.fields, *layout.named)
+                self._value_names = [field.name for field in fields if field.at == layout.value.at]
 
-    def report(self) -> dict[str, KeysByUnit]:
-        sizes = [len(hashes) for by_unit in self._hashes.values() for hashes in by_unit.values()]
-        limit = KEYS_MAX // len(sizes) if sum(sizes) > KEYS_MAX else KEYS_MAX
-        return {
-            kind: {unit: tuple(sorted(hashes)[:limit]) for unit, hashes in by_unit.items()}
-            for kind, by_unit in self._hashes.items()
-        }
+    def add(self, record: Record) -> None:
+        with Counters(), suppress(keys.BadKey):  # the job's own counters must not count these calls
+            for names, kind, unit in self._numbers(record):
+                for pattern in self._kinds:
+                    if kind == pattern or fnmatchcase(kind, pattern):
+                        self._add_number(record, names, pattern, unit)
 
-    def filter(self, record: Record) -> bool:
-        """Apply a grouping's filter, and note the cells of the result that the record's value reaches."""
-        grouping = self._operator
-        assert isinstance(grouping, Grouping)
-        if grouping.where is not None and not grouping.where(record):
+    def report(self) -> dict[str, dict[str, UnitUse]]:
+        """Of too many keys, all tasks report those with the lowest hashes, so that their samples overlap."""
+        hashes = {group: np.unique(self._destinations[group]) for group in self._scales}
+        reported = {group: own[: KEYS_MAX // len(hashes)].tolist() for group, own in hashes.items()}
+        for one, other in combinations(hashes, 2):
+            if one[0] == other[0]:
+                shared = np.intersect1d(hashes[one], hashes[other])[:1].tolist()
+                reported[one] += shared
+                reported[other] += shared
+        uses: dict[str, dict[str, UnitUse]] = {kind: {} for kind in self._kinds}
+        for (kind, unit), scales in self._scales.items():
+            lowest = sorted(scales)[: KEYS_MAX // len(hashes)]
+            uses[kind][unit] = UnitUse(scales=tuple(lowest), destinations=tuple(reported[kind, unit]))
+        return uses
+
+    def _add_number(self, record: Record, names: tuple[str, ...], kind: str, unit: str) -> None:
+        trials = Trials(self._operator, record, names)
+        outline = trials.outline() if self._has_code else None
+        # The true value comes last, in case the code remembers the previous one.
+        outputs = outputs_of(self._operator, _copy(record))
+        known = self._treatments[record.device if self._has_code else "", record.kind, names, unit]
+        case = (outline, *outputs)
+        if case not in known and len(known) < _OUTLINES_MAX:
+            known[case] = trials.treatments(unit)
+            outputs_of(self._operator, _copy(record))
+        for place, treatment in known.get(case, {}).items():
+            self._scales[kind, unit].add(treatment.scale)
+            if treatment.role is not None and place in outputs:
+                for cell in self._cells(outputs[place][0], place, record.t_event):
+                    self._destinations[kind, unit].append(hash_of((keys.pack(cell), treatment.role)))
+
+    def _cells(self, key: keys.Key, place: int, t_event: float) -> list[keys.Key]:
+        """The parts of the result in which an output is combined with others."""
+        grouping, filling = self._operator, self._job.filling
+        if not isinstance(grouping, Grouping):
+            return [key]
+        if not takes_numbers(grouping.columns[place].aggregate):
+            return []
+        is_carried = filling is not None and filling.method in ("previous", "last", "linear")
+        if grouping.windows is None or grouping.time_weighted or is_carried:
+            return [(key, place)]
+        return [(key, place, start) for start in grouping.windows.starts(t_event)]
+
+    def _numbers(self, record: Record) -> Iterator[tuple[tuple[str, ...], str, str]]:
+        """The fields, kind and unit of each number that has a unit."""
+        if type(record.value) in (int, float) and (unit := self._unit_of(record)):
+            added = [name for name in record.added_fields if self._is_value(record, name)]
+            yield (value_field(record), *self._value_names, *added), record.kind, unit
+        for name, kind, unit in self._columns:
+            if type(record.fields.get(name)) in (int, float):
+                yield (name,), kind, unit
+
+    def _is_value(self, record: Record, name: str) -> bool:
+        """Whether an added field is a stored reading's value, and not another cell of its imported row."""
+        kinds = [imported.kind for imported in self._job.imported.kinds if imported.name == name]
+        if kinds and record.kind not in (name, *kinds):
             return False
-        starts: Sequence[float] = [0.0]
-        if grouping.windows and not self._crosses_windows:
-            starts = grouping.windows.starts(record.t_event)
-        getters = dict.fromkeys(each.value for each in grouping.columns if takes_numbers(each.aggregate))
-        for number, getter in enumerate(getters):
-            if getter(record) is not None:
-                self._note(getter, record, [(*grouping.key(record), start, number) for start in starts])
-        return True
-
-    def _pairs(self, record: Record) -> list[Any]:
-        assert isinstance(self._operator, Functions)
-        return list(self._operator.mapper(record) or ())
-
-    def _map(self, record: Record) -> Iterator[Any]:
-        pairs = self._pairs(record)
-        yield from pairs  # first, so that the collector reports a bad one
-        if pairs:
-            self._note(self._emitted, record, [key for key, _ in pairs])
-
-    def _emitted(self, record: Record) -> list[Any]:
-        """The values, and the numbers in their keys, which may be the bins of a histogram."""
-        return [
-            ([part for part in _parts(key) if not isinstance(part, str)], value)
-            for key, value in self._pairs(record)
-        ]
-
-    def _note(self, function: Callable[[Record], Any], record: Record, reached: list[keys.Key]) -> None:
-        """Note the keys for each watched kind and unit on which a function's result depends."""
-        cells = copy(record)  # the record itself must show whether the job has read its value
-        numbers = [(cells.value, record.kind, self._unit_of(cells))]
-        numbers += [(cells.fields.get(name), kind, unit) for name, kind, unit in self._columns]
-        for number, kind, unit in numbers:
-            for pattern, by_unit in self._hashes.items():
-                is_watched = kind == pattern or fnmatchcase(kind, pattern)
-                if unit and is_watched and (treatment := _treatment(number, function, cells)):
-                    hashes = (xxh3_64_intdigest(keys.pack(key) + treatment.encode()) for key in reached)
-                    by_unit.setdefault(unit, set()).update(hashes)
+        return record.fields[name] is record.value
 
     def _unit_of(self, record: Record) -> str | None:
         units = self._table_units
@@ -130,39 +150,25 @@ def column_units(layout: Layout, names: Sequence[str]) -> Iterator[tuple[str, st
             yield field.name, heading_of(layout.names[field.at])[0], unit_name(field.unit)
 
 
-def _treatment(value: Any, function: Callable[[Record], Any], record: Record) -> str:
-    """The texts in the result, and the numbers that follow the value. Empty if it only counts readings."""
-    if type(value) not in (int, float):
-        return ""
-    if function is VALUE:
-        return "unchanged" if value == record.value else ""
-    results = []
-    with Counters():  # the job's own counters must not count these calls
-        for other in _TEST_NUMBERS:
-            trial = copy(record)
-            trial.fields = {name: other if cell == value else cell for name, cell in trial.fields.items()}
-            if record.value == value:
-                trial.value = other
-            try:
-                results.append(list(_parts(function(trial))))
-            except Exception:  # the job's code rejects that value
-                results.append([])
-        if all(result == list(_parts(function(record))) for result in results):
-            return ""
-    return ascii(
-        [
-            (place, parts)
-            for place, parts in enumerate(zip_longest(*results))
-            if isinstance(parts[0], str) or parts.count(parts[0]) < len(parts)
-        ]
-    )
+class _WatchedCollector:
+    def __init__(self, collector: Collector, watch: KeyWatch) -> None:
+        self._collector, self._watch = collector, watch
+        self.size_bytes = 0
+
+    def take(self, record: AnyRecord) -> None:
+        assert isinstance(record, Record)
+        original = _copy(record)
+        self._collector.take(record)
+        self.size_bytes = self._collector.size_bytes
+        self._watch.add(original)
+
+    def drain(self) -> Iterator[Pair]:
+        self.size_bytes = 0
+        return self._collector.drain()
 
 
-def _parts(result: Any) -> Iterator[Any]:
-    if isinstance(result, dict):
-        result = list(result.items())
-    if isinstance(result, list | tuple):
-        for part in result:
-            yield from _parts(part)
-    else:
-        yield result
+def _copy(record: Record) -> Record:
+    """A job may change its record. And the record itself must show whether the job has decoded it."""
+    duplicate = copy(record)
+    duplicate.fields = dict(duplicate.fields)
+    return duplicate

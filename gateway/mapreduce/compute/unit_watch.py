@@ -23,7 +23,6 @@ from gateway.mapreduce.aggregates import (
     takes_numbers,
 )
 from gateway.mapreduce.columnar.batch import Batch
-from gateway.mapreduce.columnar.grouping import is_vectorizable
 from gateway.mapreduce.compute.key_watch import KeyWatch, column_units
 from gateway.mapreduce.compute.profiling import series_of
 from gateway.mapreduce.model.errors import JobFailed
@@ -31,13 +30,12 @@ from gateway.mapreduce.model.inputs import FileSplit
 from gateway.mapreduce.model.job import KEEP_UNITS_PARAMETER, Job, JobSource, wanted_of
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.operators import Collector, Column, Field, Functions, Grouping
-from gateway.mapreduce.model.own_conversion import may_convert_by
-from gateway.mapreduce.model.payload_units import stated_unit, unit_in_name
+from gateway.mapreduce.model.payload_units import stated_unit
 from gateway.mapreduce.model.query import ATTRIBUTES, TIMED, VALUE
 from gateway.mapreduce.model.records import AnyRecord, Record
 from gateway.mapreduce.model.stored_view import StoredView
-from gateway.mapreduce.model.units import WATCH_KEYS, Separation, Targets, UnitReport, spells_a_unit
-from gateway.mapreduce.model.usage import DeclaresUsage, find_usage
+from gateway.mapreduce.model.units import WATCH_KEYS, Conversion, Separation, Targets, UnitReport
+from gateway.mapreduce.model.usage import find_usage, may_read_payloads
 from underlay.data.meaning import names_a_unit, unit_name
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.units import units_as_read
@@ -60,29 +58,22 @@ class UnitWatch:
         self._reads_device = "device" in usage.attributes | usage.declared
         self._grouping = grouping = job.operator if isinstance(job.operator, Grouping) else None
         self._names_values = "value" in self._wanted.attributes
+        self._has_code = may_read_payloads(job.does)
+        if isinstance(join := job.mapper, NearestJoin) and not usage.attributes:
+            getters = (join.left.value, join.right.value)
+            self._has_code = not all(getter is VALUE or isinstance(getter, Field) for getter in getters)
         self._is_needed = (
             grouping is None or self._names_values or any(map(_may_use_values, grouping.columns))
         )
-        self._unit_strings: list[str] = []
-        """The constants with which the job's code may tell units apart."""
-        if self._reads_fields:
-            self._unit_strings += filter(None, map(unit_in_name, sorted(usage.strings)))
-        reads_units = any(map(names_a_unit, (*self._wanted.columns, *self._wanted.words)))
-        if reads_units and self._reads_fields:
-            self._unit_strings += self._wanted.strings
-        self._may_convert = self._keeps_units or reads_units or bool(self._unit_strings)
-        if not isinstance(job.does, DeclaresUsage):
-            origins = {"device", "fields"} if self._wanted.columns else {"device"}
-            self._may_convert |= may_convert_by(origins & usage.attributes, job.does, source.text)
         self._view = StoredView(self._wanted)
         self._readings = defaultdict[str, Counter[str]](Counter)
         self._field_units = defaultdict[str, set[str]](set)
         """The units of the fields that the job aggregates."""
         self._column_units = defaultdict[str, set[str]](set)
         """By kind, the units of the columns that the job names."""
-        clashing_kinds = [kind for kind, unit in targets if unit == WATCH_KEYS]
-        self._keys = KeyWatch(job.does, clashing_kinds, crosses_windows=job.filling is not None)
-        self.watches_keys = bool(clashing_kinds)
+        watched_kinds = [kind for kind, unit in targets if unit == WATCH_KEYS]
+        self._keys = KeyWatch(job, watched_kinds)
+        self.watches_keys = bool(watched_kinds)
         """If so, every record must go through `collector`."""
 
     def collector(self) -> Collector:
@@ -130,9 +121,8 @@ class UnitWatch:
             columns=dict(self._result_units(value_units)),
             converted=converted,
             separates=self._separation(),
-            may_convert=self._may_convert,
-            handled=tuple(kind for kind, unit in value_units if spells_a_unit(self._unit_strings, [unit])),
-            keys=self._keys.report(),
+            converts=self._conversion(),
+            uses=self._keys.report(),
         )
 
     def _add_record(self, record: Record) -> None:
@@ -140,8 +130,8 @@ class UnitWatch:
         if unit is None:
             return
         self._readings[record.kind][unit[:_UNIT_LENGTH_MAX]] += 1
-        if self.watches_keys and self._view.operands(record.kind) and is_vectorizable(self._job.does):
-            self._keys.filter(record)  # it may reach the collector only as a cell of an imported row
+        if self.watches_keys and record.added_fields:
+            self._keys.add(record)  # it may reach the collector only as a cell of an imported row
 
     def _add_table(self, layout: Layout, tables: dict[str, set[str]]) -> None:
         selection = self._job.source
@@ -151,7 +141,10 @@ class UnitWatch:
                 self._field_units[field.name].add("" if is_converted else unit_name(field.unit))
         for _, kind, unit in column_units(layout, self._wanted.columns):
             self._column_units[kind].add(unit)
-        if not self._names_values and not (layout.value and layout.value.name in self._wanted.columns):
+        is_hidden = self._has_code and not self._wanted.columns  # an imported module may read the value
+        if not (self._names_values or is_hidden) and not (
+            layout.value and layout.value.name in self._wanted.columns
+        ):
             return
         found = list(units_as_read(layout))
         if self._job.mapper is not None and "kind" in self._wanted.attributes:  # it may skip other kinds
@@ -189,6 +182,13 @@ class UnitWatch:
                 yield column.name, column.aggregate.unit_of(unit) if unit else ""
             elif type(column.aggregate) in KEEP_THE_UNIT:
                 yield column.name, unit
+
+    def _conversion(self) -> Conversion:
+        if self._keeps_units:
+            return "never"
+        if self._has_code or any(map(names_a_unit, self._wanted.columns)):
+            return "if-alike"
+        return "always"
 
     def _separation(self) -> Separation:
         operator = self._job.does

@@ -23,6 +23,7 @@ from gateway.mapreduce.executors.limited import check_bad_records, run_limited
 from gateway.mapreduce.model.facts import must_repeat, unit_targets
 from gateway.mapreduce.model.inputs import SPLIT_BYTES, InputPlan, Inputs
 from gateway.mapreduce.model.job import JobSource, load
+from gateway.mapreduce.model.units import REPEATS_MAX
 from gateway.mapreduce.output.results import Result
 from underlay.kernel.system import cores
 
@@ -52,13 +53,16 @@ def run_local(
         ]
         maps = run_limited(map_with_retries, map_orders, scratch)
         units = unit_targets(source.name, (mapped.facts for mapped in maps))
-        repeated = [number for number, mapped in enumerate(maps) if must_repeat(mapped.facts, units)]
-        for number in repeated:
-            scratch.remove(f"m{number}.")
-        orders = [msgspec.structs.replace(map_orders[number], units=units) for number in repeated]
-        for number, mapped in zip(repeated, run_limited(map_with_retries, orders, scratch), strict=True):
-            maps[number] = mapped
-        unit_targets(source.name, (mapped.facts for mapped in maps))  # checks the keys of a clash
+        for _ in range(REPEATS_MAX):
+            repeated = [number for number, mapped in enumerate(maps) if must_repeat(mapped.facts, units)]
+            if not repeated:
+                break
+            for number in repeated:
+                scratch.remove(f"m{number}.")
+            orders = [msgspec.structs.replace(map_orders[number], units=units) for number in repeated]
+            for number, mapped in zip(repeated, run_limited(map_with_retries, orders, scratch), strict=True):
+                maps[number] = mapped
+            units = unit_targets(source.name, (mapped.facts for mapped in maps))
         check_bad_records(source, maps)
         watermark_s = max((mapped.watermark_s for mapped in maps), default=-inf)
         reduce_orders = [

@@ -38,7 +38,7 @@ from gateway.mapreduce.model.inputs import (
     Inputs,
 )
 from gateway.mapreduce.model.job import JobSource, expected_input, load
-from gateway.mapreduce.model.units import Targets
+from gateway.mapreduce.model.units import REPEATS_MAX, Targets
 from gateway.mapreduce.output.results import Result
 from underlay.data.tables.locations import InputName, input_files, input_path
 from underlay.data.tables.s3 import S3Path
@@ -98,12 +98,15 @@ def _run(cluster: DaskCluster, source: JobSource, paths: Inputs, split_bytes: in
     splits = plan_job(source, paths).splits(split_bytes, on_workers, tasks_min=CLUSTER_TASKS_MIN)
     mapped = [cluster.start(_map, source, split, number == 0) for number, split in enumerate(splits)]
     heads = _outcomes(cluster, mapped)
-    if units := unit_targets(source.name, (head.facts for head in heads)):
-        for number, head in enumerate(heads):
-            if must_repeat(head.facts, units):
-                mapped[number] = cluster.start(_map, source, splits[number], number == 0, units)
+    units = unit_targets(source.name, (head.facts for head in heads))
+    for _ in range(REPEATS_MAX):
+        repeated = [number for number, head in enumerate(heads) if must_repeat(head.facts, units)]
+        if not repeated:
+            break
+        for number in repeated:
+            mapped[number] = cluster.start(_map, source, splits[number], number == 0, units)
         heads = _outcomes(cluster, mapped)
-        unit_targets(source.name, (head.facts for head in heads))  # checks the keys of a clash
+        units = unit_targets(source.name, (head.facts for head in heads))
     check_bad_records(source, heads)
     watermark_s = max((head.watermark_s for head in heads), default=-inf)
     reduced = [

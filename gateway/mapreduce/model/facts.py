@@ -39,10 +39,15 @@ class Facts(msgspec.Struct, frozen=True, omit_defaults=True):
 
 def unit_targets(job_name: str, of_maps: Iterable[Facts | None]) -> Targets:
     """Decide the units from the facts of all map tasks. Raises BadFile if they allow no valid result."""
+    of_maps = list(of_maps)
     report = Facts.merged(of_maps).units or UnitReport()
+    # The evidence counts only when it is complete, and a clash only when nothing is left to convert.
+    for targets in (msgspec.structs.replace(report, uses={}).targets(), report.targets()):
+        if any(must_repeat(of_map, targets) for of_map in of_maps):
+            return targets
     if problem := report.problem():
         raise BadFile(f"job {job_name}: {problem}")
-    return report.targets()
+    return targets
 
 
 def must_repeat(of_map: Facts | None, targets: Targets) -> bool:

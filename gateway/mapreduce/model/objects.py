@@ -50,8 +50,6 @@ def object_source(given: Job, parameters: dict[str, Plain]) -> JobSource:
         hint = "its functions must not refer to an open file, a connection or a lock"
         raise InputError(f"cannot be sent to workers: {error}", key="job", hint=hint) from error
     reads = f"[{', '.join(sorted(pickler.reads))}]"
-    if not pickler.has_arithmetic:  # it cannot convert units, so `own_conversion` may take all for a key
-        reads = f"[({reads}, None)]"
     text = f"from {__name__} import job\nreads = lambda record: {reads}\n"
     # The gateway looks these names up in its catalogue, and cannot read the pickle.
     wanted = find_wanted(given.does, given.source, text, ())
@@ -70,13 +68,11 @@ class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
     def __init__(self, file: BytesIO) -> None:
         super().__init__(file)
         self.reads: set[str] = set()
-        self.has_arithmetic = False
 
     def persistent_id(self, value: Any) -> str | None:
         if callable(value) and not str(getattr(value, "__module__", "")).startswith(_OWN_MODULES):
             if isinstance(value, FunctionType):
                 self.reads.update(_reads(value.__code__, value.__globals__))
-                self.has_arithmetic |= _has_arithmetic(value.__code__)
                 bound = [
                     *(value.__defaults__ or ()),
                     *(each.cell_contents for each in value.__closure__ or ()),
@@ -118,13 +114,6 @@ def _reads(code: CodeType, variables: dict[str, Any]) -> Iterator[str]:
         elif step.opname in ("LOAD_CONST", "LOAD_GLOBAL"):
             yield from _strings([value])
         chain = "" if step.opname == "LOAD_GLOBAL" or step.argval == "self" else "record"
-
-
-def _has_arithmetic(code: CodeType) -> bool:
-    for step in dis.get_instructions(code):
-        if step.opname in ("BINARY_OP", "COMPARE_OP") and any(sign in step.argrepr for sign in "*/+-<>"):
-            return True
-    return any(_has_arithmetic(inner) for inner in code.co_consts if isinstance(inner, CodeType))
 
 
 def _strings(values: list[Any]) -> Iterator[str]:

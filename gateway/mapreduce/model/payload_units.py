@@ -28,10 +28,10 @@ class Converter:
         if target == unit:
             return record
         fields = record.fields
-        value_field, unit_field = _roles(tuple(fields))
-        value = convert(fields[value_field], unit, target)
+        number_field, unit_field = _roles(tuple(fields))
+        value = convert(fields[number_field], unit, target)
         if isinstance(fields.get(unit_field), str):
-            fields.update({value_field: value, unit_field: target})
+            fields.update({number_field: value, unit_field: target})
         else:  # a field such as `temp_f` must keep the unit in its name
             fields.update({"value": value, unit_field or "unit": target})
         record.__dict__.pop("value", None)
@@ -44,12 +44,17 @@ def stated_unit(record: Record) -> str | None:
     fields = record.fields
     if not fields or is_event(record.payload):
         return None
-    value_field, unit_field = _roles(tuple(fields))
-    if type(fields[value_field]) not in (int, float):
+    number_field, unit_field = _roles(tuple(fields))
+    if type(fields[number_field]) not in (int, float):
         return None
     if isinstance(unit := fields.get(unit_field), str):
         return unit_name(unit)
-    return unit_in_name(str(value_field))
+    return unit_in_name(str(number_field))
+
+
+def value_field(record: Record) -> Any:
+    """The name of the field behind `record.value`. The record must have fields."""
+    return _roles(tuple(record.fields))[0]
 
 
 @lru_cache(maxsize=1024)

@@ -1,9 +1,8 @@
 """Decides the units of a job's readings, for every executor.
 
 The units of a kind that convert exactly become one, which `meaning.common_unit` chooses. The exception is
-stored or exported readings that the job's own code may convert: it gets them as they are. If a kind still has
-several units, that is a clash. No result may then be computed from two of them, unless the job's code names
-a unit or treats their values differently.
+stored or exported readings whose units the job's own code treats differently: it gets them as they are, as
+with release 0.3.0. A job fails only on evidence that it treats two remaining units alike and combines them.
 
 The choice depends on the whole input. A table's units are known when it is planned (`tables.units`). Those
 of stored or exported readings are inside their payloads, and a pass to find them would double the cost of
@@ -11,31 +10,46 @@ every job. So each map task reports the units that it has read. Nearly always th
 executor repeats the tasks that read another unit than the chosen one, before anything is reduced: if one
 split has W and another kW, only the second is mapped again, with the target ("power", "W").
 
-A clash repeats tasks in the same way. This time they report which keys got the values of each unit, and the
-job fails if two units share a key. So a job without a clash pays nothing for that check.
+Evidence is collected in the same way, so a job with one unit pays nothing for it. Tasks are repeated with the
+target `WATCH_KEYS`, and report a `UnitUse` for each unit. A job with its own code is watched before anything
+is converted, so some of its tasks may run three times.
 """
 
 from __future__ import annotations
 
 import shlex
-from collections.abc import Collection, Sequence
+from collections.abc import Iterator, Sequence
 from itertools import combinations
 from typing import Literal
 
 import msgspec
 
 from gateway.mapreduce.model.counters import sum_counters
-from underlay.data.meaning import base_unit, common_unit, unit_name
+from underlay.data.meaning import base_unit, common_unit
 
 Targets = tuple[tuple[str, str], ...]
 """Pairs of a kind and a unit. The kind's readings are converted to that unit if they can be."""
 WATCH_KEYS = "?"
-"""In the place of a target's unit: the kind has a clash, so tasks must report its keys."""
+"""In the place of a target's unit: tasks must report how the job uses each unit of the kind."""
 Separation = Literal["nothing", "unknown", "devices", "units"]
-"""What a job certainly keeps apart. It is `units` if no clash can affect the job."""
-KeysByUnit = dict[str, tuple[int, ...]]
-"""The hashes of the keys that got each unit's values."""
+"""What a job certainly keeps apart. It is `units` if the job cannot mix them."""
+Conversion = Literal["always", "if-alike", "never"]
+"""When payloads are converted. `if-alike` is for a job that may convert them itself."""
+REPEATS_MAX = 2
+"""A map task is repeated once to watch it, and once to convert."""
 _SHOWN_KINDS_MAX = 200
+
+
+class UnitUse(msgspec.Struct, frozen=True):
+    """What a job or query does with the values of one unit, as hashes that can be compared between units."""
+
+    scales: tuple[int, ...] = ()
+    """The ways in which its results follow a value. Empty if none does."""
+    destinations: tuple[int, ...] = ()
+    """The keys or columns that the values reach, each with the way in which they arrive."""
+
+    def __add__(self, other: UnitUse) -> UnitUse:
+        return UnitUse(self.scales + other.scales, self.destinations + other.destinations)
 
 
 class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -49,12 +63,9 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
     """The units of the result's columns. Empty text if the rows differ."""
     converted: Targets = ()
     separates: Separation = "units"
-    may_convert: bool = False
-    """Whether the job may convert values itself. It then gets the payloads as they are."""
-    handled: tuple[str, ...] = ()
-    """The kinds whose units the job's code handles explicitly."""
-    keys: dict[str, KeysByUnit] = {}
-    """For each kind with the target `WATCH_KEYS`."""
+    converts: Conversion = "always"
+    uses: dict[str, dict[str, UnitUse]] = {}
+    """By unit, for each kind with the target `WATCH_KEYS`."""
 
     @classmethod
     def merged(cls, reports: Sequence[UnitReport]) -> UnitReport | None:
@@ -63,7 +74,7 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
         payloads: dict[str, dict[str, int]] = {}
         tables: dict[str, tuple[str, ...]] = {}
         columns: dict[str, str] = {}
-        keys: dict[str, KeysByUnit] = {}
+        uses: dict[str, dict[str, UnitUse]] = {}
         for report in reports:
             for kind, counts in report.payloads.items():
                 payloads[kind] = sum_counters(payloads.get(kind, {}), counts)
@@ -72,19 +83,18 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
             for column, unit in report.columns.items():
                 if columns.setdefault(column, unit) != unit:
                     columns[column] = ""
-            for kind, by_unit in report.keys.items():
-                merged = keys.setdefault(kind, {})
-                for unit, hashes in by_unit.items():
-                    merged[unit] = merged.get(unit, ()) + hashes
+            for kind, by_unit in report.uses.items():
+                merged = uses.setdefault(kind, {})
+                for unit, use in by_unit.items():
+                    merged[unit] = merged.get(unit, UnitUse()) + use
         return cls(
             payloads=payloads,
             tables=tables,
             columns=columns,
             converted=tuple(sorted({target for report in reports for target in report.converted})),
             separates=reports[0].separates,
-            may_convert=reports[0].may_convert,
-            handled=tuple(sorted({kind for report in reports for kind in report.handled})),
-            keys=keys,
+            converts=reports[0].converts,
+            uses=uses,
         )
 
     @property
@@ -106,29 +116,29 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
             payloads={kind: counts for kind, counts in self.payloads.items() if kind in shown},
             tables={kind: units for kind, units in self.tables.items() if kind in shown},
             converted=self.converted[:_SHOWN_KINDS_MAX],
-            handled=(),
-            keys={},
+            uses={},
         )
 
     def targets(self) -> Targets:
         """What the job's map tasks must do, given the report of all of them."""
         targets = list(self.converted)
-        targets += [(kind, WATCH_KEYS) for kind in self.kinds if self._may_mix(kind)]
-        if self.may_convert:
-            return tuple(targets)
+        targets += [(kind, WATCH_KEYS) for kind in self.kinds if self._needs_watching(kind)]
+        return tuple(dict.fromkeys([*targets, *self.conversions()]))
+
+    def conversions(self) -> Iterator[tuple[str, str]]:
+        """The targets for payloads that are still in several units."""
         for kind in self.payloads:
             convertible: dict[str, list[str]] = {}
             for unit in self.units_of(kind):
                 convertible.setdefault(base_unit(unit), []).append(unit)
             for units in convertible.values():
-                if len(units) > 1:
+                if len(units) > 1 and (self.converts == "always" or self._treats_alike(kind, units)):
                     planned = [unit for unit in units if unit in self.tables.get(kind, ())]
-                    targets.append((kind, common_unit(planned or units)))
-        return tuple(dict.fromkeys(targets))
+                    yield kind, common_unit(planned or units)
 
     def misses(self, targets: Targets) -> bool:
         """Whether a task has read values that it should have converted or watched."""
-        if any((kind, WATCH_KEYS) in targets and kind not in self.keys for kind in self.kinds):
+        if any((kind, WATCH_KEYS) in targets and kind not in self.uses for kind in self.kinds):
             return True
         return any(
             unit != target and base_unit(unit) == base_unit(target)
@@ -136,43 +146,44 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
             for unit in self.payloads.get(kind, ())
         )
 
+    def clashes(self) -> Iterator[tuple[str, tuple[str, str]]]:
+        """The kinds, and pairs of their units, that were treated alike and combined."""
+        for kind, uses in self.uses.items():
+            for one, other in combinations(sorted(uses), 2):
+                if not set(uses[one].destinations).isdisjoint(uses[other].destinations):
+                    yield kind, (one, other)
+
     def problem(self) -> str:
         """Why the job has no valid result, or an empty string."""
-        for kind, by_unit in self.keys.items():
-            for one, other in combinations(sorted(by_unit), 2):
-                if set(by_unit[one]).isdisjoint(by_unit[other]):
-                    continue
-                keep = "--set 'input.unit.*=keep'"
-                advice = (
-                    f"group by `device` or `unit`, or select one unit. To combine them anyway, add {keep}"
-                )
-                if base_unit(one) == base_unit(other):
-                    target = shlex.quote(f"input.unit.{kind}={common_unit([one, other])}")
-                    advice = f"if it does, add {keep}, and otherwise --set {target}"
-                return f"{describe_clash(kind, [one, other])}; {advice}"
+        if self.separates == "units":
+            return ""
+        for kind, units in self.clashes():
+            advice = "group by `device` or `unit`, or select one unit"
+            if base_unit(units[0]) == base_unit(units[1]):
+                target = shlex.quote(f"input.unit.{kind}={common_unit(units)}")
+                advice = f"convert all of them in the job, or none and add --set {target}"
+            keep = "To combine them anyway, add --set 'input.unit.*=keep'"
+            return f"{describe_clash(kind, units)}; {advice}. {keep}"
         return ""
 
-    def _may_mix(self, kind: str) -> bool:
-        if self.separates == "units" or kind in self.handled:
-            return False
+    def _treats_alike(self, kind: str, units: Sequence[str]) -> bool:
+        """Code that selects a single unit may rely on getting that unit."""
+        uses = self.uses.get(kind, {})
+        scales = [set(use.scales) for unit, use in uses.items() if unit in units and use.scales]
+        return len(scales) > 1 and all(other == scales[0] for other in scales)
+
+    def _needs_watching(self, kind: str) -> bool:
+        units = self.stated_units_of(kind)
+        base_units = set(map(base_unit, units))
+        if self.converts == "if-alike" and kind in self.payloads and len(units) > len(base_units):
+            return True
         if self.separates == "devices" and kind not in self.payloads:  # a table's series has one unit
             return False
-        units = self.stated_units_of(kind)
-        return len(units if self.may_convert else set(map(base_unit, units))) > 1
+        return self.separates != "units" and len(base_units) > 1
 
 
 def describe_clash(kind: str, units: Sequence[str]) -> str:
     clash = f"{kind} is in {' and in '.join(units[:4])}"
     if len(set(map(base_unit, units))) > 1:
         return f"{clash}, which Birdhouse cannot convert"
-    return f"{clash}, and Birdhouse cannot tell whether your code converts them"
-
-
-def spells_a_unit(strings: Collection[str], units: Collection[str]) -> bool:
-    """Whether code has a unit, or its prefix, as a string constant. Code that converts by unit needs one.
-
-    >>> [spells_a_unit([string], ["W", "kW"]) for string in ("kw", "k", "unit", "")]
-    [True, True, False, False]
-    """
-    spellings = {unit.lower() for unit in units} | {unit.removesuffix(base_unit(unit)) for unit in units}
-    return any(unit_name(string).lower() in spellings - {""} for string in strings)
+    return f"{clash}, and your code combines some of them unconverted"

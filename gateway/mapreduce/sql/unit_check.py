@@ -1,118 +1,237 @@
-"""Applies the rule of `model.units` to a query: no result may be computed from two units of a kind.
+"""Applies the rule of `model.units` to a query. It has no keys to watch, so it is tried on changed readings.
 
-A query has no keys to watch, so it is tried instead. A cell that comes from one unit stays the same when the
-values of all other units become much larger or much smaller. The mean or maximum of 1000 W and 1 VA does not.
-A query may also convert by device, or divide one device's values by another's. Such a cell changes when all
-rows get the same device.
+Does it combine units? A cell that comes from one unit stays the same when the values of other units become
+much larger or much smaller. The mean or maximum of 1000 W and 1 VA does not.
+
+Does it treat them alike? All readings are attributed to a device of one unit, and then to a device of the
+other. A plain mean is the same both times. A mean with a factor for each device is not, and a ratio is empty.
 """
 
 from __future__ import annotations
 
 import re
-from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from typing import Any
+from functools import cached_property, reduce
+from itertools import islice, pairwise
+from typing import Any, NamedTuple
 
 import duckdb
 import numpy as np
+from msgspec.structs import replace
 from numpy.typing import NDArray
+from xxhash import xxh3_64_intdigest
 
 from gateway.mapreduce.model.inputs import InputPlan
 from gateway.mapreduce.model.payload_units import unit_in_name
-from gateway.mapreduce.model.units import UnitReport, describe_clash, spells_a_unit
-from gateway.mapreduce.output.parquet import quoted
+from gateway.mapreduce.model.units import Targets, UnitReport, UnitUse, describe_clash
+from gateway.mapreduce.output.parquet import literal
+from gateway.mapreduce.sql.readings import field_columns
 from gateway.mapreduce.sql.usage import QueryUsage
-from underlay.data.meaning import UNIT_NAMES, is_one_of, names_a_unit, unit_name
+from underlay.data.meaning import UNIT_NAMES, base_unit, convert, is_one_of, names_a_unit, unit_name
 from underlay.data.tables.units import units_as_read
 from underlay.errors import InputError
 
-_EXTREME_VALUES = """
-    value = 2 * value + ? * (SELECT 4 * max(abs(value)) + 1 FROM exported AS other
-                             WHERE other.kind = exported.kind AND isfinite(other.value))
-"""
-_ONE_DEVICE = "device = (SELECT device FROM exported WHERE rowid = ?)"
+_SIZES = ("value", "value * (1.01 + rowid % 7 / 100)", "value * 1000", "value / 1000")
+_VALUES = (*_SIZES, "-value - 1000")
+_TRIED_MAX, _COMPARED_MAX = 50, 4
+"""For each unit, so many series are tried in order to find so many that the query selects."""
+
+Columns = list[NDArray[Any]]
+"""The hashes of a result's cells. Empty if the query fails."""
 
 
 def may_convert(query: str) -> bool:
-    """Whether a query may convert values itself, by their unit or by where they come from."""
-    if any(map(names_a_unit, re.findall(r"\w+", query))):
-        return True
-    usage = QueryUsage(query)
-    return usage.has_arithmetic() and (usage.tests("device") or bool(usage.names & {"case", "if", "join"}))
+    """Whether a query needs a trial on unconverted values. If not, the engine converts them at once."""
+    return _names_unit(query) or QueryUsage(query).has_arithmetic()
 
 
-def check_units(database: Any, query: str, plan: InputPlan, report: UnitReport | None) -> None:
-    """Raise InputError if the query combines values of `readings` in different units, and spells none."""
+def check_units(database: Any, query: str, plan: InputPlan, report: UnitReport | None) -> Targets:
+    """The conversions that `readings` still needs. Raises InputError if the query mixes other units."""
     usage = QueryUsage(query)
-    if report is None or not usage.names & {"value", "columns"}:
-        return
+    if report is None or "result_unit" in usage.names:
+        return ()
+    if "value" not in usage.names and not usage.may_select_all():
+        return ()
+    uses = {}
     for kind in report.kinds:
-        units = report.stated_units_of(kind)
-        if len(units) < 2 or spells_a_unit(usage.strings, units):
-            continue
-        if _mixes(database, query, _rows_by_unit(database, plan, kind)):
-            raise InputError(
-                f"{describe_clash(kind, units)}; group by `device` or `unit`, or select one unit. "
-                f"If the query converts them, say so with a column such as '{units[0]}' AS result_unit"
-            )
+        if len(report.stated_units_of(kind)) > 1:
+            uses[kind] = _Trials(database, query, plan, kind).uses()
+    report = replace(report, converts="if-alike", uses=uses)
+    if conversions := tuple(report.conversions()):
+        return conversions
+    for kind, units in report.clashes():
+        raise InputError(
+            f"{describe_clash(kind, units)}; group by `device` or `unit`, or select one unit. "
+            f"To combine them anyway, add a column such as '{units[0]}' AS result_unit"
+        )
+    return ()
 
 
-def _mixes(database: Any, query: str, rows_by_unit: dict[str, list[int]]) -> bool:
-    cells, again = _cells(database, query), _cells(database, query)
-    if cells is None or again is None or len(rows_by_unit) < 2:  # running the query will explain an error
+def _names_unit(query: str) -> bool:
+    return any(map(names_a_unit, re.findall(r"\w+", query)))
+
+
+class _Series(NamedTuple):
+    device: str
+    unit: str
+    rows: list[int]
+    """Its rows of `exported`, in time order."""
+
+
+class _Trials:
+    """Tries a query with changes to the readings of one kind."""
+
+    def __init__(self, database: Any, query: str, plan: InputPlan, kind: str) -> None:
+        self._database, self._query = database, query
+        self._usage = QueryUsage(query)
+        self._of_kind = f"kind = {literal(kind)}"
+        self._fields = field_columns(database, f"(FROM exported WHERE {self._of_kind})")
+        self._named_fields = [name for name in self._fields if name != "value" and self._names(name)]
+        stated = [f"{cell}::VARCHAR" for name, cell in self._fields.items() if is_one_of(name, UNIT_NAMES)]
+        unit = ", ".join([*stated, "''"])
+        self._series_key = f"device, coalesce({unit}), coalesce(json_keys(fields)[1], '')"
+        self._series = list(self._find_series(plan, kind))
+        self._units = sorted({series.unit for series in self._series})
+
+    def uses(self) -> dict[str, UnitUse]:
+        """What the query does with each unit. Empty if it is known to handle them."""
+        if len(self._units) < 2 or any(map(unit_in_name, self._named_fields)) or self._converts_by_time():
+            return {}
+        combined = self._combined_columns()
+        if not combined and _names_unit(self._query):
+            return {}
+        uses = {}
+        for unit in self._units:
+            own = [series for series in self._series if series.unit == unit]
+            own.sort(key=lambda series: series.device not in self._usage.strings)
+            changes = dict.fromkeys(map(self._attribution, own[:_TRIED_MAX]))
+            tried = (self._use(change, combined) for change in changes)
+            uses[unit] = sum(islice((use for use in tried if use.scales), _COMPARED_MAX), UnitUse())
+        return uses
+
+    def _names(self, field: str) -> bool:
+        return field.lower() in self._usage.names or any(
+            field in text for text in sorted(self._usage.strings)
+        )
+
+    def _find_series(self, plan: InputPlan, kind: str) -> Iterator[_Series]:
+        planned: dict[str, str] = {}
+        for file in plan.files:
+            if file.layout and not file.layout.has_payloads:
+                planned |= {name: unit for name, own, unit in units_as_read(file.layout) if own in (kind, "")}
+        series = f"""
+            SELECT {self._series_key}, list(rowid ORDER BY t_event) FROM exported WHERE {self._of_kind}
+            GROUP BY 1, 2, 3 ORDER BY device, min(t_event), 2, 3
+        """
+        for device, stated, first_field, rows in self._database.execute(series).fetchall():
+            if (
+                unit := unit_name(stated)
+                or planned.get(device)
+                or planned.get("")
+                or unit_in_name(first_field)
+            ):
+                yield _Series(device, unit, rows)
+
+    def _combined_columns(self) -> list[int]:
+        """The columns with a cell that depends on values in several units."""
+        columns = self._run()
+        # A cell such as now() changes by itself.
+        explained = [~np.isin(cells, again) for cells, again in zip(columns, self._run(), strict=False)]
+        beyond = f"(SELECT 4 * max(abs(value)) + 1 FROM exported WHERE {self._of_kind} AND isfinite(value))"
+        for unit in self._units:
+            rows = [row for series in self._series if series.unit != unit for row in series.rows]
+            others = f"rowid IN (SELECT unnest('{rows}'::BIGINT[]))"
+            trials = [self._run(_set_value(f"2 * value {sign} {beyond}", others)) for sign in "+-"]
+            for at, cells in enumerate(columns[: len(explained)]):
+                if unchanged := [np.isin(cells, trial[at]) for trial in trials if at < len(trial)]:
+                    explained[at] |= np.all(unchanged, axis=0)
+        return [at for at, cells in enumerate(explained) if not cells.all()]
+
+    @cached_property
+    def _labels(self) -> str:
+        """A JSON object of the fields that the query names and that never change within a series."""
+        entries = []
+        for name in self._named_fields:
+            changing = f"""
+                SELECT 1 FROM exported WHERE {self._of_kind}
+                GROUP BY {self._series_key} HAVING count(DISTINCT {self._fields[name]}) > 1
+            """
+            if not self._database.execute(changing).fetchall():
+                entries.append(f"{literal(name)}, {self._fields[name]}")
+        return f"json_object({', '.join(entries)})"
+
+    def _attribution(self, series: _Series) -> str:
+        """The statement that makes all readings look to the query like those of one series."""
+        example = f"SELECT {self._labels} FROM exported WHERE rowid = {series.rows[0]}"
+        ((labels,),) = self._database.execute(example).fetchall()
+        change = f"fields = json_merge_patch(fields, {literal(labels)})"
+        if self._names("device") or "natural" in self._usage.names:
+            change += f", device = {literal(series.device)}"
+        return f"UPDATE exported SET {change} WHERE {self._of_kind}"
+
+    def _use(self, attribution: str, combined: Sequence[int]) -> UnitUse:
+        trials = [self._run(attribution, _set_value(value, self._of_kind)) for value in _VALUES]
+        responses = _responses(trials)
+        by_size = _responses(trials[: len(_SIZES)])  # `value > 0` means the same in W and in VA
+        return UnitUse(
+            scales=tuple(responses.values()),
+            destinations=tuple(by_size[at] for at in combined if at in by_size),
+        )
+
+    def _converts_by_time(self) -> bool:
+        """Whether one quantity gives the same result just before and just after a device changes its unit."""
+        changes = [
+            (old, new)
+            for old, new in pairwise(self._series)
+            if old.device == new.device
+            and old.unit != new.unit
+            and base_unit(old.unit) == base_unit(new.unit)
+        ]
+        for old, new in changes[:_COMPARED_MAX]:
+            values = [0.5, 20.0, 4000.0]
+            converted = [convert(value, old.unit, new.unit) for value in values]
+            before = self._alone(old.rows[-1], values)
+            if self._alone(new.rows[0], values) != before == self._alone(new.rows[0], converted):
+                return True
         return False
-    explained = ~np.isin(cells, again)  # such as now()
-    for unit in rows_by_unit:
-        others = [row for other, rows in rows_by_unit.items() if other != unit for row in rows]
-        trials = [_cells(database, query, _EXTREME_VALUES, [sign, str(others)]) for sign in (1, -1)]
-        unchanged = [np.isin(cells, trial) for trial in trials if trial is not None]
-        if unchanged:
-            explained |= np.all(unchanged, axis=0)
-    mixed = cells[~explained]
-    if len(mixed) and QueryUsage(query).has_arithmetic():
-        rows = [row for own in rows_by_unit.values() for row in own]
-        alike = _cells(database, query, _ONE_DEVICE, [rows[0], str(rows)])
-        return alike is not None and bool(np.isin(mixed, alike).any())
-    return bool(len(mixed))
+
+    def _alone(self, row: int, values: Sequence[float]) -> dict[int, int]:
+        delete = f"DELETE FROM exported WHERE {self._of_kind} AND rowid <> {row}"
+        return _responses([self._run(delete, _set_value(str(value), self._of_kind)) for value in values])
+
+    def _run(self, *changes: str) -> Columns:
+        self._database.begin()
+        try:
+            for change in changes:
+                self._database.execute(change)
+            with suppress(duckdb.Error):  # running the query itself will explain an error
+                result, hashes = self._database.sql(self._query), []
+                for at, type_ in enumerate(result.types if result is not None else (), 1):
+                    # The last digits of a sum depend on the order of its terms.
+                    cell = f"try_cast(#{at} AS FLOAT)" if type_.id == "double" else f"#{at}"
+                    hashes.append(f"hash({cell}) AS c{at}")
+                if hashes:
+                    return list(result.project(", ".join(hashes)).fetchnumpy().values())
+            return []
+        finally:
+            self._database.rollback()
 
 
-def _rows_by_unit(database: Any, plan: InputPlan, kind: str) -> dict[str, list[int]]:
-    """The rows of `exported` that state each unit."""
-    planned: dict[str, str] = {}
-    for file in plan.files:
-        if file.layout and not file.layout.has_payloads:
-            planned |= {device: unit for device, own, unit in units_as_read(file.layout) if own in (kind, "")}
-    fields = [name for name in database.view("readings").columns if is_one_of(name, UNIT_NAMES)]
-    field = ", ".join([*(f"{quoted(name)}::VARCHAR" for name in fields), "''"])
-    series = f"""
-        SELECT device, coalesce({field}), coalesce(json_keys(fields)[1], ''), list(places.place)
-        FROM readings POSITIONAL JOIN (SELECT rowid AS place FROM exported) AS places
-        WHERE kind = ? GROUP BY 1, 2, 3
-    """
-    rows_by_unit = defaultdict[str, list[int]](list)
-    for device, stated, first_field, rows in database.execute(series, [kind]).fetchall():
-        if unit := unit_name(stated) or planned.get(device) or planned.get("") or unit_in_name(first_field):
-            rows_by_unit[unit] += rows
-    return rows_by_unit
+def _set_value(value: str, condition: str) -> str:
+    return f"UPDATE exported SET value = {value} WHERE {condition}"
 
 
-def _cells(
-    database: Any, query: str, change: str = "", arguments: Sequence[object] = ()
-) -> NDArray[Any] | None:
-    """A hash of each cell and its column, or None on errors. The last argument lists the rows to `change`."""
-    database.begin()
-    try:
-        if change:
-            database.execute(
-                f"UPDATE exported SET {change} WHERE rowid IN (SELECT unnest(?::BIGINT[]))", arguments
-            )
-        with suppress(duckdb.Error):
-            result = database.sql(query)
-            hashes = ", ".join(
-                f"hash('{at}:' || hash(#{at + 1})) AS c{at}" for at in range(len(result.columns))
-            )
-            return np.concatenate(list(result.project(hashes).fetchnumpy().values()))
-        return None
-    finally:
-        database.rollback()
+def _responses(trials: Sequence[Columns]) -> dict[int, int]:
+    """By column, a hash of the cells that differ between trials. The column -1 is the number of rows."""
+    responses = {}
+    lengths = [len(columns[0]) for columns in trials if columns]
+    if len(set(lengths)) > 1:
+        responses[-1] = hash(tuple(length - min(lengths) for length in lengths))
+    with_rows = [columns for columns in trials if columns and len(columns[0])]
+    for at, versions in enumerate(zip(*with_rows, strict=False)):
+        common = reduce(np.intersect1d, versions)
+        changed = [np.sort(cells[~np.isin(cells, common)]).tobytes() for cells in versions]
+        if any(changed):
+            responses[at] = xxh3_64_intdigest(b"|".join(changed), seed=at)
+    return responses

@@ -27,7 +27,6 @@ _PIVOTS = ("pivot", "unpivot", "pivot_wider", "pivot_longer")
 _BEFORE_TABLES = ("from", "join", "describe", "desc", "summarize", "show", "table", "query_table", *_PIVOTS)
 _BEFORE_COLUMNS = ("select", "where", "by")
 _BEFORE_ITEMS = ("select", "distinct", "by", ",", ".")
-_AFTER_ITEMS = (",", ")", ";", "from", "order", "having", "limit", "asc", "desc")
 _ARITHMETIC = ("*", "/", "//", "+", "-", "<", "<=", ">", ">=", "between")
 
 
@@ -91,14 +90,6 @@ class QueryUsage:
             ):
                 return "where" in texts[:at] and token.text not in values
         return False
-
-    def tests(self, column: str) -> bool:
-        """Whether a column is used other than as a whole item of SELECT, GROUP BY or ORDER BY."""
-        texts = ["", *(token.text for token in self._tokens), ";"]
-        return any(
-            text == column and not (texts[at - 1] in _BEFORE_ITEMS and texts[at + 1] in _AFTER_ITEMS)
-            for at, text in enumerate(texts)
-        )
 
     def has_arithmetic(self) -> bool:
         """Whether the query computes with numbers, or compares their size.

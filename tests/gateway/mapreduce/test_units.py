@@ -1,6 +1,7 @@
 """The engine gives a kind one unit, whatever the source of the readings and the form of the job."""
 
 import json
+from functools import partial
 
 import duckdb
 import msgspec
@@ -14,13 +15,16 @@ from gateway.mapreduce import JobSource
 from gateway.mapreduce.api.job_outputs import summary_lines
 from gateway.mapreduce.api.job_runs import run
 from gateway.mapreduce.api.job_sql import run_sql
+from gateway.mapreduce.compute import key_watch
 from gateway.mapreduce.engine.worker import WorkerConfig
 from gateway.mapreduce.executors.local import run_local
+from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.jobs import ready_made
 from tests.gateway.mapreduce.scene import IMPORT, Scene
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 from underlay.faults import Crash, Restart
+from underlay.support.pool import LOCAL_SCHEDULER
 
 MAY_S = 1_714_557_600
 MEAN = 'Observations("power").key("kind").aggregate(mean=Mean())'
@@ -155,8 +159,8 @@ def test_an_integral_has_its_own_unit(tmp_path):
     assert list(result.units.values()) == ["W·h"]
 
 
-def mapper(pairs):
-    return MAPPER.replace("[(0, r.value)]", pairs)
+def mapper(pairs, reduced="fmean(list(values))"):
+    return MAPPER.replace("[(0, r.value)]", pairs).replace("fmean(list(values))", reduced)
 
 
 @pytest.mark.parametrize("write", [table, export])
@@ -191,7 +195,11 @@ def mapper(pairs):
         ),
         ("select avg(value) / 1000, count(distinct device) from readings where device in ('a', 'b')", None),
         ("select max(if(device = 'c', 0, value))::int from readings join (select 1) on true", None),
-        ("select avg(if(device = 'b', 500, 1) * value) as mean, 'W' as result_unit from readings", [1000]),
+        ("select avg(value), max(case when device = 'a' then 1 + 1 end) from readings", None),
+        (f"{SQL} where unit in ('W', 'VA')", None),
+        ("select avg(value) as mean, 'W' as result_unit from readings", [501]),
+        (mapper("[(0, r.value)]", "sum(v) if len(v := list(values)) > 20 else None"), None),
+        (mapper("[(0, r.value * (500 if r.device == 'b' else 1))]"), [1000]),
     ],
 )
 def test_naming_the_device_or_the_unit_does_not_excuse_mixing(tmp_path, write, query, expected):
@@ -203,33 +211,70 @@ def test_naming_the_device_or_the_unit_does_not_excuse_mixing(tmp_path, write, q
             result_of(query, path)
 
 
-def test_a_job_that_may_convert_by_device_is_never_converted_twice():
-    scene = stored([("a", 1000, "W"), ("b", 1, "kW")])
+@pytest.mark.parametrize(
+    ("query", "expected"),
+    [
+        (mapper("[(r.device, r.value)]"), [1000, 3000, 5]),
+        (mapper("[(f'{r.device} {r.value}', 1)]", "float(_.split()[1])"), [1000, 3000, 5]),
+        (mapper("[(0, r.value)] if r.device != 'c' else []"), [2000]),
+        (mapper("[(0, (r.device, r.t_event, r.value))]", "sum(v[2] for v in values)"), [4005]),
+        (mapper("[(0, 1)] if r.value > 500 else []", "sum(values)"), [2]),
+        (MEAN.replace(".key", ".where(lambda r: r.value > 500).key"), [2000]),
+        (f"{SQL} where device in ('a', 'b') and value > 0", [2000]),
+        ("select sum(value) as mean, max(if(device = 'a', 1 + 1, 0)) from readings", [4005]),
+        ("select device, value as mean from readings where value > 500", [1000, 3000]),
+        ("select count(*) as mean from readings where value > 2000", [1]),
+    ],
+)
+def test_code_that_treats_units_alike_gets_them_converted(tmp_path, query, expected):
+    for write in (table, export):
+        path = write(tmp_path, [("a", 1000, "W"), ("b", 3, "kW"), ("c", 5, "W")])
+        assert means(result_of(query, path)) == expected
 
-    def answer(query, parameters=()):
-        state = scene.finished(scene.submit(job(query, parameters)))
-        return state.problem or means(scene.result(state.id))
 
-    watts = "r.value * (1000 if r.device == 'b' else 1)"
-    by_device = mapper("[(r.device, r.value)]")
-    assert answer(by_device) == [1000, 1000]
-    assert answer(by_device.replace("fmean(", "{'a': 1, 'b': 1000}[_] * fmean(")) == [1000, 1000]
-    assert answer(mapper(f"[(r.device, {watts})]")) == [1000, 1000]
-    assert "'input.unit.*=keep', and otherwise --set input.unit.power=W" in answer(
-        mapper("[(0, r.value)] if r.device else []")
-    )
-    assert answer(mapper(f"[(0, {watts})]")) == [1000]
-    assert answer(mapper("[(0, r.value)] if r.device else []"), {"input.unit.power": "W"}) == [1000]
+@pytest.mark.parametrize(
+    "query",
+    [
+        mapper("[(0, r.value * (1000 if r.device == 'm1' else 1))]"),
+        "select avg(value * if(device = 'm1', 1000, 1)) from readings",
+    ],
+)
+def test_a_conversion_that_misses_a_device_stops(tmp_path, query):
+    with pytest.raises(InputError, match="combines some of them unconverted"):
+        result_of(query, export(tmp_path, METERS[:3]))
 
 
-def test_a_query_that_may_convert_by_device_is_never_converted_twice(tmp_path):
-    path = export(tmp_path, [("a", 1000, "W"), ("b", 1, "kW")])
-    query = "select avg(value * if(device = 'b', 1000, 1)) as mean from readings"
-    assert means(result_of(f"{query} group by device", path)) == [1000, 1000]
-    assert means(result_of(f"{SQL} where device in ('a', 'b')", path)) == [1000]
-    with pytest.raises(InputError, match="'W' AS result_unit"):
-        result_of(query.replace("'b'", "'c'"), path)
-    assert means(result_of(query, path)) == [1000]
+@pytest.mark.parametrize("parameters", [{"fill": "linear"}, {"how": "integral"}])
+def test_values_may_not_be_carried_across_a_change_of_unit(tmp_path, parameters):
+    source = ready_made("resample", {"kind": "power", "window": "1s", **parameters})
+    with pytest.raises(InputError, match="is in VA and in W"):
+        run_local(source, [export(tmp_path, [("a", 1000, "W"), ("a", 1, "VA")])])
+
+
+def test_more_keys_than_a_task_reports_stop_only_if_they_mix(monkeypatch):
+    monkeypatch.setattr(key_watch, "KEYS_MAX", 4)
+    scene = stored([("a", 1, "W")] * 31 + [("a", 1, "VA")] * 31)
+    for key, state in (("r.sequence", "done"), ("r.sequence // 2", "failed")):
+        assert scene.finished(scene.submit(job(mapper(f"[({key}, r.value)]")))).state == state
+
+
+@pytest.mark.slow
+def test_dask_watches_converts_and_stops(tmp_path):
+    distributed = pytest.importorskip("distributed")
+    own = mapper("[(0, r.value * (1000 if r.device == 'm1' else 1))]")
+    with distributed.LocalCluster(
+        n_workers=1,
+        threads_per_worker=1,
+        host="127.0.0.1",
+        dashboard_address=None,
+        scheduler_kwargs=LOCAL_SCHEDULER,
+        local_directory=str(tmp_path),
+    ) as cluster:
+        on_dask = partial(run_on_dask, scheduler=cluster.scheduler_address, split_bytes=100)
+        for query in (MAPPER, own):
+            assert means(on_dask(job(query), [export(tmp_path, METERS[:2])])) == [1000]
+        with pytest.raises(InputError, match="is in VA and in W"):
+            on_dask(job(MAPPER), [export(tmp_path, [("a", 1000, "W"), ("b", 1, "VA")])])
 
 
 def test_a_conversion_in_a_module_is_applied_once(tmp_path, monkeypatch):
@@ -259,7 +304,9 @@ def test_a_job_object_can_keep_its_own_conversion(tmp_path):
     path, factors = export(tmp_path, [("a", 1000, "W"), ("b", 1, "kW")]), {"a": 1, "b": 1000}
     total = birdhouse.Observations().map(lambda r: [(0, r.value * factors[r.device])], lambda _, v: sum(v))
     assert birdhouse.query(total, path).rows[0]["value"] == 2000
-    assert birdhouse.query(total, path, parameters={"input.unit.*": "keep"}).rows[0]["value"] == 2000
+    factors["b"] = 1
+    assert birdhouse.query(total, path).rows[0]["value"] == 2000
+    assert birdhouse.query(total, path, parameters={"input.unit.*": "keep"}).rows[0]["value"] == 1001
 
 
 def test_a_mapper_may_not_mix_the_units_of_different_splits():

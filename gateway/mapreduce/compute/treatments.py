@@ -1,0 +1,195 @@
+"""Observes what a job's code does with a number, by running it on trial values.
+
+Every task tries the same values, so their results can be compared. Only the parts of an output that follow
+the value count. `(device, value)` is then one treatment for all devices, and `(0, value * FACTOR[device])`
+is not. It does not matter where the code is, or how it tells the devices apart.
+"""
+
+from __future__ import annotations
+
+import dis
+import re
+from collections.abc import Iterator, Sequence
+from copy import copy
+from inspect import isgenerator
+from itertools import islice
+from types import FunctionType
+from typing import Any, NamedTuple
+
+from xxhash import xxh3_64_intdigest
+
+from gateway.mapreduce.model.operators import Functions, Grouping, Operator, pack_value, unpack_value
+from gateway.mapreduce.model.payload_units import value_field
+from gateway.mapreduce.model.records import Record
+from gateway.mapreduce.model.values import Values
+from underlay.data.meaning import unit_name
+
+_POSITIVE = [10 ** (step / 8) for step in range(-24, 57)]
+"""From 0.001 to 10 million, close enough to tell a threshold in °C from the same one in °F."""
+_VALUES = [*_POSITIVE, 0.0, -1.0, -10.0, -30.0, -100.0, -1000.0]
+_GROWTH = (1, 1.01, 1.03)
+"""A trial is a short series with a reading every second, so that a difference or an integral responds too."""
+_WORD = re.compile(r"""[^\s'"()\[\]{},;:|=_]+""")
+_PAIRS_MAX = 32
+"""A mapper may emit more pairs for a larger value."""
+_MANY_COPIES = 50
+"""For a reducer that ignores keys with few values."""
+
+Outputs = dict[int, tuple[Any, Any]]
+"""Keys and values, by the number of the mapper's pair or of the grouping's column."""
+Leaves = dict[tuple[Any, ...], list[str]]
+"""The scalars of a nested value, by their path. Text is split into words, as a number may be part of it."""
+
+
+class Treatment(NamedTuple):
+    """How one output of a job follows a number."""
+
+    scale: int
+    """Equal for two units if the code does nothing about their difference."""
+    role: int | None
+    """Equal if a reducer cannot tell their values apart either. None if their size has no effect."""
+
+
+class Trials:
+    """Runs a job on copies of a record. `names` are the fields that hold the number."""
+
+    def __init__(self, operator: Operator, record: Record, names: Sequence[str]) -> None:
+        self._operator, self._record, self._names = operator, record, names
+
+    def outline(self) -> int:
+        """A cheap hash. Records of a series that agree in it are assumed to have the same treatments."""
+        return hash_of(_response([_leaves(self._outputs(value)) for value in (10.0, 1000.0)]))
+
+    def treatments(self, unit: str) -> dict[int, Treatment]:
+        """The treatment in each output that depends on the number."""
+        trials = [
+            [self._outputs(value * growth, step) for step, growth in enumerate(_GROWTH)] for value in _VALUES
+        ]
+        places = sorted({place for series in trials for place in series[0]})
+        treatments = {place: self._treatment(trials, place, unit) for place in places}
+        return {place: treatment for place, treatment in treatments.items() if treatment}
+
+    def _outputs(self, value: float, step: int = 0) -> Outputs:
+        record = copy(self._record)
+        record.fields = record.fields | dict.fromkeys(self._names, value)
+        if value_field(record) in self._names:
+            record.value = value
+        record.t_event += step
+        record.t_gen += step
+        record.sequence += step
+        return outputs_of(self._operator, record)
+
+    def _treatment(self, trials: list[list[Outputs]], place: int, unit: str) -> Treatment | None:
+        results = [_leaves(series[0].get(place, ())) for series in trials]
+        mapped = _response(results)
+        if not mapped:
+            return None
+        pairs = [outputs[place] for series in trials for outputs in series if place in outputs]
+        key = _constants([_leaves(key) for key, _ in pairs])
+        tags = _constants([_leaves(value) for _, value in pairs])
+        # Code that could not be observed may use whatever it is given to choose a factor.
+        afterwards: object = (place, tags)
+        if isinstance(self._operator, Functions):
+            for copies in (1, _MANY_COPIES):
+                results = [_reduced(self._operator, series, place, copies) for series in trials]
+                if _varying(results):
+                    afterwards = _response(results)
+                    break
+            else:
+                afterwards = (tags, key if _may_read_key(self._operator.reducer) else None)
+        words = [word for leaf in key.values() for word in leaf]
+        label = unit if unit in map(unit_name, words) else ""
+        size_matters = _varying(results[: len(_POSITIVE)])
+        return Treatment(
+            scale=hash_of((mapped, afterwards, label)),
+            role=hash_of((mapped, tags)) if size_matters else None,
+        )
+
+
+def outputs_of(operator: Operator, record: Record) -> Outputs:
+    """What a job emits for a record. Nothing if its code rejects the record."""
+    try:
+        if isinstance(operator, Functions):
+            pairs = islice(operator.mapper(record) or (), _PAIRS_MAX)
+            return {place: (key, value) for place, (key, value) in enumerate(pairs)}
+        if not isinstance(operator, Grouping) or (operator.where and not operator.where(record)):
+            return {}
+        key = operator.key(record)
+        values = [column.value(record) for column in operator.columns]
+        return {place: (key, value) for place, value in enumerate(values) if value is not None}
+    except Exception:
+        return {}
+
+
+def hash_of(value: object) -> int:
+    return xxh3_64_intdigest(ascii(value).encode())
+
+
+def _reduced(functions: Functions, series: list[Outputs], place: int, copies: int) -> Leaves:
+    """The key at a place, and its rows if it gets only this series."""
+    try:
+        key = series[0][place][0]
+        packed = []
+        for outputs in series:
+            if place in outputs:
+                packed += [pack_value(value) for own, value in outputs.values() if own == outputs[place][0]]
+        rows = functions.reducer(key, Values(map(unpack_value, sorted(packed * copies))))
+        return _leaves((key, list(rows) if isgenerator(rows) else rows))
+    except Exception:  # such as a ratio without its divisor
+        return {}
+
+
+def _response(results: list[Leaves]) -> list[Leaves]:
+    """The results without what they have in common, such as a time. Empty if they are all equal."""
+    if all(result == results[0] for result in results):
+        return []
+    constants = _constants(results)
+    return [{path: _without(words, constants[path]) for path, words in result.items()} for result in results]
+
+
+def _constants(results: list[Leaves]) -> Leaves:
+    """The words that a path has in all results in which it occurs."""
+    constants: Leaves = {}
+    for result in results:
+        for path, words in result.items():
+            common = constants.setdefault(path, words)
+            if common != words:
+                constants[path] = _without(common, _without(common, words))
+    return constants
+
+
+def _without(words: list[str], others: list[str]) -> list[str]:
+    rest = list(words)
+    for word in others:
+        if word in rest:
+            rest.remove(word)
+    return rest
+
+
+def _varying(results: list[Leaves]) -> set[tuple[Any, ...]]:
+    first: Leaves = {}
+    return {
+        path for result in results for path, leaf in result.items() if first.setdefault(path, leaf) != leaf
+    }
+
+
+def _leaves(value: Any) -> Leaves:
+    return dict(_walk(value, ()))
+
+
+def _walk(value: Any, path: tuple[Any, ...]) -> Iterator[tuple[tuple[Any, ...], list[str]]]:
+    if isinstance(value, dict | list | tuple):
+        for name, part in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from _walk(part, (*path, name))
+    elif isinstance(value, str):
+        yield path, _WORD.findall(value)
+    else:
+        yield path, [repr(value)]
+
+
+def _may_read_key(reducer: object) -> bool:
+    if not isinstance(reducer, FunctionType) or not reducer.__code__.co_argcount:
+        return True
+    key = reducer.__code__.co_varnames[0]
+    operands = (instruction.argval for instruction in dis.get_instructions(reducer))
+    return any(operand == key or (isinstance(operand, tuple) and key in operand) for operand in operands)
