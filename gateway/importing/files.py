@@ -164,7 +164,7 @@ def _read(
         bad_rows=tuple(reader.bad_rows),
         devices=tuple(sorted({device for device, _ in reader.series})),
         kinds=tuple(sorted({kind for _, kind in reader.series})),
-        columns=summary(table.layout for table in inputs.tables if table.layout)
+        columns=summary((table.layout for table in inputs.tables if table.layout), others="other columns")
         + "".join(f"; {unit} converted to °C" for unit in sorted(reader.converted)),
         remembered=tuple(dict.fromkeys(earlier.import_id for earlier in inputs.remembered)),
     )

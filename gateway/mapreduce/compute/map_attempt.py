@@ -269,6 +269,7 @@ class MapAttempt:
             units=self._units.report(files, tuple(sorted(self._convert.applied))),
             suspect_series=self._series.warnings(),
             misuses=counters.misuses | self._globals.misuses(),
+            headings=self._job.imported.headings,
         )
 
     def _take_all(self, records: Iterator[AnyRecord], collector: Collector, counters: Counters) -> None:

@@ -21,6 +21,8 @@ class Facts(msgspec.Struct, frozen=True, omit_defaults=True):
     """Likely bugs in the job's code, and how often each occurred."""
     slow_reads: dict[str, int] = {}
     """Reasons for reading records one by one, and the number of such records."""
+    headings: tuple[str, ...] = ()
+    """The job's columns that an imported table has, even if all their cells are empty."""
 
     @classmethod
     def merged(cls, of_tasks: Iterable[Facts | None]) -> Facts:
@@ -30,6 +32,7 @@ class Facts(msgspec.Struct, frozen=True, omit_defaults=True):
             suspect_series=sum_counters(*(part.suspect_series for part in parts)),
             misuses=sum_counters(*(part.misuses for part in parts)),
             slow_reads=sum_counters(*(part.slow_reads for part in parts)),
+            headings=tuple(sorted({heading for part in parts for heading in part.headings})),
         )
 
     def or_none(self) -> Facts | None:

@@ -11,14 +11,14 @@ from itertools import groupby
 from typing import Any, BinaryIO
 
 from edge.observation import Observation
-from gateway.formats.reading import CELSIUS_DIGITS, kind_name
+from gateway.formats.reading import kind_name
 from gateway.formats.values import unit_of
 from gateway.imported_tables import ImportedTable
 from gateway.mapreduce.model.imported_rows import Exported, RowBuilder, TableRow
 from gateway.mapreduce.model.inputs import BadFile, Selection
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.stored_view import StoredView, observations_in
-from underlay.data.meaning import convert, unit_name
+from underlay.data.meaning import unit_name
 from underlay.data.tables.cells import value_parser
 from underlay.data.tables.layout import Field
 from underlay.data.tables.views import Wanted, view
@@ -72,6 +72,7 @@ class _TableView:
             field: value_parser(layout, field) for field in (fields if self._by_row else self._named)
         }
         self._aggregated = {field.at for field in self._named if field.name in wanted.aggregated}
+        self._inspected = {field.at for field in self._named if field.name in wanted.inspected}
         self._named_values = {field.at for field in self._named} & {each.at for each in self._values.values()}
 
     def records(
@@ -85,7 +86,7 @@ class _TableView:
         if not self._named and (self._stored.needs_columns or not self._by_row):
             yield from self._stored.selected(own, takes)
             return
-        readings = {self._values[each.kind].at: self._stored.record(each) for each in own}
+        readings = {self._values[each.kind].at: self._reading(each, row) for each in own}
         records = list(readings.values())
         if self._by_row:
             records = [self._row_record(readings, observations[row.first])]
@@ -94,7 +95,7 @@ class _TableView:
             return
         self._check(row, [at for at, reading in readings.items() if reading in records])
         cells = {field.name: self._cell(field, row, readings) for field in self._parsers}
-        operands = [each for at, each in readings.items() if at in self._aggregated and each not in records]
+        operands = [each for at, each in readings.items() if at in self._named_values and each not in records]
         for record in (*records, *operands):
             if "value" in self._wanted.attributes:
                 _ = record.value  # before other numbers stand beside it
@@ -102,6 +103,14 @@ class _TableView:
                 record.add_field(name, cell)
         list(watch(operands))
         yield from records
+
+    def _reading(self, observation: Observation, row: TableRow) -> Record:
+        """A filter such as `fields["Air"] < 32` needs the file's unit, although the store has °C."""
+        column, unit_at = self._values[observation.kind], self._layout.unit
+        if column.at not in self._inspected:
+            return self._stored.record(observation)
+        stated = row.cells[unit_at] if unit_at >= 0 else ""
+        return self._stored.record(observation, unit_name(stated or column.unit))
 
     def _row_record(self, readings: dict[int, Record], example: Observation) -> Record:
         """The reading of the one column that the job aggregates stands for its row."""
@@ -133,9 +142,4 @@ class _TableView:
         reading = readings.get(field.at)
         if reading is None or field.text or field not in self._named:
             return self._parsers[field](row.cells[field.at])
-        if field.name in self._stored.with_columns(reading).fields:
-            return reading.fields[field.name]
-        unit = next(unit_name(column.unit) for column in self._values.values() if column.at == field.at)
-        if unit_of(reading.fields) == "°C" and unit in ("°F", "K") and isinstance(reading.value, int | float):
-            return round(convert(reading.value, "°C", unit), CELSIUS_DIGITS - 1)
         return reading.value

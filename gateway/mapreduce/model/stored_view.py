@@ -24,7 +24,7 @@ from underlay.data.meaning import convert, key_of, plain_names, unit_name
 from underlay.data.tables.cells import number_of, value_parser
 from underlay.data.tables.headings import heading_of, released_kind
 from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.views import Wanted, columns_called
+from underlay.data.tables.views import Wanted, columns_called, needs_rows
 
 _parse_number = value_parser(Layout(wide=True), Field("value", 0))
 """An event keeps `045` and `NA` as text."""
@@ -80,7 +80,10 @@ class StoredView:
         imported = imported or ImportedNames()
         self._convert = convert or Converter()
         self._wanted = wanted
-        self.needs_columns = groups_by_heading or (counts_rows and bool(wanted.columns))
+        names_heading = not {*wanted.columns}.isdisjoint({*imported.headings} - {"unit"})
+        reads_rows = names_heading and needs_rows("readings", wanted, names_columns=True)
+        self.needs_columns = groups_by_heading or reads_rows or (counts_rows and bool(wanted.columns))
+        """Whether the job is only about the records that have a column which it names."""
         self._remainders = remainders
         self.operands = lru_cache(maxsize=1024)(self._find_operands)
         self._imported = [
@@ -104,9 +107,11 @@ class StoredView:
             if takes(record) and not self.is_foreign(record):
                 yield self.with_columns(record)
 
-    def record(self, observation: Observation) -> Record:
-        """The record with its kind as the job spells it, and its value in the job's unit."""
+    def record(self, observation: Observation, file_unit: str = "") -> Record:
+        """The record with the job's spelling of its kind, and its value in the job's unit or `file_unit`."""
         kind, unit, field = self.naming(observation.id.device, observation.kind)
+        if file_unit in ("°F", "K"):
+            unit = file_unit
         record = Record.of(observation)
         record.kind = kind
         if field:

@@ -113,6 +113,9 @@ def find_wanted(operator: Operator, selection: Selection, text: str, parameters:
     )
     values = (each for column in aggregated for each in _unwrapped(column.value))
     devices = [selection.device, *(sorted(usage.strings) if "device" in usage.attributes else ())]
+    inspected = {*usage.required_fields, *usage.optional_fields, *words}
+    if isinstance(operator, Grouping):
+        inspected |= {part.name for part in operator.key_parts if isinstance(part, Field)}
     return Wanted(
         devices=tuple(device for device in devices if device != "*"),
         time=_uses_time(operator, selection, read | usage.strings),
@@ -125,7 +128,8 @@ def find_wanted(operator: Operator, selection: Selection, text: str, parameters:
         counts=bool(columns and aggregated)
         and all(isinstance(each.aggregate, _COUNTING) for each in aggregated),
         aggregated=tuple(each.name for each in values if isinstance(each, Field)),
-        separable=_separable(operator, {*usage.required_fields, *usage.optional_fields, *words}),
+        separable=_separable(operator, inspected),
+        inspected=tuple(sorted(inspected)),
     )
 
 
@@ -134,7 +138,7 @@ def is_same_code(one: str, other: str) -> bool:
     return ast.dump(_parse(one)) == ast.dump(_parse(other))
 
 
-def _separable(operator: Operator, read_by_code: set[str]) -> tuple[str, ...]:
+def _separable(operator: Operator, inspected: set[str]) -> tuple[str, ...]:
     if not isinstance(operator, Grouping):
         return ()
     names = []
@@ -142,8 +146,8 @@ def _separable(operator: Operator, read_by_code: set[str]) -> tuple[str, ...]:
         fields = [getter for getter in _unwrapped(column.value) if isinstance(getter, Field)]
         if not fields:
             return ()
-        names += [field.name for field in fields if field not in operator.key_parts]
-    return tuple(name for name in names if name not in read_by_code)
+        names += [field.name for field in fields]
+    return tuple(name for name in names if name not in inspected)
 
 
 def _uses_time(operator: Operator, selection: Selection, read: frozenset[str]) -> bool:

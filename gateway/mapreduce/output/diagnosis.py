@@ -238,7 +238,7 @@ def _check_default_kind(source: JobSource, series: Series) -> None:
 
 def _check_key(source: JobSource, grouping: Grouping, tables: Sequence[FileSplit], result: Result) -> None:
     for at, part in enumerate(grouping.key_parts):
-        if not isinstance(part, Field) or not any(result.parts):
+        if not isinstance(part, Field) or part.name in result.facts.headings or not any(result.parts):
             continue
         if all(key[at] is None for key, _ in result.rows()) and (hint := _hint_if_unknown(part.name, tables)):
             raise InputError(f"no record has the field {part.name!r}", file=source.file, key="key", hint=hint)

@@ -172,6 +172,8 @@ def test_a_job_groups_by_the_heading_of_the_device_and_by_notes(service, tmp_pat
     job = Observations("ozone").key("Logger").aggregate(sum=Sum())
     assert query(job, service.folder).rows == [{"Logger": "Mast 1", "sum": 4}]
     assert dict(stored_rows(service, "count", by="Remark")) == {"wet": 1, None: 1}
+    dry = query("count", service.folder, parameters={"by": "Remark"}, since="2001-05-01T06:05Z")
+    assert dry.rows == [{"Remark": None, "n": 1}]
 
 
 def test_a_guess_does_not_lose_a_column(tmp_path):

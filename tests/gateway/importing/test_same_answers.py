@@ -20,7 +20,7 @@ from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_with_retries, reduce_task
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
-from gateway.mapreduce.model.facts import Facts, unit_targets
+from gateway.mapreduce.model.facts import Facts, must_repeat, unit_targets
 from gateway.mapreduce.model.inputs import BadFile
 from gateway.mapreduce.model.job import JobSource, load, wanted_of, with_imported
 from gateway.mapreduce.model.sorted_runs import write_run
@@ -82,9 +82,8 @@ class Store:
         readings = [table for table in self.tables if table.layout.shape == "readings"]
         scratch.append("split.tables", msgspec.msgpack.encode(readings))
         mapped = map_with_retries(MapRequest(source, "split", "m"), scratch)
-        if units := unit_targets("j", [mapped.facts]):
+        while must_repeat(mapped.facts, units := unit_targets("j", [mapped.facts])):
             mapped = map_with_retries(MapRequest(source, "split", "m", units=units), scratch)
-            unit_targets("j", [mapped.facts])
         if mapped.bad_file:
             raise BadFile(mapped.failure)
         assert not any([mapped.failure, mapped.counters, mapped.facts and mapped.facts.suspect_series])
@@ -226,6 +225,7 @@ def rows_of(result):
         (WIDE, "Observations('temp').where(lambda r: r.fields.get('Rain')).aggregate(m=Mean())"),
         (WIDE, "Observations().where(lambda r: r.fields['Temp']).aggregate(m=('Soil (°F)', Mean()))"),
         (WIDE, FORGIVING),
+        (WIDE, "Observations().where(lambda r: (r.fields['Soil'] or 0) > 55).aggregate(m=('Soil', Mean()))"),
         (WIDE.replace("Field", "Keeper's"), FORGIVING.replace("Field", "Keeper's")),
         (NUMBERED, "hourly value=Rain"),
         ("date,device,a,b\n2024-05-01,x,1,5\n2024-05-02,x,7,7\n2024-05-01,x,2,3\n", "count by=date,a sum=b"),
@@ -278,6 +278,28 @@ def test_rebuilt_rows_report_units_that_do_not_convert(store, others):
         store.add(written(f"time,device,Volts,Power ({unit}),note\n1700000000,{unit},230,5,wet\n"))
     with pytest.raises(BadFile, match="is in VA and in W"):
         store.job(job_of(f"Observations().key('note').aggregate(p=('Power', Sum()){others})"))
+
+
+@pytest.mark.parametrize("test", ["r.fields['Rain'] is None", "not r.fields.get('Rain')"])
+def test_a_filter_by_a_heading_leaves_out_other_tables(store, test):
+    store.add(written(WIDE))
+    store.add(written(SITES))
+    assert store.job(
+        job_of(f"Observations().where(lambda r: {test}).key('device').aggregate(n=Count())")
+    ) == [("Site_1", 2)]
+
+
+@pytest.mark.parametrize(("other", "factor"), [("VA", 1), ("VA", 1000), ("kW", 1), ("kW", 1000)])
+def test_a_mapper_does_not_mix_the_units_of_a_rebuilt_column(store, other, factor):
+    for unit in ("W", other):
+        store.add(written(f"time,device,Volts,Power ({unit}),note\n1700000000,{unit},5,5,wet\n"))
+    pairs = f"[(r.fields['note'], r.fields['Power'] * (1 if r.device == 'W' else {factor}))]"
+    source = job_of(f"Observations().map(lambda r: {pairs}, lambda _, values: dict(p=sum(values)))")
+    if (other, factor) == ("VA", 1):
+        with pytest.raises(BadFile, match="is in VA and in W"):
+            store.job(source)
+    else:
+        assert store.job(source) == [("wet", 5005)]
 
 
 def test_a_job_that_needs_the_text_of_the_times_is_refused(store):

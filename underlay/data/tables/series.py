@@ -98,14 +98,14 @@ def in_one_unit(paths: Sequence[Path], layouts: Sequence[Layout], options: Table
     return with_one_unit(paths, layouts, used)
 
 
-def summary(layouts: Iterable[Layout]) -> str:
-    """Say in one line which columns are the device, the time and the value."""
-    lines = list(dict.fromkeys(map(_summary, layouts)))
+def summary(layouts: Iterable[Layout], others: str = "not used") -> str:
+    """Say in one line which columns are the device, the time and the value. `others` labels the rest."""
+    lines = list(dict.fromkeys(_summary(layout, others) for layout in layouts))
     more = [f"and {len(lines) - 3} more"] if len(lines) > 3 else []
     return " | ".join([*lines[:3], *more])
 
 
-def _summary(layout: Layout) -> str:
+def _summary(layout: Layout, others: str) -> str:
     def named(places: Iterable[int], sign: str = ", ") -> str:
         names = [repr(layout.names[at][:60]) for at in places]
         return sign.join(names[:8]) + (f" and {len(names) - 8} more" if len(names) > 8 else "")
@@ -131,7 +131,7 @@ def _summary(layout: Layout) -> str:
     used = {*device, *layout.time, *(field.at for field in (*layout.fields, *layout.named))}
     used |= {layout.kind, layout.unit, layout.sequence, layout.t_gen, layout.payload}
     if unused := [at for at, name in enumerate(layout.names) if name and at not in used]:
-        parts.append(f"not used: {named(unused)}")
+        parts.append(f"{others}: {named(unused)}")
     if (
         layout.container in ("text", "workbook")
         and (above := layout.first_line - layout.unit_lines - layout.header_rows - 1) > 0

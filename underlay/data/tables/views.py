@@ -51,6 +51,8 @@ class Wanted(msgspec.Struct, frozen=True):
     """The fields that it aggregates."""
     separable: tuple[str, ...] = ()
     """The fields that only its aggregates read, if each aggregate takes a field."""
+    inspected: tuple[str, ...] = ()
+    """The fields that its keys or its own code may read."""
     rows: bool = False
     """Whether it needs one record for each row in any case."""
     counts: bool = False
