@@ -84,7 +84,7 @@ def query(
                 raise InputError("SQL takes no parameters, and runs on this machine", key="job")
             from gateway.mapreduce.api.job_sql import run_sql  # jobs work without DuckDB
 
-            run = partial(run_sql, job, names, table, casts=casts, **bounds)
+            run = partial(run_sql, job, names, table, casts=casts, units=(), **bounds)
         else:
             source = job_runs.source_of(job, {**(parameters or {}), **bounds}, table, reads_files=bool(names))
             where = executor if names or executor != "local" else "birdhouse"

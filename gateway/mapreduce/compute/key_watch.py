@@ -49,7 +49,9 @@ class KeyWatch:
         """By series, outline and output."""
         self._scales = defaultdict[tuple[str, str], set[int]](set)
         self._destinations: dict[tuple[str, str], array[int]] = defaultdict(lambda: array("Q"))
-        """Both by kind and unit."""
+        self._varying: set[tuple[str, str]] = set()
+        self._needs_origin: set[tuple[str, str]] = set()
+        """All four by kind and unit."""
 
     def collector(self) -> Collector:
         """The operator's collector, which shows its records to this watch."""
@@ -83,21 +85,31 @@ class KeyWatch:
         uses: dict[str, dict[str, UnitUse]] = {kind: {} for kind in self._kinds}
         for (kind, unit), scales in self._scales.items():
             lowest = sorted(scales)[: KEYS_MAX // len(hashes)]
-            uses[kind][unit] = UnitUse(scales=tuple(lowest), destinations=tuple(reported[kind, unit]))
+            uses[kind][unit] = UnitUse(
+                scales=tuple(lowest),
+                destinations=tuple(reported[kind, unit]),
+                varies=(kind, unit) in self._varying,
+                needs_origin=(kind, unit) in self._needs_origin,
+            )
         return uses
 
     def _add_number(self, record: Record, names: tuple[str, ...], kind: str, unit: str) -> None:
         trials = Trials(self._operator, record, names)
         outline = trials.outline() if self._has_code else None
+        scales = self._scales[kind, unit]
+        if (kind, unit) not in self._needs_origin and trials.needs_origin(unit):
+            self._needs_origin.add((kind, unit))
         # The true value comes last, in case the code remembers the previous one.
         outputs = outputs_of(self._operator, _copy(record))
         known = self._treatments[record.device if self._has_code else "", record.kind, names, unit]
         case = (outline, *outputs)
         if case not in known and len(known) < _OUTLINES_MAX:
             known[case] = trials.treatments(unit)
+            if known[case] and any(other and other != known[case] for other in known.values()):
+                self._varying.add((kind, unit))
             outputs_of(self._operator, _copy(record))
         for place, treatment in known.get(case, {}).items():
-            self._scales[kind, unit].add(treatment.scale)
+            scales.add(treatment.scale)
             if treatment.role is not None and place in outputs:
                 for cell in self._cells(outputs[place][0], place, record.t_event):
                     self._destinations[kind, unit].append(hash_of((keys.pack(cell), treatment.role)))

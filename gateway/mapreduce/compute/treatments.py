@@ -30,6 +30,7 @@ _VALUES = [*_POSITIVE, 0.0, -1.0, -10.0, -30.0, -100.0, -1000.0]
 _GROWTH = (1, 1.01, 1.03)
 """A trial is a short series with a reading every second, so that a difference or an integral responds too."""
 _WORD = re.compile(r"""[^\s'"()\[\]{},;:|=_]+""")
+_PREFIX_FACTORS = (0.001, 1000)
 _PAIRS_MAX = 32
 """A mapper may emit more pairs for a larger value."""
 _MANY_COPIES = 50
@@ -68,6 +69,22 @@ class Trials:
         places = sorted({place for series in trials for place in series[0]})
         treatments = {place: self._treatment(trials, place, unit) for place in places}
         return {place: treatment for place, treatment in treatments.items() if treatment}
+
+    def needs_origin(self, unit: str) -> bool:
+        """Whether the true value gives other outputs without all that could reveal its unit."""
+        if isinstance(self._operator, Functions) and _may_read_key(self._operator.reducer):
+            return True
+        known, anonymous = copy(self._record), copy(self._record)
+        known.fields, anonymous.fields = dict(known.fields), dict(known.fields)
+        anonymous.device, anonymous.t_event = "?", 0.0
+        for name, cell in known.fields.items():
+            if name not in self._names and (isinstance(cell, str) or cell in _PREFIX_FACTORS):
+                anonymous.fields[name] = "?"
+        outputs = outputs_of(self._operator, known).values()
+        if any(unit in map(unit_name, words) for key, _ in outputs for words in _leaves(key).values()):
+            return True
+        others = outputs_of(self._operator, anonymous).values()
+        return [value for _, value in outputs] != [value for _, value in others]
 
     def _outputs(self, value: float, step: int = 0) -> Outputs:
         record = copy(self._record)

@@ -47,9 +47,18 @@ class UnitUse(msgspec.Struct, frozen=True):
     """The ways in which its results follow a value. Empty if none does."""
     destinations: tuple[int, ...] = ()
     """The keys or columns that the values reach, each with the way in which they arrive."""
+    varies: bool = False
+    """Whether one series has several scales, so that these do not stand for its unit."""
+    needs_origin: bool = True
+    """Whether an output for a true value depends on the record's device, time or labels."""
 
     def __add__(self, other: UnitUse) -> UnitUse:
-        return UnitUse(self.scales + other.scales, self.destinations + other.destinations)
+        return UnitUse(
+            scales=self.scales + other.scales,
+            destinations=self.destinations + other.destinations,
+            varies=self.varies or other.varies,
+            needs_origin=self.needs_origin or other.needs_origin,
+        )
 
 
 class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -86,7 +95,7 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
             for kind, by_unit in report.uses.items():
                 merged = uses.setdefault(kind, {})
                 for unit, use in by_unit.items():
-                    merged[unit] = merged.get(unit, UnitUse()) + use
+                    merged[unit] = merged[unit] + use if unit in merged else use
         return cls(
             payloads=payloads,
             tables=tables,
@@ -167,9 +176,16 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
         return ""
 
     def _treats_alike(self, kind: str, units: Sequence[str]) -> bool:
-        """Code that selects a single unit may rely on getting that unit."""
-        uses = self.uses.get(kind, {})
-        scales = [set(use.scales) for unit, use in uses.items() if unit in units and use.scales]
+        """Code that selects a single unit may rely on getting that unit.
+
+        Scales show nothing if a narrow filter rejects all trial values, or if each reading has its own
+        weight. Such code cannot be converting unless it needs to know where a value comes from.
+        """
+        uses = [use for unit, use in self.uses.get(kind, {}).items() if unit in units]
+        scales = [set(use.scales) for use in uses if use.scales]
+        is_unclear = not scales or any(use.varies for use in uses)
+        if len(uses) > 1 and is_unclear and not any(use.needs_origin for use in uses):
+            return True
         return len(scales) > 1 and all(other == scales[0] for other in scales)
 
     def _needs_watching(self, kind: str) -> bool:

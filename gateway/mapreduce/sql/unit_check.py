@@ -13,7 +13,7 @@ import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import cached_property, reduce
-from itertools import islice, pairwise
+from itertools import islice, pairwise, permutations
 from typing import Any, NamedTuple
 
 import duckdb
@@ -171,13 +171,23 @@ class _Trials:
         return f"UPDATE exported SET {change} WHERE {self._of_kind}"
 
     def _use(self, attribution: str, combined: Sequence[int]) -> UnitUse:
-        trials = [self._run(attribution, _set_value(value, self._of_kind)) for value in _VALUES]
+        trials = [
+            self._run(attribution, _set_value(value, self._of_kind))
+            for value in (*_VALUES, *self._converted())
+        ]
         responses = _responses(trials)
         by_size = _responses(trials[: len(_SIZES)])  # `value > 0` means the same in W and in VA
         return UnitUse(
             scales=tuple(responses.values()),
             destinations=tuple(by_size[at] for at in combined if at in by_size),
         )
+
+    def _converted(self) -> Iterator[str]:
+        """The values in the other units. A narrow filter may accept only those."""
+        for unit, target in permutations(self._units, 2):
+            if base_unit(unit) == base_unit(target):
+                offset = convert(0.0, unit, target)
+                yield f"value * {convert(1.0, unit, target) - offset!r} + {offset!r}"
 
     def _converts_by_time(self) -> bool:
         """Whether one quantity gives the same result just before and just after a device changes its unit."""

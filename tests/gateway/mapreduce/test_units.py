@@ -291,6 +291,23 @@ def test_a_unit_may_change_between_windows_that_stay_apart(tmp_path):
         run_local(ready_made("hourly", parameters | {"fill": "linear"}), [path])
 
 
+@pytest.mark.parametrize(
+    ("query", "expected"),
+    [
+        (mapper("[(r.device, r.value)] if 19 < r.value < 21 else []"), [20]),
+        (mapper("[(0, r.value * (r.sequence + 1))]"), [(5 + 2 * 5 + 3 * 20 + 4 * 10) / 4]),
+        (f"{SQL} where value between 19 and 21 group by device", [20]),
+        (
+            mapper("[(0, c) for c in [(r.value - 32) / 1.8 if r.device == 'b' else r.value] if 19 < c < 21]"),
+            [20],
+        ),
+    ],
+)
+def test_a_narrow_filter_or_a_weight_does_not_hide_the_units(tmp_path, query, expected):
+    path = export(tmp_path, [("a", 5, "°C"), ("a", 5, "°C"), ("b", 68, "°F"), ("b", 50, "°F")])
+    assert means(result_of(query, path)) == pytest.approx(expected)
+
+
 def test_a_named_column_has_the_unit_of_its_heading(tmp_path):
     paths = [tmp_path / "W.csv", tmp_path / "VA.csv"]
     for value, path in enumerate(paths):
