@@ -237,7 +237,7 @@ def _responses(trials: Sequence[Columns]) -> dict[int, int]:
     responses = {}
     lengths = [len(columns[0]) for columns in trials if columns]
     if len(set(lengths)) > 1:
-        responses[-1] = hash(tuple(length - min(lengths) for length in lengths))
+        responses[-1] = xxh3_64_intdigest(np.subtract(lengths, min(lengths)).tobytes())
     with_rows = [columns for columns in trials if columns and len(columns[0])]
     for at, versions in enumerate(zip(*with_rows, strict=False)):
         common = reduce(np.intersect1d, versions)
