@@ -9,7 +9,8 @@ Finding a layout:
 
 - Which files are meant? `locations` and `s3`. How are they opened? `containers`, `encodings`, `json_lines`.
 - How is one file examined for thousands? `styles`.
-- Where is the header? `sniffing`, `header_rows` and `headers`. What does a heading say? `headings`.
+- What is the format? `sniffing`. Where is the header? `header_search`, `header_rows` and `headers`.
+- What does a heading say? `headings` and `kinds_and_units`.
 - Which column is which? `roles`, with `stated_columns`, `time_columns`, `devices`, `value_column`,
   `column_types` and `event_logs`.
 - How are numbers and times written? `cells` and `times` recognise and parse the notations. `notations`

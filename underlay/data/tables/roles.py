@@ -24,10 +24,10 @@ from underlay.data.tables.headings import (
     by_spelling,
     distinct_fields,
     heading_key,
-    heading_of,
     listed,
     platform_of,
 )
+from underlay.data.tables.kinds_and_units import KindsAndUnits, are_units
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.stated_columns import check_kinds, find_column, pop_joined
@@ -218,6 +218,7 @@ class _Table:
         """Whether each row of the sample has a time."""
         if timed:
             self._row_has_time = [bool(re.search(r"\d", cell)) for cell in sample[self.time[0]]]
+        self._kinds_and_units = KindsAndUnits(names, known, options.kind, self._unit_line())
         self._types = self._column_types(later, timed=timed)
         self._numeric = [column_type.numeric for column_type in self._types]
         self.unit = self._unit_column()
@@ -231,6 +232,28 @@ class _Table:
                 stated["device"] = self._platform.device
         stated.update(self._options.column_map())
         return stated
+
+    def _take_known_roles(self) -> None:
+        device = self.known_as("device")
+        if device and "device" not in self.roles and not self._options.device:
+            # The first column is the device, and any others are joined to its name.
+            self.roles["device"] = device[0]
+            self.tags = device[1:]
+            self.has_whole_device = True
+        overridden = {
+            "kind": self.kinds or self._kind,
+            "value": self.kinds,
+            "payload": self.kinds or "value" in self.roles,
+        }
+        for role in ("kind", "value", "payload", "sequence", "t_gen"):
+            if self.known_as(role) and not overridden.get(role):
+                self.roles.setdefault(role, self.known_as(role)[0])
+
+    def _unit_line(self) -> list[str]:
+        """The first row if it has no time, because such a row gives the units."""
+        if self._row_has_time and not self._row_has_time[0]:
+            return [cells[0] for cells in self._sample]
+        return []
 
     def _column_types(self, later: LaterValues, *, timed: bool) -> list[ColumnType]:
         """Find each column's type from the sample, or from later rows if the sample is empty.
@@ -260,7 +283,7 @@ class _Table:
             if is_one_of(self._names[at], UNIT_NAMES) and not self._numeric[at]:
                 return at
         for at in self.guessable:
-            if _has_units(self._sample[at]):
+            if are_units(self._sample[at]):
                 return at
         return -1
 
@@ -275,27 +298,16 @@ class _Table:
             at for at, column in self._known.items() if column.role == role and at not in self._stated
         )
 
-    def _take_known_roles(self) -> None:
-        device = self.known_as("device")
-        if device and "device" not in self.roles and not self._options.device:
-            # The first column is the device, and any others are joined to its name.
-            self.roles["device"] = device[0]
-            self.tags = device[1:]
-            self.has_whole_device = True
-        overridden = {
-            "kind": self.kinds or self._kind,
-            "value": self.kinds,
-            "payload": self.kinds or "value" in self.roles,
-        }
-        for role in ("kind", "value", "payload", "sequence", "t_gen"):
-            if self.known_as(role) and not overridden.get(role):
-                self.roles.setdefault(role, self.known_as(role)[0])
-
     @property
     def wide(self) -> bool:
         if self.kinds:
             return True
         return _LONG_ROLES.isdisjoint(self.roles) and not self._options.kind
+
+    def _has_readings(self, at: int) -> bool:
+        return self._numeric[at] or self._types[at].has_numbers
+
+    # -------------------------------------------------------------------------------- guessing the open roles
 
     def take_usual_headings(self) -> None:
         """Give each open role the free column with its name, or with a synonym that fits."""
@@ -323,6 +335,35 @@ class _Table:
                 raise InputError(f"the table has the column {self._names[at]!r}", key=f"--{role}", hint=hint)
             self.roles[role] = at
             self.free.remove(at)
+
+    def _takes_named_value(self, generic_at: int) -> bool:
+        """Prefer a column that is named like a kind to one with a generic heading such as `state`.
+
+        `generic_at` is the generic column. Return True if that column must not become the value.
+        """
+        free = [at for at in self.free if self._has_readings(at)]
+        named = [
+            at
+            for at in free
+            if self._kind and heading_key(self._kinds_and_units.kind_of(at)) == heading_key(self._kind)
+        ]
+        lacks_value_heading = generic_at < 0 or heading_key(self._names[generic_at]) != "value"
+        if "kind" not in self.roles and not self._options.kind:  # the table is wide
+            keys = (heading_key(self._names[at]) for at in free)
+            return lacks_value_heading and any(is_one_of(key, QUANTITIES) for key in keys)
+        if named and lacks_value_heading and "payload" not in self._names:
+            self.roles["value"] = named[0]
+            self.free.remove(named[0])
+        return "value" in self.roles
+
+    def _synonym_fits(self, role: str, at: int) -> bool:
+        """Whether a heading such as `type` or `state` can stand for the role. Such words are ambiguous."""
+        if getattr(self._options, role, None) or is_standard(self._names):
+            return False  # a synonym overrides neither an option nor the meaning of a standard table
+        if role == "kind":  # without a column of values, the table is wide and has no use for a kind
+            has_value = "value" in self.roles or by_spelling("value", self._names, self.free) >= 0
+            return has_value and not self._numeric[at]
+        return role == "device" or self._numeric[at]
 
     def _settled_roles(self) -> set[str]:
         """The roles that have a column already, or that this table has no use for."""
@@ -396,6 +437,8 @@ class _Table:
                     self.free.remove(at)
                 return
 
+    # --------------------------------------------------------------------------------- the fields that result
+
     def columns(self, fields: Sequence[Field]) -> tuple[Field, ...]:
         """Return a field for every column, named by its heading.
 
@@ -415,26 +458,6 @@ class _Table:
             columns.append(replace(field, name=name))
         return distinct_fields(columns)
 
-    def possible_device(self) -> str:
-        """The name or number of the first free column of varying text, or an empty string."""
-        repeating_columns = []
-        unique_columns = []
-        for at in self.guessable:
-            if self._has_readings(at) or at == self.unit or ZONE_COLUMN.fullmatch(self._names[at]):
-                continue
-            cells = list(compress(self._sample[at], self._row_has_time))
-            distinct_count = len(set(cells) - {""})
-            if has_dates(cells) or distinct_count < 2:
-                continue
-            name = self._names[at] or str(at + 1)
-            if distinct_count == len(self._sample[at]):
-                unique_columns.append(name)
-            else:
-                repeating_columns.append(name)
-        # A column that differs in every row is the least likely to name devices.
-        candidates = repeating_columns + unique_columns
-        return candidates[0] if candidates else ""
-
     def fields(self) -> list[Field]:
         return self.wide_fields() if self.wide else self.long_fields()
 
@@ -448,18 +471,7 @@ class _Table:
         # Leave out empty device columns, and row counters unless nothing else remains.
         places = [at for at in places if any(self._sample[at]) or not is_one_of(names[at], DEVICE_NAMES)]
         places = [at for at in places if not ROW_COUNTER.fullmatch(names[at])] or places
-        return [replace(self._field(self._kind_of(at), at), numeric=True) for at in places]
-
-    def other_times(self, fields: Sequence[Field]) -> Iterator[Diagnostic]:
-        """Warn if there are more times between the columns of values, as with a clock for each channel."""
-        places = [field.at for field in fields]
-        time = self.time[0]
-        for at in self.guessable:
-            is_between = min(places) < at < max(places) and at not in places
-            if is_between and has_dates(self._sample[at]) and self._sample[at] != self._sample[time]:
-                hint = f"For those timed by {self._names[at]!r}, use --columns t_event={at + 1},KIND=NUMBER."
-                yield rules.AMBIGUOUS_TIME(f"all values get their time from {self._names[time]!r}", hint)
-                return
+        return [replace(self._field(self._kinds_and_units.kind_of(at), at), numeric=True) for at in places]
 
     def long_fields(self) -> list[Field]:
         """The value, then every free column with a heading."""
@@ -484,6 +496,13 @@ class _Table:
         digits = dict.fromkeys(filter(str.isdecimal, self._sample[at]))
         return len({cell.lstrip("0") for cell in digits}) < len(digits)
 
+    def _field(self, name: str, at: int) -> Field:
+        column_type = self._types[at]
+        # The column may hold identifiers for one kind and numbers for another.
+        shared = "kind" in self.roles and at == self.roles.get("value")
+        unit = column_type.unit or self._kinds_and_units.unit_of(at)
+        return Field(name, at, unit, column_type.numeric, text=column_type.identifies and not shared)
+
     def row_counters(self, fields: Sequence[Field]) -> tuple[int, ...]:
         """The columns that number the rows, unless a table has no other values."""
         values: list[int] = []
@@ -500,96 +519,41 @@ class _Table:
             return ""
         if "value" not in self.roles:
             return "value"
-        kind, _ = self._heading_of(self.roles["value"])
+        kind, _ = self._kinds_and_units.declared(self.roles["value"])
         return kind
 
-    def _heading_of(self, at: int) -> tuple[str, str]:
-        """A column's kind and unit.
+    # ------------------------------------------------------------------------------------ doubts for the user
 
-        If the file has a line of units (a first row without a time), the schema's unit is not used.
-        """
-        kind, unit = heading_of(self._names[at])
-        column = self._known.get(at)
-        if column:
-            if column.role == "reading":
-                kind = column.name or kind
-            has_unit_line = bool(self._row_has_time) and not self._row_has_time[0]
-            if not has_unit_line or not self._sample[at][0].strip():
-                unit = column.unit or unit
-        return kind, unit
+    def possible_device(self) -> str:
+        """The name or number of the first free column of varying text, or an empty string."""
+        repeating_columns = []
+        unique_columns = []
+        for at in self.guessable:
+            if self._has_readings(at) or at == self.unit or ZONE_COLUMN.fullmatch(self._names[at]):
+                continue
+            cells = list(compress(self._sample[at], self._row_has_time))
+            distinct_count = len(set(cells) - {""})
+            if has_dates(cells) or distinct_count < 2:
+                continue
+            name = self._names[at] or str(at + 1)
+            if distinct_count == len(self._sample[at]):
+                unique_columns.append(name)
+            else:
+                repeating_columns.append(name)
+        # A column that differs in every row is the least likely to name devices.
+        candidates = repeating_columns + unique_columns
+        return candidates[0] if candidates else ""
 
-    def _takes_named_value(self, generic_at: int) -> bool:
-        """Prefer a column that is named like a kind to one with a generic heading such as `state`.
-
-        `generic_at` is the generic column. Return True if that column must not become the value.
-        """
-        free = [at for at in self.free if self._has_readings(at)]
-        named = [
-            at for at in free if self._kind and heading_key(self._kind_of(at)) == heading_key(self._kind)
-        ]
-        lacks_value_heading = generic_at < 0 or heading_key(self._names[generic_at]) != "value"
-        if "kind" not in self.roles and not self._options.kind:  # the table is wide
-            keys = (heading_key(self._names[at]) for at in free)
-            return lacks_value_heading and any(is_one_of(key, QUANTITIES) for key in keys)
-        if named and lacks_value_heading and "payload" not in self._names:
-            self.roles["value"] = named[0]
-            self.free.remove(named[0])
-        return "value" in self.roles
-
-    def _has_readings(self, at: int) -> bool:
-        return self._numeric[at] or self._types[at].has_numbers
-
-    def _kind_of(self, at: int) -> str:
-        """The kind of a column.
-
-        A nested field loses its path if that is a platform's prefix, or if it is the only field that ends in
-        the stated kind.
-        """
-        kind, _ = self._heading_of(at)
-        if self._platform and at not in self._known and kind != self._kind:
-            kind, _ = heading_of(self._names[at].removeprefix(self._platform.readings))
-            return kind
-        if self._kind:
-            ending_in_kind = [name for name in self._names if _innermost_kind(name) == self._kind]
-            if ending_in_kind == [self._names[at]]:
-                return self._kind
-        return kind
-
-    def _synonym_fits(self, role: str, at: int) -> bool:
-        """Whether a heading such as `type` or `state` can stand for the role. Such words are ambiguous."""
-        if getattr(self._options, role, None) or is_standard(self._names):
-            return False  # a synonym overrides neither an option nor the meaning of a standard table
-        if role == "kind":  # without a column of values, the table is wide and has no use for a kind
-            has_value = "value" in self.roles or by_spelling("value", self._names, self.free) >= 0
-            return has_value and not self._numeric[at]
-        return role == "device" or self._numeric[at]
-
-    def _field(self, name: str, at: int) -> Field:
-        heading, unit = self._heading_of(at)
-        column_type = self._types[at]
-        # The column may hold identifiers for one kind and numbers for another.
-        shared = "kind" in self.roles and at == self.roles.get("value")
-        unit = column_type.unit or unit or self._unit_in_name(heading)
-        return Field(name, at, unit, column_type.numeric, text=column_type.identifies and not shared)
-
-    def _unit_in_name(self, heading: str) -> str:
-        """The unit of temperature that a heading implies, or "".
-
-        `temp_f` is in °F, unless `temp_b` shows that the letters name probes.
-        """
-        key = heading_key(heading)
-        unit = ""
-        if key.startswith("temp") or len(key) > len("degc"):
-            unit = meaning.temperature_unit(heading)
-        if unit and f"{key[:-1]}b" not in map(heading_key, self._names):
-            return unit
-        return ""
-
-
-def _innermost_kind(heading: str) -> str:
-    """The kind of a nested field without its path: `temp` for `sensors.temp`."""
-    kind, _ = heading_of(heading)
-    return kind.split(".")[-1]
+    def other_times(self, fields: Sequence[Field]) -> Iterator[Diagnostic]:
+        """Warn if there are more times between the columns of values, as with a clock for each channel."""
+        places = [field.at for field in fields]
+        time = self.time[0]
+        for at in self.guessable:
+            is_between = min(places) < at < max(places) and at not in places
+            if is_between and has_dates(self._sample[at]) and self._sample[at] != self._sample[time]:
+                hint = f"For those timed by {self._names[at]!r}, use --columns t_event={at + 1},KIND=NUMBER."
+                yield rules.AMBIGUOUS_TIME(f"all values get their time from {self._names[time]!r}", hint)
+                return
 
 
 def _as_stated(detected: ColumnType, column: Column) -> ColumnType:
@@ -601,13 +565,3 @@ def _as_stated(detected: ColumnType, column: Column) -> ColumnType:
     if column.type in ("number", "digits"):
         return ColumnType(numeric=True, unit=detected.unit, has_numbers=True, text=column.type == "digits")
     return detected
-
-
-def _has_units(cells: Sequence[str]) -> bool:
-    """Whether the cells are several units of one quantity, such as Wh and kWh, whatever their heading."""
-    units = dict.fromkeys(meaning.unit_name(cell) for cell in dict.fromkeys(cells) if cell.strip())
-    are_single_letters = all(len(unit) <= 1 for unit in units)
-    if len(units) < 2 or are_single_letters:
-        return False
-    base_units = set(map(meaning.base_unit, units))
-    return len(base_units) == 1

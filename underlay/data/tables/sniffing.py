@@ -11,7 +11,6 @@ notations. An option that the user gives replaces its step. A likely guess is no
 from __future__ import annotations
 
 import re
-from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
@@ -22,28 +21,25 @@ import msgspec
 from msgspec.structs import replace
 
 from underlay.data import rules
-from underlay.data.meaning import UNIT_NAMES, is_one_of
-from underlay.data.tables import containers, roles, times
+from underlay.data.tables import containers, roles
 from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.blocks import BLOCK_BYTES, json_objects, json_value, text_blocks
-from underlay.data.tables.cells import QUANTITY, name_of
+from underlay.data.tables.cells import name_of
 from underlay.data.tables.distinct import later_values
 from underlay.data.tables.encodings import encoding_of, foreign_cells, unicode_form
 from underlay.data.tables.event_logs import EVENT_KIND
-from underlay.data.tables.header_rows import with_second_row
-from underlay.data.tables.headers import SAMPLE_ROWS, filled_rows, first_rows, has_data, header_line_of
-from underlay.data.tables.headings import is_known
+from underlay.data.tables.header_search import (
+    Rows,  # noqa: F401 (released in this module)
+    no_header_error,
+    with_header,
+)
+from underlay.data.tables.headers import SAMPLE_ROWS, first_rows, header_line_of
 from underlay.data.tables.json_lines import objects_with_new_keys
-from underlay.data.tables.known_formats import known_formats
 from underlay.data.tables.layout import Container, Layout
 from underlay.data.tables.notations import evidence_in
 from underlay.data.tables.option_checks import checked
 from underlay.data.tables.options import TableOptions, mismatch
-from underlay.data.tables.partial_schemas import fits
-from underlay.data.tables.rows import cells_of
 from underlay.data.tables.schema import Column
-from underlay.data.tables.time_columns import NoTimeColumn
-from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
 ENCODING_BYTES = 64 << 20
@@ -51,12 +47,6 @@ ENCODING_BYTES = 64 << 20
 SUFFIXES = re.compile(
     r"(\.(csv|tsv|tab|json|jsonl|ndjson|parquet|xls[xmb]?|ods|gz|bz2|xz|zip))+$", re.IGNORECASE
 )
-_SEPARATORS = ("\t", ";", ",", "|", " ")
-_NON_COMMA_BONUS_ROWS = 5
-"""Added to the count of regular rows for every other separator, so that the comma loses a near tie."""
-_ABOUT_UNITS = re.compile(r"\bunits?\b|°\s?[CF]\b|celsius|fahrenheit|kelvin", re.IGNORECASE)
-
-Rows = list[tuple[int, list[str]]]
 
 
 def outline(path: Path, options: TableOptions) -> Layout:
@@ -231,6 +221,9 @@ def with_sheet(path: Path, layout: Layout, options: TableOptions) -> Layout:
     return replace(layout, sheet=chosen).noting(rules.DATA_SKIPPED(problem, "Choose one with --sheet."))
 
 
+# -- the columns
+
+
 def with_names(path: Path, layout: Layout, options: TableOptions) -> Layout:
     """Find the headings. Raises InputError."""
     if layout.container == "parquet":
@@ -238,7 +231,7 @@ def with_names(path: Path, layout: Layout, options: TableOptions) -> Layout:
     elif layout.container in ("json", "jsonl"):
         layout = _json_header(path, layout, options)
     else:
-        layout = _header(path, layout, options)
+        layout = with_header(path, layout, options)
     if not layout.names:
         raise InputError("is empty")
     return layout
@@ -273,7 +266,7 @@ def with_roles(
     lacks_header = layout.container in ("text", "workbook") and not header_line_of(layout)
     needs_header = layout.shape != "events" and "t_event" not in options.column_map()
     if lacks_header and needs_header and rows:
-        raise _no_header(layout, rows[0])  # nothing says what the numbers are
+        raise no_header_error(layout, rows[0])  # nothing says what the numbers are
     if layout.has_payloads:
         layout = replace(layout, diagnostics=())
         if options.missing:
@@ -307,7 +300,7 @@ def device_of_file(path: Path, layout: Layout) -> str:
     return name_of(path.stem)
 
 
-# -- the header
+# -- the keys of JSON
 
 
 class _Exported(msgspec.Struct):
@@ -346,220 +339,3 @@ def _json_header(path: Path, layout: Layout, options: TableOptions) -> Layout:
 
 def _has_payload(line: _Exported) -> bool:
     return line.payload is not msgspec.UNSET or isinstance(line.value, dict)
-
-
-def _header(path: Path, layout: Layout, options: TableOptions) -> Layout:
-    if layout.container == "text":
-        layout = replace(layout, separator=options.separator or _separator(path, layout))
-    rows = list(islice(filled_rows(path, layout), 200 + max(0, options.header_line or 0)))
-    if not rows:
-        return layout
-    if options.header_line is None:
-        line = _header_line(rows, options)
-    else:
-        line = options.header_line
-    if line == 0:
-        return _with_numbered_columns(layout, rows, options)
-    header = dict(rows).get(line)
-    if header is None:
-        raise InputError(f"line {line} has no column names", key="--header-line")
-    if _has_row_names(header, [cells for at, cells in rows if at > line]):
-        header = ["", *header]
-    breaks_in_headings = "".join(header).count("\n")
-    layout = replace(layout, names=tuple(map(name_of, header)), first_line=line + 1 + breaks_in_headings)
-    if options.schema:  # which states the header and the units
-        return layout
-    joined_layout = with_second_row(layout, dict(rows), options)
-    if joined_layout.header_rows > 1:
-        return joined_layout
-    return layout.noting(*_about_lines_above(rows, line, layout.separator, options))
-
-
-def _with_numbered_columns(layout: Layout, rows: Rows, options: TableOptions) -> Layout:
-    """Name the columns of a table without a header 1, 2 and so on. Raises InputError if it shows no times."""
-    _, first_cells = rows[0]
-    last_line, last_cells = rows[-1]
-    is_time_stated = bool(options.schema) or "t_event" in options.column_map()
-    if not is_time_stated and not any(map(times.is_date, last_cells)):
-        raise _no_header(layout, first_cells)
-    # A logger may write its name above the rows.
-    first_line = last_line + 1
-    for line, cells in rows:
-        is_title = len(cells) == 1 and cells[0][0].isalpha()
-        if not is_title:
-            first_line = line
-            break
-    width, _ = _usual_width(rows)
-    return replace(layout, names=tuple(str(at + 1) for at in range(width)), first_line=first_line)
-
-
-def _has_row_names(header: list[str], rows: list[list[str]]) -> bool:
-    """Whether each row begins with a name that has no heading, as R's `write.table` writes it.
-
-    A decimal comma can also add a cell to each row. So the times must be one column right of their heading.
-    """
-    if {len(row) for row in rows} != {len(header) + 1} or not all(row[-1].strip() for row in rows):
-        return False
-    time_headings = [at for at, name in enumerate(header) if re.search("(?i)date|datum|time|t_event", name)]
-    time_cells = [at for at, cell in enumerate(rows[0]) if _is_time(cell)]
-    if not time_headings or not time_cells:
-        return False
-    row_names = {row[0] for row in rows}
-    return time_cells[0] == time_headings[0] + 1 and len(row_names) == len(rows)
-
-
-def _is_time(cell: str) -> bool:
-    return times.is_date(cell) or bool(re.fullmatch(r"\d{9}[\d.]*", cell))
-
-
-def _about_lines_above(rows: Rows, line: int, separator: str, options: TableOptions) -> Iterator[Diagnostic]:
-    """Warn if the lines above the header seem to hold more than a title."""
-    above = {at: cells for at, cells in rows if at < line}
-    timed_rows = [cells for cells in above.values() if len(cells) > 1 and times.is_date(cells[0])]
-    if len(timed_rows) > 1 and options.header_line is None:
-        problem = f"{len(timed_rows)} rows with a time above the header in line {line} are not used"
-        yield rules.DATA_SKIPPED(problem, "Choose another header with --header-line.")
-    header = dict(rows)[line]
-    upper = above.get(line - 1, [])
-    if _is_upper_heading(upper, header):
-        hint = "If it is part of the header, name the columns with --columns KIND=NUMBER."
-        yield rules.DATA_SKIPPED(f"line {line - 1}, {separator.join(upper)!r:.60}, is not used", hint)
-    if any(is_one_of(name, UNIT_NAMES) for name in header):
-        return
-    for at, cells in above.items():
-        text = separator.join(filter(None, cells))
-        if _ABOUT_UNITS.search(text):
-            hint = "Put units in the column names, as in 'temperature (°F)'."
-            yield rules.DATA_SKIPPED(f"line {at}, {text!r:.60}, is not used", hint)
-            return
-
-
-def _no_header(layout: Layout, row: list[str]) -> InputError:
-    return NoTimeColumn(
-        f"found no header above {layout.separator.join(row)!r:.60}",
-        hint="use column numbers, such as --columns t_event=1,value=2, or use --header-line",
-    )
-
-
-def _is_upper_heading(cells: list[str], header: list[str]) -> bool:
-    """Whether a line has words above the header's columns, and none above the first, unlike a title."""
-    filled = [cell for cell in map(str.strip, cells) if cell]
-    if len(filled) < 2 or cells[0].strip():
-        return False
-    are_words = not any(QUANTITY.fullmatch(cell) or times.is_date(cell) for cell in filled)
-    return are_words and len(cells) > len(header) / 2
-
-
-def _separator(path: Path, layout: Layout) -> str:
-    """The sign that gives the most rows the same number of cells. A comma loses a near tie."""
-    block = next(text_blocks(path, layout), (1, b"\n"))
-    ratings: dict[str, tuple[bool, int]] = {}
-    for sign in _SEPARATORS:
-        if sign == " " and ratings:
-            continue  # a blank is considered only if no other sign splits a row
-        split_rows = [(line, cells) for line, cells in islice(cells_of(block, sign), 200) if len(cells) > 1]
-        if not split_rows:
-            continue
-        has_known_header = _begins_with_known_header(split_rows)
-        rows = [(line, cells) for line, cells in split_rows if not cells[0].startswith("#")]
-        if not rows:
-            if not has_known_header:
-                continue
-            rows = split_rows
-        _, score = _usual_width(rows)
-        if sign != "," and len(rows) > _NON_COMMA_BONUS_ROWS:
-            score += _NON_COMMA_BONUS_ROWS
-        ratings[sign] = (has_known_header, score)  # known headings count first
-    return max(ratings, key=lambda sign: ratings[sign], default=",")
-
-
-def _begins_with_known_header(rows: Rows) -> bool:
-    for _, cells in rows[:3]:
-        known_count = sum(map(is_known, cells))
-        if known_count > 1:
-            return True
-    _, first_cells = rows[0]
-    return first_cells[0] == "#" and _has_known_format(first_cells)
-
-
-def _usual_width(rows: Rows) -> tuple[int, int]:
-    """The most common number of cells, and how many rows have it. Later rows win a tie."""
-    return Counter(len(cells) for _, cells in reversed(rows)).most_common(1)[0]
-
-
-def _header_line(rows: Rows, options: TableOptions) -> int:
-    """Find the line of the header, or 0 if there is none.
-
-    Loggers write titles and settings above the header. So each row of text is rated, first by its known
-    headings and then by its cells. The search ends at a footer, a second table, or a long run of data.
-    """
-    stated = {name.casefold() for name in options.column_map().values() if not name.isdecimal()}
-    width, _ = _usual_width([(line, list(filter(str.strip, cells))) for line, cells in rows])
-    headings_min = min(width, max(2, width / 2))
-    last_line, _ = rows[-1]
-    # These describe the best candidate so far.
-    header: list[str] = []
-    best_line = 0
-    best_known_count = 0
-    has_data_below = False
-
-    full_rows = 0  # consecutive data rows of full width
-    for line, cells in _without_comments(rows):
-        filled = [cell for cell in map(name_of, cells) if cell]
-        known_count = sum(is_known(cell) or cell.casefold() in stated for cell in filled)
-        has_time = any(map(_is_time, filled))
-        is_row_of_numbers = known_count == 0 and any(map(QUANTITY.fullmatch, filled))
-        if has_time or is_row_of_numbers:
-            full_rows += 1
-            if len(filled) < width:
-                full_rows = 0
-            fits_header = len(header) > 1 and len(filled) > len(header) / 2
-            if best_known_count > 0 and has_time and fits_header:
-                has_data_below = True
-            if full_rows > 20:
-                break
-        elif len(filled) >= headings_min:
-            is_last = line == last_line and len(rows) > 1
-            if is_last and not _has_known_format(filled):
-                break  # a footer, and not the header of an export without rows
-            shared_headings = set(header) & set(filled)
-            if has_data_below and len(shared_headings) >= len(header) / 2:
-                break  # a second table, which must not hide the first
-            rating = (known_count, len(filled))
-            best_rating = (best_known_count, len(header))
-            # In a table of two columns, a setting looks like a header, so the later line wins a tie.
-            wins_tie = rating == best_rating and known_count == 0 and width == 2
-            if rating > best_rating or wins_tie:
-                header = filled
-                best_line = line
-                best_known_count = known_count
-                has_data_below = False
-    return best_line
-
-
-def _has_known_format(header: list[str]) -> bool:
-    return any(fits(schema, header) for schema in known_formats())
-
-
-def _without_comments(rows: Rows) -> Rows:
-    """Drop lines of JSON, and `#` lines beside a plain header. A header may begin with `#` too."""
-    rows = [(line, cells) for line, cells in rows if not cells[0].startswith('{"')]
-    plain_rows = [(line, cells) for line, cells in rows if not cells[0].startswith("#")]
-    if not plain_rows:
-        return rows
-    # Keep all `#` lines unless the first plain line looks like a header.
-    first_line, first = plain_rows[0]
-    width, _ = _usual_width(plain_rows)
-    has_gaps = not all(first[1:-1])
-    if has_data(first) or has_gaps or len(first) != width:
-        return rows
-
-    def may_be_header(line: int, cells: list[str]) -> bool:
-        """Whether a `#` line may be the header. The line `first` would then be its title or its units."""
-        if line > first_line and (any(map(is_known, cells)) or _has_known_format(cells)):
-            return True
-        is_prose = len(cells) != len(first) or len(cells[0].split()) > 3
-        return not is_prose and not any(map(is_known, first))
-
-    plain_lines = {line for line, _ in plain_rows}
-    return [(line, cells) for line, cells in rows if line in plain_lines or may_be_header(line, cells)]
