@@ -3,7 +3,7 @@
 Start at `fabric`, which starts the `supervisor` and waits for its `messages`.
 
 - How is the network built? `network_builder`, `link_emulators`, `names`
-- Who starts and stops a device's processes? `machine`, with `assembly`, `programs` and `processor`
+- Who starts and stops a device's processes? `machine`, `assembly`, `nodes_process`, `programs`, `processor`
 - When is a program ready, and when does it restart? `service`, `readiness`
 - Where do its input and output go? `pipes`
 - How is a fault carried out? `failures`, and `medium` for links. `trace_follower` feeds the triggers

@@ -9,12 +9,10 @@ from __future__ import annotations
 
 import os
 import signal
-import socket
 from collections.abc import Callable, Collection, Sequence
-from contextlib import suppress
-from pathlib import Path
 from typing import Any, Protocol
 
+from underlay.emulation.run.nodes_process import NodesProcess, cause_of
 from underlay.emulation.run.processor import Processor
 from underlay.emulation.run.program_clock import ProgramClock
 from underlay.emulation.run.program_faults import ProgramFaults
@@ -24,11 +22,12 @@ from underlay.errors import InputError, RunFailed
 from underlay.hosting.disks.opening import lose, rot
 from underlay.hosting.disks.wear import wear_file
 from underlay.hosting.incarnation import Incarnation
-from underlay.hosting.logs import first_and_last_lines, last_lines
+from underlay.hosting.logs import first_and_last_lines
 from underlay.hosting.process import (
     Associate,
     Condition,
     Failed,
+    FromDevice,
     Go,
     Hops,
     NetworkUp,
@@ -36,14 +35,10 @@ from underlay.hosting.process import (
     SetAwake,
     Stop,
     StoppedBindings,
-    ToDevice,
-    fork_device,
-    receive_message,
-    send_message,
 )
 from underlay.kernel.dilation import monotonic
 from underlay.kernel.namespace import end_processes, signal_processes
-from underlay.kernel.processes import open_pidfd, wait_for_exit
+from underlay.kernel.processes import open_pidfd
 from underlay.kernel.reactor import Reactor
 from underlay.kernel.sock_diag import destroy_sockets
 from underlay.tracing.trace import NODES, Cause, ProcessEnded
@@ -98,11 +93,11 @@ class Machine:
         self.host = host
         self.programs = programs
         self.processor = processor
+        self._nodes = NodesProcess(reactor, self._on_message)
         self.program_faults = ProgramFaults(programs, host.namespace, clock, lambda: self.pid)
         self.incarnation = 0
         self.up = False
         self.paused = False
-        self.pid: int | None = None
         self.failures: dict[str, str] = {}
         """A sentence for each process that died and has not been started again."""
         self.imported: Sequence[str] = ()
@@ -115,10 +110,7 @@ class Machine:
         self._deferring = True
         self._start_problems: dict[str, str] = {}
         """By program: why it was not ready in time, or why it failed and will not be restarted."""
-        self._channel: socket.socket | None = None
         self._pidfds: dict[int, str] = {}
-        self._log: Path | None = None
-        self._failure: Failed | None = None
         self._run_has_begun = False
         self._powering_on = False
         """Whether the boot has yet to start the nodes."""
@@ -158,14 +150,12 @@ class Machine:
             lose(incarnation.store)
             wear_file(incarnation.store).unlink(missing_ok=True)
         self._disk_lost = False
-        self._failure = None
-        self._log = incarnation.log
-        self.pid, self._channel = fork_device(incarnation, self.host.namespace)
-        self.processor.add(self.pid)
-        self._watch(self.pid, self._nodes_ended, NODES)
-        self._reactor.watch(self._channel.fileno(), self._on_message)
+        pid = self._nodes.start(incarnation, self.host.namespace)
+        self.processor.add(pid)
+        self._watch(pid, lambda: self._ended(self._nodes.ended()), NODES)
+        self._nodes.listen()
         for condition in self._conditions.values():
-            self._send(condition)
+            self._nodes.send(condition)
 
     def start_deferred(self) -> list[str]:
         """Start the deferred programs, once. Return those that are still starting. Raises RunFailed."""
@@ -200,17 +190,17 @@ class Machine:
     def go(self, t0_s: float) -> None:
         """Start the nodes."""
         self._run_has_begun = True
-        self._send(Go(t0_s))
+        self._nodes.send(Go(t0_s))
 
     def set_hops(self, hops: dict[str, int]) -> None:
         """Send new hop counts to the nodes' process."""
-        self._send(Hops(hops))
+        self._nodes.send(Hops(hops))
 
     def set_condition(self, condition: Condition) -> None:
         """Tell the nodes' process about faults, in this incarnation and later ones."""
         if condition != self._conditions.get(type(condition)):
             self._conditions[type(condition)] = condition
-            self._send(condition)
+            self._nodes.send(condition)
 
     def keep_down(self, providers: tuple[str, ...]) -> None:
         """Stop the listed processes and bindings, and restart those that are no longer listed.
@@ -266,7 +256,7 @@ class Machine:
         Cut the links first, or the peers will receive FIN or RST.
         """
         self._unwatch_all()
-        self._signal_nodes(signal.SIGKILL)
+        self._nodes.send_signal(signal.SIGKILL)
         with self.processor.unlimited(), self.program_faults.undelayed():
             for service in self._services.values():
                 service.on_stop()
@@ -280,12 +270,12 @@ class Machine:
 
     def pause(self) -> None:
         """Suspend the processes. The device's network stack keeps running."""
-        self._signal_nodes(signal.SIGSTOP)
+        self._nodes.send_signal(signal.SIGSTOP)
         signal_processes([self.host.namespace], signal.SIGSTOP)
         self.paused = True
 
     def resume(self) -> None:
-        self._signal_nodes(signal.SIGCONT)
+        self._nodes.send_signal(signal.SIGCONT)
         signal_processes([self.host.namespace], signal.SIGCONT)
         self.paused = False
 
@@ -296,7 +286,12 @@ class Machine:
         self.processor.set_share(None)
         self.program_faults.slow_disk(None)
         self._kept_down = (*self._kept_down, *self._services)  # No program restarts any more.
-        self._send(Stop())
+        self._nodes.send(Stop())
+
+    @property
+    def pid(self) -> int | None:
+        """The id of the nodes' process, if it lives."""
+        return self._nodes.pid
 
     @property
     def running(self) -> bool:
@@ -382,9 +377,8 @@ class Machine:
         self.processor.add(pid)
         self._watch(pid, lambda: self._program_ended(service), service.name)
 
-    def _on_message(self) -> None:
-        assert self._channel is not None
-        match receive_message(self._channel):
+    def _on_message(self, message: FromDevice) -> None:
+        match message:
             case Ready(imported):
                 self.imported = imported
                 self._watcher.booted(self)
@@ -393,35 +387,9 @@ class Machine:
             case SetAwake(awake):
                 self._watcher.set_awake(self, awake)
                 if awake:
-                    self._send(NetworkUp())
-            case Failed() as failed:
-                self._failed(failed)
-            case None:
-                self._close_channel()
-
-    def _send(self, message: ToDevice) -> None:
-        if self._channel is not None:
-            with suppress(BlockingIOError, ConnectionError):  # The process is paused or dead.
-                send_message(self._channel, message)
-
-    def _signal_nodes(self, number: signal.Signals) -> None:
-        """Signal the nodes' process by its id. Just after the fork, it is not yet in the namespace."""
-        if self.pid is not None:
-            os.kill(self.pid, number)
-
-    def _failed(self, message: Failed) -> None:
-        self._failure = message
-        if message.cause == "error":
-            self._watcher.failed(self, message.problem)
-
-    def _nodes_ended(self) -> None:
-        assert self.pid is not None
-        code = wait_for_exit(self.pid)
-        self._close_channel(drain=True)
-        self.pid = None
-        lines = last_lines(self._log) if self._log is not None else ()
-        cause = self._failure.cause if self._failure else _cause(code)
-        self._ended(ProcessEnded(NODES, code, lines, cause))
+                    self._nodes.send(NetworkUp())
+            case Failed(cause="error", problem=problem):
+                self._watcher.failed(self, problem)
 
     def _program_ended(self, service: Service) -> None:
         """Classify a program's exit, and report it as a failed start or as the end of a process."""
@@ -445,7 +413,7 @@ class Machine:
         elif program.disk_failed:
             cause = "disk-failed"
         else:
-            cause = _cause(code)
+            cause = cause_of(code)
         lines = first_and_last_lines(program.log, program.log_offset)
         self._ended(ProcessEnded(service.name, code, lines, cause))
 
@@ -456,10 +424,7 @@ class Machine:
 
     def _kill(self, name: str) -> None:
         if name == NODES and self.pid is not None:
-            self._signal_nodes(signal.SIGKILL)
-            os.waitpid(self.pid, 0)
-            self._close_channel()
-            self.pid = None
+            self._nodes.kill()
         else:
             self._services[name].on_stop()
             self._services[name].program.kill()
@@ -482,24 +447,10 @@ class Machine:
     def _unwatch_all(self) -> None:
         for pidfd in list(self._pidfds):
             self._unwatch(pidfd)
-        self._close_channel()
-
-    def _close_channel(self, *, drain: bool = False) -> None:
-        if self._channel is None:
-            return
-        self._reactor.unwatch(self._channel.fileno())
-        if drain:  # A `Failed` message may still be unread.
-            with suppress(BlockingIOError):
-                while (message := receive_message(self._channel)) is not None:
-                    if isinstance(message, Failed):
-                        self._failed(message)
-        self._channel.close()
-        self._channel = None
+        self._nodes.close_channel()
 
     def _reap(self) -> None:
-        if self.pid is not None:
-            os.waitpid(self.pid, 0)
-            self.pid = None
+        self._nodes.reap()
         for program in self.programs:
             if program.process is not None:
                 program.ended()
@@ -509,10 +460,6 @@ def _with_output(program: Program, problem: str) -> str:
     lines = first_and_last_lines(program.log, program.log_offset)
     ending = "Its output:" if lines else "It has printed nothing."
     return "\n  ".join((f"the program {program.plan.name} {problem}. {ending}", *lines))
-
-
-def _cause(status: int) -> Cause:
-    return "killed" if status < 0 else "error"
 
 
 def _explain(event: ProcessEnded) -> str:
