@@ -274,54 +274,6 @@ class ContendedChannel(ChannelBase):
                 station.queued_bytes += packet.size_bytes
         station.process = None
 
-    def _send_in_window(self, gateway: Station, held: deque[Packet], window: Window) -> bool:
-        """Begin the next frame of the oldest held packet. Returns False if the gateway cannot send it now."""
-        if not self._book_window(gateway, held[0], window):
-            return False
-        if gateway.process is not None:
-            # The process is only waiting for a pause to end. `_answer` serves the queue afterwards.
-            gateway.process.close()
-        gateway.process = self._answer(gateway, held.popleft())
-        self._resume(gateway, gateway.process)
-        return True
-
-    def _book_window(self, gateway: Station, packet: Packet, window: Window) -> bool:
-        """Charge the packet's next frame to the window's band, if the gateway can send it now."""
-        now_s = self._events.now
-        packet.window = window
-        spec = self._frame_spec(gateway, packet)
-        payload_bytes = min(packet.rest_bytes, packet.spec.mtu_bytes)
-        if payload_bytes > spec.mtu_bytes or gateway.sending:
-            return False
-        frame = self._frame(gateway, packet, payload_bytes + spec.overhead_bytes)
-        # A window without a band of its own shares the duty cycle of the gateway's other frames.
-        if window.duty_cycle_ratio is None:
-            is_free = gateway.process is None and gateway.ready_s <= now_s
-            if not is_free:
-                return False
-            return not self._period_s or self._try_charge(frame)
-        if gateway.process is not None and self._period_s:  # It is in the middle of another packet.
-            return False
-        airtime_s = frame.end_s - now_s
-        ratio = max(window.duty_cycle_ratio, self.duty_cycle_ratio)
-        if gateway.rx2_duty.earliest_s(now_s, airtime_s, ratio, self._period_s) > now_s:
-            return False
-        gateway.rx2_duty.charge(now_s, airtime_s, ratio, self._period_s)
-        return True
-
-    def _frame_spec(self, station: Station, packet: Packet) -> LinkSpec:
-        """The rate and framing of the packet's current frame. Downlink fragments are sized for RX1."""
-        if packet.window is None or packet.window.downlink.factor == packet.factor:
-            return packet.spec
-        uplink_spec, _ = self._modulation(station.name, packet.target)
-        return packet.window.downlink_spec(uplink_spec)
-
-    def _answer(self, station: Station, packet: Packet) -> Process:
-        more_fragments = yield from self._send_next(station, packet)
-        if more_fragments:
-            self._downlinks.put_back(station, packet)
-        yield from self._serve(station)
-
     def _send_next(self, station: Station, packet: Packet) -> Generator[float, None, bool]:
         """Send a fragment and charge it, with retries, to the duty cycle. Returns whether more follow."""
         before_s = packet.airtime_s
@@ -362,46 +314,6 @@ class ContendedChannel(ChannelBase):
             station.sending = False
             self._tallies[station.name].sending_s += self._events.now - station.began_s
 
-    def _wait_in_budget(
-        self, station: Station, packet: Packet, frame_bytes: int, attempt: int, random: Draws
-    ) -> Wait:
-        """Back off and charge the frame to the airtime budget. Returns False after giving up.
-
-        The budget is checked after the back-off, because acknowledgements can use it up in the meantime.
-        """
-        while (yield from self._backoff.wait(station.name, self._events.now, attempt, random)):
-            frame = self._frame(station, packet, frame_bytes)
-            if self._try_charge(frame):
-                return True
-            allowed_s = self._allowed_s(frame)
-            if allowed_s == inf:
-                self._refuse_oversized(station.name, self._events.now)
-                packet.missed = dict.fromkeys(packet.hearers, QUEUE_FULL) | packet.missed
-                self._decide(station, packet)
-                return False
-            cost_s = (frame.end_s - frame.start_s) / self.duty_cycle_ratio
-            allowed_s += SILENCE_JITTER_RATIO * cost_s * draw(self._key, station.name, packet.number)
-            self._held_until_s[station.name] = allowed_s
-            self._end_sending(station)
-            yield allowed_s
-            self._begin_sending(station)
-        return False
-
-    def _allowed_s(self, frame: Transmission) -> float:
-        """The earliest time at which the sender's airtime budget allows the frame to start."""
-        duty = self._stations[frame.sender].duty
-        airtime_s = frame.end_s - frame.start_s
-        return duty.earliest_s(frame.start_s, airtime_s, self.duty_cycle_ratio, self._period_s)
-
-    def _try_charge(self, frame: Transmission) -> bool:
-        """Charge a frame to its sender's airtime budget. Returns False if too little is left."""
-        if self._allowed_s(frame) > frame.start_s:
-            return False
-        duty = self._stations[frame.sender].duty
-        airtime_s = frame.end_s - frame.start_s
-        duty.charge(frame.start_s, airtime_s, self.duty_cycle_ratio, self._period_s)
-        return True
-
     def _is_abandoned(self, station: Station, packet: Packet) -> bool:
         """Whether a failed packet counts in `AccessUsage.abandoned`.
 
@@ -412,6 +324,8 @@ class ContendedChannel(ChannelBase):
         target_is_cut = packet.target is not None and packet.missed.get(packet.target) == CUT
         cut_off = target_is_cut and self.sends_unheard(station.name)
         return ASLEEP not in fates and QUEUE_FULL not in fates and not cut_off
+
+    # ------------------------------------------------------------------------------ one frame and its retries
 
     def _send_fragment(self, station: Station, packet: Packet, fragment: int) -> Generator[float, None, bool]:
         """Send one frame until it is acknowledged, if it needs to be. Returns False after giving up.
@@ -575,6 +489,100 @@ class ContendedChannel(ChannelBase):
             frame.factor = packet.window.downlink.factor
             frame.frequency = packet.window.frequency(frame.frequency)
         return frame
+
+    def _frame_spec(self, station: Station, packet: Packet) -> LinkSpec:
+        """The rate and framing of the packet's current frame. Downlink fragments are sized for RX1."""
+        if packet.window is None or packet.window.downlink.factor == packet.factor:
+            return packet.spec
+        uplink_spec, _ = self._modulation(station.name, packet.target)
+        return packet.window.downlink_spec(uplink_spec)
+
+    # ------------------------------------------------------------------------------------- the airtime budget
+
+    def _wait_in_budget(
+        self, station: Station, packet: Packet, frame_bytes: int, attempt: int, random: Draws
+    ) -> Wait:
+        """Back off and charge the frame to the airtime budget. Returns False after giving up.
+
+        The budget is checked after the back-off, because acknowledgements can use it up in the meantime.
+        """
+        while (yield from self._backoff.wait(station.name, self._events.now, attempt, random)):
+            frame = self._frame(station, packet, frame_bytes)
+            if self._try_charge(frame):
+                return True
+            allowed_s = self._allowed_s(frame)
+            if allowed_s == inf:
+                self._refuse_oversized(station.name, self._events.now)
+                packet.missed = dict.fromkeys(packet.hearers, QUEUE_FULL) | packet.missed
+                self._decide(station, packet)
+                return False
+            cost_s = (frame.end_s - frame.start_s) / self.duty_cycle_ratio
+            allowed_s += SILENCE_JITTER_RATIO * cost_s * draw(self._key, station.name, packet.number)
+            self._held_until_s[station.name] = allowed_s
+            self._end_sending(station)
+            yield allowed_s
+            self._begin_sending(station)
+        return False
+
+    def _allowed_s(self, frame: Transmission) -> float:
+        """The earliest time at which the sender's airtime budget allows the frame to start."""
+        duty = self._stations[frame.sender].duty
+        airtime_s = frame.end_s - frame.start_s
+        return duty.earliest_s(frame.start_s, airtime_s, self.duty_cycle_ratio, self._period_s)
+
+    def _try_charge(self, frame: Transmission) -> bool:
+        """Charge a frame to its sender's airtime budget. Returns False if too little is left."""
+        if self._allowed_s(frame) > frame.start_s:
+            return False
+        duty = self._stations[frame.sender].duty
+        airtime_s = frame.end_s - frame.start_s
+        duty.charge(frame.start_s, airtime_s, self.duty_cycle_ratio, self._period_s)
+        return True
+
+    # --------------------------------------------------------------------------- downlinks in receive windows
+
+    def _send_in_window(self, gateway: Station, held: deque[Packet], window: Window) -> bool:
+        """Begin the next frame of the oldest held packet. Returns False if the gateway cannot send it now."""
+        if not self._book_window(gateway, held[0], window):
+            return False
+        if gateway.process is not None:
+            # The process is only waiting for a pause to end. `_answer` serves the queue afterwards.
+            gateway.process.close()
+        gateway.process = self._answer(gateway, held.popleft())
+        self._resume(gateway, gateway.process)
+        return True
+
+    def _book_window(self, gateway: Station, packet: Packet, window: Window) -> bool:
+        """Charge the packet's next frame to the window's band, if the gateway can send it now."""
+        now_s = self._events.now
+        packet.window = window
+        spec = self._frame_spec(gateway, packet)
+        payload_bytes = min(packet.rest_bytes, packet.spec.mtu_bytes)
+        if payload_bytes > spec.mtu_bytes or gateway.sending:
+            return False
+        frame = self._frame(gateway, packet, payload_bytes + spec.overhead_bytes)
+        # A window without a band of its own shares the duty cycle of the gateway's other frames.
+        if window.duty_cycle_ratio is None:
+            is_free = gateway.process is None and gateway.ready_s <= now_s
+            if not is_free:
+                return False
+            return not self._period_s or self._try_charge(frame)
+        if gateway.process is not None and self._period_s:  # It is in the middle of another packet.
+            return False
+        airtime_s = frame.end_s - now_s
+        ratio = max(window.duty_cycle_ratio, self.duty_cycle_ratio)
+        if gateway.rx2_duty.earliest_s(now_s, airtime_s, ratio, self._period_s) > now_s:
+            return False
+        gateway.rx2_duty.charge(now_s, airtime_s, ratio, self._period_s)
+        return True
+
+    def _answer(self, station: Station, packet: Packet) -> Process:
+        more_fragments = yield from self._send_next(station, packet)
+        if more_fragments:
+            self._downlinks.put_back(station, packet)
+        yield from self._serve(station)
+
+    # ------------------------------------------------------------------------------------- counters and fates
 
     def _count(self, sender: str, packet: Packet, frame_bytes: int, attempt: int) -> None:
         tally = self._tallies[sender]

@@ -190,7 +190,11 @@ class Supervisor:
         for pidfd in self._emulator_pidfds:
             self._reactor.watch(pidfd, self._emulator_ended)
 
-    # ------------------------------------------------------------------------------------------------ the run
+    def _emulator_ended(self) -> None:
+        if self._problem is None:
+            self._problem = RunFailed("the link emulator's process exited unexpectedly")
+
+    # ------------------------------------------------------------------------------------------------ booting
 
     def _prepare(self, network: Network) -> LinkVerification | None:
         """Start the programs, probe the links if requested, and boot the nodes."""
@@ -216,94 +220,6 @@ class Supervisor:
         self._boot_nodes()
         return link_check
 
-    def _start_clock(self) -> float:
-        """Choose t = 0, and start the links, routes, nodes and faults from it."""
-        self._t0_s = monotonic() + START_DELAY_S
-        self._emulator.start(self._t0_s)
-        self._trace.write(0.0, RunStarted(FABRIC, self._plan.seed))
-        self._routing.start(RoutedRun(self.t, self.at, self.write, self._reroute, self._medium.update_hops))
-        for machine in self._machines.values():
-            machine.go(self._t0_s)
-        for timed in self._plan.faults:
-            self._failures.schedule(timed)
-        if self._plan.watcher is not None:
-            run = WatchedRun(self._state, self.t, self.at, self._failures.schedule, self.write)
-            TraceFollower(self._layout.shards, self._plan.watcher(run)).follow(run)
-        self._failures.start()
-        started_file(self._journal.directory.name).touch()
-        return self._t0_s
-
-    def _start_monitors(self, link_check: LinkVerification | None) -> None:
-        self._cpu.start(self._reactor)
-        self.at(self._options.warmup_s, self._watch_lateness)
-        probes_were_late = link_check is not None and link_check.late
-        if self._options.stop_if_late and probes_were_late:
-            self._stopped = True
-            self._given_up_s = 0.0
-
-    def _open_to_user(self, network: Network) -> None:
-        self._channel.send(msgspec.json.encode(Started()))
-        if self._failures.unenforced_limits:
-            self._notify(self._failures.unenforced_limits)
-        if self._options.forwards:
-            self._start_forwarder()
-        if self._options.cli:
-            self._open_cli(network)
-
-    def _watch_lateness(self) -> None:
-        """Start to measure lag. The warm-up is skipped: nodes that start together are harmlessly late."""
-        self._wake_lag.start(self._reactor)
-        self._failures.core_waits = CoreWaits()
-        if self._options.stop_if_late:
-            self._give_up_if_late()
-
-    def _give_up_if_late(self) -> None:
-        """Stop the run if the lag so far makes it invalid whatever follows. Check again every second."""
-        if self._lag_is_beyond_repair():
-            self._stopped = True
-            self._given_up_s = self.t()
-        self.at(self.t() + 1.0, self._give_up_if_late)
-
-    def _lag_is_beyond_repair(self) -> bool:
-        t_s = self.t()
-        duration_s = self._plan.duration_s
-        warmup_s = self._options.warmup_s
-        done_ratio = (t_s - warmup_s) / (duration_s - warmup_s)
-        if beyond_repair(self._emulator.lags(), DELAY_ERROR_MAX_MS, t_s / duration_s):
-            return True
-        if beyond_repair(self._wake_lag.counts, WAKE_LAG_MAX_MS, done_ratio):
-            return True
-        mean_wait_ms = self._failures.core_waits.mean_ms or 0.0
-        # This estimates the final mean if no process waits from now on.
-        return mean_wait_ms * done_ratio > MEAN_WAIT_MAX_MS
-
-    def _open_cli(self, network: Network) -> None:
-        """Run Mininet's command line in a child, so that it does not block the run."""
-        pid = fork(lambda: _command_line(network, self._terminal))
-        self._cli_pidfd = open_pidfd(pid)
-        self._reactor.watch(self._cli_pidfd, self._cli_ended)
-
-    def _start_forwarder(self) -> None:
-        forwards = self._options.forwards
-        namespaces = {port.device: self._machines[port.device].host.namespace.fd for port in forwards}
-        self._forwarder = fork(lambda: forward(forwards, namespaces, self._addresses))
-        for port_forward in forwards:
-            port_forward.close()
-
-    def _stop_forwarder(self) -> None:
-        """Kill the forwarder, which would keep the devices' namespaces alive."""
-        if self._forwarder is not None:
-            os.kill(self._forwarder, signal.SIGKILL)
-            os.waitpid(self._forwarder, 0)
-
-    def _cli_ended(self) -> None:
-        self._reactor.unwatch(self._cli_pidfd)
-        self._stopped = True
-
-    def _emulator_ended(self) -> None:
-        if self._problem is None:
-            self._problem = RunFailed("the link emulator's process exited unexpectedly")
-
     def _boot_nodes(self) -> None:
         # Boot one device of each kind, and import here what they imported. The others then inherit those
         # modules when they are forked.
@@ -326,6 +242,25 @@ class Supervisor:
 
     def _step_done(self, machine: Machine) -> None:
         self._booting.pop(machine.name, None)
+
+    # ------------------------------------------------------------------------------------------------ the run
+
+    def _start_clock(self) -> float:
+        """Choose t = 0, and start the links, routes, nodes and faults from it."""
+        self._t0_s = monotonic() + START_DELAY_S
+        self._emulator.start(self._t0_s)
+        self._trace.write(0.0, RunStarted(FABRIC, self._plan.seed))
+        self._routing.start(RoutedRun(self.t, self.at, self.write, self._reroute, self._medium.update_hops))
+        for machine in self._machines.values():
+            machine.go(self._t0_s)
+        for timed in self._plan.faults:
+            self._failures.schedule(timed)
+        if self._plan.watcher is not None:
+            run = WatchedRun(self._state, self.t, self.at, self._failures.schedule, self.write)
+            TraceFollower(self._layout.shards, self._plan.watcher(run)).follow(run)
+        self._failures.start()
+        started_file(self._journal.directory.name).touch()
+        return self._t0_s
 
     def _wait(self, condition: Callable[[], bool], deadline_s: float) -> bool:
         """Handle events until the condition holds. Returns False at the deadline. Raises RunFailed."""
@@ -364,6 +299,43 @@ class Supervisor:
         if t_s <= self._plan.duration_s:
             self._trace.write(t_s, event, device)
             self._trace.flush()
+
+    # ----------------------------------------------------------------------------------------------- lateness
+
+    def _start_monitors(self, link_check: LinkVerification | None) -> None:
+        self._cpu.start(self._reactor)
+        self.at(self._options.warmup_s, self._watch_lateness)
+        probes_were_late = link_check is not None and link_check.late
+        if self._options.stop_if_late and probes_were_late:
+            self._stopped = True
+            self._given_up_s = 0.0
+
+    def _watch_lateness(self) -> None:
+        """Start to measure lag. The warm-up is skipped: nodes that start together are harmlessly late."""
+        self._wake_lag.start(self._reactor)
+        self._failures.core_waits = CoreWaits()
+        if self._options.stop_if_late:
+            self._give_up_if_late()
+
+    def _give_up_if_late(self) -> None:
+        """Stop the run if the lag so far makes it invalid whatever follows. Check again every second."""
+        if self._lag_is_beyond_repair():
+            self._stopped = True
+            self._given_up_s = self.t()
+        self.at(self.t() + 1.0, self._give_up_if_late)
+
+    def _lag_is_beyond_repair(self) -> bool:
+        t_s = self.t()
+        duration_s = self._plan.duration_s
+        warmup_s = self._options.warmup_s
+        done_ratio = (t_s - warmup_s) / (duration_s - warmup_s)
+        if beyond_repair(self._emulator.lags(), DELAY_ERROR_MAX_MS, t_s / duration_s):
+            return True
+        if beyond_repair(self._wake_lag.counts, WAKE_LAG_MAX_MS, done_ratio):
+            return True
+        mean_wait_ms = self._failures.core_waits.mean_ms or 0.0
+        # This estimates the final mean if no process waits from now on.
+        return mean_wait_ms * done_ratio > MEAN_WAIT_MAX_MS
 
     # ----------------------------------------------------------------------------------- what machines report
 
@@ -426,6 +398,38 @@ class Supervisor:
         self._notify(finding)
 
     # -------------------------------------------------------------------------------------------- the outside
+
+    def _open_to_user(self, network: Network) -> None:
+        self._channel.send(msgspec.json.encode(Started()))
+        if self._failures.unenforced_limits:
+            self._notify(self._failures.unenforced_limits)
+        if self._options.forwards:
+            self._start_forwarder()
+        if self._options.cli:
+            self._open_cli(network)
+
+    def _open_cli(self, network: Network) -> None:
+        """Run Mininet's command line in a child, so that it does not block the run."""
+        pid = fork(lambda: _command_line(network, self._terminal))
+        self._cli_pidfd = open_pidfd(pid)
+        self._reactor.watch(self._cli_pidfd, self._cli_ended)
+
+    def _cli_ended(self) -> None:
+        self._reactor.unwatch(self._cli_pidfd)
+        self._stopped = True
+
+    def _start_forwarder(self) -> None:
+        forwards = self._options.forwards
+        namespaces = {port.device: self._machines[port.device].host.namespace.fd for port in forwards}
+        self._forwarder = fork(lambda: forward(forwards, namespaces, self._addresses))
+        for port_forward in forwards:
+            port_forward.close()
+
+    def _stop_forwarder(self) -> None:
+        """Kill the forwarder, which would keep the devices' namespaces alive."""
+        if self._forwarder is not None:
+            os.kill(self._forwarder, signal.SIGKILL)
+            os.waitpid(self._forwarder, 0)
 
     def _answer(self, request: Request) -> tuple[Answer, Sequence[int]]:
         machine = self._machines.get(request.device)
