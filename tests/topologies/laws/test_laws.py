@@ -8,7 +8,7 @@ import pytest
 from tests.topologies.laws import laws
 from tests.topologies.laws.generator import Case, merged, random_case
 from tests.topologies.laws.runs import Runs
-from topologies.metrics.ledger import obstacles, resources
+from topologies.metrics.ledger import blockages, resources
 from topologies.metrics.ledger.causes import by_fault
 from topologies.metrics.ledger.journeys import Journeys
 from topologies.metrics.ledger.undelivered import Place, Undelivered
@@ -282,12 +282,12 @@ def test_blaming_any_fault_in_force_is_noticed(monkeypatch, tmp_path):
 
 
 def test_blaming_the_last_fault_is_noticed(monkeypatch, tmp_path):
-    blamed = obstacles.Obstacles.blamed
+    blamed = blockages.Blockages.blamed
 
     def last_fault(self, outage, *rest):
         return blamed(self, self._routes.outage_index.all.outages[-1], *rest)
 
-    monkeypatch.setattr(obstacles.Obstacles, "blamed", last_fault)
+    monkeypatch.setattr(blockages.Blockages, "blamed", last_fault)
     faults = [crash("hub", at_s, for_s=9) for at_s in (6, 26)]
     with pytest.raises(AssertionError):
         laws.blame_is_never_later(small_case("star", fault=faults), Runs(tmp_path))

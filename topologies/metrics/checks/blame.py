@@ -10,7 +10,7 @@ from topologies.metrics.checks.redundancy import excess_losses
 from topologies.metrics.failures.losses import DiskLoss, disk_losses
 from topologies.metrics.failures.outages import Outage
 from topologies.metrics.ledger.analysis import DeliveryAnalysis
-from topologies.metrics.ledger.obstacles import blocks
+from topologies.metrics.ledger.blockages import blocks
 from topologies.metrics.ledger.outage_index import CUTS, Timeline
 from topologies.metrics.ledger.routes import Host, Leg
 from topologies.spec.validation.changes import Change

@@ -11,6 +11,7 @@ summary stores.
 - Why did a pair never arrive? `undelivered`. Is it lost or still held, and where? `loss_location`.
 - What made it late? `journeys` weighs the claims of the network (`obstacles`) and of the protocol
   (`architectures`). `sleep` adds a sleeper's wait, and `flows` has the source's other observations.
+- Which outage blocked it? `blockages`. Which hop lost its frames, and why? `frame_loss`.
 - Which hosts and hops did it need? `routes`, from the paths in `reachability`.
 - Which of them were down? `outage_index`. Which were saturated? `resources`, `airtime_budget`, `rate_limits`.
 - When did storage stall? `stalls`. Why? `storage`, which asks `replication` why the store could make no

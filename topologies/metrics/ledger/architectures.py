@@ -26,9 +26,9 @@ from edge.mqtt.model_client import SILENCE_KEEPALIVES
 from edge.mqtt.packets import BROKER
 from edge.mqtt.session import SessionConfig
 from edge.star import PublishConfig
+from topologies.metrics.ledger.blockages import blocks
 from topologies.metrics.ledger.causes import SPOOL_KEYS, UNKNOWN, Claim, Finding, by_fault, on_hop
 from topologies.metrics.ledger.flows import Case
-from topologies.metrics.ledger.obstacles import blocks as blocks_way
 from topologies.metrics.ledger.outage_index import stops
 from topologies.metrics.ledger.rate_limits import RateLimits
 from topologies.metrics.ledger.reachability import spec_of
@@ -208,7 +208,7 @@ class Star(Architecture):
             return from_broker
         # A subscriber that is paused or cut off may not have noticed that the broker has dropped it.
         onward = self.routes.at(from_broker, halfway_s)
-        is_blocked = any(blocks_way(outage, onward) for outage in onward.outages(halfway_s, halfway_s))
+        is_blocked = any(blocks(outage, onward) for outage in onward.outages(halfway_s, halfway_s))
         if len(self._sinks) > 1 or is_blocked or self._offline(case.receiver, halfway_s):
             return to_broker + from_broker
         return to_broker
@@ -340,16 +340,16 @@ class Caching(Architecture):
         """Claim the round trips of a block-wise transfer, if they take longer than the data's transit."""
         case, route, _ = wait
         window = self._window(case)
-        blocks = case.size_bytes // _COAP_BLOCK_BYTES
+        block_count = case.size_bytes // _COAP_BLOCK_BYTES
         # A window applies to each hop, so the slowest sets the pace. `fetches_max` applies end to end.
         fetches = self._fetches_max(case)
         hop_s = max((2e-3 * link.delay_ms for link in route.forward.values()), default=0.0)
-        paced_by_window_s = ceil(blocks / window) * hop_s
-        paced_by_fetches_s = ceil(blocks / fetches) * route.round_trip_s
+        paced_by_window_s = ceil(block_count / window) * hop_s
+        paced_by_fetches_s = ceil(block_count / fetches) * route.round_trip_s
         paced_s = max(paced_by_window_s, paced_by_fetches_s)
         transit_s, slowest = route.transit(case.size_bytes)
         if slowest and paced_s > transit_s:
-            if blocks <= min(window, fetches) or transit_s + route.round_trip_s > wait.seconds:
+            if block_count <= min(window, fetches) or transit_s + route.round_trip_s > wait.seconds:
                 # Blame the link's delay: the round trip after the first block is needed with any window size.
                 table = self.routes.resources.table_of(route.hops[slowest])
                 finding = on_hop("delay", slowest, f"{table}.delay_ms")
@@ -361,8 +361,8 @@ class Caching(Architecture):
 
     def round_trips(self, wait: Wait) -> int:
         """The end-to-end round trips of a block-wise transfer. The second block always needs one."""
-        blocks = wait.case.size_bytes // _COAP_BLOCK_BYTES
-        return max(min(blocks, 1), ceil(blocks / self._fetches_max(wait.case)))
+        block_count = wait.case.size_bytes // _COAP_BLOCK_BYTES
+        return max(min(block_count, 1), ceil(block_count / self._fetches_max(wait.case)))
 
     def hop_round_trips(self, wait: Wait) -> int:
         windows = ceil(wait.case.size_bytes // _COAP_BLOCK_BYTES / self._window(wait.case))

@@ -21,9 +21,10 @@ from functools import cached_property
 from math import inf
 
 from topologies.metrics.ledger.architectures import Wait, architecture_of
+from topologies.metrics.ledger.blockages import blocks
 from topologies.metrics.ledger.causes import FRAME_LOSSES, UNKNOWN, Claim, Finding, by_fault, on_hop
 from topologies.metrics.ledger.flows import Case
-from topologies.metrics.ledger.obstacles import Obstacles, blocks
+from topologies.metrics.ledger.obstacles import Obstacles
 from topologies.metrics.ledger.reachability import mean_loss_ratio
 from topologies.metrics.ledger.routes import Routes
 from topologies.metrics.records.trace_data import TraceData
@@ -101,10 +102,10 @@ class Journeys:
             return finding
         route = self.routes.at(self.architecture.legs(case), case.made_s, until_s)
         # Try the route's own hops first. A relayed observation may also have been lost on an adjacent hop.
-        loss = self.obstacles.charge_loss(case, route.hops, until_s)
+        loss = self.obstacles.frame_loss.charge_loss(case, route.hops, until_s)
         if loss is None and self.architecture.relayed:
             adjacent_hops = (hop for host in route.hosts for hop in self.routes.hops_at(host))
-            loss = self.obstacles.charge_loss(case, adjacent_hops, until_s)
+            loss = self.obstacles.frame_loss.charge_loss(case, adjacent_hops, until_s)
         return loss or self.architecture.unexplained(case)
 
     def _largest_claim(self, wait: Wait) -> Claim:
@@ -170,8 +171,8 @@ class Journeys:
         claim = self._largest_claim(earlier)
         if claim.seconds >= SHARE_MIN * earlier.seconds and claim.finding.cause not in FRAME_LOSSES:
             return None
-        loss = self.obstacles.loss(wait.route.hops, stalled_s, start_s)
-        if loss is None or self.obstacles.is_stray(loss, stalled_s, start_s):
+        loss = self.obstacles.frame_loss.loss(wait.route.hops, stalled_s, start_s)
+        if loss is None or self.obstacles.frame_loss.is_stray(loss, stalled_s, start_s):
             return None
         return loss
 
@@ -202,7 +203,7 @@ class Journeys:
         obstacles = self.obstacles
         yield from self._route_claims(wait)
         yield from self.architecture.claims(wait)
-        yield obstacles.outage(case, route, until_s)
+        yield obstacles.blockages.outage(case, route, until_s)
         yield obstacles.added_delay(route, case.made_s, until_s)
         yield self._slow_clock(case)
         limits = {
@@ -228,7 +229,7 @@ class Journeys:
                 yield Claim(seconds, self.obstacles.class_a(receiver))
             ratio = mean_loss_ratio(medium)
             if ratio > SHARE_MIN:
-                loss = self.obstacles.loss([hop], 0.0, until_s)
+                loss = self.obstacles.frame_loss.loss([hop], 0.0, until_s)
                 if loss:
                     yield Claim(ratio * wait.seconds, loss)
         size_bytes = case.size_bytes
@@ -245,7 +246,9 @@ class Journeys:
         obstacles = self.obstacles
         drops = self.trace.copies.drops.get(case.id, ())
         dropping_hops = ((drop.device, drop.peer) for drop in drops if drop.t_s <= until_s)
-        loss = obstacles.loss([hop for hop in dropping_hops if hop in route.forward], case.made_s, until_s)
+        loss = obstacles.frame_loss.loss(
+            [hop for hop in dropping_hops if hop in route.forward], case.made_s, until_s
+        )
         return loss or self._unless_stray(obstacles.dropped(route, case.made_s, until_s), wait)
 
     def _unless_stray(self, clue: Finding | None, wait: Wait) -> Finding | None:
@@ -256,7 +259,7 @@ class Journeys:
         made_s = wait.case.made_s
         aftermath_s = self.obstacles.aftermath_s
         outlasts = self.architecture.retries and wait.seconds > aftermath_s
-        if clue and outlasts and self.obstacles.is_stray(clue, made_s - aftermath_s, wait.until_s):
+        if clue and outlasts and self.obstacles.frame_loss.is_stray(clue, made_s - aftermath_s, wait.until_s):
             return None
         return clue
 
@@ -267,13 +270,13 @@ class Journeys:
         if self.architecture.relayed:  # It may have taken another route than the shortest.
             yield self._unless_stray(obstacles.nearby(case, route, until_s), wait)
         yield self._unless_stray(
-            obstacles.loss(route.hops, case.made_s - obstacles.aftermath_s, until_s), wait
+            obstacles.frame_loss.loss(route.hops, case.made_s - obstacles.aftermath_s, until_s), wait
         )
         yield self.architecture.clue(wait)
         recent = route.outages(case.made_s - self.deadline_s, until_s)  # Its backlog may still be draining.
         for outage in recent:
             if outage.kind in ("out-of-range", "handover"):
-                yield obstacles.blamed(outage, route, case.made_s)
+                yield obstacles.blockages.blamed(outage, route, case.made_s)
             elif blocks(outage, route):
                 yield by_fault(outage)
 

@@ -144,7 +144,7 @@ class SlowStore:
 
     def _on_links(self, start_s: float, end_s: float, until_s: float) -> Finding | None:
         """Blame the links' delay if it explains enough of the wait. Otherwise blame lost frames, if any."""
-        loss = self._obstacles.loss(self._hops, start_s, until_s)
+        loss = self._obstacles.frame_loss.loss(self._hops, start_s, until_s)
         if not self._hops:
             return None
         delay_s = self._stalls.write_s

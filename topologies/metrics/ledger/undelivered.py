@@ -17,11 +17,11 @@ from edge.mqtt.packets import BROKER
 from edge.program.events import ALTERED, NOT_RUNNING
 from gateway.delivery.spool import OVER_SHARE
 from topologies.metrics.failures.outages import Outage
+from topologies.metrics.ledger.blockages import blocks
 from topologies.metrics.ledger.causes import FRAME_LOSSES, SPOOL_KEYS, UNKNOWN, Finding, by_fault
 from topologies.metrics.ledger.flows import Case
 from topologies.metrics.ledger.journeys import SHARE_MIN, Journeys
 from topologies.metrics.ledger.loss_location import Locator
-from topologies.metrics.ledger.obstacles import blocks
 from topologies.metrics.ledger.outage_index import CUTS
 from topologies.metrics.ledger.routes import Host, Leg
 from topologies.metrics.ledger.totals import Fate
@@ -142,9 +142,9 @@ class Undelivered:
             return None
         match drop.reason:
             case "loss" | "corrupted":
-                return self._obstacles.lost_on(hop, drop.t_s, drop.t_s)
+                return self._obstacles.frame_loss.lost_on(hop, drop.t_s, drop.t_s)
             case "collision":
-                return self._obstacles.collision(hop)
+                return self._obstacles.frame_loss.collision(hop)
             case "queue-full" | "duty-cycle":
                 return self._obstacles.full_queue(hop, drop.t_s, drop.t_s)
         return None
@@ -173,7 +173,7 @@ class Undelivered:
         for other in routes.outage_index.at(drop.device).during(t_s, t_s):
             if other.kind == "handover" and other.start_s > outage.start_s:  # The station had found a detour.
                 outage = other
-        return self._obstacles.blamed(outage, route, t_s)
+        return self._obstacles.blockages.blamed(outage, route, t_s)
 
     def _in_device(self, case: Case, drop: Drop) -> Finding | None:
         outage_index = self._routes.outage_index
@@ -194,7 +194,7 @@ class Undelivered:
                     return self._obstacles.class_a(sleeper)
                 return Finding("asleep", sleeper)
             case "out-of-range":
-                return self._obstacles.unheard(device)
+                return self._obstacles.blockages.unheard(device)
             case "too-large" | "refused" | "not-sent-on" | "no-route":
                 return Finding(drop.reason, device)
             case "discarded" if drop.detail == ALTERED:
@@ -239,7 +239,7 @@ class Undelivered:
         """The outage between the broker and the subscriber that explains a missing session."""
         targets = self._journeys.targets(case.receiver)
         route = self._routes.at(tuple(Leg(Host(drop.device, BROKER), Host(end)) for end in targets), drop.t_s)
-        claim = self._obstacles.outage(case, route, drop.t_s)
+        claim = self._obstacles.blockages.outage(case, route, drop.t_s)
         return claim.finding if claim else None
 
     def _backlog(self, case: Case) -> Finding | None:
@@ -284,7 +284,7 @@ class Undelivered:
         if faults:
             return since_s, by_fault(*sorted(faults, key=_START, reverse=True))
         if permanent:
-            return since_s, self._obstacles.blamed(permanent[0], route, since_s)
+            return since_s, self._obstacles.blockages.blamed(permanent[0], route, since_s)
         return since_s, UNKNOWN
 
     def _find_dead_end(self, legs: tuple[Leg, ...]) -> tuple[float, Finding]:
@@ -309,7 +309,7 @@ class Undelivered:
                 return inf, UNKNOWN
             ends.append(min(outages, key=_START))
         last = max(ends, key=_START)
-        return last.start_s, self._obstacles.blamed(last, self._routes.at(legs, -inf), last.start_s)
+        return last.start_s, self._obstacles.blockages.blamed(last, self._routes.at(legs, -inf), last.start_s)
 
 
 def _is_never_repaired(outage: Outage, others: list[Outage]) -> bool:
