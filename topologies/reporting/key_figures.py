@@ -27,9 +27,9 @@ from topologies.reporting.answer.contenders import (
     departure,
     differing_kinds,
     ranked,
-    tied,
 )
 from topologies.reporting.answer.decision import decide, deciding_criteria
+from topologies.reporting.answer.ties import tied
 from topologies.reporting.power import is_about_batteries
 from topologies.reporting.rows import PARTIAL, estimate_range
 

@@ -13,7 +13,8 @@ from topologies.metrics.verdict import PROMISES
 from topologies.reporting.answer.contenders import LATENCY, STORAGE_LOST, Contender, Facts, RunRow
 from topologies.reporting.answer.contest import best_at
 from topologies.reporting.answer.decision import winner
-from topologies.reporting.answer.sentences import BROKEN_PROMISES, answer
+from topologies.reporting.answer.harms import BROKEN_PROMISES
+from topologies.reporting.answer.sentences import answer
 from topologies.reporting.key_figures import entries
 from topologies.studies.questions.findings import moves
 

@@ -2,7 +2,10 @@
 
 Start with `decision`, which decides what matters most. `sentences` puts that into words, with `phrases`.
 
-- What is compared, and when is a difference only noise? `contenders`; for the store, `clients`
+- Where is a clause worded? What went wrong: `harms`; who won: `result`; what the rate hides: `weak_spots`
+- What is compared? `contenders`; for the store, `clients`
+- When is a difference only noise? `ties`
+- Which reason for misses stands for several runs? `main_reasons`
 - Which figure breaks a tie? `contest`
 - When is a comparison unfair or uncertain? `scope`
 """

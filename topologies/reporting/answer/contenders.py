@@ -8,15 +8,14 @@ A share is a figure from 0 to 1, such as the on-time rate. Victims are the machi
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from math import inf, isfinite, isinf, sqrt
-from statistics import fmean, mode
+from math import inf, isfinite, isinf
+from statistics import fmean
 from typing import Any, NamedTuple
 
 from topologies import figures
 from topologies.formats import count, percent
-from topologies.statistics.differences import Difference, difference, reweighted
 from topologies.statistics.estimates import Estimate, mean_of
 from underlay.radio.path_loss import GroundModel
 from underlay.wording import size
@@ -31,13 +30,8 @@ SHARE_NOISE, KIND_NOISE = 0.05, 0.2
 """The assumed noise between seeds in an overall share, and in the share of one kind of data."""
 COST_NOISE, TIME_NOISE = 0.2, 0.5
 """The same for a cost and for a time, as a part of the larger value. All four are rules of thumb."""
-MISSES_PER_BURST = 5
-"""Assumed. Between seeds, rates on a crowded 802.15.4 channel had 4 to 7 times the binomial variance."""
-BURST_NOISE_MAX = 0.25
-"""Assumed: bursts explain a lead up to this size. A larger one has a cause such as a device out of range."""
 TRADE_OFF_FACTOR = 1.25
 """A loser's advantage in a cost or in battery life is reported from this factor on."""
-VARYING = "(details vary between runs)"
 
 
 class Facts(NamedTuple):
@@ -173,7 +167,7 @@ class Contender(NamedTuple):
             return None
         runs = [run for run, _ in known]
         values = [value for _, value in known]
-        return mean_of(values, [run.weight for run in runs], share=figure.share, **_sampling(runs))
+        return mean_of(values, [run.weight for run in runs], share=figure.share, **sampling_of(runs))
 
 
 class Rank(NamedTuple):
@@ -310,6 +304,10 @@ def contenders_of(runs: Sequence[RunRow]) -> list[Contender]:
     return grouped(runs, naming(runs))
 
 
+def runs_of(field: Sequence[Contender]) -> list[RunRow]:
+    return [run for contender in field for run in contender.runs]
+
+
 def naming(runs: Sequence[RunRow]) -> Callable[[RunRow], str]:
     """Names a run's contender by what sets it apart among `runs`: its architecture, its settings, or both."""
     keys = swept_keys(runs)
@@ -361,161 +359,8 @@ def ranked(contenders: Iterable[Contender], figure: Criterion) -> list[Rank]:
     return sorted(ranks, key=lambda rank: rank.mean, reverse=figure.more_is_better)
 
 
-def tied(ranks: Sequence[Rank], figure: Criterion) -> list[Rank]:
-    """The best contender, and those whose means differ negligibly from its mean."""
-    return [rank for rank in ranks if not figure.differs([ranks[0].mean, rank.mean])]
-
-
-def undecided(ranks: Sequence[Rank], figure: Criterion) -> list[Rank]:
-    """The contenders that are behind the best one, but perhaps only by chance."""
-    tied_count = len(tied(ranks, figure))
-    return [rank for rank in ranks[tied_count:] if may_be_chance(ranks[0], rank, figure)]
-
-
-def may_be_chance(a: Rank, b: Rank, figure: Criterion) -> bool:
-    """Whether other seeds might remove the lead of A over B."""
-    lead = paired(a, b, figure)
-    if lead is None:
-        return False
-    if lead.pairs > 1:
-        return lead.conclusion != "better"
-    return within_noise(a, b, figure)
-
-
-def within_noise(a: Rank, b: Rank, figure: Criterion) -> bool:
-    """Whether two single runs differ too little to be ranked.
-
-    One seed gives no interval. A lead must exceed the figure's own margin, and a lead in a share also two
-    standard errors. Misses are not independent: one unlucky reconnection delays several readings of a
-    device. So each burst counts as one trial, which multiplies the binomial variance by the burst's size.
-    """
-    gap = round(abs(a.mean - b.mean), 9)
-    if not figure.share:
-        return gap < figure.noise * max(a.mean, b.mean)
-    variance = 0.0
-    for contender, share in (a, b):
-        run = contender.runs[0]
-        scheduled = run.facts.scheduled_by_kind.get(figure.kind) or run.row.get("scheduled")
-        if scheduled and share < 1:
-            variance += share * (1 - share) / scheduled
-    if gap <= BURST_NOISE_MAX:
-        variance *= MISSES_PER_BURST
-    return gap <= max(figure.noise, 2 * sqrt(variance))
-
-
-def paired(a: Rank, b: Rank, figure: Criterion) -> Difference | None:
-    """A minus B over the seeds that both have. None if there is no such seed, or a mean is infinite."""
-    if isinf(a.mean) or isinf(b.mean):
-        return None  # an infinite difference has no confidence interval
-    others = {run.seed: (run, value) for run, value in b.contender.having(figure)}
-    pairs = [(run, value) for run, value in a.contender.having(figure) if run.seed in others]
-    if not pairs:
-        return None
-    runs = [run for run, _ in pairs]
-    their_pairs = [others[run.seed] for run in runs]
-    their_runs = [run for run, _ in their_pairs]
-    ours = [value for _, value in pairs]
-    theirs = [value for _, value in their_pairs]
-    weights = [run.weight for run in runs]
-    their_weights = [run.weight for run in their_runs]
-    sampling = _sampling(runs)
-    # If A and B were sampled differently, move the weights into the values so that pairs can be compared.
-    if (weights, sampling) != (their_weights, _sampling(their_runs)):
-        ours, theirs = reweighted(ours, weights, theirs, their_weights)
-        weights = [1.0] * len(runs)
-        sampling = {"exact": False}
-    # Times and costs vary so much with the seed that one run of each set does not settle them.
-    if not figure.share or len(runs) != len(a.contender.runs):
-        sampling["exact"] = False
-    return difference(
-        ours,
-        theirs,
-        weights,
-        negligible=figure.negligible(a.mean, b.mean),
-        share=figure.share,
-        lower_is_better=not figure.more_is_better,
-        sets=runs[0].row.get("survivors_sets") if figure.share else None,
-        **sampling,
-    )
-
-
-def typical_run(runs: Iterable[RunRow]) -> RunRow | None:
-    """The worst run among those whose reason caused the most misses."""
-    groups = _by_reason(runs, "scheduled_ratio", "reason")
-    if not groups:
-        return None
-    worst_run = max(groups[0], key=lambda misses: misses.weighted_share).run
-    return worst_run if worst_run.row.get("reason") else None
-
-
-def main_reason(runs: Iterable[RunRow], *, of_survivors: bool = False) -> str:
-    """The reason that the runs with most of the misses have in common, or else the most common one."""
-    share_column = "survivors_delivery_ratio" if of_survivors else "scheduled_ratio"
-    reason_column = "survivors_reason" if of_survivors else "reason"
-    groups = _by_reason(runs, share_column, reason_column)
-    if not groups:
-        return ""
-
-    def reason_of(run: RunRow) -> str:
-        return run.row.get(reason_column) or ""
-
-    main_group, *other_groups = groups
-    # The worst run of the most harmful group supplies the wording.
-    _, text = max((misses.weighted_share, reason_of(misses.run)) for misses in main_group)
-    other_misses = [misses for group in other_groups for misses in group]
-    if text and _total_share(main_group) < _total_share(other_misses):
-        return f"it differs between the runs; most often, {text}"
-    if all(reason_of(misses.run) == text for misses in main_group):
-        return text
-    return f"{text} {VARYING}"
-
-
-class _Misses(NamedTuple):
-    weighted_share: float
-    """The share of the run's observations that were not on time, multiplied by the run's weight."""
-    run: RunRow
-
-
-def _total_share(group: Iterable[_Misses]) -> float:
-    return sum(misses.weighted_share for misses in group)
-
-
-def _by_reason(runs: Iterable[RunRow], share_column: str, reason_column: str) -> list[list[_Misses]]:
-    """Runs with their weighted misses, grouped by reason, the most harmful reason first.
-
-    Under `--kill`, a run is skipped if the victims' own silence makes up most of its misses.
-    """
-    groups: defaultdict[str, list[_Misses]] = defaultdict(list)
-    for run in runs:
-        missed_share = 1 - (run.row.get(share_column) or 0.0)
-        if run.killed:
-            never_made_share = NEVER_MADE.value(run.row) or 0.0
-            if 2 * never_made_share >= missed_share:
-                continue
-        reason = run.row.get(f"{reason_column}_group") or run.row.get(reason_column) or ""
-        groups[reason].append(_Misses(run.weight * missed_share, run))
-    order = sorted(groups, key=lambda key: (_total_share(groups[key]), key), reverse=True)
-    return [groups[key] for key in order]
-
-
-def main_storage_reason(runs: Iterable[RunRow]) -> str:
-    """The most common reason why observations that reached the sink were stored late or lost there."""
-    reasons = [str(run.row["storage_reason"]) for run in runs if run.row.get("storage_reason")]
-    if len(set(reasons)) > 1:
-        return f"it differs between the runs; most often, {mode(reasons)}"
-    return reasons[0] if reasons else ""
-
-
-def main_limit(runs: Iterable[RunRow]) -> str:
-    """The saturated resource in the worst run that has one. Empty if there is none."""
-    limited = [run.row for run in runs if run.row.get("limit")]
-    if not limited:
-        return ""
-    worst_row = min(limited, key=lambda row: row.get("scheduled_ratio") or 0.0)
-    return str(worst_row["limit"])
-
-
-def _sampling(runs: Sequence[RunRow]) -> dict[str, Any]:
+def sampling_of(runs: Sequence[RunRow]) -> dict[str, Any]:
+    """How the victims of these runs were sampled, as keyword arguments of `mean_of` and `difference`."""
     return {
         "exact": all(run.exact for run in runs),
         "victims": [tuple(run.killed or ()) for run in runs],

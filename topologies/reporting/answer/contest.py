@@ -11,7 +11,8 @@ from typing import NamedTuple
 
 from topologies.reporting.answer import clients
 from topologies.reporting.answer import contenders as by
-from topologies.reporting.answer.contenders import Contender, Criterion, Rank, ranked, tied, undecided
+from topologies.reporting.answer.contenders import Contender, Criterion, Rank, ranked
+from topologies.reporting.answer.ties import tied, undecided
 
 DEADLINE_TIE = 0.01
 """Latencies that differ by at most this part of the deadline are called alike."""

@@ -74,6 +74,11 @@ class Headline(NamedTuple):
     by_setting: dict[str, Winner | None]
     """The winner at each setting. Empty unless several architectures are swept."""
 
+    @property
+    def victim_count(self) -> int:
+        """How many machines `--kill` crashed. The number is the same in all ranked runs."""
+        return self.field[0].runs[0].k
+
 
 def winner(rows: Sequence[RunRow]) -> Winner | None:
     """None if all contenders failed, or nothing valid was measured."""

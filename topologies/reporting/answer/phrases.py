@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from statistics import mode
 
+from topologies.reporting.answer import clients
 from topologies.reporting.answer.contenders import Contender, Criterion, ranked
 from underlay.wording import abridged_list
 
@@ -53,3 +55,17 @@ def sentence(clause: str) -> str:
     if begins_with_plain_word:
         initial = initial.upper()
     return f"{initial}{clause[1:]}."
+
+
+def because(text: str, causes: Sequence[str]) -> str:
+    """Append the most common cause, if any is known."""
+    known_causes = [cause for cause in causes if cause]
+    return f"{text}: {mode(known_causes)}" if known_causes else text
+
+
+def noun_of(criterion: Criterion, rate: Criterion) -> str:
+    return "on-time rate" if criterion is rate and rate is not clients.SUCCESS else criterion.noun
+
+
+def in_contenders(some: Sequence[Contender], field: Sequence[Contender]) -> str:
+    return in_some([contender.name for contender in some], field)

@@ -11,7 +11,7 @@ from topologies.explaining.replay_commands import of_reason, replay_command
 from topologies.formats import count, percent
 from topologies.metrics.ledger.totals import FATE_WORDS, FATES, Fates, Limit, Reason
 from topologies.metrics.summary import Summary
-from topologies.reporting.answer.contenders import VARYING
+from topologies.reporting.answer.main_reasons import VARYING
 from topologies.reporting.grouping import architectures
 from topologies.reporting.rows import PARTIAL
 from topologies.reporting.verdicts import limit_text

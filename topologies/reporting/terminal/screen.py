@@ -25,16 +25,9 @@ from topologies.formats import exact_seconds, run_span
 from topologies.metrics.ledger.profile_loss import assumed_loss
 from topologies.metrics.summary import Summary
 from topologies.reporting.answer.clients import THROUGHPUT, only_clients
-from topologies.reporting.answer.contenders import (
-    Contender,
-    contenders_of,
-    delivery_figure,
-    main_reason,
-    main_storage_reason,
-    naming,
-    ranked,
-)
+from topologies.reporting.answer.contenders import Contender, contenders_of, delivery_figure, naming, ranked
 from topologies.reporting.answer.decision import OUTAGES, decide
+from topologies.reporting.answer.main_reasons import main_reason, main_storage_reason
 from topologies.reporting.answer.phrases import in_some, listed
 from topologies.reporting.answer.sentences import answer
 from topologies.reporting.diagnostics import diagnostics_of

@@ -12,8 +12,8 @@ from math import inf
 
 from topologies import figures
 from topologies.reporting.answer.contenders import SCHEDULED, Contender, Criterion, compared
+from topologies.reporting.answer.harms import BROKEN_PROMISES
 from topologies.reporting.answer.scope import ended_early
-from topologies.reporting.answer.sentences import BROKEN_PROMISES
 from topologies.results import Comparison
 from topologies.rules.runs import GROUP_NOT_STARTED, PARTIAL_CYCLE
 from topologies.studies.questions.findings import PROJECTED, criteria, is_over_budget, rankings

@@ -25,12 +25,10 @@ from topologies.reporting.answer.contenders import (
     Rank,
     Row,
     compared,
-    main_limit,
-    paired,
     ranked,
-    tied,
-    within_noise,
 )
+from topologies.reporting.answer.main_reasons import main_limit
+from topologies.reporting.answer.ties import paired, tied, within_noise
 from topologies.spec.tables.expectations import parse_expectations
 from topologies.spec.tables.question import QuestionSettings
 from topologies.statistics.differences import Difference

@@ -11,7 +11,8 @@ from itertools import product
 from statistics import fmean
 from typing import Literal, NamedTuple
 
-from topologies.reporting.answer.contenders import Contender, Criterion, main_limit
+from topologies.reporting.answer.contenders import Contender, Criterion
+from topologies.reporting.answer.main_reasons import main_limit
 from topologies.reporting.answer.phrases import listed, span
 from topologies.spec.tables.question import CASES_MAX, QuestionSettings
 from topologies.statistics.differences import points

@@ -1,0 +1,233 @@
+"""Words the result of an answer: who won, by how much, and at what cost.
+
+There may be one winner, a tie, or a winner for each swept setting. If nobody won, the clause says how all
+contenders did. `sentences` explains the terms.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from math import inf
+
+from topologies.formats import percent
+from topologies.reporting.answer import clients
+from topologies.reporting.answer import contenders as by
+from topologies.reporting.answer.contenders import Contender, Criterion, Rank, ranked, runs_of
+from topologies.reporting.answer.contest import (
+    Winner,
+    cheapest,
+    is_single_run,
+    main_costs,
+    seeds_for_all_victims,
+)
+from topologies.reporting.answer.decision import (
+    GOOD_RATE,
+    Headline,
+)
+from topologies.reporting.answer.main_reasons import typical_run
+from topologies.reporting.answer.phrases import (
+    listed,
+    means,
+    noun_of,
+)
+
+
+def result_clauses(headline: Headline) -> Iterator[str]:
+    """Name the winner. If there is none, or all did equally badly, say how everybody did."""
+    won = headline.winner
+    rates = [rank.mean for rank in headline.ranks]
+    if won is None or len(rates) == 1:
+        clauses = [rate_of_all(headline)]
+        if headline.gap:
+            clauses.append(_contrast(headline.gap, headline.rate))
+        if rates[-1] >= GOOD_RATE:  # good rates matter less than the gap
+            clauses.reverse()
+        yield from clauses
+    elif rates[0] < GOOD_RATE and not headline.rate.differs(rates):
+        yield rate_of_all(headline)
+        lead = won if won.beaten else cheapest(won, headline.rate)
+        if lead:
+            yield _advantage(lead, headline.rate)
+    else:
+        yield _by_setting(headline) if headline.by_setting else _winner(won, headline)
+        yield from _last_place(won, headline)
+
+
+def _last_place(won: Winner, headline: Headline) -> Iterator[str]:
+    """The worst contender's rate and its cause, if it is clearly behind."""
+    leaders = [rank.contender for rank in won.leaders]
+    others = [rank for rank in headline.ranks if headline.by_setting or rank.contender not in leaders]
+    if not others:
+        return
+    last = others[-1]
+    cause = _brief([last.contender], headline.rate)
+    if cause == _brief(leaders, headline.rate) and not headline.by_setting:
+        cause = ""  # the winner's clause has it
+    if headline.rate.differs([last.mean, ranked(leaders, headline.rate)[0].mean]):
+        yield f"{last.name}: {percent(last.mean)}{cause}"
+
+
+def rate_of_all(headline: Headline) -> str:
+    """The rate of all contenders and its main cause, without a winner."""
+    best = headline.ranks[0]
+    rate = headline.rate
+    amount = means(headline.field, rate)
+    if 0 < best.mean < GOOD_RATE:
+        amount = f"only {amount}"
+    if rate is clients.SUCCESS:
+        text = f"the store answered {amount} of the calls, at {means(headline.field, clients.THROUGHPUT)}"
+    elif headline.harmed:
+        text = f"{amount} of the observations arrived {_unit(rate)}"
+    elif len(headline.ranks) == 1:
+        text = f"{best.name} delivered {amount} {_unit(rate)}"
+    else:
+        who = "every setting" if by.swept_keys(runs_of(headline.field)) else "every architecture"
+        text = f"{who} delivered {amount} {_unit(rate)}"
+    runs = runs_of(headline.field)
+    typical = typical_run(runs)
+    if headline.ranks[-1].mean == 1 or not typical:
+        return text
+    causes = {run.row.get("reason_group") or run.row.get("reason") for run in runs} - {"", None}
+    if len(causes) == 1:
+        return f"{text}: {typical.row['reason']}"
+    return f"{text}, most often because {typical.row['reason']}"
+
+
+def _winner(won: Winner, headline: Headline) -> str:
+    leaders = [rank.contender for rank in won.leaders]
+    criterion = won.criterion
+    names = listed([contender.name for contender in leaders], 3)
+    rate = f"{means(leaders, headline.rate)} {_unit(headline.rate)}{_brief(leaders, headline.rate)}"
+    if seeds_for_all_victims(won):
+        return f"the comparison of {names} is undecided: {rate}"
+    if len(leaders) > 1 and is_single_run(leaders):
+        return _tie(won, headline, rate)
+    if not won.significant:
+        return (
+            f"no clear winner: {names} are within noise in {noun_of(criterion, headline.rate)}, with {rate}"
+        )
+    verb = "wins" if len(leaders) == 1 else "tie"
+    text = f"{names} {verb}: {rate}"
+    if not won.beaten:
+        return text
+    best, second = won.leaders[0], won.beaten[0]
+    if criterion is not headline.rate:
+        return f"{text}, with {_relative(best, second, criterion, headline.rate)}"
+    return text + _drawback(best, second, headline)
+
+
+def _drawback(best: Rank, second: Rank, headline: Headline) -> str:
+    """Lost data, or else the cost in which the winner is furthest behind. Empty if there is neither."""
+    lost = best.contender.mean(by.DATA_LOST) or 0.0
+    lost_by_second = second.contender.mean(by.DATA_LOST) or 0.0
+    if lost > lost_by_second + by.SHARE_TIE:
+        return f", but it lost {percent(lost)} of the data"
+    factor, cost = max((_factor(best, second, cost), cost.noun) for cost in main_costs(headline.field))
+    if factor > 1:
+        return f", but with {factor:.1f} times the {cost} of {second.name}"
+    return ""
+
+
+def _tie(won: Winner, headline: Headline, rate: str) -> str:
+    """A tie in a single run, with its costs. The order of the rates is noise, so the cheapest comes first."""
+    cost = cheapest(won, headline.rate)
+    ranks = [*cost.leaders, *cost.beaten] if cost else won.leaders
+    text = f"{listed([rank.name for rank in ranks], 3)} tie: {rate}"
+    if cost:
+        return f"{text}, but {_advantage(cost, headline.rate)}"
+    if won.beaten and won.criterion is not headline.rate:
+        return f"{text}, with {_relative(won.leaders[0], won.beaten[0], won.criterion, headline.rate)}"
+    return text
+
+
+def _advantage(lead: Winner, rate: Criterion) -> str:
+    """Describe the leaders' advantage over the next contender. With several leaders, give the smallest."""
+    advantage = _relative(lead.leaders[-1], lead.beaten[0], lead.criterion, rate)
+    if len(lead.leaders) > 1 and lead.criterion in (by.BYTES, by.ENERGY):
+        advantage = f"at least {advantage}"
+    return f"{listed([rank.name for rank in lead.leaders], 3)} had {advantage}"
+
+
+def _relative(best: Rank, second: Rank, criterion: Criterion, rate: Criterion) -> str:
+    if criterion in (by.BYTES, by.ENERGY):
+        saved_percent = 100 * (1 - best.mean / second.mean) // 1  # rounded down
+        return f"{saved_percent:.0f} % less {criterion.noun} than {second.name}"
+    ours = criterion.format(best.mean)
+    theirs = criterion.format(second.mean)
+    return f"{noun_of(criterion, rate)} {ours} against {theirs} for {second.name}"
+
+
+def _factor(a: Rank, b: Rank, cost: Criterion) -> float:
+    """A's cost divided by B's. 1 if they tie, if either is missing or zero, or if A's is infinite."""
+    ours = a.contender.mean(cost)
+    theirs = b.contender.mean(cost)
+    if not ours or not theirs:
+        return 1.0
+    if ours < inf and cost.differs([ours, theirs]):
+        return ours / theirs
+    return 1.0
+
+
+def _contrast(gap: Winner, rate: Criterion) -> str:
+    ends = (f"{rank.name} {gap.criterion.format(rank.mean)}" for rank in (gap.leaders[0], gap.beaten[-1]))
+    return f"{noun_of(gap.criterion, rate)}: {', '.join(ends)}"
+
+
+def _by_setting(headline: Headline) -> str:
+    keys = listed(by.swept_keys(runs_of(headline.field)), 2)
+    # Group the settings by the names of their leaders. The empty tuple stands for no winner.
+    settings_by_leaders: dict[tuple[str, ...], list[str]] = {}
+    for setting, won in headline.by_setting.items():
+        leaders = won.leaders if won else []
+        names = tuple(sorted(rank.name for rank in leaders))
+        settings_by_leaders.setdefault(names, []).append(setting)
+    constant_leaders = sorted(set.intersection(*map(set, settings_by_leaders)))
+    if not constant_leaders:
+        return f"the winner changes with {keys}: {_list_wins(settings_by_leaders)}"
+    if len(constant_leaders) > 1:
+        text = f"no clear winner between {listed(constant_leaders, 3)} at any setting of {keys}"
+        return text + _constant_cost_lead(headline)
+    name = constant_leaders[0]
+    contenders = [contender for contender in headline.field if contender.runs[0].name == name]
+    rate = means(contenders, headline.rate)
+    verb = "wins" if len(settings_by_leaders) == 1 else "wins or ties"
+    return f"{name} {verb} at every setting of {keys}: {rate} {_unit(headline.rate)}"
+
+
+def _list_wins(settings_by_leaders: dict[tuple[str, ...], list[str]]) -> str:
+    """A list such as `star at hosts=3; caching or gossip at hosts=5`."""
+    wins: list[str] = []
+    for leaders, settings in settings_by_leaders.items():
+        names = " or ".join(leaders) or "none"
+        wins.append(f"{names} at {listed(settings, 2)}")
+    if len(wins) > 3:
+        wins = [*wins[:3], "and others"]
+    return "; ".join(wins)
+
+
+def _constant_cost_lead(headline: Headline) -> str:
+    """A clause on a cost in which the same contender leads at every setting. Empty if there is none."""
+    leads: list[str] = []
+    for won in headline.by_setting.values():
+        cost = cheapest(won, headline.rate) if won else None
+        if cost is None:
+            return ""
+        leads.append(f"{cost.leaders[0].name} always leads in {cost.criterion.noun}")
+    return f", but {leads[0]}" if len(set(leads)) == 1 else ""
+
+
+def _brief(field: Sequence[Contender], rate: Criterion) -> str:
+    """The main cause of misses in parentheses, if there are enough to matter."""
+    run = typical_run(runs_of(field))
+    if run is None or not rate.differs([1.0, ranked(field, rate)[-1].mean]):
+        return ""
+    return f" ({run.facts.brief or run.row['reason']})"
+
+
+def _unit(rate: Criterion) -> str:
+    """The words that follow a percentage."""
+    if rate == clients.SUCCESS:
+        return "of calls answered"
+    if rate == by.SURVIVORS:
+        return "on time among survivors"
+    return "on time"

@@ -1,0 +1,97 @@
+"""Decides whether one contender's lead over another is real. `contenders` explains the terms.
+
+A lead can fail in two ways. If it is too small to matter, the contenders are *tied*. If it is large enough,
+but other seeds might remove it, they are *undecided*. With several seeds, the confidence interval of the
+difference decides that. A single seed gives no interval, so its lead must exceed an assumed noise.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from math import isinf, sqrt
+
+from topologies.reporting.answer.contenders import Criterion, Rank, sampling_of
+from topologies.statistics.differences import Difference, difference, reweighted
+
+MISSES_PER_BURST = 5
+"""Assumed. Between seeds, rates on a crowded 802.15.4 channel had 4 to 7 times the binomial variance."""
+BURST_NOISE_MAX = 0.25
+"""Assumed: bursts explain a lead up to this size. A larger one has a cause such as a device out of range."""
+
+
+def tied(ranks: Sequence[Rank], figure: Criterion) -> list[Rank]:
+    """The best contender, and those whose means differ negligibly from its mean."""
+    return [rank for rank in ranks if not figure.differs([ranks[0].mean, rank.mean])]
+
+
+def undecided(ranks: Sequence[Rank], figure: Criterion) -> list[Rank]:
+    """The contenders that are behind the best one, but perhaps only by chance."""
+    tied_count = len(tied(ranks, figure))
+    return [rank for rank in ranks[tied_count:] if may_be_chance(ranks[0], rank, figure)]
+
+
+def may_be_chance(a: Rank, b: Rank, figure: Criterion) -> bool:
+    """Whether other seeds might remove the lead of A over B."""
+    lead = paired(a, b, figure)
+    if lead is None:
+        return False
+    if lead.pairs > 1:
+        return lead.conclusion != "better"
+    return within_noise(a, b, figure)
+
+
+def within_noise(a: Rank, b: Rank, figure: Criterion) -> bool:
+    """Whether two single runs differ too little to be ranked.
+
+    One seed gives no interval. A lead must exceed the figure's own margin, and a lead in a share also two
+    standard errors. Misses are not independent: one unlucky reconnection delays several readings of a
+    device. So each burst counts as one trial, which multiplies the binomial variance by the burst's size.
+    """
+    gap = round(abs(a.mean - b.mean), 9)
+    if not figure.share:
+        return gap < figure.noise * max(a.mean, b.mean)
+    variance = 0.0
+    for contender, share in (a, b):
+        run = contender.runs[0]
+        scheduled = run.facts.scheduled_by_kind.get(figure.kind) or run.row.get("scheduled")
+        if scheduled and share < 1:
+            variance += share * (1 - share) / scheduled
+    if gap <= BURST_NOISE_MAX:
+        variance *= MISSES_PER_BURST
+    return gap <= max(figure.noise, 2 * sqrt(variance))
+
+
+def paired(a: Rank, b: Rank, figure: Criterion) -> Difference | None:
+    """A minus B over the seeds that both have. None if there is no such seed, or a mean is infinite."""
+    if isinf(a.mean) or isinf(b.mean):
+        return None  # an infinite difference has no confidence interval
+    others = {run.seed: (run, value) for run, value in b.contender.having(figure)}
+    pairs = [(run, value) for run, value in a.contender.having(figure) if run.seed in others]
+    if not pairs:
+        return None
+    runs = [run for run, _ in pairs]
+    their_pairs = [others[run.seed] for run in runs]
+    their_runs = [run for run, _ in their_pairs]
+    ours = [value for _, value in pairs]
+    theirs = [value for _, value in their_pairs]
+    weights = [run.weight for run in runs]
+    their_weights = [run.weight for run in their_runs]
+    sampling = sampling_of(runs)
+    # If A and B were sampled differently, move the weights into the values so that pairs can be compared.
+    if (weights, sampling) != (their_weights, sampling_of(their_runs)):
+        ours, theirs = reweighted(ours, weights, theirs, their_weights)
+        weights = [1.0] * len(runs)
+        sampling = {"exact": False}
+    # Times and costs vary so much with the seed that one run of each set does not settle them.
+    if not figure.share or len(runs) != len(a.contender.runs):
+        sampling["exact"] = False
+    return difference(
+        ours,
+        theirs,
+        weights,
+        negligible=figure.negligible(a.mean, b.mean),
+        share=figure.share,
+        lower_is_better=not figure.more_is_better,
+        sets=runs[0].row.get("survivors_sets") if figure.share else None,
+        **sampling,
+    )

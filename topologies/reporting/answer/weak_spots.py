@@ -1,0 +1,148 @@
+"""Words what a good overall rate can hide.
+
+For example, 98 % of the observations may be on time although no photograph is, because photographs are few.
+The rate also says nothing about batteries or storage. `sentences` explains the terms.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from topologies.formats import battery_life, percent
+from topologies.reporting.answer import clients
+from topologies.reporting.answer import contenders as by
+from topologies.reporting.answer.contenders import Contender, RunRow, ranked, runs_of
+from topologies.reporting.answer.contest import (
+    Winner,
+)
+from topologies.reporting.answer.decision import (
+    FAILING_RATE,
+    GOOD_RATE,
+    LARGE_GAP,
+    Headline,
+)
+from topologies.reporting.answer.phrases import (
+    because,
+    in_contenders,
+    means,
+)
+
+
+def weak_spots(headline: Headline, rows: Sequence[RunRow]) -> Iterator[str]:
+    """What the overall rate of the best contender hides."""
+    leaders = headline.winner.leaders if headline.winner else headline.ranks
+    best = leaders[0].contender
+    floor = (best.mean(headline.rate) or 0.0) - LARGE_GAP
+    yield from _weak_kind(best, floor, headline)
+    yield from _worse_with_fewer_victims(best, floor, headline, rows)
+    yield from _storage_trouble(best, headline)
+    yield from _unfinished_changes(headline)
+    has_projection = any(run.facts.battery_life_s for run in best.runs)
+    # A projection would contradict a battery that ran empty.
+    if headline.winner and has_projection and not _empty_times_s(best.runs):
+        yield from _battery_life(headline.winner, headline)
+
+
+def empty_battery(headline: Headline) -> str:
+    drained = [contender for contender in headline.field if _empty_times_s(contender.runs)]
+    if not drained:
+        return ""
+    first_s = min(_empty_times_s(runs_of(drained)))
+    return f"a battery was empty after {battery_life(first_s)}{in_contenders(drained, headline.field)}"
+
+
+def _empty_times_s(runs: Sequence[RunRow]) -> list[float]:
+    return [run.facts.empty_at_s for run in runs if run.facts.empty_at_s is not None]
+
+
+def failing_kind(headline: Headline) -> str:
+    """The worst kind of data that every contender failed to deliver, if the overall rate hides it."""
+    kinds = by.differing_kinds(headline.field, headline.rate)
+    ranks = {kind: ranked(headline.field, figure) for kind, figure in kinds.items()}
+    # The best contender's rate for each kind of data that all contenders have.
+    best = (
+        (kind_ranks[0].mean, kind)
+        for kind, kind_ranks in ranks.items()
+        if len(kind_ranks) == len(headline.ranks)
+    )
+    share, kind = min(best, default=(1.0, ""))
+    overall_rate = headline.ranks[0].mean
+    if overall_rate < FAILING_RATE:  # the overall rate hides nothing
+        return ""
+    fails_clearly = share < FAILING_RATE and share < overall_rate - LARGE_GAP
+    if not fails_clearly:
+        return ""
+    amount = f"only {means(headline.field, kinds[kind])}" if share else "none"
+    return f"{amount} of the {kind} data was on time"
+
+
+def _weak_kind(best: Contender, floor: float, headline: Headline) -> Iterator[str]:
+    """The worst kind of data, if its on-time rate is below `floor`."""
+    kinds = by.differing_kinds([best], headline.rate)
+    shares = [(rank.mean, kind) for kind, figure in kinds.items() for rank in ranked([best], figure)]
+    share, kind = min(shares, default=(1.0, ""))
+    if share >= floor or failing_kind(headline):
+        return
+    amount = f"only {percent(share)}" if share else "none"
+    text = f"{amount} of the {kind} data was on time"
+    if len(headline.field) > 1:
+        text += f", even in {best.name}"
+    yield text
+
+
+def _worse_with_fewer_victims(
+    best: Contender, floor: float, headline: Headline, rows: Sequence[RunRow]
+) -> Iterator[str]:
+    name_of = by.naming(runs_of(headline.field))
+    valid_runs = [run for run in rows if not run.invalid and name_of(run) == best.name]
+    fewer = [run for run in valid_runs if 0 < run.k < best.runs[0].k]
+    ranks = ranked(by.grouped(fewer, lambda run: str(run.k)), headline.rate)
+    if ranks and ranks[-1].mean < floor:
+        yield f"with {ranks[-1].name} down and other victims, {best.name} had only {percent(ranks[-1].mean)}"
+
+
+def _storage_trouble(best: Contender, headline: Headline) -> Iterator[str]:
+    where = in_contenders([best], headline.field)
+    if not headline.harmed:
+        storage_causes = [run.row.get("storage_reason") or "" for run in best.runs]
+        client_causes = [run.row.get("client_reason") or "" for run in best.runs]
+        if any(storage_causes):
+            yield because(f"some data was not stored in time{where}", storage_causes)
+        elif any(client_causes):
+            yield because(f"client calls stalled at times{where}", client_causes)
+    if best.mean(clients.STALE):
+        yield f"{means([best], clients.STALE)} of the reads were stale{where}"
+
+
+def _unfinished_changes(headline: Headline) -> Iterator[str]:
+    stuck = [
+        contender
+        for contender in headline.field
+        if any(run.row.get("changes_unfinished") for run in contender.runs)
+    ]
+    if stuck:
+        yield f"a change had not finished when the run ended{in_contenders(stuck, headline.field)}"
+
+
+def _battery_life(won: Winner, headline: Headline) -> Iterator[str]:
+    """State the winner's battery life, and that of a contender that delivers well and lasts much longer."""
+    best = won.leaders[0].contender
+    life = by.BATTERY_LIFE
+    winner_life_s = best.mean(life)
+    if not winner_life_s:
+        return
+    text = f"{life.noun}: {life.format(winner_life_s)}"
+    if len(headline.field) > 1:  # "Shortest ... in star" would read as a ranking.
+        lives = ranked(headline.field, life)
+        equal = [rank.contender for rank in lives if life.format(rank.mean) == life.format(winner_life_s)]
+        where = in_contenders(equal, headline.field)
+        text = f"the first battery{where} is empty after {life.format(winner_life_s)}"
+    # Only contenders with at least this rate count as delivering well.
+    floor = min(GOOD_RATE, headline.ranks[0].mean - LARGE_GAP)
+    good_contenders = [rank.contender for rank in headline.ranks if rank.mean >= floor]
+    longest = ranked([best, *good_contenders], life)[0]
+    is_in_winner_clause = not headline.by_setting and won.criterion is life and won.significant
+    if longest.mean >= by.TRADE_OFF_FACTOR * winner_life_s:
+        yield f"{text}, against {life.format(longest.mean)} for {longest.name}"
+    elif not is_in_winner_clause:
+        yield text
