@@ -19,7 +19,7 @@ from statistics import median
 
 from msgspec.structs import replace
 
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.planning.plan import build_plan
 from topologies.spec.profiles import device_profiles, disk_profiles
 from topologies.spec.reader import parse_spec

@@ -23,7 +23,7 @@ from itertools import product
 from pathlib import Path
 
 import topologies
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.planning.plan import build_plan
 from topologies.results import Run
 from topologies.running.dilation import typical_load

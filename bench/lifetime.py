@@ -6,7 +6,7 @@ import time
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.spec.reader import load_spec
 from topologies.studies.lifetime.histories import HOURS_PER_YEAR
 from topologies.studies.lifetime.states import measure

@@ -13,7 +13,7 @@ from edge.mqtt.model_broker import BrokerConfig
 from edge.mqtt.mosquitto import mosquitto
 from edge.mqtt.packets import BROKER
 from gateway.http.server import HttpConfig, http_binding
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.planning.plan import build_plan
 from topologies.spec.reader import parse_spec
 from underlay.emulation.run.fabric import Emulation

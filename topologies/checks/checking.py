@@ -16,9 +16,10 @@ from topologies.checks.workload import expected_observations
 from topologies.faults.triggers import describe_triggers
 from topologies.network.motion.reach import describe_motion
 from topologies.network.topology import Topology, build_topology
+from topologies.planning.building import build_experiment
 from topologies.planning.commands import command_diagnostics
 from topologies.planning.dilation_factors import allowed_factors
-from topologies.planning.experiment import Experiment, build_experiment
+from topologies.planning.experiment import Experiment
 from topologies.planning.plain import plain_experiment, plain_plan
 from topologies.planning.plan import build_plan
 from topologies.planning.site import ground_of, site_places

@@ -18,7 +18,8 @@ from topologies.metrics.failures.outages import Outage
 from topologies.metrics.ledger.analysis import DeliveryAnalysis
 from topologies.metrics.ledger.totals import Fates
 from topologies.metrics.records.trace_data import TraceData
-from topologies.planning.experiment import Experiment, build_experiment, options_of
+from topologies.planning.building import build_experiment
+from topologies.planning.experiment import Experiment, options_of
 from topologies.planning.plan import build_plan
 from topologies.planning.run_schedule import schedule_of
 from topologies.rules import runs as rules

@@ -2,6 +2,8 @@
 
 Start at `experiment`, which is one architecture of a spec. `plan` turns it into what a fabric runs.
 
+- How is an experiment created and validated? `building`.
+- Which nodes are the same for all architectures? `common_nodes`.
 - Which nodes carry the observations? `architectures`, with `gossip_checks` for quiet networks.
 - Which sensors does a device have? `sensors`; those that replay a file: `replays` and `sensor_units`.
 - What else is placed? `gateways`, `jobs`, `flows`, `roaming`, and a user's `commands`.

@@ -25,8 +25,9 @@ from gateway.ingest.coap import RESOURCE, coap_ingest_plan
 from kv.redis.binding import PORT as REDIS_PORT
 from kv.redis.binding import Listener, redis_port
 from topologies.faults.timeline import timeline
+from topologies.planning.common_nodes import spec_programs
 from topologies.planning.endpoint import Endpoint as Endpoint  # noqa: PLC0414
-from topologies.planning.experiment import Experiment, spec_programs
+from topologies.planning.experiment import Experiment
 from topologies.planning.gateways import sources_of
 from topologies.planning.plain import plain_plan
 from topologies.planning.plan import build_plan

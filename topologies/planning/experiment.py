@@ -1,73 +1,54 @@
-"""An experiment: one architecture of a spec, with its network, faults and workload.
+"""An experiment: one architecture of a spec, with its network and faults.
 
-The workload (sensors, sink or gateways, background traffic, programs) is the same for all architectures.
+The spec says what the user wrote. An `Experiment` says what follows from it on this network: which devices
+have sensors, which subscribe, which sleep, and how large their queues are. `building` creates it, and the
+rest of this package asks it these questions while placing nodes.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property, partial
-from itertools import chain
 from math import ceil
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import msgspec
 from msgspec.structs import replace
 
 from edge.dissemination import Placement
 from edge.queues.device_queue import QUEUE_BYTES
-from edge.sensors.datasets import photographs
-from edge.sensors.sensor import SensorConfig, Sensors
-from edge.sink import Sink
+from edge.sensors.sensor import SensorConfig
 from edge.sleeping.cycle import DutyCycle, SleepConfig, SleepingNode
-from gateway.auditing.history import RecordingClient
-from gateway.delivery.destinations.dispatch import bindings as destination_bindings
 from gateway.delivery.routing.config import Routing
 from gateway.ingest.share import NODE as SHARE
-from gateway.intake.plain_sink import ValidatingSink
 from gateway.messages import NODE as GATEWAY
-from gateway.node import Gateway, GatewayConfig
-from gateway.observations.validation import PAYLOAD_LIMIT_DEFAULT, Limits
-from kv.client import Client, RetryPolicy
-from kv.tiers import Tier
 from kv.workload.clients import NODE as CLIENTS
 from kv.workload.operator import NODE as OPERATOR
 from topologies.faults.timeline import timeline
 from topologies.faults.victims import crashing
-from topologies.network.topology import Topology, build_topology
-from topologies.network.uplink_headers import without_uplink_headers
-from topologies.planning.airtime import observation_bytes
-from topologies.planning.commands import check_commands, located, on_host
-from topologies.planning.flows.placement import traffic_nodes
-from topologies.planning.gateways import forwards_to, gateways_of, retention_of
+from topologies.network.topology import Topology
+from topologies.planning.gateways import gateways_of
 from topologies.planning.idle import IdleScale, idle_scale_of
-from topologies.planning.modems import with_modem_modes
-from topologies.planning.replays import Replay, load_replay
-from topologies.planning.roaming import cells_of
-from topologies.planning.sensor_units import with_common_units
+from topologies.planning.replays import Replay
 from topologies.planning.sensors import sensors_of
 from topologies.planning.sleep import sleep_configs
 from topologies.planning.storage_timing import StorageTiming
-from topologies.planning.store import ChangingTier, client_nodes, operator_node, placed_clients, tier_of
-from topologies.protocols.source import ProtocolSource, read_source
+from topologies.planning.store import ChangingTier, placed_clients, tier_of
+from topologies.protocols.source import ProtocolSource
 from topologies.schedule import PlacedClients
 from topologies.spec.architectures import Options
 from topologies.spec.architectures.program import PROGRAM, ProgramOptions
 from topologies.spec.model import Spec
 from topologies.spec.options import ARCHITECTURES, QUEUE_OPTIONS, VARIANTS
 from topologies.spec.sun import sun_of
-from topologies.spec.tables.programs import published_ports
 from topologies.spec.tables.protocols import PROTOCOL, ProtocolOptions
 from topologies.spec.validation.rules import unknown_architecture
 from underlay.errors import InputError
 from underlay.faults import TimedFault
-from underlay.node import Context, Node
-from underlay.paths.transmissions import weighed
-from underlay.plan import FIRST_PORT, DevicePlan, NodePlan, ProgramPlan
+from underlay.node import Node
+from underlay.plan import FIRST_PORT, NodePlan
 from underlay.power.sun import Sun
-from underlay.program_service import Readiness
-from underlay.wording import abridged_list
 
 if TYPE_CHECKING:
     from gateway.mapreduce.model.job import JobSource
@@ -79,13 +60,6 @@ _NODES = (SENSORS, SINK, TRAFFIC, *ARCHITECTURES, GATEWAY, PROGRAM, PROTOCOL, CL
 PORTS = {name: FIRST_PORT + n for n, name in enumerate(_NODES)}
 """The port of each node. The storage tier assigns its own (`kv.tiers`)."""
 SHARDS_PER_GATEWAY = 2
-READ_BACK_S = 2.0
-"""How long before the end of a run sinks and gateways read back what is stored, on a LAN."""
-_READ_BACK_SHARE_MAX = 0.04
-"""The read-back starts at most this share of the run before its end, or `READ_BACK_S` if that is more.
-
-An earlier audit would not count as final (`topologies.metrics.records.custody`).
-"""
 _BUFFER_FACTORS = {"small": 1, "large": 4, "huge": 8}
 _USUAL_PAYLOAD_BYTES_MAX = 1024 * 1024
 
@@ -251,125 +225,6 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
         return GATEWAY
 
 
-def build_experiment(
-    spec: Spec, name: str, folder: Path = Path(), topology: Topology | None = None
-) -> Experiment:
-    """Build the variant `name`. Raises InputError if the spec does not fit its network.
-
-    File names are relative to `folder`. Pass `topology` to reuse a network that is already built.
-    """
-    topology = topology or build_topology(spec, folder)
-    architecture, options = options_of(spec, name)
-    if architecture == "unconfirmed":
-        topology = replace(topology, network=without_uplink_headers(topology.network))
-    has_signal = any(channel.signal for channel in topology.network.channels)
-    if spec.route_metric == "signal" and (has_signal or topology.network.measured):
-        topology = replace(topology, network=weighed(topology.network, spec.seed))
-    protocol = None
-    if architecture == PROTOCOL:
-        protocol, options = _loaded_protocol(spec, name, folder)
-    faults = timeline(spec, topology)
-    jobs: tuple[tuple[float, JobSource], ...] = ()
-    if spec.job:
-        from topologies.planning.jobs import load_jobs  # imports the job engine and numpy
-
-        jobs = load_jobs(spec, folder)
-    replays = {
-        n: load_replay(sensor, f"sensor[{n}]", folder) for n, sensor in enumerate(spec.sensor) if sensor.file
-    }
-    replays = with_common_units(spec.sensor, replays)
-    experiment = Experiment(
-        spec=spec,
-        name=name,
-        architecture=architecture,
-        options=options,
-        topology=topology,
-        faults=faults,
-        jobs=jobs,
-        replays=replays,
-        protocol=protocol,
-        folder=folder.absolute(),
-    )
-    _validate(experiment)
-    with_modems = with_modem_modes(topology, experiment.sources)
-    if with_modems is topology:  # A copy would compute its cached properties again.
-        return experiment
-    return replace(experiment, topology=with_modems)
-
-
-def _validate(experiment: Experiment) -> None:
-    check_commands(experiment.name, experiment.options, experiment.folder)
-    if experiment.spec.sensor and not experiment.sources:
-        raise InputError("no device has a sensor", key="sensor")
-    for sink in experiment.topology.sinks:
-        if sink in experiment.sources:
-            raise InputError(f"{sink} is a sink and cannot have a sensor", key="sensor")
-    workload(experiment)  # Rejects invalid traffic and programs before anything starts.
-    cells_of(experiment.spec, experiment.topology)  # Likewise for roaming.
-    _check_sleepers(experiment)
-    _check_queues(experiment)
-
-
-def _check_queues(experiment: Experiment) -> None:
-    """Raise InputError if a device cannot hold one of its own observations."""
-    for device in experiment.topology.network.devices:
-        if device.queue_bytes is None:
-            continue
-        for sensor in experiment.sources.get(device.name, ()):
-            size_bytes = _largest_payload_bytes(sensor)
-            if size_bytes > device.queue_bytes:
-                raise InputError(
-                    f"the queue of {device.name} is smaller than one {sensor.kind} observation",
-                    key="device.queue_bytes",
-                    hint=f"use at least {size_bytes}",
-                )
-
-
-def _largest_payload_bytes(sensor: SensorConfig) -> int:
-    if sensor.payload_bytes is not None:
-        return sensor.payload_bytes
-    if sensor.kind == "photograph":
-        return max(len(photograph.data) for photograph in photographs(sensor.pictures))
-    return observation_bytes(sensor)
-
-
-def _check_sleepers(experiment: Experiment) -> None:
-    """Raise InputError if a sleeping device has a task that needs it to be reachable at any time."""
-    if not experiment.sleep:
-        return
-    for task, devices in _waking_tasks(experiment):
-        asleep = [name for name in devices if name in experiment.sleep]
-        if asleep:
-            raise InputError(
-                f"{abridged_list(asleep, 5)} cannot sleep, because {task} needs the network at any time",
-                key="device.sleep",
-                hint="remove that, or keep these devices awake: no `sleep`, and no listen_ratio = 0",
-            )
-
-
-def _waking_tasks(experiment: Experiment) -> Iterator[tuple[str, Iterable[str]]]:
-    """Yield each task that needs the network at any time, with the devices that have it."""
-    spec = experiment.spec
-    topology = experiment.topology
-    yield 'subscribers = "all"', experiment.subscribers
-    yield "a gateway", experiment.gateways
-    yield "a [[client]]", [group.device for group in experiment.clients]
-    yield "[[traffic]]", dict(traffic_nodes(spec, topology, name="", udp_port=0, unending=False))
-    for program in spec.program:
-        yield f"the program {program.name}", topology.devices(program.devices, "program")
-    if experiment.architecture == PROGRAM:
-        yield f"the program of {experiment.name}", experiment.sleep
-    for n, job in enumerate(spec.job):
-        if job.on_the_way:
-            yield f"job[{n}].on_the_way", topology.birdhouses
-    cells = cells_of(spec, topology)
-    if cells:
-        roaming_devices = list(chain.from_iterable(cells.coverages))
-        if cells.controller:
-            roaming_devices.append(cells.controller)
-        yield "[roaming]", dict.fromkeys(roaming_devices)
-
-
 def with_crashes(experiment: Experiment, victims: Sequence[str]) -> Experiment:
     """The experiment with its faults replaced by crashes of `victims`."""
     spec = crashing(experiment.spec, victims)
@@ -393,151 +248,3 @@ def options_of(spec: Spec, name: str) -> tuple[str, Options]:
         return variant.of, msgspec.convert(merged, type(options))
     except msgspec.ValidationError as error:
         raise InputError(str(error).replace("`", ""), key=f"variant.{name}.options") from error
-
-
-def _loaded_protocol(spec: Spec, name: str, folder: Path) -> tuple[ProtocolSource, Options]:
-    """Read and execute the protocol behind a variant, and check its options."""
-    from topologies.protocols.loading import load
-
-    variant = spec.variant.get(name)
-    protocol_name = name if variant is None else variant.of
-    settings = spec.protocol[protocol_name]
-    source = read_source(protocol_name, settings, folder)
-    option_tables = [(protocol_name, settings.options)]
-    if variant is not None:
-        option_tables.append((f"variant.{name}.options", variant.options))
-    return source, ProtocolOptions(values=load(source).options(*option_tables))
-
-
-def workload(experiment: Experiment) -> Mapping[str, DevicePlan]:
-    """The part of each device's plan that does not depend on the architecture."""
-    nodes: dict[str, list[NodePlan]] = {name: [] for name in experiment.topology.roles}
-    traffic = traffic_nodes(
-        experiment.spec, experiment.topology, TRAFFIC, PORTS[TRAFFIC], unending=experiment.unending
-    )
-    for device, node in chain(_sensor_nodes(experiment), _storage_nodes(experiment), traffic):
-        nodes[device].append(node)
-    programs = spec_programs(experiment)
-    bindings = {
-        name: destination_bindings(routing.destination) for name, routing in experiment.gateways.items()
-    }
-    return {
-        device: DevicePlan(tuple(nodes[device]), bindings.get(device, ()), programs.get(device, ()))
-        for device in nodes
-    }
-
-
-def _node(name: str, make: Callable[..., Node], *args: Any) -> NodePlan:
-    return NodePlan(name, partial(make, *args), PORTS[name])
-
-
-def _sensor_nodes(experiment: Experiment) -> Iterator[tuple[str, NodePlan]]:
-    """The sensors, and the nodes that aggregate their readings for jobs."""
-    combining: dict[str, NodePlan] = {}
-    if experiment.jobs:
-        from topologies.planning.jobs import combining_nodes
-
-        combining = combining_nodes(experiment.spec, experiment.topology, experiment.jobs)
-    yield from combining.items()
-    for device, sensors in experiment.sources.items():
-        receivers = [experiment.architecture]
-        if device in combining:
-            receivers.append(combining[device].name)
-        yield device, _node(SENSORS, Sensors, sensors, *receivers)
-
-
-def _storage_nodes(experiment: Experiment) -> Iterator[tuple[str, NodePlan]]:
-    """A plain sink, or the users of the storage tier: gateways, clients and the operator."""
-    tier = experiment.tier
-    topology = experiment.topology
-    if tier is None:
-        yield topology.sink, _sink_node(experiment)
-        return
-    client = client_of if experiment.unending else _recording_client_of
-    for device in experiment.gateways:
-        connect = partial(client, tier, experiment.timing.retries(device))
-        yield device, _node(GATEWAY, Gateway, connect, _gateway_config(experiment, device))
-    for device, make in client_nodes(tier, experiment.spec, topology, experiment.timing, experiment.clients):
-        yield device, _node(CLIENTS, make)
-    if tier.orders:
-        yield topology.sink, _node(OPERATOR, operator_node(tier, topology, experiment.timing))
-
-
-def _sink_node(experiment: Experiment) -> NodePlan:
-    make: Callable[[], Node]
-    if experiment.unending:
-        make = partial(ValidatingSink, _limits(experiment.spec))
-    else:
-        audit_s = _read_back_at_s(experiment, experiment.topology.sink)
-        make = partial(Sink, audit_s, whole_pictures=bool(experiment.jobs))
-    if not experiment.jobs:
-        return _node(SINK, make)
-    from gateway.mapreduce.engine.sink_store import SinkStore  # imports the job engine
-
-    return _node(SINK, SinkStore, make)
-
-
-def _limits(spec: Spec) -> Limits:
-    sizes = [sensor.payload_bytes for sensor in spec.sensor if sensor.payload_bytes]
-    return Limits.for_payloads(max([PAYLOAD_LIMIT_DEFAULT, *sizes]))
-
-
-def _gateway_config(experiment: Experiment, device: str) -> GatewayConfig:
-    spec = experiment.spec
-    sinks = experiment.topology.sinks
-    routing = experiment.gateways[device]
-    config = GatewayConfig(
-        limits=_limits(spec),
-        routing=routing,
-        retention=retention_of(spec, experiment.gateways, device),
-        upstream_timeout_s=experiment.timing.upstream_timeout_s(device, forwards_to(routing)),
-        slack_s=experiment.timing.slack_s,
-        keep_dead_letters=experiment.unending,
-        durable_registry=experiment.unending,
-        takes_imports=experiment.unending,
-    )
-    if device not in sinks:
-        return config
-    audit_s = _read_back_at_s(experiment, device, experiment.timing.retries(device).stretch)
-    if spec.client and not spec.sensor:  # it would find nothing, and disturb the clients
-        audit_s = None
-    return replace(config, peers=tuple(sink for sink in sinks if sink != device), read_back_at_s=audit_s)
-
-
-def _read_back_at_s(experiment: Experiment, device: str, stretch: float = 1.0) -> float | None:
-    """When the device audits the stored data, on its own clock."""
-    clock = experiment.topology.network.device(device).clock
-    duration_s = experiment.spec.duration_s
-    before_s = max(READ_BACK_S, min(READ_BACK_S * stretch, _READ_BACK_SHARE_MAX * duration_s))
-    return None if experiment.unending else clock.read(duration_s - before_s)
-
-
-def _recording_client_of(storage: Tier, retries: RetryPolicy, lanes: int) -> Client[Context]:
-    return RecordingClient(storage.directory(), retries, lanes=lanes)
-
-
-def spec_programs(experiment: Experiment) -> dict[str, tuple[ProgramPlan, ...]]:
-    by_device: dict[str, tuple[ProgramPlan, ...]] = {}
-    for n, settings in enumerate(experiment.spec.program):
-        ready = settings.ready
-        readiness = Readiness(ready.port, ready.log, ready.command, ready.timeout_s) if ready else None
-        program = ProgramPlan(
-            name=settings.name,
-            argv=settings.argv,
-            environment=settings.environment,
-            expected_to_end=settings.expected_to_end,
-            ports=published_ports(settings, f"program[{n}]"),
-            ready=readiness,
-            restart=settings.restart,
-            restart_delay_s=settings.restart_delay_s,
-            lose_unsynced_writes=settings.lose_unsynced_writes,
-            faketime=settings.faketime,
-        )
-        for device in experiment.topology.devices(settings.devices, f"program[{n}].devices"):
-            placed = on_host(program, device) if experiment.spec.is_plain else program
-            by_device[device] = (*by_device.get(device, ()), located(placed, experiment.folder))
-    return by_device
-
-
-def client_of(storage: Tier, retries: RetryPolicy, lanes: int) -> Client[Context]:
-    return Client(storage.directory(), retries, lanes=lanes)

@@ -10,7 +10,8 @@ from msgspec.structs import replace
 
 from topologies.faults.timeline import timeline
 from topologies.network.plain import plain_topology
-from topologies.planning.experiment import Experiment, spec_programs
+from topologies.planning.common_nodes import spec_programs
+from topologies.planning.experiment import Experiment
 from topologies.spec.architectures import Options
 from topologies.spec.model import Spec
 from underlay.errors import InputError

@@ -17,7 +17,8 @@ from gateway.ingest.share import Share
 from topologies.faults.triggers import watcher_of
 from topologies.message_contents import describe, observations_in
 from topologies.planning.architectures import Deployment
-from topologies.planning.experiment import SINK, Experiment, client_of, workload
+from topologies.planning.common_nodes import client_of, workload
+from topologies.planning.experiment import SINK, Experiment
 from topologies.planning.roaming import with_roaming
 from topologies.planning.store import host_plans
 from topologies.planning.usage import usage_grid

@@ -22,7 +22,8 @@ from msgspec.structs import replace
 from topologies.arguments import single
 from topologies.faults.victims import FailureSet, candidates, check_kill, failure_sets
 from topologies.network.topology import Topology, build_topology
-from topologies.planning.experiment import Experiment, build_experiment
+from topologies.planning.building import build_experiment
+from topologies.planning.experiment import Experiment
 from topologies.spec.model import Spec
 from topologies.spec.reader import Override, dotted, with_durations_read
 from topologies.spec.shapes import Geometric

@@ -8,7 +8,8 @@ from typing import Any
 import msgspec
 
 from topologies.arguments import single, whole
-from topologies.planning.experiment import Experiment, build_experiment
+from topologies.planning.building import build_experiment
+from topologies.planning.experiment import Experiment
 from topologies.planning.plain import plain_experiment
 from topologies.spec_source import SpecSource, all_errors_of
 from underlay.errors import InputError

@@ -20,7 +20,7 @@ from birdhouse.cli.app import app
 from birdhouse.cli.settings import single_settings
 from topologies.formats import percent
 from topologies.metrics.ledger.totals import Ledger
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.spec.reader import parse_spec, to_toml
 from topologies.studies.fixes import search
 from topologies.studies.fixes.candidates import candidates, other_values

@@ -15,7 +15,7 @@ from edge.mqtt import outbox as mqtt
 from edge.observation import Observation, ObservationId
 from edge.queues.device_queue import DeviceQueue, Lane
 from tests.edge.sleepers import HOUR, simulate
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.spec.reader import parse_spec
 from topologies.studies.fixes.candidates import candidates
 from underlay.errors import InputError

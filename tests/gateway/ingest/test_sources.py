@@ -24,8 +24,8 @@ from gateway.formats.source import READY_MADE
 from gateway.ingest.shards import Shard
 from gateway.node import Gateway
 from gateway.observations.readings import decode_reading
+from topologies.planning.building import build_experiment
 from topologies.planning.deployment import unending
-from topologies.planning.experiment import build_experiment
 from topologies.planning.plan import build_plan
 from topologies.spec.reader import parse_spec
 from underlay.messages import Protocol

@@ -9,8 +9,8 @@ from edge.mqtt.messages import Publish
 from edge.mqtt.model_client import ModelClient
 from edge.observation import Observation, ObservationId
 from tests.edge.mqtt.wire import Wire, WireContext
+from topologies.planning.building import build_experiment
 from topologies.planning.deployment import unending
-from topologies.planning.experiment import build_experiment
 from topologies.planning.plan import build_plan
 from topologies.spec.reader import parse_spec
 

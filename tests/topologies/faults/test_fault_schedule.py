@@ -9,7 +9,7 @@ from tests.topologies.faults.schedules import faults_of, lives, spec_of
 from tests.underlay.faults.support import follows, tub_survival
 from topologies.faults.timeline import schedule, timeline
 from topologies.network.topology import build_topology
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.planning.plan import build_plan
 from topologies.spec.profiles import device_profile, disk_profile
 from underlay.errors import InputError

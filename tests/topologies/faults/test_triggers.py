@@ -7,7 +7,7 @@ from birdhouse.cli.timeline import timeline
 from tests.topologies.faults.schedules import spec_of
 from topologies.faults.explicit import applied, explicit_faults, tables_of, with_faults
 from topologies.network.topology import build_topology
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.planning.plan import build_plan
 from topologies.spec.reader import load_spec, parse_spec, to_toml
 from underlay.errors import InputError

@@ -4,7 +4,7 @@ import pytest
 
 from tests.topologies.simulating import simulate
 from topologies.planning.architectures import caching
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.spec.reader import parse_spec
 
 

@@ -7,7 +7,7 @@ from tests.topologies.network.radio_runs import room, summary_of
 from tests.topologies.spec.lora import lora_airtime_ms
 from topologies.checks.diagnose import diagnose
 from topologies.checks.first_hop import first_hops
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.spec.legacy.migration import with_old_defaults
 from topologies.spec.profiles import link_profile
 from topologies.spec.reader import load_spec

@@ -9,7 +9,7 @@ import topologies
 from tests.steps import steps
 from tests.topologies.spec.paths import two_disjoint_paths
 from topologies.planning.architectures import caching
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.planning.plan import build_plan
 from topologies.running.fabrics import choose_fabric
 from topologies.spec.reader import parse_spec

@@ -5,7 +5,7 @@ import pytest
 from tests.topologies.network.radio_runs import room, summary_of
 from tests.topologies.spec.lora import lora_airtime_ms
 from topologies.checks.diagnose import diagnose
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.spec.reader import load_spec
 from underlay.errors import InputError
 

@@ -4,7 +4,7 @@ from collections import Counter
 
 import tomli_w
 
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.running.runner import build_plan
 from topologies.spec.reader import parse_spec
 from underlay.simulation import World

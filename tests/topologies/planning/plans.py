@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.planning.plan import build_plan
 from topologies.spec.model import (
     Links,

@@ -14,7 +14,8 @@ from edge.gossip.peer import GossipConfig
 from tests.topologies.planning.plans import SMALL, changed, simulated
 from topologies.network.topology import build_topology
 from topologies.planning.architectures.gossip import channel_turn_s, deploy, intervals, part_sizes
-from topologies.planning.experiment import Experiment, build_experiment, options_of
+from topologies.planning.building import build_experiment
+from topologies.planning.experiment import Experiment, options_of
 from topologies.planning.plan import build_plan
 from topologies.spec.architectures.gossip import GossipOptions
 from topologies.spec.architectures.star import StarOptions

@@ -4,7 +4,7 @@ import pytest
 import tomli_w
 
 from tests.topologies.simulating import simulate
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.running.runner import build_plan
 from topologies.spec.reader import parse_spec
 from underlay.simulation import World

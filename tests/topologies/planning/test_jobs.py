@@ -9,7 +9,7 @@ import pytest
 import topologies
 from tests.topologies.simulating import simulate
 from topologies.job_results import JobResult, read_jobs
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.running.fabrics import choose_fabric
 from topologies.running.runner import run_experiment, write_page
 from topologies.spec.reader import parse_spec

@@ -5,7 +5,7 @@ from itertools import count
 import pytest
 
 import birdhouse
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.spec.profiles import link_profiles, radio_profiles
 from topologies.spec.reader import parse_spec
 

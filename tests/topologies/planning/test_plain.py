@@ -5,7 +5,8 @@ from pathlib import Path
 import pytest
 
 import topologies
-from topologies.planning.experiment import build_experiment, spec_programs
+from topologies.planning.building import build_experiment
+from topologies.planning.common_nodes import spec_programs
 from topologies.planning.plain import plain_experiment, plain_plan
 from topologies.spec_source import source_of
 from underlay.errors import InputError

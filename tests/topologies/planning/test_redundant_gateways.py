@@ -20,8 +20,9 @@ from edge.star import PublishConfig, Star, StarConfig
 from gateway.ingest.precedence import preference, shard_of
 from tests.topologies.planning.plans import plan_of, simulated
 from topologies.network.topology import build_topology
+from topologies.planning.building import build_experiment
 from topologies.planning.deployment import live_plan, ports_to_forward
-from topologies.planning.experiment import SHARDS_PER_GATEWAY, build_experiment
+from topologies.planning.experiment import SHARDS_PER_GATEWAY
 from topologies.spec.reader import parse_spec
 from underlay.errors import InputError
 from underlay.plan import BindingPlan, DevicePlan, NodePlan, merge_plans

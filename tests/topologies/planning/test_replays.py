@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 import birdhouse
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.planning.replays import unit_diagnostics
 from topologies.spec.reader import parse_spec, to_toml
 from underlay.errors import InputError

@@ -14,8 +14,8 @@ import pytest
 from msgspec.structs import replace
 
 from edge.sensors.sensor import Sensors
+from topologies.planning.building import build_experiment
 from topologies.planning.deployment import unending
-from topologies.planning.experiment import build_experiment
 from topologies.planning.plan import build_plan
 from topologies.planning.resumption import resume, resumed_plan
 from topologies.running.data_folder import RECORD, kept_folder, temporary_folder

@@ -12,7 +12,7 @@ import pytest
 import topologies
 from birdhouse.cli.routes import explain_routing
 from edge.mqtt.packets import BROKER
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.planning.plan import build_plan
 from topologies.spec.reader import parse_spec, to_toml
 from underlay.errors import InputError

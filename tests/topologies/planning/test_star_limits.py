@@ -8,8 +8,8 @@ from edge.mqtt.packets import ConnectPacket, PingreqPacket
 from tests.topologies.planning.plans import SMALL, plan_of
 from tests.topologies.simulating import simulate
 from topologies.planning.architectures.star import deploy
+from topologies.planning.building import build_experiment
 from topologies.planning.deployment import unending
-from topologies.planning.experiment import build_experiment
 from topologies.planning.pace import Pace, paces
 from topologies.spec.architectures.star import StarOptions
 from underlay.links.link import LinkSpec

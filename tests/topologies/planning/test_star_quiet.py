@@ -8,7 +8,7 @@ import pytest
 from edge.mqtt.model_client import Connection
 from tests.topologies.simulating import simulate
 from topologies.planning.architectures.star import deploy
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.spec.model import Spec
 
 ASLEEP = [{"devices": "cam*", "sleep": True}]

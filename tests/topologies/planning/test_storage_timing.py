@@ -8,8 +8,8 @@ from kv.tiers import tier
 from tests.topologies.planning.plans import plan_of, simulated
 from tests.topologies.simulating import simulate
 from topologies.metrics import read_summary
+from topologies.planning.building import build_experiment
 from topologies.planning.deployment import unending
-from topologies.planning.experiment import build_experiment
 from topologies.running import runner
 from topologies.running.fabrics import choose_fabric
 from topologies.spec.reader import parse_spec

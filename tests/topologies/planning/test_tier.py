@@ -9,7 +9,7 @@ import pytest
 import topologies
 from topologies.metrics import Summary, read_summary
 from topologies.network.tier import with_storage
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.planning.plan import build_plan
 from topologies.running import runner
 from topologies.running.fabrics import choose_fabric

@@ -22,7 +22,7 @@ from topologies.faults.victims import busiest_first, kill_time_s
 from topologies.manifest import Manifest
 from topologies.metrics import read_summary
 from topologies.network.topology import build_topology
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.running import comparison as comparing
 from topologies.running import folders, runner
 from topologies.running.comparison import plan_comparison

@@ -4,7 +4,7 @@ import pytest
 
 import topologies
 from topologies.manifest import EmulationValidity
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.planning.plan import build_plan
 from topologies.running import dilation
 from topologies.running.live import keep_up

@@ -10,8 +10,9 @@ import pytest
 import topologies
 from topologies.metrics.ledger.analysis import DeliveryAnalysis
 from topologies.metrics.records.trace_data import TraceData
+from topologies.planning.building import build_experiment
 from topologies.planning.commands import with_spec_dir
-from topologies.planning.experiment import PORTS, build_experiment
+from topologies.planning.experiment import PORTS
 from topologies.planning.plan import build_plan
 from topologies.running import fabrics
 from topologies.spec.reader import load_spec

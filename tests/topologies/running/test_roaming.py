@@ -11,7 +11,7 @@ import pytest
 import topologies
 from tests.topologies.running.live_system import await_
 from tests.underlay.emulation.run.live import kept_up
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.planning.plan import build_plan
 from underlay.emulation.run import control
 from underlay.errors import InputError

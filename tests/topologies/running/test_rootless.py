@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from tests.needs import skip_or_fail
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.planning.plan import build_plan
 from topologies.running import fabrics
 from topologies.spec.reader import parse_spec

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from topologies.network.topology import build_topology
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.spec.files.conversion import DEVICE_KEYS
 from topologies.spec.files.links import FILE_KEYS
 from topologies.spec.model import DeviceSettings, LinkSettings

@@ -11,7 +11,7 @@ import topologies
 from gateway.observations.validation import NAME
 from topologies.network.topology import build_topology
 from topologies.planning.architectures import caching
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.spec import schema
 from topologies.spec.graph import cut_off_by
 from topologies.spec.limits import SPEC_BYTES_MAX

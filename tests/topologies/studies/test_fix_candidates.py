@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from topologies.metrics.ledger.totals import Fates, Ledger, Reason
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.spec.reader import parse_spec
 from topologies.studies.fixes.candidates import candidates
 from topologies.studies.fixes.radios import spreading_factors

@@ -4,7 +4,7 @@ import pytest
 
 from topologies.metrics.ledger.reachability import Reachability
 from topologies.metrics.records.trace_data import TraceData
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.planning.plan import build_plan
 from topologies.running import runner
 from topologies.running.fabrics import choose_fabric

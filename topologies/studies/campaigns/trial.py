@@ -16,7 +16,8 @@ from topologies.faults.explicit import explicit_faults, recorded_faults
 from topologies.metrics.records.trace_data import TraceData
 from topologies.metrics.summary import Summary, summary_of
 from topologies.network.topology import build_topology
-from topologies.planning.experiment import Experiment, build_experiment
+from topologies.planning.building import build_experiment
+from topologies.planning.experiment import Experiment
 from topologies.planning.plan import build_plan
 from topologies.planning.site import ground_of
 from topologies.protocols.guard import ProtocolFailed

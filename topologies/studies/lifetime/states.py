@@ -32,7 +32,8 @@ from topologies.metrics.power.projection.battery_life import Load
 from topologies.metrics.power.projection.usage import SHORTFALLS, Projection, Shortfall
 from topologies.metrics.records.trace_data import TraceData
 from topologies.metrics.timeliness.delivery import Pairs
-from topologies.planning.experiment import Experiment, build_experiment
+from topologies.planning.building import build_experiment
+from topologies.planning.experiment import Experiment
 from topologies.planning.one_offs import one_off_tables
 from topologies.planning.plan import build_plan
 from topologies.planning.run_schedule import schedule_of

@@ -2,9 +2,9 @@
 
 import pytest
 
+from topologies.planning.building import build_experiment
 from topologies.planning.commands import command_diagnostics, with_spec_dir
 from topologies.planning.deployment import live_plan, ports_to_forward
-from topologies.planning.experiment import build_experiment
 from topologies.spec.reader import parse_spec, to_toml
 from underlay.errors import InputError
 

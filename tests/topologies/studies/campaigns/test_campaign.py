@@ -18,7 +18,7 @@ from birdhouse.cli.app import app
 from edge.sink import Sink
 from tests.topologies.studies.campaigns.specs import CALM, PLANTED, SPEC
 from tests.waiting import until
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.planning.plan import build_plan
 from topologies.studies.campaigns import execution, extension, probing, trial, wording
 from topologies.studies.campaigns.journal import locked

@@ -8,7 +8,7 @@ import pytest
 import birdhouse
 from birdhouse.cli.one_screen import one_screen
 from topologies.metrics.power.projection.battery_life import Load, average_year, life_s
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.spec.profiles import device_profiles
 from topologies.spec.reader import load_spec
 from topologies.spec.tables.lifetime import LifetimeSettings

@@ -8,7 +8,7 @@ from typer.testing import CliRunner
 
 from birdhouse.cli.app import app
 from tests.topologies.studies.lifetime.specs import SPEC
-from topologies.planning.experiment import build_experiment
+from topologies.planning.building import build_experiment
 from topologies.spec.model import FaultSettings
 from topologies.spec.reader import load_spec
 from topologies.studies.lifetime import wording

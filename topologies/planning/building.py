@@ -1,0 +1,173 @@
+"""Builds an `Experiment` from a spec, and refuses one that cannot run.
+
+Building reads the files that the spec names: jobs, recorded readings and a user's protocol. It then looks
+for mistakes that show only once the network is known, such as a sensor on a sink, before anything starts.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from itertools import chain
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from edge.sensors.datasets import photographs
+from edge.sensors.sensor import SensorConfig
+from topologies.faults.timeline import timeline
+from topologies.network.topology import Topology, build_topology
+from topologies.network.uplink_headers import without_uplink_headers
+from topologies.planning.airtime import observation_bytes
+from topologies.planning.commands import check_commands
+from topologies.planning.common_nodes import workload
+from topologies.planning.experiment import Experiment, options_of
+from topologies.planning.flows.placement import traffic_nodes
+from topologies.planning.modems import with_modem_modes
+from topologies.planning.replays import load_replay
+from topologies.planning.roaming import cells_of
+from topologies.planning.sensor_units import with_common_units
+from topologies.protocols.source import ProtocolSource, read_source
+from topologies.spec.architectures import Options
+from topologies.spec.architectures.program import PROGRAM
+from topologies.spec.model import Spec
+from topologies.spec.tables.protocols import PROTOCOL, ProtocolOptions
+from underlay.errors import InputError
+from underlay.paths.transmissions import weighed
+from underlay.wording import abridged_list
+
+if TYPE_CHECKING:
+    from gateway.mapreduce.model.job import JobSource
+
+
+def build_experiment(
+    spec: Spec, name: str, folder: Path = Path(), topology: Topology | None = None
+) -> Experiment:
+    """Build the variant `name`. Raises InputError if the spec does not fit its network.
+
+    File names are relative to `folder`. Pass `topology` to reuse a network that is already built.
+    """
+    topology = topology or build_topology(spec, folder)
+    architecture, options = options_of(spec, name)
+    if architecture == "unconfirmed":
+        topology = replace(topology, network=without_uplink_headers(topology.network))
+    has_signal = any(channel.signal for channel in topology.network.channels)
+    if spec.route_metric == "signal" and (has_signal or topology.network.measured):
+        topology = replace(topology, network=weighed(topology.network, spec.seed))
+    protocol = None
+    if architecture == PROTOCOL:
+        protocol, options = _loaded_protocol(spec, name, folder)
+    faults = timeline(spec, topology)
+    jobs: tuple[tuple[float, JobSource], ...] = ()
+    if spec.job:
+        from topologies.planning.jobs import load_jobs  # imports the job engine and numpy
+
+        jobs = load_jobs(spec, folder)
+    replays = {
+        n: load_replay(sensor, f"sensor[{n}]", folder) for n, sensor in enumerate(spec.sensor) if sensor.file
+    }
+    replays = with_common_units(spec.sensor, replays)
+    experiment = Experiment(
+        spec=spec,
+        name=name,
+        architecture=architecture,
+        options=options,
+        topology=topology,
+        faults=faults,
+        jobs=jobs,
+        replays=replays,
+        protocol=protocol,
+        folder=folder.absolute(),
+    )
+    _validate(experiment)
+    with_modems = with_modem_modes(topology, experiment.sources)
+    if with_modems is topology:  # A copy would compute its cached properties again.
+        return experiment
+    return replace(experiment, topology=with_modems)
+
+
+def _loaded_protocol(spec: Spec, name: str, folder: Path) -> tuple[ProtocolSource, Options]:
+    """Read and execute the protocol behind a variant, and check its options."""
+    from topologies.protocols.loading import load
+
+    variant = spec.variant.get(name)
+    protocol_name = name if variant is None else variant.of
+    settings = spec.protocol[protocol_name]
+    source = read_source(protocol_name, settings, folder)
+    option_tables = [(protocol_name, settings.options)]
+    if variant is not None:
+        option_tables.append((f"variant.{name}.options", variant.options))
+    return source, ProtocolOptions(values=load(source).options(*option_tables))
+
+
+def _validate(experiment: Experiment) -> None:
+    check_commands(experiment.name, experiment.options, experiment.folder)
+    if experiment.spec.sensor and not experiment.sources:
+        raise InputError("no device has a sensor", key="sensor")
+    for sink in experiment.topology.sinks:
+        if sink in experiment.sources:
+            raise InputError(f"{sink} is a sink and cannot have a sensor", key="sensor")
+    workload(experiment)  # Rejects invalid traffic and programs before anything starts.
+    cells_of(experiment.spec, experiment.topology)  # Likewise for roaming.
+    _check_sleepers(experiment)
+    _check_queues(experiment)
+
+
+def _check_queues(experiment: Experiment) -> None:
+    """Raise InputError if a device cannot hold one of its own observations."""
+    for device in experiment.topology.network.devices:
+        if device.queue_bytes is None:
+            continue
+        for sensor in experiment.sources.get(device.name, ()):
+            size_bytes = _largest_payload_bytes(sensor)
+            if size_bytes > device.queue_bytes:
+                raise InputError(
+                    f"the queue of {device.name} is smaller than one {sensor.kind} observation",
+                    key="device.queue_bytes",
+                    hint=f"use at least {size_bytes}",
+                )
+
+
+def _largest_payload_bytes(sensor: SensorConfig) -> int:
+    if sensor.payload_bytes is not None:
+        return sensor.payload_bytes
+    if sensor.kind == "photograph":
+        return max(len(photograph.data) for photograph in photographs(sensor.pictures))
+    return observation_bytes(sensor)
+
+
+def _check_sleepers(experiment: Experiment) -> None:
+    """Raise InputError if a sleeping device has a task that needs it to be reachable at any time."""
+    if not experiment.sleep:
+        return
+    for task, devices in _waking_tasks(experiment):
+        asleep = [name for name in devices if name in experiment.sleep]
+        if asleep:
+            raise InputError(
+                f"{abridged_list(asleep, 5)} cannot sleep, because {task} needs the network at any time",
+                key="device.sleep",
+                hint="remove that, or keep these devices awake: no `sleep`, and no listen_ratio = 0",
+            )
+
+
+def _waking_tasks(experiment: Experiment) -> Iterator[tuple[str, Iterable[str]]]:
+    """Yield each task that needs the network at any time, with the devices that have it."""
+    spec = experiment.spec
+    topology = experiment.topology
+    yield 'subscribers = "all"', experiment.subscribers
+    yield "a gateway", experiment.gateways
+    yield "a [[client]]", [group.device for group in experiment.clients]
+    yield "[[traffic]]", dict(traffic_nodes(spec, topology, name="", udp_port=0, unending=False))
+    for program in spec.program:
+        yield f"the program {program.name}", topology.devices(program.devices, "program")
+    if experiment.architecture == PROGRAM:
+        yield f"the program of {experiment.name}", experiment.sleep
+    for n, job in enumerate(spec.job):
+        if job.on_the_way:
+            yield f"job[{n}].on_the_way", topology.birdhouses
+    cells = cells_of(spec, topology)
+    if cells:
+        roaming_devices = list(chain.from_iterable(cells.coverages))
+        if cells.controller:
+            roaming_devices.append(cells.controller)
+        yield "[roaming]", dict.fromkeys(roaming_devices)

@@ -1,0 +1,179 @@
+"""Plans what runs on the devices whatever the architecture is.
+
+This *workload* is the sensors, the sink or gateways, the store's clients, background traffic and programs.
+All architectures get the same one, so that a comparison is fair. `plan` adds the architecture's own nodes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from functools import partial
+from itertools import chain
+from typing import Any
+
+from msgspec.structs import replace
+
+from edge.sensors.sensor import Sensors
+from edge.sink import Sink
+from gateway.auditing.history import RecordingClient
+from gateway.delivery.destinations.dispatch import bindings as destination_bindings
+from gateway.intake.plain_sink import ValidatingSink
+from gateway.messages import NODE as GATEWAY
+from gateway.node import Gateway, GatewayConfig
+from gateway.observations.validation import PAYLOAD_LIMIT_DEFAULT, Limits
+from kv.client import Client, RetryPolicy
+from kv.tiers import Tier
+from kv.workload.clients import NODE as CLIENTS
+from kv.workload.operator import NODE as OPERATOR
+from topologies.planning.commands import located, on_host
+from topologies.planning.experiment import PORTS, SENSORS, SINK, TRAFFIC, Experiment
+from topologies.planning.flows.placement import traffic_nodes
+from topologies.planning.gateways import forwards_to, retention_of
+from topologies.planning.store import client_nodes, operator_node
+from topologies.spec.model import Spec
+from topologies.spec.tables.programs import published_ports
+from underlay.node import Context, Node
+from underlay.plan import DevicePlan, NodePlan, ProgramPlan
+from underlay.program_service import Readiness
+
+READ_BACK_S = 2.0
+"""How long before the end of a run sinks and gateways read back what is stored, on a LAN."""
+_READ_BACK_SHARE_MAX = 0.04
+"""The read-back starts at most this share of the run before its end, or `READ_BACK_S` if that is more.
+
+An earlier audit would not count as final (`topologies.metrics.records.custody`).
+"""
+
+
+def workload(experiment: Experiment) -> Mapping[str, DevicePlan]:
+    """The part of each device's plan that does not depend on the architecture."""
+    nodes: dict[str, list[NodePlan]] = {name: [] for name in experiment.topology.roles}
+    traffic = traffic_nodes(
+        experiment.spec, experiment.topology, TRAFFIC, PORTS[TRAFFIC], unending=experiment.unending
+    )
+    for device, node in chain(_sensor_nodes(experiment), _storage_nodes(experiment), traffic):
+        nodes[device].append(node)
+    programs = spec_programs(experiment)
+    bindings = {
+        name: destination_bindings(routing.destination) for name, routing in experiment.gateways.items()
+    }
+    return {
+        device: DevicePlan(tuple(nodes[device]), bindings.get(device, ()), programs.get(device, ()))
+        for device in nodes
+    }
+
+
+def _node(name: str, make: Callable[..., Node], *args: Any) -> NodePlan:
+    return NodePlan(name, partial(make, *args), PORTS[name])
+
+
+def _sensor_nodes(experiment: Experiment) -> Iterator[tuple[str, NodePlan]]:
+    """The sensors, and the nodes that aggregate their readings for jobs."""
+    combining: dict[str, NodePlan] = {}
+    if experiment.jobs:
+        from topologies.planning.jobs import combining_nodes
+
+        combining = combining_nodes(experiment.spec, experiment.topology, experiment.jobs)
+    yield from combining.items()
+    for device, sensors in experiment.sources.items():
+        receivers = [experiment.architecture]
+        if device in combining:
+            receivers.append(combining[device].name)
+        yield device, _node(SENSORS, Sensors, sensors, *receivers)
+
+
+def _storage_nodes(experiment: Experiment) -> Iterator[tuple[str, NodePlan]]:
+    """A plain sink, or the users of the storage tier: gateways, clients and the operator."""
+    tier = experiment.tier
+    topology = experiment.topology
+    if tier is None:
+        yield topology.sink, _sink_node(experiment)
+        return
+    client = client_of if experiment.unending else _recording_client_of
+    for device in experiment.gateways:
+        connect = partial(client, tier, experiment.timing.retries(device))
+        yield device, _node(GATEWAY, Gateway, connect, _gateway_config(experiment, device))
+    for device, make in client_nodes(tier, experiment.spec, topology, experiment.timing, experiment.clients):
+        yield device, _node(CLIENTS, make)
+    if tier.orders:
+        yield topology.sink, _node(OPERATOR, operator_node(tier, topology, experiment.timing))
+
+
+def _sink_node(experiment: Experiment) -> NodePlan:
+    make: Callable[[], Node]
+    if experiment.unending:
+        make = partial(ValidatingSink, _limits(experiment.spec))
+    else:
+        audit_s = _read_back_at_s(experiment, experiment.topology.sink)
+        make = partial(Sink, audit_s, whole_pictures=bool(experiment.jobs))
+    if not experiment.jobs:
+        return _node(SINK, make)
+    from gateway.mapreduce.engine.sink_store import SinkStore  # imports the job engine
+
+    return _node(SINK, SinkStore, make)
+
+
+def _limits(spec: Spec) -> Limits:
+    sizes = [sensor.payload_bytes for sensor in spec.sensor if sensor.payload_bytes]
+    return Limits.for_payloads(max([PAYLOAD_LIMIT_DEFAULT, *sizes]))
+
+
+def _gateway_config(experiment: Experiment, device: str) -> GatewayConfig:
+    spec = experiment.spec
+    sinks = experiment.topology.sinks
+    routing = experiment.gateways[device]
+    config = GatewayConfig(
+        limits=_limits(spec),
+        routing=routing,
+        retention=retention_of(spec, experiment.gateways, device),
+        upstream_timeout_s=experiment.timing.upstream_timeout_s(device, forwards_to(routing)),
+        slack_s=experiment.timing.slack_s,
+        keep_dead_letters=experiment.unending,
+        durable_registry=experiment.unending,
+        takes_imports=experiment.unending,
+    )
+    if device not in sinks:
+        return config
+    audit_s = _read_back_at_s(experiment, device, experiment.timing.retries(device).stretch)
+    if spec.client and not spec.sensor:  # it would find nothing, and disturb the clients
+        audit_s = None
+    return replace(config, peers=tuple(sink for sink in sinks if sink != device), read_back_at_s=audit_s)
+
+
+def _read_back_at_s(experiment: Experiment, device: str, stretch: float = 1.0) -> float | None:
+    """When the device audits the stored data, on its own clock."""
+    clock = experiment.topology.network.device(device).clock
+    duration_s = experiment.spec.duration_s
+    before_s = max(READ_BACK_S, min(READ_BACK_S * stretch, _READ_BACK_SHARE_MAX * duration_s))
+    return None if experiment.unending else clock.read(duration_s - before_s)
+
+
+def _recording_client_of(storage: Tier, retries: RetryPolicy, lanes: int) -> Client[Context]:
+    return RecordingClient(storage.directory(), retries, lanes=lanes)
+
+
+def spec_programs(experiment: Experiment) -> dict[str, tuple[ProgramPlan, ...]]:
+    by_device: dict[str, tuple[ProgramPlan, ...]] = {}
+    for n, settings in enumerate(experiment.spec.program):
+        ready = settings.ready
+        readiness = Readiness(ready.port, ready.log, ready.command, ready.timeout_s) if ready else None
+        program = ProgramPlan(
+            name=settings.name,
+            argv=settings.argv,
+            environment=settings.environment,
+            expected_to_end=settings.expected_to_end,
+            ports=published_ports(settings, f"program[{n}]"),
+            ready=readiness,
+            restart=settings.restart,
+            restart_delay_s=settings.restart_delay_s,
+            lose_unsynced_writes=settings.lose_unsynced_writes,
+            faketime=settings.faketime,
+        )
+        for device in experiment.topology.devices(settings.devices, f"program[{n}].devices"):
+            placed = on_host(program, device) if experiment.spec.is_plain else program
+            by_device[device] = (*by_device.get(device, ()), located(placed, experiment.folder))
+    return by_device
+
+
+def client_of(storage: Tier, retries: RetryPolicy, lanes: int) -> Client[Context]:
+    return Client(storage.directory(), retries, lanes=lanes)
