@@ -14,4 +14,6 @@ _FIRSTS = cycle(range(1, 241, 10))
 
 def own_addresses(devices: Iterable[str]) -> dict[str, str]:
     """Of ten devices at most; used again after 24 calls."""
-    return loopback_addresses(devices, f"{_NET}.{next(_FIRSTS)}")
+    addresses = loopback_addresses(devices, f"{_NET}.{next(_FIRSTS)}")
+    assert len(addresses) <= 10
+    return addresses

@@ -5,6 +5,7 @@ import os
 import signal
 import subprocess
 from contextlib import suppress
+from pathlib import Path
 
 import psutil
 
@@ -48,3 +49,12 @@ def end_processes_of(owner: str) -> None:
         if type(child) is subprocess.Popen and getattr(child, "pid", None) in found:
             with suppress(BrokenPipeError):
                 child.__exit__(None, None, None)
+
+
+def is_alive(pid: int) -> bool:
+    """Whether a process may still hold files and ports. A zombie does until its last thread has ended."""
+    try:
+        status = Path(f"/proc/{pid}/status").read_text()
+    except OSError:
+        return False
+    return "State:\tZ" not in status or "Threads:\t1\n" not in status

@@ -5,7 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-import psutil
+from tests.processes import is_alive
 
 TESTS = """
 import signal, subprocess, pathlib, pytest
@@ -49,11 +49,4 @@ def test_children_get_default_signals_and_end_with_a_failed_test(tmp_path):
     )
     assert "1 failed, 6 passed" in ran.stdout, ran.stdout + ran.stderr
     assert "ResourceWarning" not in ran.stdout + ran.stderr
-    assert [pid for pid in map(int, (tmp_path / "pids").read_text().split()) if is_running(pid)] == []
-
-
-def is_running(pid):
-    try:
-        return psutil.Process(pid).status() != psutil.STATUS_ZOMBIE
-    except psutil.NoSuchProcess:
-        return False
+    assert [pid for pid in map(int, (tmp_path / "pids").read_text().split()) if is_alive(pid)] == []

@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 import asyncio
-import os
 from collections.abc import Callable, Coroutine
 from pathlib import Path
 
 from kv.client.retry_policy import RetryPolicy
 from kv.client.tcp_client import Store
 from kv.tiers import Tier
-from underlay.hosting.loopback import LocalDevices, Site, loopback_addresses
+from tests.addresses import own_addresses
+from underlay.hosting.loopback import LocalDevices, Site
 from underlay.node import Address
 from underlay.plan import DevicePlan
 
-FIRST = f"127.{1 + os.getpid() % 250}.{os.getpid() // 250 % 250}.101"
 HOSTS = ("s1", "s2", "s3")
 
 
@@ -24,7 +23,7 @@ class Running:
     def __init__(self, made: Tier, folder: Path) -> None:
         self.tier = made
         plans = made.nodes()
-        self._addresses = loopback_addresses(made.hosts, FIRST)
+        self._addresses = own_addresses(made.hosts)
         self._ports = {node.name: node.port for nodes in plans.values() for node in nodes}
         devices = {host: DevicePlan(nodes) for host, nodes in plans.items()}
         self.hosts = LocalDevices(Site(folder, devices, self._addresses))

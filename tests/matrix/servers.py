@@ -12,10 +12,10 @@ from gateway.service.cluster_folder import ensure_local, save_text
 from gateway.service.cluster_text import with_value
 from gateway.service.ports import chosen_ports
 from tests.gateway.service.packing import blocks_in, eager_birdhouse, loose_keys
-from tests.gateway.service.served import Served, is_alive, served
+from tests.gateway.service.served import Served, served
 from tests.matrix.tables import EVENT_KIND
 from tests.ports import free_port
-from tests.processes import OWNER
+from tests.processes import OWNER, is_alive
 from tests.s3_server import s3_server
 from tests.waiting import until
 

@@ -6,7 +6,7 @@ import socket
 import subprocess
 import sys
 import time
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 
 import psutil
@@ -15,6 +15,7 @@ import xlsxwriter
 
 from tests.platforms.systems import environment
 from tests.ports import free_port
+from tests.processes import is_alive
 from underlay.support.packages import NEEDED_FOR
 
 COMMAND = (sys.executable, "-c", "from birdhouse.cli import main; main()")
@@ -187,11 +188,8 @@ def test_a_store_on_macos_keeps_its_data_and_its_hosts_end_with_it(tmp_path):
 
 
 def wait_until_ended(processes):
-
-    for process in processes:
-        with suppress(psutil.NoSuchProcess):
-            while process.status() != psutil.STATUS_ZOMBIE:
-                time.sleep(0.05)
+    while any(is_alive(process.pid) for process in processes):
+        time.sleep(0.05)
 
 
 def test_a_new_mac_is_told_which_addresses_to_add(tmp_path):

@@ -40,7 +40,7 @@ _PR_SET_NAME = 15
 _PR_SET_NO_NEW_PRIVS = 38
 _SYS_PIDFD_SEND_SIGNAL, _SYS_PIDFD_OPEN = 424, 434  # on x86, ARM, RISC-V, PowerPC and s390 alike
 _PARENT_POLL_S = 0.2
-_STAT_STATE, _STAT_START_TIME = 0, 19  # positions in /proc/<pid>/stat, after the process name
+_STAT_STATE, _STAT_THREADS, _STAT_START_TIME = 0, 17, 19  # positions in /proc/<pid>/stat, after the name
 
 FORBIDDEN_HINT = "this container or chroot forbids it: use a privileged container, a VM, or the simulation"
 
@@ -62,7 +62,7 @@ class Identity(msgspec.Struct, frozen=True):
 
     @property
     def alive(self) -> bool:
-        """Whether the process is still running. A zombie is not."""
+        """Whether any thread of the process still runs, so that it may hold files and ports."""
         if self.boot != boot_id():
             return False
         try:
@@ -344,13 +344,15 @@ def _reporting_to(report: int) -> Iterator[None]:
 def _started(pid: int) -> int:
     """A process's start time, in clock ticks since boot. Raises ProcessLookupError if it has ended."""
     try:
-        stat = Path(f"/proc/{pid}/stat").read_text()
+        stat = Path(f"/proc/{pid}/stat").read_text(errors="replace")
     except (FileNotFoundError, ProcessLookupError):
         raise ProcessLookupError(pid) from None
     # The process name may contain any character, so split after its closing parenthesis.
     _, _, after_name = stat.rpartition(")")
     fields = after_name.split()
-    if fields[_STAT_STATE] in "ZX":  # a zombie, or dead
+    # The state is that of the main thread, which may end before the others.
+    main_thread_ended = fields[_STAT_STATE] in "ZX"  # a zombie, or dead
+    if main_thread_ended and int(fields[_STAT_THREADS]) <= 1:
         raise ProcessLookupError(pid)
     return int(fields[_STAT_START_TIME])
 

@@ -16,6 +16,7 @@ from kv import service as kv_service
 from kv.client.tcp_client import StoreFailed
 from tests.kv.command_line import COMMAND, PATIENCE_S, Serving, done, kv, serving
 from tests.ports import free_port
+from tests.processes import is_alive
 from tests.waiting import until
 from underlay.hosting.disks.opening import rot
 
@@ -109,7 +110,7 @@ def test_nothing_is_left_of_a_store_whose_parent_was_killed(tmp_path: Path) -> N
     hosts = [running.pid_of(f"store{number}") for number in (1, 2, 3)]
     process.kill()
     process.wait(PATIENCE_S)
-    until(lambda: not any(map(_lives, hosts)))
+    until(lambda: not any(map(is_alive, hosts)))
     with serving(folder):
         done("put", "k", "v", "--dir", folder)
 
@@ -144,7 +145,7 @@ def test_a_full_or_damaged_disk_costs_one_host_and_is_reported(tmp_path: Path) -
         rot(folder / "store2" / "store", 1)
         full.rmdir()
         running.until("store2/g1 found damaged data")
-        assert _lives(int(running.said().partition("store2 starts again: process ")[2].split()[0]))
+        assert is_alive(int(running.said().partition("store2 starts again: process ")[2].split()[0]))
 
 
 def test_wrong_input_is_one_line_and_leaves_nothing_behind(tmp_path: Path) -> None:
@@ -163,10 +164,3 @@ def test_wrong_input_is_one_line_and_leaves_nothing_behind(tmp_path: Path) -> No
     result = kv("serve", "--dir", tmp_path)
     assert (result.returncode, len(result.stderr.splitlines())) == (2, 1)
     assert sorted(path.name for path in tmp_path.iterdir()) == ["mine"]
-
-
-def _lives(pid: int) -> bool:
-    try:
-        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
-    except FileNotFoundError:
-        return False

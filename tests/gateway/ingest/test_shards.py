@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import subprocess
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
@@ -26,12 +25,13 @@ from edge.sink import Kept
 from edge.star import PublishConfig, Star, StarConfig
 from gateway.ingest.precedence import preference, shard_of
 from gateway.ingest.shards import ShardsConfig, shard_plan
+from tests.addresses import own_addresses
 from tests.edge.mqtt.loopback import Broker
 from tests.gateway.ingest.disks import on_disk
 from tests.ports import free_port
 from tests.waiting import until
 from underlay.faults import AnyFault, Crash, LinkDown, LinkUp, Restart
-from underlay.hosting.loopback import LocalDevices, Site, loopback_addresses
+from underlay.hosting.loopback import LocalDevices, Site
 from underlay.links.link import LinkSpec
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer
@@ -269,9 +269,7 @@ class LoopbackNetwork:
     def __init__(self, folder: Path, listed: tuple[str, ...] = REAL_CAMS) -> None:
         self._folder = folder
         self._port = port = free_port()
-        # Of this process's own: tests run side by side.
-        first = f"127.{1 + os.getpid() % 250}.{os.getpid() // 250 % 250}.101"
-        addresses = loopback_addresses(("hub", *REAL_CAMS, *REAL_GATEWAYS), first)
+        addresses = own_addresses(("hub", *REAL_CAMS, *REAL_GATEWAYS))
         quick = SessionConfig(backoff_base_s=0.1, backoff_max_s=0.3, receive_maximum=5)
         shards = ShardsConfig(
             REAL_GATEWAYS, ("hub",), listed, deliver_to="sink", session=quick, beat_s=0.1, timeout_s=1.5

@@ -11,6 +11,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from tests.ports import free_port
+from tests.processes import is_alive
 from tests.waiting import PATIENCE_S, until
 
 BIRDHOUSE = (sys.executable, "-c", "from birdhouse.cli import main; main()")
@@ -24,15 +25,6 @@ def descendants(pid: int) -> dict[int, str]:
             found[child] = Path(f"/proc/{child}/comm").read_text().strip()
             found |= descendants(child)
     return found
-
-
-def is_alive(pid: int) -> bool:
-    """Whether a process may still hold files and ports. A zombie does until its last thread has ended."""
-    try:
-        status = Path(f"/proc/{pid}/status").read_text()
-    except OSError:
-        return False
-    return "State:\tZ" not in status or "Threads:\t1\n" not in status
 
 
 class Served:

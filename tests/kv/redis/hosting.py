@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
-from itertools import count
 from pathlib import Path
 
 import redis
@@ -20,15 +18,15 @@ from kv.redis.directory import Directory
 from kv.redis.router import Router
 from kv.server import Server
 from kv.sharding.config import Configuration, join
+from tests.addresses import own_addresses
 from tests.kv.solo import Solo
 from tests.waiting import until
-from underlay.hosting.loopback import LocalDevices, Site, loopback_addresses
+from underlay.hosting.loopback import LocalDevices, Site
 from underlay.node import Node
 from underlay.plan import DevicePlan, NodePlan
 
 ROUTER_PORT, FIRST_GROUP_PORT = 7000, 7001
 OUTSIDE_PORT = 7300
-_CLUSTERS = count(1)
 
 
 class Cluster:
@@ -50,8 +48,7 @@ class Cluster:
         timeout_s: float = 5.0,
     ) -> None:
         devices = list(dict.fromkeys(device for replicas in groups.values() for device in replicas))
-        first = f"127.{1 + os.getpid() % 250}.{next(_CLUSTERS)}.1"
-        self.addresses = loopback_addresses(devices, first)
+        self.addresses = own_addresses(devices)
         configuration = Configuration()
         for group, hosts in groups.items():
             configuration = join(configuration, group, [f"{device}/{group}" for device in hosts])

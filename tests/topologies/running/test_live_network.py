@@ -7,7 +7,7 @@ import subprocess
 import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -16,6 +16,7 @@ import pytest
 
 import birdhouse
 from gateway.api_client import ApiClient, ApiError
+from tests.processes import is_alive
 from tests.waiting import PATIENCE_S, until
 from topologies.running.live import sink_dead_letters
 from underlay.emulation.run.cleanup import state_directory
@@ -65,12 +66,6 @@ def processes_of(run):
     return [guard, *guard.children(recursive=True)]
 
 
-def is_alive(process):
-    with suppress(psutil.NoSuchProcess):
-        return process.is_running() and process.status() != psutil.STATUS_ZOMBIE
-    return False
-
-
 def timeout_text(net):
     with pytest.raises(birdhouse.WaitTimeout) as caught:
         net.wait_for(lambda: False, 0)
@@ -98,7 +93,7 @@ def test_two_networks_outlive_the_threads_that_started_them(scratch):
         check_faults_and_waiting(plain)
         assert stored.status()["devices"]["sink"]["up"]
         check_stop_warns_of_a_failed_program(plain)
-    assert not any(map(is_alive, processes))
+    assert not any(is_alive(process.pid) for process in processes)
     assert not list(scratch.iterdir())
     with pytest.raises(birdhouse.RunFailed, match="stopped"):
         plain.status()
@@ -235,7 +230,7 @@ with birdhouse.live({SPEC}) as net:
         run = caller.stdout.readline().strip()
         processes = processes_of(run)
         os.kill(caller.pid, signal.SIGKILL)
-        until(lambda: not any(map(is_alive, processes)))
+        until(lambda: not any(is_alive(process.pid) for process in processes))
     assert not list(scratch.iterdir())
     assert not (state_directory() / run).exists()
 

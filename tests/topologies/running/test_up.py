@@ -15,6 +15,7 @@ import pytest
 from redis.cluster import RedisCluster
 from redis.exceptions import RedisError
 
+from tests.processes import is_alive
 from tests.topologies.running.live_system import (
     COMMAND,
     PATIENCE_S,
@@ -94,7 +95,7 @@ def test_coap_reaches_the_caches_and_a_killed_system_is_cleaned_up(tmp_path: Pat
         children = descendants(system.process.pid)
         system.process.kill()
         system.process.wait(PATIENCE_S)
-        await_(lambda: not any(_lives(pid) for pid in children))
+        await_(lambda: not any(is_alive(pid) for pid in children))
         subprocess.run([*COMMAND, "clean"], check=True, cwd=tmp_path, timeout=PATIENCE_S)
         assert not (state_directory() / system.run).exists()
         assert not (tmp_path / "runs").exists()
@@ -148,10 +149,3 @@ def _said(command: Sequence[str]) -> bytes:
         command, stdin=subprocess.DEVNULL, capture_output=True, timeout=PATIENCE_S, check=False
     )
     return ran.stdout.strip()
-
-
-def _lives(pid: int) -> bool:
-    try:
-        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
-    except (FileNotFoundError, ProcessLookupError):
-        return False

@@ -15,10 +15,11 @@ from time import monotonic, sleep, time
 import msgspec
 import pytest
 
+from tests.addresses import own_addresses
 from tests.underlay.emulation.lab import Broken, Echo, Framed, FramedAnswer
 from underlay.errors import RunFailed
 from underlay.hosting.disks.opening import lose, rot
-from underlay.hosting.loopback import LocalDevices, Site, loopback_addresses
+from underlay.hosting.loopback import LocalDevices, Site
 from underlay.hosting.process import DiskState
 from underlay.hosting.streams import Hello
 from underlay.kernel.processes import Identity
@@ -106,11 +107,10 @@ class Caller:
 @pytest.fixture
 def site(tmp_path: Path) -> Callable[..., Site]:
     """Makes a site of devices with one node `echo` each, at addresses of this process's own."""
-    first = f"127.{1 + os.getpid() % 250}.{os.getpid() // 250 % 250}.1"
 
     def make(trace_bytes_max: int | None = None, **nodes: Callable[[], Node]) -> Site:
         devices = {name: DevicePlan(nodes=(NodePlan("echo", node, PORT),)) for name, node in nodes.items()}
-        return Site(tmp_path, devices, loopback_addresses(devices, first), trace_bytes_max)
+        return Site(tmp_path, devices, own_addresses(devices), trace_bytes_max)
 
     return make
 

@@ -12,8 +12,9 @@ from kv import service
 from tests.gateway.service.model.clients import Client, Failure
 from tests.gateway.service.model.model import Settings
 from tests.gateway.service.packing import eager_birdhouse
-from tests.gateway.service.served import BIRDHOUSE, Served, is_alive
+from tests.gateway.service.served import BIRDHOUSE, Served
 from tests.ports import free_port
+from tests.processes import is_alive
 from tests.waiting import until
 
 HOSTS = ("a", "b", "c")

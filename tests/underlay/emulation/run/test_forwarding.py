@@ -17,7 +17,7 @@ from underlay.errors import InputError
 from underlay.kernel.processes import run_to_end
 from underlay.kernel.sock_diag import LocalUsers
 
-FIRST = 21_000 + os.getpid() % 4000
+FIRST = free_port()
 
 
 def wanted(name: str, port: int, *transports: Transport, exact_port: bool = False) -> PortRequest:
