@@ -195,6 +195,13 @@ class Ask(Message, frozen=True, array_like=True, tag=4):
     """Return this gateway's state only, without asking its peers."""
 
 
+class RefreshLatest(Message, frozen=True, array_like=True, tag=23):
+    """From an endpoint. An empty `Answer` follows when the node has searched the store for latest values."""
+
+    transport = "local"
+    token: int
+
+
 class Answer(Message, frozen=True, array_like=True, tag=5):
     """The result of a query."""
 

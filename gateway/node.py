@@ -50,6 +50,7 @@ from gateway.intake.admission import Admitter
 from gateway.intake.dead_letters import DeadLetterRouter
 from gateway.intake.replies import DurableReply, Replier
 from gateway.messages import (
+    Answer,
     Ask,
     Clocks,
     ClockState,
@@ -59,6 +60,7 @@ from gateway.messages import (
     Ignored,
     Inquire,
     Offered,
+    RefreshLatest,
     Refused,
     Told,
 )
@@ -285,6 +287,8 @@ class Gateway(Node):
                 self._tokens.on_request(ctx, sender, message)
             case DeletionRequest():
                 answer_deletion_request(ctx, self._client, self._recovery, sender, message)
+            case RefreshLatest(token):
+                self._recovery.refresh(ctx, lambda ctx: ctx.send(sender, Answer(token)))
             case Ask():
                 self._queries.ask(ctx, sender, message)
             case Inquire():

@@ -59,12 +59,9 @@ class DeletionProgress(msgspec.Struct, frozen=True):
 
 
 class Completion(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Ends a deletion. It is answered once this gateway's latest values reflect it.
+    """Ends a deletion. It is answered once this gateway's latest values reflect it."""
 
-    An empty one only updates the latest values from the store, which a restore needs too.
-    """
-
-    device: str = ""
+    device: str
     forget_before_s: _Seconds | None = None
     """Also remove the device from the list, unless it has readings or was heard after this gateway time."""
 

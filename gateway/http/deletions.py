@@ -42,8 +42,6 @@ def add_deletions(app: FastAPI, node: NodeClient, bodies: BodyReader) -> None:
 
 
 def _validate(step: DeletionStep) -> None:
-    if step == Completion():  # It concerns no particular device.
-        return
     if not NAME.match(step.device):
         raise Problem(422, f"invalid device name {step.device!r:.80}", where="device")
     if isinstance(step, Selection) and step.kind is not None and not KIND.match(step.kind):

@@ -21,6 +21,7 @@ from gateway.messages import (
     Fetch,
     Judged,
     Offered,
+    RefreshLatest,
     Refused,
     StoredRange,
     TimeRange,
@@ -118,6 +119,10 @@ class NodeClient(RequestTracker):
         """Return the answer to a `DeletionRequest`. Raises NodeError."""
         answer: Answer = await self._request(lambda number: DeletionRequest(number, step), transfers=True)
         return answer.body
+
+    async def refresh_latest(self) -> None:
+        """Wait until the node has searched the store for latest values."""
+        await self._request(RefreshLatest, transfers=True)
 
     async def budgets(self) -> Any:
         """Return the answer to `AskBudgets`. Raises NodeError."""

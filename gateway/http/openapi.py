@@ -68,6 +68,7 @@ _ANSWERS: dict[str, Content] = {
     "POST /imports/{id_}/complete": {JSON: State},
     "DELETE /imports/{id_}": {JSON: UndoProgress},
     "GET /retention": {JSON: list[Budget]},
+    "POST /refresh": {JSON: None},
     "GET /devices": {JSON: list[answers.Device]},
     "GET /devices/{device}": {JSON: answers.Device},
     "GET /devices/{device}/{kind}/latest": {JSON: answers.StoredObservation},

@@ -62,6 +62,12 @@ def add_reads(app: FastAPI, node: NodeClient) -> None:
         """List the devices seen since the gateway started."""
         return json_response([state.device_document(device) for device in await node.ask(Devices())])
 
+    @app.post("/api/v1/refresh")
+    async def refresh() -> Response:
+        """Search the store for devices and latest values now, as after a restore."""
+        await node.refresh_latest()
+        return json_response(None)
+
     @app.get("/api/v1/devices/{device}")
     async def one_device(device: str) -> Response:
         """Get a device's counters and newest readings."""

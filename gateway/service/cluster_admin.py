@@ -14,8 +14,7 @@ from typing import Any
 import msgspec
 import tomli_w
 
-from gateway.api_client import ApiClient, ApiError
-from gateway.deletion.messages import ROUTE, Completion
+from gateway.api_client import ApiError
 from gateway.service.client import client_of
 from gateway.service.cluster import TOKENS, Cluster, Host, Ports, default_layout, from_tables, load, read_text
 from gateway.service.cluster_folder import (
@@ -120,7 +119,7 @@ def restore(folder: Path, file: Path, *, merge: bool = False) -> Backup:
     for url in load(folder).urls:
         # The data is safe by now. A gateway that cannot be asked finds it in its next regular search.
         with suppress(ApiError, InputError):
-            _update_latest_values(client_of(folder, Role.ADMIN, at=url))
+            client_of(folder, Role.ADMIN, at=url).request("POST", "/api/v1/refresh")
     return restored
 
 
@@ -149,11 +148,6 @@ def write_machines(folder: Path, cluster: Cluster, text: str, *, reissue: bool =
         save_text(folder / name, text)
         write_stamp(folder / name, cluster)
     write_stamp(folder, cluster)
-
-
-def _update_latest_values(gateway: ApiClient) -> None:
-    body = msgspec.json.encode(Completion())
-    gateway.request("POST", f"{ROUTE}/complete", body, {"Content-Type": "application/json"})
 
 
 def _with_unused_generation(previous: Cluster, hosts: Mapping[str, Host]) -> dict[str, Host]:

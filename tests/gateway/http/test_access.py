@@ -42,6 +42,8 @@ def expected_clients(method, path):
         return {*Role, "device"}
     if re.match(r"/api/v1/(jobs|splits|faults|imports|retention|deletions|device-tokens|unlisted)", path):
         return {Role.ADMIN}
+    if path == "/api/v1/refresh":
+        return {Role.ADMIN}
     if method in ("GET", "HEAD"):
         return {Role.ADMIN, Role.READ}
     return {Role.ADMIN, Role.INGEST, "device"}
