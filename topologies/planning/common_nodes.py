@@ -141,11 +141,13 @@ def _gateway_config(experiment: Experiment, device: str) -> GatewayConfig:
 
 
 def _read_back_at_s(experiment: Experiment, device: str, stretch: float = 1.0) -> float | None:
-    """When the device audits the stored data, on its own clock."""
+    """When the device audits the stored data, on its own clock. None if the run never ends."""
+    if experiment.unending:
+        return None
     clock = experiment.topology.network.device(device).clock
     duration_s = experiment.spec.duration_s
     before_s = max(READ_BACK_S, min(READ_BACK_S * stretch, _READ_BACK_SHARE_MAX * duration_s))
-    return None if experiment.unending else clock.read(duration_s - before_s)
+    return clock.read(duration_s - before_s)
 
 
 def _recording_client_of(storage: Tier, retries: RetryPolicy, lanes: int) -> Client[Context]:
@@ -153,6 +155,7 @@ def _recording_client_of(storage: Tier, retries: RetryPolicy, lanes: int) -> Cli
 
 
 def spec_programs(experiment: Experiment) -> dict[str, tuple[ProgramPlan, ...]]:
+    """The plans of the spec's `[[program]]` tables, by device."""
     by_device: dict[str, tuple[ProgramPlan, ...]] = {}
     for n, settings in enumerate(experiment.spec.program):
         ready = settings.ready

@@ -76,6 +76,7 @@ class Architecture:
     relayed = True
     """Whether the devices on the route handle observations, and do not just forward packets."""
     answered = True
+    """Whether the sender waits for answers, so that it needs the route back too."""
     retries = False
     """Whether the protocol is known to repair a lost frame."""
     subscriber = NODES
@@ -98,7 +99,7 @@ class Architecture:
     def legs(self, case: Case) -> tuple[Leg, ...]:
         """The leg on which the pair spent most time, with one alternative for each possible end device."""
         if case.source in self.trace.schedule.sleepers:
-            copied_s, holder = self._copy(case)
+            copied_s, holder = self._last_handover(case)
             # If a sleeper handed it over in the first half of the journey, most time was spent after that.
             if 2 * copied_s < case.made_s + case.arrived_s:
                 return self._onward(Host(holder), case)
@@ -132,6 +133,7 @@ class Architecture:
         return finding
 
     def unexplained(self, case: Case) -> Finding:
+        """The finding for a miss that nothing else explains."""
         if self.trace.manifest.verdict.validity == "invalid":
             return Finding("machine")
         return UNKNOWN
@@ -148,11 +150,12 @@ class Architecture:
         return True
 
     def _onward(self, start: Host, case: Case) -> tuple[Leg, ...]:
+        """One leg from `start` to each device at which the pair can arrive."""
         targets = self.targets(case.receiver)
         ends = (Host(target, self.subscriber, replaceable=len(targets) > 1) for target in targets)
         return tuple(Leg(start, end, self.relayed, self.answered) for end in ends)
 
-    def _copy(self, case: Case) -> tuple[float, str]:
+    def _last_handover(self, case: Case) -> tuple[float, str]:
         """When and to which device the source last handed the observation over."""
         return self.trace.sightings.copies.get(case.id, [_NOT_HANDED_OVER])[-1]
 
@@ -161,6 +164,8 @@ class Architecture:
 
 
 class Unconfirmed(Architecture):
+    """Each reading is sent once, and nobody answers."""
+
     patience_s = 0.0
     relayed = answered = False
 
@@ -169,15 +174,19 @@ class Unconfirmed(Architecture):
 
 
 class Star(Architecture):
+    """MQTT over TCP. An observation goes to a broker, and from there to its subscriber."""
+
     retries = True
     relayed = False
 
     def __init__(self, trace: TraceData, routes: Routes) -> None:
         super().__init__(trace, routes)
         keepalive_s = self.options.get("keepalive_s")
-        self._older_limits = SessionConfig(keepalive_s=keepalive_s or 5).limits(PublishConfig().in_flight_max)
+        # The traces of earlier releases do not record the limits.
+        session = SessionConfig(keepalive_s=keepalive_s or 5)
+        self._fallback_limits = session.limits(PublishConfig().in_flight_max)
         self.patience_s = 0.0
-        for limits in trace.sightings.mqtt_limits.values() or [self._older_limits]:
+        for limits in trace.sightings.mqtt_limits.values() or [self._fallback_limits]:
             # A client notices a dead connection, fails one attempt, and waits for the next.
             retry_s = limits.connect_timeout_s, limits.backoff_max_s
             ping_interval_s = keepalive_s or min(limits.keepalive_s, ceil(max(retry_s)))
@@ -193,7 +202,7 @@ class Star(Architecture):
 
         A source also waits while the broker has no subscriber, so both legs count then.
         """
-        copied_s, holder = self._copy(case)
+        copied_s, holder = self._last_handover(case)
         brokers = [Host(name, BROKER, replaceable=len(self.brokers) > 1) for name in self.brokers]
         to_broker = tuple(Leg(Host(case.source), broker) for broker in brokers)
         from_broker: tuple[Leg, ...] = ()
@@ -209,13 +218,13 @@ class Star(Architecture):
         # A subscriber that is paused or cut off may not have noticed that the broker has dropped it.
         onward = self.routes.at(from_broker, halfway_s)
         is_blocked = any(blocks(outage, onward) for outage in onward.outages(halfway_s, halfway_s))
-        if len(self._sinks) > 1 or is_blocked or self._offline(case.receiver, halfway_s):
+        if len(self._sinks) > 1 or is_blocked or self._is_offline(case.receiver, halfway_s):
             return to_broker + from_broker
         return to_broker
 
     def ahead(self, case: Case, holder: str) -> tuple[Leg, ...]:
         if holder != case.source:
-            _, broker = self._copy(case)
+            _, broker = self._last_handover(case)
             if broker:
                 return super().ahead(case, holder)
         return tuple(Leg(Host(case.source), Host(name, BROKER)) for name in self.brokers)
@@ -223,7 +232,7 @@ class Star(Architecture):
     def claims(self, wait: Wait) -> Iterator[Claim]:
         case, route, _ = wait
         client = case.source if case.source in route.hosts else case.receiver
-        limits = self.trace.sightings.mqtt_limits.get(client, self._older_limits)
+        limits = self.trace.sightings.mqtt_limits.get(client, self._fallback_limits)
         window = limits.send_window
         count = float(len(case.flow.made_s))
         if client == case.receiver:
@@ -256,13 +265,13 @@ class Star(Architecture):
         window_bytes = self.trace.manifest.tcp_window_bytes.get(case.source)
         if window_bytes:
             count = max(count, case.size_bytes // window_bytes)
-        if case.source in wait.route.hosts and self._offline(case.source, case.made_s + wait.seconds / 4):
+        if case.source in wait.route.hosts and self._is_offline(case.source, case.made_s + wait.seconds / 4):
             count += _CONNECT_ROUND_TRIPS
         return count
 
     def clue(self, wait: Wait) -> Finding | None:
         for device in (wait.case.source, wait.case.receiver):
-            if self._offline(device, wait.case.made_s + wait.seconds / 4):
+            if self._is_offline(device, wait.case.made_s + wait.seconds / 4):
                 return Finding("no-connection", device)
         return None
 
@@ -290,7 +299,7 @@ class Star(Architecture):
 
         load_ratio = self._per_s(len(case.flow.made_s)) * sending_s(HEADER_BYTES + case.size_bytes)
         repeats = sending_s(HEADER_BYTES) > _TCP_FIRST_TIMEOUT_S
-        if repeats and load_ratio < 1 and self._offline(case.source, case.made_s + wait.seconds / 4):
+        if repeats and load_ratio < 1 and self._is_offline(case.source, case.made_s + wait.seconds / 4):
             return Finding("tcp-handshake", case.source, keys=finding.keys)
         return finding
 
@@ -298,7 +307,8 @@ class Star(Architecture):
         """How often TCP's congestion window doubles until the observation has been sent."""
         return ceil(log2(case.size_bytes / _TCP_FIRST_WINDOW_BYTES + 1)) - 1
 
-    def _offline(self, device: str, t_s: float) -> bool:
+    def _is_offline(self, device: str, t_s: float) -> bool:
+        """Whether a device had no connection to a broker at a time."""
         changes = self.trace.sightings.sessions[device]
         index = bisect(changes, (t_s,))
         if not index:
@@ -313,6 +323,8 @@ class Star(Architecture):
 
 
 class Caching(Architecture):
+    """CoAP through caches. A large observation is fetched in blocks, which costs round trips."""
+
     retries = True
 
     def __init__(self, trace: TraceData, routes: Routes) -> None:
@@ -383,6 +395,8 @@ class Caching(Architecture):
 
 
 class Gossip(Architecture):
+    """Neighbours pass observations on. A large one is announced, and then pulled in parts."""
+
     retries = True
 
     def __init__(self, trace: TraceData, routes: Routes) -> None:

@@ -109,6 +109,7 @@ class Blockages:
         )
 
     def _has_no_detour(self, outage: Outage, route: Route, t_s: float) -> bool:
+        """Whether the pair could not get around an outage, at the moment of it nearest to `t_s`."""
         host = route.hosts.get(outage.subject)
         if host and not host.replaceable:
             return True

@@ -246,9 +246,8 @@ class Journeys:
         obstacles = self.obstacles
         drops = self.trace.copies.drops.get(case.id, ())
         dropping_hops = ((drop.device, drop.peer) for drop in drops if drop.t_s <= until_s)
-        loss = obstacles.frame_loss.loss(
-            [hop for hop in dropping_hops if hop in route.forward], case.made_s, until_s
-        )
+        forward_hops = [hop for hop in dropping_hops if hop in route.forward]
+        loss = obstacles.frame_loss.loss(forward_hops, case.made_s, until_s)
         return loss or self._unless_stray(obstacles.dropped(route, case.made_s, until_s), wait)
 
     def _unless_stray(self, clue: Finding | None, wait: Wait) -> Finding | None:

@@ -159,6 +159,7 @@ class Obstacles:
         return None
 
     def full_queue(self, hop: Pair, start_s: float, end_s: float) -> Finding:
+        """The finding for a drop at a full queue, with the saturated resource that filled it, if any."""
         resources = self._routes.resources
         medium = self._routes.reachability.media[hop]
         limits = {
@@ -172,6 +173,7 @@ class Obstacles:
         return Finding("link-queue", sender, keys=keys, behind=saturation)
 
     def class_a(self, device: str) -> Finding:
+        """The finding for a LoRaWAN class A device, which listens only just after it has sent."""
         table = self._trace.schedule.link_tables.get(self._trace.schedule.class_a[device], "links.radio")
         return Finding("class-a", device, keys=(f"{table}.class_a",))
 
@@ -222,11 +224,10 @@ class Obstacles:
         outage_index = self._routes.outage_index
         if resource.kind == "link":
             source, target = resource.devices
+            media = self._routes.reachability.media
             for outage in outage_index.at((source, target)).during(start_s, end_s):
                 verb = outage_index.verb(outage)
-                if isinstance(verb, Degrade) and _takes_capacity(
-                    verb, self._routes.reachability.media[source, target]
-                ):
+                if isinstance(verb, Degrade) and _takes_capacity(verb, media[source, target]):
                     yield outage
         elif resource.kind == "duty-cycle":
             yield from Timeline(self._routes.resources.tightened_by[resource]).during(start_s, end_s)

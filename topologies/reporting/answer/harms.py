@@ -42,6 +42,7 @@ _HARMS = {
 
 
 def harms_and_exclusions(headline: Headline, rows: Sequence[RunRow]) -> list[str]:
+    """One clause for each harm, and one for the invalid runs, if any."""
     clauses = [_harm(harm, affected, headline) for harm, affected in headline.harmed.items()]
     invalid = [run.name for run in rows if run.invalid]
     if invalid:

@@ -64,7 +64,10 @@ def because(text: str, causes: Sequence[str]) -> str:
 
 
 def noun_of(criterion: Criterion, rate: Criterion) -> str:
-    return "on-time rate" if criterion is rate and rate is not clients.SUCCESS else criterion.noun
+    """What a sentence calls a criterion. `rate` is the one that ranks the contenders."""
+    if criterion is rate and rate is not clients.SUCCESS:
+        return "on-time rate"
+    return criterion.noun
 
 
 def in_contenders(some: Sequence[Contender], field: Sequence[Contender]) -> str:

@@ -60,8 +60,8 @@ def _last_place(won: Winner, headline: Headline) -> Iterator[str]:
     if not others:
         return
     last = others[-1]
-    cause = _brief([last.contender], headline.rate)
-    if cause == _brief(leaders, headline.rate) and not headline.by_setting:
+    cause = _cause_in_parentheses([last.contender], headline.rate)
+    if cause == _cause_in_parentheses(leaders, headline.rate) and not headline.by_setting:
         cause = ""  # the winner's clause has it
     if headline.rate.differs([last.mean, ranked(leaders, headline.rate)[0].mean]):
         yield f"{last.name}: {percent(last.mean)}{cause}"
@@ -97,7 +97,8 @@ def _winner(won: Winner, headline: Headline) -> str:
     leaders = [rank.contender for rank in won.leaders]
     criterion = won.criterion
     names = listed([contender.name for contender in leaders], 3)
-    rate = f"{means(leaders, headline.rate)} {_unit(headline.rate)}{_brief(leaders, headline.rate)}"
+    cause = _cause_in_parentheses(leaders, headline.rate)
+    rate = f"{means(leaders, headline.rate)} {_unit(headline.rate)}{cause}"
     if seeds_for_all_victims(won):
         return f"the comparison of {names} is undecided: {rate}"
     if len(leaders) > 1 and is_single_run(leaders):
@@ -112,7 +113,7 @@ def _winner(won: Winner, headline: Headline) -> str:
         return text
     best, second = won.leaders[0], won.beaten[0]
     if criterion is not headline.rate:
-        return f"{text}, with {_relative(best, second, criterion, headline.rate)}"
+        return f"{text}, with {_comparison(best, second, criterion, headline.rate)}"
     return text + _drawback(best, second, headline)
 
 
@@ -122,7 +123,7 @@ def _drawback(best: Rank, second: Rank, headline: Headline) -> str:
     lost_by_second = second.contender.mean(by.DATA_LOST) or 0.0
     if lost > lost_by_second + by.SHARE_TIE:
         return f", but it lost {percent(lost)} of the data"
-    factor, cost = max((_factor(best, second, cost), cost.noun) for cost in main_costs(headline.field))
+    factor, cost = max((_cost_factor(best, second, cost), cost.noun) for cost in main_costs(headline.field))
     if factor > 1:
         return f", but with {factor:.1f} times the {cost} of {second.name}"
     return ""
@@ -136,19 +137,20 @@ def _tie(won: Winner, headline: Headline, rate: str) -> str:
     if cost:
         return f"{text}, but {_advantage(cost, headline.rate)}"
     if won.beaten and won.criterion is not headline.rate:
-        return f"{text}, with {_relative(won.leaders[0], won.beaten[0], won.criterion, headline.rate)}"
+        return f"{text}, with {_comparison(won.leaders[0], won.beaten[0], won.criterion, headline.rate)}"
     return text
 
 
 def _advantage(lead: Winner, rate: Criterion) -> str:
     """Describe the leaders' advantage over the next contender. With several leaders, give the smallest."""
-    advantage = _relative(lead.leaders[-1], lead.beaten[0], lead.criterion, rate)
+    advantage = _comparison(lead.leaders[-1], lead.beaten[0], lead.criterion, rate)
     if len(lead.leaders) > 1 and lead.criterion in (by.BYTES, by.ENERGY):
         advantage = f"at least {advantage}"
     return f"{listed([rank.name for rank in lead.leaders], 3)} had {advantage}"
 
 
-def _relative(best: Rank, second: Rank, criterion: Criterion, rate: Criterion) -> str:
+def _comparison(best: Rank, second: Rank, criterion: Criterion, rate: Criterion) -> str:
+    """A phrase such as `30 % less traffic than gossip`."""
     if criterion in (by.BYTES, by.ENERGY):
         saved_percent = 100 * (1 - best.mean / second.mean) // 1  # rounded down
         return f"{saved_percent:.0f} % less {criterion.noun} than {second.name}"
@@ -157,7 +159,7 @@ def _relative(best: Rank, second: Rank, criterion: Criterion, rate: Criterion) -
     return f"{noun_of(criterion, rate)} {ours} against {theirs} for {second.name}"
 
 
-def _factor(a: Rank, b: Rank, cost: Criterion) -> float:
+def _cost_factor(a: Rank, b: Rank, cost: Criterion) -> float:
     """A's cost divided by B's. 1 if they tie, if either is missing or zero, or if A's is infinite."""
     ours = a.contender.mean(cost)
     theirs = b.contender.mean(cost)
@@ -169,11 +171,13 @@ def _factor(a: Rank, b: Rank, cost: Criterion) -> float:
 
 
 def _contrast(gap: Winner, rate: Criterion) -> str:
+    """The best and the worst contender in one figure, with their values."""
     ends = (f"{rank.name} {gap.criterion.format(rank.mean)}" for rank in (gap.leaders[0], gap.beaten[-1]))
     return f"{noun_of(gap.criterion, rate)}: {', '.join(ends)}"
 
 
 def _by_setting(headline: Headline) -> str:
+    """Say who leads at every swept setting, or else how the winner changes."""
     keys = listed(by.swept_keys(runs_of(headline.field)), 2)
     # Group the settings by the names of their leaders. The empty tuple stands for no winner.
     settings_by_leaders: dict[tuple[str, ...], list[str]] = {}
@@ -216,7 +220,7 @@ def _constant_cost_lead(headline: Headline) -> str:
     return f", but {leads[0]}" if len(set(leads)) == 1 else ""
 
 
-def _brief(field: Sequence[Contender], rate: Criterion) -> str:
+def _cause_in_parentheses(field: Sequence[Contender], rate: Criterion) -> str:
     """The main cause of misses in parentheses, if there are enough to matter."""
     run = typical_run(runs_of(field))
     if run is None or not rate.differs([1.0, ranked(field, rate)[-1].mean]):

@@ -122,6 +122,7 @@ def _worst_victims(headline: Headline) -> Iterator[str]:
 
 
 def _details(headline: Headline) -> Iterator[str]:
+    """The clauses after the news: how certain the result is, and the bottleneck."""
     seeds = seeds_for_all_victims(headline.winner) if headline.winner else None
     if seeds:
         yield f"use --seeds {seeds} to try every set of victims"

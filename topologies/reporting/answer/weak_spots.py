@@ -44,6 +44,7 @@ def weak_spots(headline: Headline, rows: Sequence[RunRow]) -> Iterator[str]:
 
 
 def empty_battery(headline: Headline) -> str:
+    """Say when the first battery ran empty during a run. Empty if none did."""
     drained = [contender for contender in headline.field if _empty_times_s(contender.runs)]
     if not drained:
         return ""
