@@ -11,7 +11,7 @@ import re
 from bisect import bisect_right
 from collections.abc import Callable, Container, Iterable, Iterator
 from functools import lru_cache
-from itertools import islice
+from itertools import chain, islice
 from math import inf
 from typing import Any, NamedTuple, TypeVar
 
@@ -97,10 +97,8 @@ def readings(
     time_at = min(layout.time, default=0)
     has_one_time_column = len(layout.time) == 1
     time_of = _time_parser_of(layout)
-    parsers = _parsers_of(layout.fields, layout)
+    parsers = _value_parsers_of(layout)
     named_parsers = _parsers_of(layout.named, layout)
-    if layout.payload >= 0:
-        parsers.append(("payload", layout.payload, str))
     device = layout.device_name
     kind = layout.kind_name
     device_has_parts = bool(layout.tags or layout.device_prefix)
@@ -108,69 +106,81 @@ def readings(
     copies = layout.copies
     by_place = {field.at: field for field in layout.fields}
     first_s, last_s = layout.time_range_s or (-inf, inf)
-    for block in found:
-        for line, cells in aligned_cells(block, layout, on_bad):
-            if line in skipped:
-                continue
-            if copies and not wide and copies.has(line):
-                continue
-            if before_row:
-                before_row(line)
+    for line, cells in _rows_of(found, layout, on_bad):
+        if line in skipped:
+            continue
+        if before_row:
+            before_row(line)
+        try:
+            if len(cells) != width:
+                cells = fitted(cells, layout)
+            if not layout.time and (line in layout.total_lines or is_filler(cells, layout)):
+                continue  # in a table with times, such lines are left out because they have no time
+
+            # Find what the row's readings share: times, device, sequence and named fields.
+            time_text = cells[time_at] if has_one_time_column else time_cell(cells, layout)
             try:
-                if len(cells) != width:
-                    cells = fitted(cells, layout)
-                if not layout.time and (line in layout.total_lines or is_filler(cells, layout)):
-                    continue  # in a table with times, such lines are left out because they have no time
+                t_event = time_of(time_text)
+            except RepeatedTime as repeated:
+                t_event = _choose_pass(repeated, line, layout)
+            if not first_s <= t_event <= last_s:
+                raise _implausible_time(cells, layout)
+            if device_has_parts:
+                device = checked_name(device_of(cells, layout))
+            elif device_at >= 0:
+                device = checked_name(cells[device_at])
+            sequence = line - 1
+            if sequence_at >= 0:
+                sequence = sequence_of(cells[sequence_at], layout)
+            t_gen = t_event
+            if t_gen_at >= 0 and cells[t_gen_at]:
+                t_gen = float(number_of(cells[t_gen_at], layout.decimal))
+            named = {}
+            if named_parsers:
+                named = {field: parse(cells[at]) for field, at, parse in named_parsers}
 
-                # Find what the row's readings share: times, device, sequence and named fields.
-                time_text = cells[time_at] if has_one_time_column else time_cell(cells, layout)
-                try:
-                    t_event = time_of(time_text)
-                except RepeatedTime as repeated:
-                    t_event = _choose_pass(repeated, line, layout)
-                if not first_s <= t_event <= last_s:
-                    raise _implausible_time(cells, layout)
-                if device_has_parts:
-                    device = checked_name(device_of(cells, layout))
-                elif device_at >= 0:
-                    device = checked_name(cells[device_at])
-                sequence = line - 1
-                if sequence_at >= 0:
-                    sequence = sequence_of(cells[sequence_at], layout)
-                t_gen = t_event
-                if t_gen_at >= 0 and cells[t_gen_at]:
-                    t_gen = float(number_of(cells[t_gen_at], layout.decimal))
-                named = {}
-                if named_parsers:
-                    named = {field: parse(cells[at]) for field, at, parse in named_parsers}
-
-                if wide:
-                    # Each cell with a value is a reading, and its column is the kind.
-                    for field, at, parse in parsers:
-                        if copies and copies.has(line, at):
-                            continue
-                        value = parse(cells[at])
-                        if value is None:
-                            continue
-                        if units:
-                            value = _converted(value, field, by_place[at], cells, layout)
-                        yield make(device, sequence, field, t_event, t_gen, {"value": value, **named})
-                else:
-                    # The whole row is one reading.
-                    if kind_at >= 0:
-                        kind = checked_name(cells[kind_at])
-                    fields = {}
-                    for field, at, parse in parsers:
-                        fields[field] = parse(cells[at])
-                    fields |= named
+            if wide:
+                # Each cell with a value is a reading, and its column is the kind.
+                for field, at, parse in parsers:
+                    if copies and copies.has(line, at):
+                        continue
+                    value = parse(cells[at])
+                    if value is None:
+                        continue
                     if units:
-                        _convert_fields(fields, kind, by_place.get(layout.unit), cells, layout)
-                    yield make(device, sequence, kind, t_event, t_gen, fields)
-                if after_row:
-                    yield from after_row(cells, device, sequence, t_event)
-            except ValueError as error:
-                if not is_filler(cells, layout):
-                    on_bad(line, str(error))
+                        value = _converted(value, field, by_place[at], cells, layout)
+                    yield make(device, sequence, field, t_event, t_gen, {"value": value, **named})
+            else:
+                # The whole row is one reading.
+                if kind_at >= 0:
+                    kind = checked_name(cells[kind_at])
+                fields = {}
+                for field, at, parse in parsers:
+                    fields[field] = parse(cells[at])
+                fields |= named
+                if units:
+                    _convert_fields(fields, kind, by_place.get(layout.unit), cells, layout)
+                yield make(device, sequence, kind, t_event, t_gen, fields)
+            if after_row:
+                yield from after_row(cells, device, sequence, t_event)
+        except ValueError as error:
+            _report_unless_filler(line, cells, error, layout, on_bad)
+
+
+def _rows_of(blocks: Iterable[Block], layout: Layout, on_bad: OnBadRow) -> Iterator[tuple[int, list[str]]]:
+    """The rows of all blocks, without copies. A wide table's copies are left out later, cell by cell."""
+    rows = chain.from_iterable(aligned_cells(block, layout, on_bad) for block in blocks)
+    copies = layout.copies
+    if not copies or layout.wide:
+        return rows
+    return ((line, cells) for line, cells in rows if not copies.has(line))
+
+
+def _report_unless_filler(
+    line: int, cells: list[str], error: ValueError, layout: Layout, on_bad: OnBadRow
+) -> None:
+    if not is_filler(cells, layout):
+        on_bad(line, str(error))
 
 
 def time_cell(cells: list[str], layout: Layout) -> str:
@@ -255,6 +265,14 @@ def _convert_fields(
 def _parsers_of(fields: Iterable[Field], layout: Layout) -> list[tuple[str, int, Callable[[str], Any]]]:
     """The name, column and cell parser of each field."""
     return [(field.name, field.at, value_parser(layout, field)) for field in fields]
+
+
+def _value_parsers_of(layout: Layout) -> list[tuple[str, int, Callable[[str], Any]]]:
+    """The parsers of the fields, and of the payload, which stays text."""
+    parsers = _parsers_of(layout.fields, layout)
+    if layout.payload >= 0:
+        parsers.append(("payload", layout.payload, str))
+    return parsers
 
 
 def _time_parser_of(layout: Layout) -> Callable[[str], float]:
