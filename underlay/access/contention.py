@@ -230,6 +230,7 @@ class ContendedChannel(ChannelBase):
         return self.spec, self._factor
 
     def _resume(self, station: Station, process: Process) -> None:
+        """Run a sender until it has to wait, and schedule its next step."""
         due_s = next(process, None)
         if due_s is not None:
             events = self._events
@@ -261,6 +262,7 @@ class ContendedChannel(ChannelBase):
     # ------------------------------------------------------------------------------------- a sender's process
 
     def _serve(self, station: Station) -> Process:
+        """Send the queue, one fragment at a time, with the duty cycle's pause between them."""
         while station.queue:
             if station.ready_s > self._events.now:
                 share = SILENCE_JITTER_RATIO * draw(self._key, station.name, station.queue[0].number)
@@ -351,6 +353,8 @@ class ContendedChannel(ChannelBase):
                 if attempt == 0:  # The medium was never clear.
                     missing = dict.fromkeys(missing, COLLIDED)
                 break
+
+            # An addressee stays `missing` only if it has failed to get every attempt.
             frame = self._begin_attempt(station, packet, frame_bytes, attempt, retries)
             failed = deaf | self._backing_off(awake)
             failed |= yield from self._transmit(frame, awake, random, self._sleepers.asleep)
@@ -362,15 +366,15 @@ class ContendedChannel(ChannelBase):
             is_last_fragment = rest_bytes <= spec.mtu_bytes
             if is_last_fragment and not missing:
                 self._decide(station, packet)
+
             # A frame without retries needs no acknowledgement.
             sent = not retries
             if csma and target and retries:
                 ack = self._ack(csma, frame, target)
-                if not failed:
-                    ack_is_allowed = not self._period_s or self._try_charge(ack)
-                    if ack_is_allowed:
-                        ack_missed_by = yield from self._transmit(ack, [station.name], random)
-                        sent = not ack_missed_by
+                ack_is_sent = not failed and (not self._period_s or self._try_charge(ack))
+                if ack_is_sent:
+                    ack_missed_by = yield from self._transmit(ack, [station.name], random)
+                    sent = not ack_missed_by
                 if sent:
                     break
                 yield max(self._events.now, frame.end_s + csma.ack_timeout_s)
@@ -546,9 +550,9 @@ class ContendedChannel(ChannelBase):
         if not self._book_window(gateway, held[0], window):
             return False
         if gateway.process is not None:
-            # The process is only waiting for a pause to end. `_answer` serves the queue afterwards.
+            # The process is only waiting for a pause to end. `_serve_downlink` serves the queue afterwards.
             gateway.process.close()
-        gateway.process = self._answer(gateway, held.popleft())
+        gateway.process = self._serve_downlink(gateway, held.popleft())
         self._resume(gateway, gateway.process)
         return True
 
@@ -576,7 +580,7 @@ class ContendedChannel(ChannelBase):
         gateway.rx2_duty.charge(now_s, airtime_s, ratio, self._period_s)
         return True
 
-    def _answer(self, station: Station, packet: Packet) -> Process:
+    def _serve_downlink(self, station: Station, packet: Packet) -> Process:
         more_fragments = yield from self._send_next(station, packet)
         if more_fragments:
             self._downlinks.put_back(station, packet)

@@ -48,6 +48,7 @@ Rows = list[tuple[int, list[str]]]
 
 
 def with_header(path: Path, layout: Layout, options: TableOptions) -> Layout:
+    """Fill in the separator, the headings and the first line of data. Raises InputError."""
     if layout.container == "text":
         layout = replace(layout, separator=options.separator or _separator(path, layout))
     rows = list(islice(filled_rows(path, layout), 200 + max(0, options.header_line or 0)))

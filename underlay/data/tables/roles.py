@@ -1,6 +1,16 @@
 """Decides which column is which, from the user's options, the header and a sample of rows.
 
+A *role* is what a column says about a reading, such as its device, kind or value.
+
+A table is *long* if each row is one reading, as in `time,device,kind,value`. It is *wide* if each column
+of numbers is a kind, as in `time,temperature,humidity`. A table is wide unless something names the
+kind, the value or the payload.
+
+Each column gets one meaning, and an earlier step wins: what the user states, then the schema, then the
+time, then the usual headings of the other roles. The remaining columns become fields.
+
 `stated_columns` finds the columns that the user names. `value_column` chooses the value among the fields.
+`at` is a column's index from 0.
 """
 
 from __future__ import annotations
@@ -61,13 +71,6 @@ def assign(
 
     `strings` has the headings of the columns that the file itself types as text. `known` has the columns
     that a partial schema lists.
-
-    A table is *long* if each row is one reading, as in `time,device,kind,value`. It is *wide* if each column
-    of numbers is a kind, as in `time,temperature,humidity`. A table is wide unless something names the
-    kind, the value or the payload.
-
-    Each column gets one meaning, and an earlier step wins: what the user states, then the schema, then the
-    time, then the usual headings of the other roles. The remaining columns become fields.
 
     An event log with numbers is wide too, so that each of them can be selected. `views` reads it by row.
     """
@@ -342,18 +345,16 @@ class _Table:
         `generic_at` is the generic column. Return True if that column must not become the value.
         """
         free = [at for at in self.free if self._has_readings(at)]
-        named = [
-            at
-            for at in free
-            if self._kind and heading_key(self._kinds_and_units.kind_of(at)) == heading_key(self._kind)
-        ]
         lacks_value_heading = generic_at < 0 or heading_key(self._names[generic_at]) != "value"
         if "kind" not in self.roles and not self._options.kind:  # the table is wide
             keys = (heading_key(self._names[at]) for at in free)
             return lacks_value_heading and any(is_one_of(key, QUANTITIES) for key in keys)
-        if named and lacks_value_heading and "payload" not in self._names:
-            self.roles["value"] = named[0]
-            self.free.remove(named[0])
+        if self._kind and lacks_value_heading and "payload" not in self._names:
+            for at in free:
+                if heading_key(self._kinds_and_units.kind_of(at)) == heading_key(self._kind):
+                    self.roles["value"] = at
+                    self.free.remove(at)
+                    break
         return "value" in self.roles
 
     def _synonym_fits(self, role: str, at: int) -> bool:
@@ -430,7 +431,8 @@ class _Table:
         """Choose the device column of an event log: the detector, such as a camera, and never the animal."""
         for at in event_logs.detectors(list(map(heading_key, self._names))):
             if at in self.guessable and any(self._sample[at]):
-                if any(field.at != at for field in self.fields()):
+                has_other_fields = any(field.at != at for field in self.fields())
+                if has_other_fields:
                     self.detector = at
                 elif self.wide:
                     self.roles["device"] = at

@@ -4,8 +4,9 @@ A job reads the parts of a file in parallel, and readers that guessed for themse
 question is decided before. After that, the meaning of a row depends only on the row, its line number and the
 layout.
 
-The steps build on each other: packing, container and encoding; separator and header; the columns' roles; the
-notations. An option that the user gives replaces its step. A likely guess is noted in `Layout.diagnostics`.
+The steps build on each other: packing, container and encoding; separator and header (`header_search`); the
+columns' `roles`; the `notations`. An option that the user gives replaces its step. A likely guess is noted in
+`Layout.diagnostics`.
 """
 
 from __future__ import annotations

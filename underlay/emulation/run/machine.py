@@ -3,6 +3,12 @@
 One process, named `NODES`, runs all of the device's nodes. Each program, such as a broker, is a further
 process, and a `Service` tracks its readiness and restarts. A *deferred* program first starts on request,
 after the run has begun (`ProgramPlan.deferred`).
+
+A device boots in three steps, so that each process finds what it connects to: the brokers, then the other
+programs, then the nodes. No step blocks while it waits, because one event loop serves all machines.
+
+Only a process that ends by itself is reported to the `Watcher`. So a fault first stops watching a process,
+and then kills it.
 """
 
 from __future__ import annotations
@@ -111,6 +117,7 @@ class Machine:
         self._start_problems: dict[str, str] = {}
         """By program: why it was not ready in time, or why it failed and will not be restarted."""
         self._pidfds: dict[int, str] = {}
+        """The name of each watched process, by a descriptor that becomes readable when it exits."""
         self._run_has_begun = False
         self._powering_on = False
         """Whether the boot has yet to start the nodes."""
@@ -419,7 +426,7 @@ class Machine:
 
     def _ended(self, event: ProcessEnded) -> None:
         if event.cause != "finished":
-            self.failures[event.program] = _explain(event)
+            self.failures[event.program] = _describe_exit(event)
         self._watcher.ended(self, event)
 
     def _kill(self, name: str) -> None:
@@ -462,7 +469,7 @@ def _with_output(program: Program, problem: str) -> str:
     return "\n  ".join((f"the program {program.plan.name} {problem}. {ending}", *lines))
 
 
-def _explain(event: ProcessEnded) -> str:
+def _describe_exit(event: ProcessEnded) -> str:
     if event.program == NODES:
         who = "the nodes' process"
     else:
