@@ -10,14 +10,19 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from msgspec.structs import replace
+
 from topologies.network.roles import Roles
+from topologies.network.tier import check_retention
 from topologies.network.topology import device_names
 from topologies.spec.code import code_of
 from topologies.spec.profiles import AUTO, device_profile, disk_profile, link_profile
 from topologies.spec.shapes import Custom, NetworkFile
+from topologies.spec.validation.changes import STORE_KEYS
 from topologies.spec.validation.draft import Draft
-from topologies.spec.validation.fault_rules import FAULT_LISTS, check_fault_keys
+from topologies.spec.validation.fault_rules import FAULT_LISTS, TARGET_KEYS, check_fault_keys
 from topologies.spec.validation.plain import hosts_of
+from topologies.spec.validation.sensor_rules import check_sensor_keys
 from underlay.errors import InputError
 
 _DEVICE_KEYS = {
@@ -41,13 +46,26 @@ def check_references(draft: Draft, folder: Path) -> None:
         for key, name in _texts(draft.raw, list_name, field):
             if name != AUTO:
                 draft.errors.check(look_up, name, key)
-    faulty_tables = {(error.key or "").partition(".")[0] for error in draft.errors}
-    for key, table in draft.tables(*FAULT_LISTS).items():
-        if key not in faulty_tables:
-            draft.errors.check(check_fault_keys, table, key)
+    storage_profile = draft.written("links", "storage", "profile")
+    if draft.spec.storage.kind != "sink" and isinstance(storage_profile, str) and storage_profile != AUTO:
+        draft.errors.check(link_profile, storage_profile, "links.storage.profile")
+    _check_combinations(draft)
     names = _device_names(draft, folder)
     if names is not None:
         _check_devices(draft, names)
+
+
+def _check_combinations(draft: Draft) -> None:
+    """Apply the rules about keys that otherwise run only while the network and the plan are built."""
+    if draft.knows("storage.kind"):
+        draft.errors.check(check_retention, draft.spec.storage)
+    for key, sensor in draft.tables("sensor").items():
+        draft.errors.check(check_sensor_keys, sensor, key)
+    reported_keys = {error.key for error in draft.errors}
+    for key, table in draft.tables(*FAULT_LISTS).items():
+        # A missing or contradictory target is not reported a second time in other words.
+        if reported_keys.isdisjoint(f"{key}.{name}" for name in TARGET_KEYS):
+            draft.errors.check(check_fault_keys, table, key)
 
 
 def _check_devices(draft: Draft, names: Roles) -> None:
@@ -56,8 +74,8 @@ def _check_devices(draft: Draft, names: Roles) -> None:
             for key, pattern in _texts(draft.raw, list_name, field):
                 if list_name == "sensor" and pattern == "cam*":
                     continue  # the default, which fits every network
-                # The storage hosts and sinks are unknown while the tables that add them are invalid.
-                if pattern.startswith(("store", "sink")) and not draft.knows("storage", "change"):
+                # The storage hosts and sinks are unknown while the keys that add them are invalid.
+                if pattern.startswith(("store", "sink")) and not draft.knows(*STORE_KEYS, "storage.gateways"):
                     continue
                 draft.errors.check(names.devices, pattern, key)
 
@@ -73,8 +91,9 @@ def _device_names(draft: Draft, folder: Path) -> Roles | None:
     if spec.is_plain:
         hosts = hosts_of(spec)
         return Roles(dict.fromkeys(hosts, "host")) if hosts else None
+    storage = replace(spec.storage, keep_days=None, keep_bytes=None)  # checked separately
     try:
-        return device_names(spec, folder)
+        return device_names(replace(spec, storage=storage), folder)
     except InputError as error:
         concerns_network = (error.key or "").startswith("network")
         if concerns_network and draft.knows("links", "seed"):

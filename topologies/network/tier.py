@@ -13,6 +13,12 @@ from topologies.spec.validation.changes import TIER_HINT
 from underlay.errors import InputError
 
 
+def check_retention(storage: StorageSettings) -> None:
+    if storage.kind == "sink" and (storage.keep_days or storage.keep_bytes):
+        key = "storage.keep_days" if storage.keep_days else "storage.keep_bytes"
+        raise InputError("retention requires a storage tier", key=key, hint=TIER_HINT)
+
+
 def with_storage(layout: Layout, storage: StorageSettings) -> Layout:
     """Add the storage tier, if there is one. Raises InputError.
 
@@ -26,13 +32,8 @@ def with_storage(layout: Layout, storage: StorageSettings) -> Layout:
             key="network",
             hint="keep one, and add more with storage.gateways",
         )
+    check_retention(storage)
     if storage.kind == "sink":
-        if storage.keep_days or storage.keep_bytes:
-            raise InputError(
-                "retention requires a storage tier",
-                key="storage.keep_days" if storage.keep_days else "storage.keep_bytes",
-                hint=TIER_HINT,
-            )
         return layout
     sinks = _sinks(layout, sink, storage.gateways)
     names = [f"store{n}" for n in range(1, storage.hosts + 1)]

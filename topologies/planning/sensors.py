@@ -11,9 +11,10 @@ import msgspec
 from edge.sensors.sensor import SensorConfig
 from topologies.network.roles import Roles
 from topologies.planning.replays import Replay
-from topologies.spec.model import Globs, SensorSettings, Spec
+from topologies.spec.model import Globs, Spec
 from topologies.spec.order import sensor_order
 from topologies.spec.sun import sun_of
+from topologies.spec.validation.sensor_rules import check_sensor_keys
 from underlay.errors import InputError
 from underlay.network import seeded
 from underlay.power.sun import Sun
@@ -83,7 +84,7 @@ def _sensor(
     spec: Spec, device: str, n: int, rank: int, index: int, offset_s: float, unending: bool
 ) -> SensorConfig:
     sensor = spec.sensor[n]
-    _check(sensor, f"sensor[{n}]")
+    check_sensor_keys(sensor, f"sensor[{n}]")
     stop_s = inf
     if not unending:
         _, stop_s = spec.counted_s
@@ -110,30 +111,3 @@ def _sensor(
 
 def _sun_on_clock(sun: Sun, offset_s: float) -> Sun:
     return msgspec.structs.replace(sun, start_hour=sun.start_hour - offset_s / 3600)
-
-
-def _check(sensor: SensorSettings, key: str) -> None:
-    if sensor.pictures != "small" and sensor.kind != "photograph":
-        raise InputError(
-            f"a {sensor.kind} sensor takes no pictures",
-            key=f"{key}.pictures",
-            hint='remove the key, or set kind = "photograph"',
-        )
-    selects_data = sensor.file or sensor.pictures != "small"
-    if sensor.payload_bytes and selects_data:
-        other = "file" if sensor.file else "pictures"
-        problem = f"would replace the data that `{other}` selects"
-        raise InputError(problem, key=f"{key}.payload_bytes", hint="remove one of the two keys")
-    is_motion = sensor.kind in ("motion", "motion-bursts") and not sensor.file
-    on_motion = sensor.trigger == "motion"
-    if on_motion and sensor.file:
-        raise InputError(
-            "a file's readings have their own times", key=f"{key}.trigger", hint="remove the key"
-        )
-    if on_motion and is_motion:
-        raise InputError("motion is irregular already", key=f"{key}.trigger", hint="remove the key")
-    if sensor.jitter_s and (is_motion or on_motion):
-        raise InputError("motion has irregular times already", key=f"{key}.jitter_s", hint="remove the key")
-    if sensor.jitter_s > sensor.period_s:
-        problem = f"{sensor.jitter_s:g} s is longer than the period"
-        raise InputError(problem, key=f"{key}.jitter_s", hint=f"use at most period_s = {sensor.period_s:g}")

@@ -251,8 +251,6 @@ class DeviceSettings(Table, frozen=True, kw_only=True):
     radio: RadioSettings | None = None
 
     def __post_init__(self) -> None:
-        if self.battery_j and self.battery_mah:
-            raise ValueError("set either battery_j or battery_mah")
         if isinstance(self.track, str):
             msgspec.structs.force_setattr(self, "track", TrackSettings(file=self.track))
         elif isinstance(self.track, tuple):

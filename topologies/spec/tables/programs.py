@@ -73,11 +73,11 @@ def check_programs(programs: Sequence[ProgramSettings]) -> None:
     """Check each program's name, ports and test of readiness. Raises InputError."""
     errors = ErrorList()
     for n, program in enumerate(programs):
-        errors.check(_check_program, program, f"program[{n}]")
+        errors.check(check_program, program, f"program[{n}]")
     errors.raise_if_any()
 
 
-def _check_program(program: ProgramSettings, key: str) -> None:
+def check_program(program: ProgramSettings, key: str) -> None:
     if not re.fullmatch(_NAME, program.name):
         hint = "use letters without accents, digits, '_' or '-'"
         raise InputError(f"{program.name!r} is not a valid program name", key=f"{key}.name", hint=hint)

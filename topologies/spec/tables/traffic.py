@@ -40,11 +40,11 @@ def check_traffic(flows: Sequence[TrafficSettings]) -> None:
         raise InputError(f"has {len(flows):,} flows, but the limit is {FLOWS_MAX:,}", key="traffic")
     errors = ErrorList()
     for n, flow in enumerate(flows):
-        errors.check(_check_flow, flow, f"traffic[{n}]")
+        errors.check(check_flow, flow, f"traffic[{n}]")
     errors.raise_if_any()
 
 
-def _check_flow(flow: TrafficSettings, key: str) -> None:
+def check_flow(flow: TrafficSettings, key: str) -> None:
     if flow.protocol == "udp" and flow.rate_kbps is None:
         hint = 'give a rate, or set protocol = "tcp" for a bulk transfer'
         raise InputError("is required for a UDP flow", key=f"{key}.rate_kbps", hint=hint)

@@ -15,6 +15,8 @@ from underlay.wording import abridged_list
 TIER_HINT = 'set storage.kind to "primary-backup", "paxos" or "sharded"'
 HOSTS_MAX = 100
 GROUPS_MAX = 100
+STORE_KEYS = ("storage.kind", "storage.hosts", "storage.groups", "storage.replicas", "change")
+"""The keys that decide which groups and hosts there are."""
 _KEYS = {"join": ("group", "hosts"), "leave": ("group",), "replace": ("host",), "switch-on": ("devices",)}
 _STORES = {"join": ("sharded",), "leave": ("sharded",), "replace": ("paxos", "sharded")}
 
@@ -47,11 +49,12 @@ class Change(msgspec.Struct, frozen=True):
 def check_clients(draft: Draft) -> None:
     """Add the errors of the clients and changes to those of the draft."""
     spec = draft.spec
-    if spec.client and spec.storage.kind == "sink" and draft.knows("storage"):
+    if draft.tables("client") and spec.storage.kind == "sink" and draft.knows("storage.kind"):
         draft.errors.append(InputError("a client requires a storage tier", key="client[0]", hint=TIER_HINT))
     for key, client in draft.tables("client").items():
-        draft.errors.check(_check_client, client, key)
-    if draft.knows("storage", "change"):
+        draft.errors.check(_check_loop, client, key)
+        draft.errors.check(_check_distribution, client, key)
+    if draft.knows(*STORE_KEYS):
         draft.errors.check(changes_of, spec)
 
 
@@ -71,13 +74,16 @@ def host_count(spec: Spec) -> int:
     return count
 
 
-def _check_client(client: ClientSettings, key: str) -> None:
+def _check_loop(client: ClientSettings, key: str) -> None:
     if client.rate_per_s and client.think_s is not None:
         hint = "keep rate_per_s for an open loop, or think_s for a closed one"
         raise InputError("cannot be combined with rate_per_s", key=f"{key}.think_s", hint=hint)
     if client.outstanding_max and not client.rate_per_s:
         hint = "set rate_per_s, or use count for more clients"
         raise InputError("a closed loop has only one call in flight", key=f"{key}.outstanding_max", hint=hint)
+
+
+def _check_distribution(client: ClientSettings, key: str) -> None:
     if client.zipf_exponent is not None and client.distribution != "zipf":
         hint = 'set distribution = "zipf"; its exponent 0 is uniform'
         raise InputError("has no effect on uniform keys", key=f"{key}.zipf_exponent", hint=hint)

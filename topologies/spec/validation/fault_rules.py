@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from graphlib import CycleError, TopologicalSorter
+from typing import Any
 
 from topologies.spec.architectures.program import PROGRAM, ROLES
 from topologies.spec.model import Spec
 from topologies.spec.tables.faults import Cascade, Condition, FaultKeys, FaultSettings, RandomFault
 from topologies.spec.validation.draft import Draft
+from topologies.spec.validation.partial_table import Undecided
 from topologies.spec.values import Table
-from underlay.errors import InputError, unknown
+from underlay.errors import ErrorList, InputError, unknown
 from underlay.faults import KINDS
 from underlay.faults.requests import FaultRequest, parse_request
 from underlay.faults.services import SERVICES
@@ -31,10 +33,11 @@ def fault_tables(spec: Spec) -> dict[str, FaultKeys]:
 def check_faults(draft: Draft) -> None:
     """Add the errors of the failure tables to those of the draft."""
     tables = draft.tables(*FAULT_LISTS)
-    draft.errors.check(_keys_by_name, {key: site.name for key, site in draft.tables("site").items()})
+    with suppress(Undecided):
+        draft.errors.check(_keys_by_name, {key: site.name for key, site in draft.tables("site").items()})
     for key, table in tables.items():
         draft.errors.check(_check_table, table, key, draft)
-    if draft.knows(*FAULT_LISTS):
+    if all(draft.has_all_tables(name) for name in FAULT_LISTS):
         draft.errors.check(causes_of, tables)
 
 
@@ -50,13 +53,14 @@ def causes_of(tables: Mapping[str, FaultKeys]) -> dict[str, str | None]:
     keys = _keys_by_name({key: table.name for key, table in tables.items() if table.name})
     causes = {}
     for key, table in tables.items():
-        if isinstance(table, FaultSettings) and table.after is not None:
+        after = getattr(table, "after", None)
+        if after is not None:
             if not keys:
-                hint = f"give the earlier fault name = {table.after!r}"
+                hint = f"give the earlier fault name = {after!r}"
                 raise InputError("no fault has a name", key=f"{key}.after", hint=hint)
-            if table.after not in keys:
-                raise unknown("fault", table.after, keys, f"{key}.after")
-            causes[key] = keys[table.after]
+            if after not in keys:
+                raise unknown("fault", after, keys, f"{key}.after")
+            causes[key] = keys[after]
     sorter: TopologicalSorter[str] = TopologicalSorter()
     for key in tables:
         sorter.add(key)
@@ -81,35 +85,39 @@ def errors_in_table(key: str) -> Iterator[None]:
     try:
         yield
     except InputError as error:
-        inner = f"{key}.{error.key}" if error.key else key
-        raise InputError(error.problem, key=inner, hint=error.hint) from error
+        located = ErrorList()
+        for single in error.errors:
+            inner = f"{key}.{single.key}" if single.key else key
+            located.append(InputError(single.problem, key=inner, hint=single.hint))
+        located.raise_if_any()
 
 
-def _check_table(table: FaultKeys, key: str, draft: Draft) -> None:
+def _check_table(table: Any, key: str, draft: Draft) -> None:
+    errors = ErrorList()
+    errors.check(_check_targets, table)
+    if draft.knows("program", "variant"):
+        errors.check(_check_service, table, draft.spec)
+    list_name, _, _ = key.partition("[")
+    if list_name == "fault":
+        _check_fault(table, errors)
+    elif list_name == "random_fault":
+        _check_law(table, errors, has_sites=bool(draft.spec.site) or not draft.knows("site"))
+    else:
+        errors.check(_check_cascade, table)
     with errors_in_table(key):
-        _check_targets(table)
-        if draft.knows("program", "variant"):
-            _check_service(getattr(table, "service", None), draft.spec)
-        match table:
-            case FaultSettings():
-                _check_fault(table)
-            case RandomFault():
-                _check_law(table, has_sites=bool(draft.spec.site) or not draft.knows("site"))
-            case Cascade():
-                _check_cascade(table)
+        errors.raise_if_any()
 
 
 def _check_targets(table: FaultKeys) -> None:
     if table.devices is not None or table.site is not None:
         _at_most_one(table, *TARGET_KEYS)
-    if isinstance(table, FaultSettings | Cascade):
-        _not_empty(table, "devices", "site")
     if table.count and given(table, "device", "between", "groups"):
         hint = "it picks among `devices` or `site`; `times` limits repetitions"
         raise InputError("there is only one target", key="count", hint=hint)
 
 
-def _check_service(service: str | None, spec: Spec) -> None:
+def _check_service(table: FaultKeys, spec: Spec) -> None:
+    service = getattr(table, "service", None)
     if service is None:
         return
     services = [*SERVICES, *(program.name for program in spec.program)]
@@ -119,21 +127,33 @@ def _check_service(service: str | None, spec: Spec) -> None:
         raise unknown("service", service, services, "service")
 
 
-def _check_fault(fault: FaultSettings) -> None:
-    _at_least_one(fault, "at_s", "after", "when")
-    _at_most_one(fault, "after", "when")
-    _needs(fault, "delay_s", "after", "when")
-    _needs(fault, "streams", "changes")
+def _check_fault(fault: FaultSettings, errors: ErrorList) -> None:
+    errors.check(_not_empty, fault, "devices", "site")
+    errors.check(_at_least_one, fault, "at_s", "after", "when")
+    errors.check(_at_most_one, fault, "after", "when")
+    errors.check(_needs, fault, "delay_s", "after", "when")
+    errors.check(_needs, fault, "streams", "changes")
     for key in ("times", "to_s"):
-        _needs(fault, key, "every_s", "after", "when")
+        errors.check(_needs, fault, key, "every_s", "after", "when")
+    for rule in (_check_end, _check_overlap, _check_when):
+        errors.check(rule, fault)
+
+
+def _check_end(fault: FaultSettings) -> None:
     first_s = fault.at_s or 0
     if fault.to_s is not None and fault.to_s <= first_s:
         raise InputError("the fault would never begin", key="to_s", hint=f"use more than {first_s:g}")
+
+
+def _check_overlap(fault: FaultSettings) -> None:
     # With `count`, a repetition may hit other targets, so the faults may overlap.
     overlaps_itself = fault.every_s and fault.for_s and fault.for_s >= fault.every_s
     if overlaps_itself and not fault.count:
         hint = f"use less than every_s = {fault.every_s:g}"
         raise InputError("the fault would not end before it begins again", key="for_s", hint=hint)
+
+
+def _check_when(fault: FaultSettings) -> None:
     if fault.when is not None:
         with errors_in_table("when"):
             _check_condition(fault.when)
@@ -148,28 +168,39 @@ def _check_condition(when: Condition) -> None:
     _needs(when, "nth", "event")
 
 
-def _check_law(fault: RandomFault, has_sites: bool) -> None:
-    if KINDS[fault.kind].takes:
-        _at_least_one(fault, "devices", "device", "site", "between", "groups", "count")
-    _at_least_one(fault, *_CAUSES, "law")
+def _check_law(fault: RandomFault, errors: ErrorList, has_sites: bool) -> None:
+    with suppress(Undecided):
+        if KINDS[fault.kind].takes:
+            errors.check(_at_least_one, fault, "devices", "device", "site", "between", "groups", "count")
+    errors.check(_at_least_one, fault, *_CAUSES, "law")
     for key in (*_CAUSES, "site", "between", "groups"):
-        _at_most_one(fault, "law", key)
-    _at_most_one(fault, "mttr_s", "for_s")
-    _needs(fault, "shape", "mtbf_s")
-    _needs(fault, "infant_ratio", "infancy_s")
-    _needs(fault, "infancy_s", "infant_ratio")
-    _needs(fault, "wear_out_shape", "wear_out_s")
-    _needs(fault, "beta_group", "beta")
+        errors.check(_at_most_one, fault, "law", key)
+    errors.check(_at_most_one, fault, "mttr_s", "for_s")
+    errors.check(_needs, fault, "shape", "mtbf_s")
+    errors.check(_needs, fault, "infant_ratio", "infancy_s")
+    errors.check(_needs, fault, "infancy_s", "infant_ratio")
+    errors.check(_needs, fault, "wear_out_shape", "wear_out_s")
+    errors.check(_needs, fault, "beta_group", "beta")
+    errors.check(_check_mtbf, fault)
+    errors.check(_check_beta_group, fault, has_sites)
+
+
+def _check_mtbf(fault: RandomFault) -> None:
     mtbf_s_min = 1e-3 if fault.shape else 0
     if fault.mtbf_s and not mtbf_s_min <= fault.mtbf_s <= 1e12:
         raise InputError(f"{fault.mtbf_s:g} s is out of range", key="mtbf_s", hint="use 0.001 to 1e12")
+
+
+def _check_beta_group(fault: RandomFault, has_sites: bool) -> None:
     if fault.beta_group == "site" and not has_sites:
         raise InputError("the spec has no sites", key="beta_group", hint="add [[site]] tables")
 
 
 def _check_cascade(cascade: Cascade) -> None:
+    _not_empty(cascade, "devices", "site")
     _at_least_one(cascade, "devices", "device")
-    _at_least_one(cascade, *_LOAD_LIMITS, "charge_ratio")
+    if cascade.kind != "empty-battery":  # which has a default charge
+        _at_least_one(cascade, *_LOAD_LIMITS, "charge_ratio")
     for key in _LOAD_LIMITS:
         _at_most_one(cascade, key, "charge_ratio")
     if cascade.charge_ratio and cascade.kind != "empty-battery":

@@ -50,7 +50,7 @@ def unknown_choice(value: Any, choices: list[Any], key: str) -> InputError:
 
 def _inner_errors(value: Any, annotation: Any, key: str) -> Iterator[InputError]:
     """The errors in the entries of a table or list."""
-    alternatives = _alternatives(annotation)
+    alternatives = alternatives_of(annotation)
     tables = [kind for kind in alternatives if hasattr(kind, "__struct_fields__")]
     if tables and isinstance(value, dict):
         try:
@@ -84,7 +84,7 @@ def _selected(kinds: list[type[msgspec.Struct]], table: dict[str, Any], key: str
 
 def table_errors(table: dict[str, Any], kind: type[msgspec.Struct], key: str) -> Iterator[InputError]:
     """The unknown keys, invalid values and missing keys of a table. A misspelled key is not also missing."""
-    fields = _fields(kind)
+    fields = fields_of(kind)
     valid_keys = list(fields)
     if kind.__struct_config__.tag_field:
         valid_keys.append(kind.__struct_config__.tag_field)
@@ -103,7 +103,7 @@ def table_errors(table: dict[str, Any], kind: type[msgspec.Struct], key: str) ->
 
 def _explained(error: msgspec.ValidationError, value: Any, annotation: Any, key: str) -> InputError:
     """Restate msgspec's error about one value, with a hint."""
-    alternatives = _alternatives(annotation)
+    alternatives = alternatives_of(annotation)
     choices: list[Any] = []
     for kind in alternatives:
         if get_origin(kind) is Literal:
@@ -146,19 +146,19 @@ def _type_in_words(match: re.Match[str]) -> str:
     return _TYPE_WORDS.get(type_name, type_name)
 
 
-def _alternatives(annotation: Any) -> list[Any]:
+def alternatives_of(annotation: Any) -> list[Any]:
     """The types that an annotation allows, without their bounds and without None."""
     if get_origin(annotation) is Annotated:
-        return _alternatives(get_args(annotation)[0])
+        return alternatives_of(get_args(annotation)[0])
     if get_origin(annotation) in (Union, UnionType):
-        return [kind for member in get_args(annotation) for kind in _alternatives(member)]
+        return [kind for member in get_args(annotation) for kind in alternatives_of(member)]
     if annotation is NoneType:
         return []
     return [annotation]
 
 
 @cache
-def _fields(kind: type[msgspec.Struct]) -> dict[str, FieldInfo]:
+def fields_of(kind: type[msgspec.Struct]) -> dict[str, FieldInfo]:
     return {field.encode_name: field for field in msgspec.structs.fields(kind)}
 
 

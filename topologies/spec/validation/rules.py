@@ -5,21 +5,25 @@ A draft is the readable part of a spec, with the errors found so far (see `draft
 
 from __future__ import annotations
 
+from contextlib import suppress
 from pathlib import Path
 from typing import get_args
 
 from gateway.delivery.routing.config import Routing
 from topologies.spec.architectures.program import PROGRAM, ProgramOptions
-from topologies.spec.model import ObservationKind, SensorSettings, Spec, StorageSettings
+from topologies.spec.model import DeviceSettings, ObservationKind, SensorSettings, Spec, StorageSettings
 from topologies.spec.options import ARCHITECTURES, VARIANTS
 from topologies.spec.profiles import AUTO, link_profile
 from topologies.spec.tables.expectations import parse_expectations
+from topologies.spec.tables.programs import check_program
 from topologies.spec.tables.protocols import PROTOCOL, check_protocols
+from topologies.spec.tables.traffic import check_flow
 from topologies.spec.validation import hints
 from topologies.spec.validation.changes import TIER_HINT, check_clients
 from topologies.spec.validation.draft import Draft
 from topologies.spec.validation.fault_rules import check_faults
 from topologies.spec.validation.keys import UNKNOWN_KEY, unknown_choice, value_errors
+from topologies.spec.validation.partial_table import Undecided
 from topologies.spec.validation.plain import check_plain
 from topologies.spec.validation.timing import TIMING_KEYS, check_start, check_window
 from underlay.errors import InputError, unknown
@@ -36,16 +40,18 @@ def check_rules(draft: Draft) -> None:
         errors.check(check_plain, spec)
     for key, sensor in draft.tables("sensor").items():
         errors.check(_check_sensor, sensor, key)
+    # `Spec` checks flows and programs too, but only if all their values are valid.
+    for name, rule in (("device", _check_battery), ("traffic", check_flow), ("program", check_program)):
+        for key, table in draft.tables(name).items():
+            errors.check(rule, table, key)
     check_faults(draft)
     for figure, condition in spec.expect.items():
         errors.check(parse_expectations, {figure: condition})
     if spec.question:
         errors.check(spec.question.check, Spec.__struct_fields__)
     _check_gateways(draft)
-    if spec.storage.kind != "sink":
-        is_default = draft.written("storage", "replicas") is None
-        errors.check(_check_replicas, spec.storage, is_default=is_default)
-    _check_jobs(draft)
+    _check_storage(draft)
+    errors.check(_check_jobs, draft)
     check_clients(draft)
     errors.check(check_protocols, spec.protocol.items())
     _check_architectures(draft)
@@ -61,7 +67,8 @@ def check_times(draft: Draft) -> None:
         draft.errors.check(check_window, draft.spec)
     if draft.knows("duration_s"):
         for key, table in draft.tables("job", "fault", "change").items():
-            draft.errors.check(check_start, table.at_s, draft.spec, f"{key}.at_s")
+            with suppress(Undecided):
+                draft.errors.check(check_start, table.at_s, draft.spec, f"{key}.at_s")
 
 
 def unknown_architecture(spec: Spec, name: str, key: str) -> InputError:
@@ -83,6 +90,11 @@ def _check_sensor(sensor: SensorSettings, key: str) -> None:
         raise InputError(f"{sensor.kind!r} is not known", key=f"{key}.kind", hint=hint)
 
 
+def _check_battery(device: DeviceSettings, key: str) -> None:
+    if device.battery_j and device.battery_mah:
+        raise InputError("set either battery_j or battery_mah", key=key)
+
+
 def _check_gateways(draft: Draft) -> None:
     spec = draft.spec
     errors = draft.errors
@@ -93,9 +105,16 @@ def _check_gateways(draft: Draft) -> None:
             problem = "webhooks exist only under `birdhouse serve`"
             errors.append(InputError(problem, key=f"{key}.destination.{name}.type", hint="use lines or mqtt"))
     has_gateway = spec.gateways or spec.gateway != Routing()
-    if has_gateway and spec.storage.kind == "sink" and draft.knows("storage"):
+    if has_gateway and spec.storage.kind == "sink" and draft.knows("storage.kind"):
         key = "gateways" if spec.gateways else "gateway"
         errors.append(InputError("a gateway requires a storage tier", key=key, hint=TIER_HINT))
+
+
+def _check_storage(draft: Draft) -> None:
+    storage = draft.spec.storage
+    if storage.kind != "sink" and draft.knows("storage.hosts", "storage.replicas"):
+        is_default = draft.written("storage", "replicas") is None
+        draft.errors.check(_check_replicas, storage, is_default=is_default)
 
 
 def _check_replicas(storage: StorageSettings, *, is_default: bool) -> None:
