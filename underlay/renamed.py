@@ -1,15 +1,18 @@
 """Keeps the import paths of released modules working after the modules have moved.
 
 An old name gives the same module object as the new one, so classes keep their identity and `isinstance` works
-across both. The names below a renamed package follow it. Birdhouse's own code uses only the new names.
+across both. The names below a renamed package follow it. A module that was split gets a `__getattr__` that
+finds its former names. Birdhouse's own code uses only the new names.
 """
 
 from __future__ import annotations
 
 import sys
+from collections.abc import Sequence
+from functools import partial
 from importlib import import_module
 from importlib.abc import Loader, MetaPathFinder
-from importlib.machinery import ModuleSpec, PathFinder
+from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from importlib.util import find_spec
 from types import CodeType, ModuleType
 
@@ -58,6 +61,7 @@ RENAMED = {
     "topologies.longterm": "topologies.studies.lifetime",
     "topologies.metrics.access": "topologies.metrics.records.access",
     "topologies.metrics.age": "topologies.metrics.timeliness.age",
+    "topologies.metrics.battery_life": "topologies.metrics.power.projection.battery_life",
     "topologies.metrics.caching": "topologies.metrics.network.caching",
     "topologies.metrics.chart_windows": "topologies.metrics.impact.chart_windows",
     "topologies.metrics.convergence": "topologies.metrics.timeliness.convergence",
@@ -76,12 +80,14 @@ RENAMED = {
     "topologies.metrics.losses": "topologies.metrics.failures.losses",
     "topologies.metrics.naming": "topologies.metrics.failures.outage_names",
     "topologies.metrics.observations": "topologies.metrics.records.observations",
+    "topologies.metrics.one_off_faults": "topologies.metrics.power.projection.one_offs",
     "topologies.metrics.outages": "topologies.metrics.failures.outages",
     "topologies.metrics.reception": "topologies.metrics.records.reception",
     "topologies.metrics.roaming": "topologies.metrics.network.roaming",
     "topologies.metrics.roles": "topologies.metrics.records.roles",
     "topologies.metrics.route_repair": "topologies.metrics.impact.route_repair",
     "topologies.metrics.sightings": "topologies.metrics.records.sightings",
+    "topologies.metrics.steady_state": "topologies.metrics.power.projection.steady_state",
     "topologies.metrics.survivors": "topologies.metrics.impact.survivors",
     "topologies.metrics.tier": "topologies.metrics.storage.tier",
     "topologies.metrics.tier_cost": "topologies.metrics.storage.tier_cost",
@@ -188,6 +194,53 @@ RENAMED = {
     "underlay.usage_grid": "underlay.tracing.usage_grid",
 }
 
+MOVED_NAMES = {
+    "edge.gossip.fetch": {"edge.gossip.source": ["QUEUEING_S"]},
+    "gateway.devices.recovery": {"gateway.series.ends": ["PAGE_KEYS"]},
+    "gateway.http.body_reader": {"underlay.hosting.uploads": ["SMALL_BYTES"]},
+    "gateway.import_handling.writer": {"gateway.import_handling.planning": ["BATCH_READINGS_MAX"]},
+    "gateway.import_records.readings": {
+        "gateway.storage.identity": ["content_of", "says_the_same", "repeats"]
+    },
+    "gateway.importing.upload": {"gateway.importing.bodies": ["REQUEST_BYTES", "REQUEST_DEVICES_MAX"]},
+    "gateway.mapreduce.aggregates.quantile": {"gateway.mapreduce.aggregates.quantile_sketch": ["Sketch"]},
+    "gateway.mapreduce.api.job_outputs": {"birdhouse.job_plots": ["PLOTS", "check_plot", "draw"]},
+    "topologies.captures": {"topologies.packets": ["Frame"]},
+    "topologies.formats": {"underlay.wording": ["size"]},
+    "topologies.metrics.ledger.obstacles": {"topologies.metrics.ledger.blockages": ["BRIEF_S", "blocks"]},
+    "topologies.metrics.ledger.storage": {"topologies.metrics.ledger.slow_store": ["QUEUED_WRITES"]},
+    "topologies.planning.experiment": {
+        "topologies.planning.common_nodes": ["READ_BACK_S", "workload", "spec_programs", "client_of"],
+        "topologies.planning.building": ["build_experiment"],
+    },
+    "topologies.reporting.answer.contenders": {
+        "topologies.reporting.answer.main_reasons": [
+            "VARYING",
+            "typical_run",
+            "main_reason",
+            "main_storage_reason",
+            "main_limit",
+        ],
+        "topologies.reporting.answer.ties": ["tied", "undecided", "paired"],
+    },
+    "topologies.reporting.answer.sentences": {"topologies.reporting.answer.harms": ["BROKEN_PROMISES"]},
+    "topologies.running.folders": {"underlay.support.files": ["writing"]},
+    "topologies.running.live_process": {"topologies.running.live_guard": ["STOP_TIMEOUT_S"]},
+    "topologies.spec.architectures.star": {"edge.queues.device_queue": ["QUEUE_BYTES"]},
+    "topologies.spec.files.sites.model": {"topologies.spec.files.sites.records": ["Line"]},
+    "topologies.spec.reader": {"topologies.spec.validation.rules": ["unknown_architecture"]},
+    "topologies.spec_source": {
+        "topologies.running.grid": ["swept"],
+        "topologies.arguments": ["single", "whole"],
+    },
+    "topologies.studies.fixes.candidates": {
+        "topologies.studies.fixes.structure": ["SINK_PLACES_MAX"],
+        "topologies.studies.fixes.radios": ["POWER_STEP_DB", "POWER_MAX_DBM"],
+    },
+    "underlay.data.tables.sniffing": {"underlay.data.tables.header_search": ["Rows"]},
+}
+"""For each module that was split, by today's name: the modules that took released names from it."""
+
 
 def current_name(name: str) -> str | None:
     """Today's name of a module that has moved. The longest matching entry of `RENAMED` decides."""
@@ -227,5 +280,31 @@ class _Aliases(MetaPathFinder, Loader):
         return compile(source, name, "exec")
 
 
+class _SplitModules(MetaPathFinder):
+    def find_spec(
+        self, name: str, path: Sequence[str] | None = None, target: object = None
+    ) -> ModuleSpec | None:
+        if name not in MOVED_NAMES:
+            return None
+        spec = PathFinder.find_spec(name, path)
+        if spec is not None and isinstance(spec.loader, SourceFileLoader):
+            spec.loader = _SplitModuleLoader(name, spec.loader.path)
+        return spec
+
+
+class _SplitModuleLoader(SourceFileLoader):
+    def exec_module(self, module: ModuleType) -> None:
+        super().exec_module(module)
+        vars(module)["__getattr__"] = partial(_moved_attribute, module.__name__)
+
+
+def _moved_attribute(module: str, name: str) -> object:
+    for new_module, names in MOVED_NAMES[module].items():
+        if name in names:
+            return getattr(import_module(new_module), name)
+    raise AttributeError(f"module {module!r} has no attribute {name!r}")
+
+
 # First in the list: the usual finder would load `old_package.module` a second time, from the new folder.
 sys.meta_path.insert(0, _Aliases())
+sys.meta_path.insert(0, _SplitModules())

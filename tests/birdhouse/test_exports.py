@@ -9,7 +9,7 @@ import pytest
 
 import birdhouse
 import topologies
-from underlay.renamed import RENAMED
+from underlay.renamed import MOVED_NAMES, RENAMED
 
 MOVED = RENAMED | {  # and some modules below the packages that moved
     "gateway.api.app": "gateway.http.app",
@@ -28,7 +28,8 @@ DOCUMENTED = (
     "kv.redis.binding:Listener",
     "kv.redis.binding:redis_port",
     "kv.redis.router",
-    "topologies.captures",
+    "topologies.build.experiment:build_experiment",
+    "topologies.captures:Frame",
     "topologies.job_results:read_jobs",
     "topologies.kv_service.service:load",
     "topologies.metrics.survivability",
@@ -79,6 +80,14 @@ def test_a_moved_module_is_one_object_under_both_names(order):
     pairs = [pair[::order] for pair in MOVED.items()]
     code = "\n".join(f"import {a} as a, {b} as b\nif a is not b: print({a!r})" for a, b in pairs)
     assert python(code) == []
+
+
+@pytest.mark.parametrize("module", MOVED_NAMES)
+def test_a_split_module_still_has_its_released_names(module):
+    for new_module, names in MOVED_NAMES[module].items():
+        for name in names:
+            assert resolve_name(f"{module}:{name}") is resolve_name(f"{new_module}:{name}")
+    assert not hasattr(resolve_name(module), "misspelt")
 
 
 @pytest.mark.parametrize("path", DOCUMENTED)

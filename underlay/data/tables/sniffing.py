@@ -30,7 +30,6 @@ from underlay.data.tables.distinct import later_values
 from underlay.data.tables.encodings import encoding_of, foreign_cells, unicode_form
 from underlay.data.tables.event_logs import EVENT_KIND
 from underlay.data.tables.header_search import (
-    Rows,  # noqa: F401 (released in this module)
     no_header_error,
     with_header,
 )
