@@ -24,7 +24,7 @@ def run(request, tmp_path_factory):
 
 def test_storage_is_unavailable_without_a_leader_although_nothing_is_written(run):
     records = read_written(run.folder / "trace.jsonl")
-    elected_s = next(each["t"] for each in records if each["event"] == "took-office" and each["t"] > 4200)
+    elected_s = next(row["t"] for row in records if row["event"] == "took-office" and row["t"] > 4200)
     vacant_s = elected_s - run.summary.outages[0].start_s
     assert run.summary.tier.p99_s < vacant_s
     assert run.summary.tier.longest_s == pytest.approx(vacant_s)

@@ -27,14 +27,14 @@ def crash(device, **keys):
 
 
 def is_assumed(summary):
-    return any(each.code == "route-repair" for each in summary.diagnostics)
+    return any(diagnostic.code == "route-repair" for diagnostic in summary.diagnostics)
 
 
 @pytest.mark.parametrize(("name", "gap_s"), [("babel", 14.5), ("olsr", 11), ("rpl", 90)])
 def test_a_preset_sets_the_gap(tmp_path, name, gap_s):
     keys = SHORT | {"duration_s": gap_s + 15, "route_convergence_s": name, "fault": crash("relay1")}
     summary = summary_of(tmp_path, **keys)
-    assert max(each.gap_max_s for each in summary.flows.each) == pytest.approx(gap_s, abs=0.21)
+    assert max(flow.gap_max_s for flow in summary.flows.each) == pytest.approx(gap_s, abs=0.21)
     assert not is_assumed(summary)
 
 

@@ -37,14 +37,14 @@ def test_only_survivors_and_only_after_the_last_failure(tmp_path: Path) -> None:
         made(30.0, "cam2:1"), arrived(31.0, "cam2:1"),
         made(30.0, "cam1:9"),
     ]  # fmt: skip
-    found = summarize(write_run(tmp_path, records)).survivors
-    assert (found.k, found.failed, found.expected, found.ratio) == (1, ("cam1",), 1, 1.0)
+    survivors = summarize(write_run(tmp_path, records)).survivors
+    assert (survivors.k, survivors.failed, survivors.expected, survivors.ratio) == (1, ("cam1",), 1, 1.0)
 
 
 def test_without_a_sink_nothing_survives(tmp_path: Path) -> None:
     records = [broke(20.0, Crash("sink")), made(30.0, "cam1:0")]
-    found = summarize(write_run(tmp_path, records)).survivors
-    assert (found.k, found.expected, found.ratio) == (1, 0, 0.0)
+    survivors = summarize(write_run(tmp_path, records)).survivors
+    assert (survivors.k, survivors.expected, survivors.ratio) == (1, 0, 0.0)
 
 
 def test_the_curve_its_area_and_its_intervals(tmp_path: Path) -> None:

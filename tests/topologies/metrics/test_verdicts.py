@@ -260,7 +260,7 @@ def test_a_long_outage_is_measured_and_blamed(run):
     assert (verdict.state, verdict.promises_kept) == ("degraded", True)
     assert "unavailable" in verdict.causes
     assert verdict.unavailable_s == pytest.approx({"storage": 11, "cam1": 0, "cam2": 2, "cam3": 0}, abs=1)
-    assert [each.blame for each in verdict.checks["unavailable"].evidence] == [
+    assert [evidence.blame for evidence in verdict.checks["unavailable"].evidence] == [
         ("crash store2 at 5.0 s", "crash store3 at 5.0 s"),
         ("crash cam2 at 7.0 s",),
     ]
@@ -311,7 +311,7 @@ def test_outages_name_batteries_services_clocks_and_frames(run):
         "the link hub – sink duplicated frames",
     ]
     assert summary.verdict.promises_kept
-    blamed = {text for each in summary.verdict.checks["unavailable"].evidence for text in each.blame}
+    blamed = {text for evidence in summary.verdict.checks["unavailable"].evidence for text in evidence.blame}
     assert {"empty-battery cam1 at 4.0 s", "stop-service gateway sink at 7.0 s"} <= blamed
 
 

@@ -83,12 +83,12 @@ def test_bad_access_is_refused(radio, message):
     ],
 )
 def test_check_warns(spec, radio, warning):
-    assert warning in [each.code for each in birdhouse.check(spec(radio)).diagnostics]
+    assert warning in [diagnostic.code for diagnostic in birdhouse.check(spec(radio)).diagnostics]
 
 
 def test_collisions_explain_what_is_missing(spec, tmp_path):
     summary = run(spec(f"{LORA}, spreading_factors = {{ cam2 = 7 }}", "warmup_s = 0"), report=True)
-    devices = {each.device: each for each in summary.access}
+    devices = {access.device: access for access in summary.access}
     assert summary.row["collisions"] == summary.delivery.undelivered > 20
     assert devices["cam2"].collisions == 0
     assert devices["cam2"].airtime_s < devices["cam3"].airtime_s / 3

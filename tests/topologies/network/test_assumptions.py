@@ -32,7 +32,7 @@ links.radio = { profile = "wifi-good", shared = true, signal = {} }
 
 
 def by_code(result):
-    return {each.code: each for each in result.diagnostics}
+    return {diagnostic.code: diagnostic for diagnostic in result.diagnostics}
 
 
 def topology_of(text, *settings):
@@ -41,17 +41,17 @@ def topology_of(text, *settings):
 
 def test_devices_beyond_the_only_gateway_deliver_nothing_and_every_place_says_why(tmp_path):
     (spec := tmp_path / "far.toml").write_text(ONE_GATEWAY)
-    said = []
-    run = topologies.run(spec, fabric="simulation", out=tmp_path / "out", say=said.append)
+    lines = []
+    run = topologies.run(spec, fabric="simulation", out=tmp_path / "out", say=lines.append)
     assert run.summary.row["scheduled_ratio"] == 0.25
     checked = topologies.check(spec)
     report = (run.folder / "report.html").read_text(encoding="utf-8")
-    for found in (by_code(checked), by_code(run)):
-        assert found["never-in-range"].subjects == ("cam2", "cam3", "cam4")
-        assert found["single-point-of-failure"].subjects == ("hub",)
-        assert found["never-in-range"].message in " ".join(said)
+    for diagnostics in (by_code(checked), by_code(run)):
+        assert diagnostics["never-in-range"].subjects == ("cam2", "cam3", "cam4")
+        assert diagnostics["single-point-of-failure"].subjects == ("hub",)
+        assert diagnostics["never-in-range"].message in " ".join(lines)
         for code in ("never-in-range", "single-point-of-failure", "sink-placement"):
-            assert found[code].message in report.lower()
+            assert diagnostics[code].message in report.lower()
 
 
 @pytest.mark.parametrize(
@@ -84,7 +84,7 @@ def test_a_radio_device_is_wired_to_the_sink_only_if_the_spec_names_that_link(te
     ],
 )
 def test_an_assumption_ends_when_the_spec_decides_the_matter(key, value, gone):
-    before, after = (topology_of(TREE, *each).diagnostics for each in ((), [(key, value)]))
+    before, after = (topology_of(TREE, *overrides).diagnostics for overrides in ((), [(key, value)]))
     assert len(before) == 2
     assert [d for d in after if d.severity == "assumption"] == [d for d in before if d.code != gone]
 
@@ -184,9 +184,9 @@ def test_a_link_that_leaves_its_channel_is_reported(tmp_path):
     ],
 )
 def test_a_medium_without_a_profile_is_reported(tmp_path, table, key):
-    for profile, said in (("", True), (', profile = "lora-sf7"', False)):
+    for profile, reported in (("", True), (', profile = "lora-sf7"', False)):
         (spec := tmp_path / "spec.toml").write_text(table % profile)
-        assert (key in [each.key for each in topologies.check(spec).diagnostics]) == said
+        assert (key in [diagnostic.key for diagnostic in topologies.check(spec).diagnostics]) == reported
 
 
 def test_a_files_cable_from_a_birdhouse_to_the_sink_is_reported(tmp_path):

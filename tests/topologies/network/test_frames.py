@@ -57,7 +57,7 @@ def test_lorawan_elides_only_the_headers_that_exist(
     spec = load_spec(room(tmp_path), [("channel", []), ("links.radio", radio)])
     experiment = build_experiment(spec, architecture)
     assert {hop.spec.elided_bytes for hop in first_hops(experiment).values()} == {elided_bytes}
-    assert ("payload-elided" in [each.code for each in diagnose(experiment)]) == warns
+    assert ("payload-elided" in [diagnostic.code for diagnostic in diagnose(experiment)]) == warns
 
 
 def test_a_stored_run_keeps_its_lorawan_frames(tmp_path):
@@ -76,8 +76,8 @@ def test_a_stored_run_keeps_its_lorawan_frames(tmp_path):
 )
 def test_warns_of_batches_that_save_nothing(profile, sleep, keys, tmp_path):
     settings = {"channel.0.profile": profile, "device": [{"devices": "cam*", "sleep": sleep}]}
-    found = birdhouse.check(room(tmp_path), settings=settings).diagnostics
-    assert [each.key for each in found if each.code == "unused-key"] == keys
+    diagnostics = birdhouse.check(room(tmp_path), settings=settings).diagnostics
+    assert [diagnostic.key for diagnostic in diagnostics if diagnostic.code == "unused-key"] == keys
 
 
 @pytest.mark.parametrize(("settings", "added_ms"), [({}, 0), ({"channel.0.delay_ms": 6}, 6)])

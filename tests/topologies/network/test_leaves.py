@@ -113,8 +113,8 @@ def test_leaves_beyond_the_range_of_every_forwarding_device_are_reported():
     network = topology.network
     coverage = network.coverage(network.channels[0], 0)
     far = {name for name in topology.birdhouses if coverage.signal_dbm(name, "hub", 0) < -88}
-    (found,) = (each for each in topology.diagnostics if each.code == "never-in-range")
-    assert set(found.subjects) == far
+    (warning,) = (diagnostic for diagnostic in topology.diagnostics if diagnostic.code == "never-in-range")
+    assert set(warning.subjects) == far
 
 
 def test_a_site_reports_its_unheard_devices_first_and_its_assumed_loss():
@@ -127,9 +127,9 @@ def test_a_site_reports_its_unheard_devices_first_and_its_assumed_loss():
             { devices = "cam2", position_m = [50000, 0] },
         ]
     """
-    found = {each.code: each for each in build_topology(parse_spec(text)).diagnostics}
-    assert found["never-in-range"].subjects == ("cam2",)
-    assert "cam1" not in found["never-in-range"].message
-    assert found["default-loss"].key == "links.radio.loss_ratio"
+    diagnostics = {diagnostic.code: diagnostic for diagnostic in build_topology(parse_spec(text)).diagnostics}
+    assert diagnostics["never-in-range"].subjects == ("cam2",)
+    assert "cam1" not in diagnostics["never-in-range"].message
+    assert diagnostics["default-loss"].key == "links.radio.loss_ratio"
     explicit = build_topology(parse_spec(text.replace("shared", "loss_ratio = 0.05, shared")))
-    assert "default-loss" not in {each.code for each in explicit.diagnostics}
+    assert "default-loss" not in {diagnostic.code for diagnostic in explicit.diagnostics}

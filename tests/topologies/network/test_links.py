@@ -33,8 +33,8 @@ def network(settings):
 )
 def test_down_changes_one_direction_and_verification_expects_that(settings, down):
     probed = {s.source: s.spec for s in plan_streams(network(settings)) if s.medium == "cam1-hub"}
-    found = {source: (spec.delay_ms, spec.jitter_ms, spec.loss_ratio) for source, spec in probed.items()}
-    assert found == {"cam1": (8, 4, 0), "hub": down}
+    by_source = {source: (spec.delay_ms, spec.jitter_ms, spec.loss_ratio) for source, spec in probed.items()}
+    assert by_source == {"cam1": (8, 4, 0), "hub": down}
 
 
 @pytest.mark.parametrize("settings", [{"links.radio.shared": True}, {"links.radio.down.jitter_ms": 300}])
@@ -45,10 +45,10 @@ def test_an_impossible_direction_is_refused(settings):
 
 @both_fabrics
 def test_only_the_answers_are_lost_and_held_back(fabric, tmp_path):
-    given = plan(
+    run_plan = plan(
         network({"link.0.down.loss_ratio": 0.5}), {"cam1": lambda: Caller("hub/echo", period_s=0.02)}, inf
     )
-    with fabric(given, tmp_path) as live:
+    with fabric(run_plan, tmp_path) as live:
         answers = live.wait(20, what="Answer", device="cam1")
         asked = {record["n"]: record["t"] for record in live.wait(answers[-1]["n"], what="Datagram")}
     assert list(asked) == list(range(1, len(asked) + 1))

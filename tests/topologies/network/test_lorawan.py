@@ -41,12 +41,12 @@ def run(site, settings, fabric="simulation", name="run"):
 
 
 def records(result, event):
-    return [each for each in read_trace(result.folder / "trace.jsonl") if each["event"] == event]
+    return [record for record in read_trace(result.folder / "trace.jsonl") if record["event"] == event]
 
 
 def frames(result, source, target):
     usage = records(result, "link-usage")
-    return sum(each["frames"] for each in usage if (each["source"], each["target"]) == (source, target))
+    return sum(row["frames"] for row in usage if (row["source"], row["target"]) == (source, target))
 
 
 @pytest.mark.parametrize(
@@ -71,7 +71,7 @@ def test_three_gateways_that_each_receive_half(site, settings, combined, exclusi
 def test_one_copy_passes_where_the_backhauls_meet(site, fabric):
     """The uplinks are addressed to the hub, so the relays forward frames that are not for them."""
     result = run(site, FAST | {"network.sink_at": ["hub"]}, fabric)
-    heard = {each.gateway: each.received for each in result.summary.reception}
+    heard = {reception.gateway: reception.received for reception in result.summary.reception}
     assert frames(result, "relay1", "hub") == heard["relay1"]
     assert frames(result, "hub", "sink") == heard["*"]
     assert heard["hub"] < heard["*"] < heard["hub"] + heard["relay1"] + heard["relay2"]
@@ -131,7 +131,7 @@ def test_frequencies_divide_the_load_of_aloha(site, given, frequencies):
     crowd |= {"sensor.0.period_s": 4, "sensor.0.jitter_s": 4, "channel.0.capture_db": "never"}
     crowd |= {"channel.0.frequencies": given} if given else {}
     summary = run(site, ONE_GATEWAY | LOSSLESS | crowd).summary
-    load = sum(each.airtime_s for each in summary.access) / summary.run.stop_s * 29 / 30
+    load = sum(access.airtime_s for access in summary.access) / summary.run.stop_s * 29 / 30
     assert summary.delivery.ratio == pytest.approx(exp(-2 * load / frequencies), abs=0.04)
 
 
@@ -155,4 +155,4 @@ def test_warns_if_roles_name_no_gateway(site, settings, warned):
     checked = birdhouse.check(
         site, settings={"network.birdhouses": 2, "channel.0.members": ["cam*"]} | settings
     )
-    assert ("lorawan-mesh" in [each.code for each in checked.diagnostics]) == warned
+    assert ("lorawan-mesh" in [diagnostic.code for diagnostic in checked.diagnostics]) == warned

@@ -27,7 +27,9 @@ def network_of(text, *folder):
 
 def ether_of(network):
     ports = [ether.Port(end, link.name, -1) for link in network.links for end in (link.a, link.b)]
-    ports += [ether.Port(member, each.name, -1) for each in network.channels for member in each.members]
+    ports += [
+        ether.Port(member, channel.name, -1) for channel in network.channels for member in channel.members
+    ]
     media = ether.Media(network, ports, SEED)
     media.restart()
     return media
@@ -66,15 +68,15 @@ def test_fades_are_the_same_on_both_fabrics_with_other_traffic_and_after_a_degra
 )
 def test_receivers_share_the_common_loss_and_keep_their_mean(access, common, all_lose):
     media = ether_of(network_of(f'{AIR}{PAIR}access = "{access}"\ncommon = {{ {common} }}'))
-    (sender,) = (each for each in media.channels[0].transmitters if each.source == "cam1")
+    (sender,) = (radio for radio in media.channels[0].transmitters if radio.source == "cam1")
     outcomes = []
     for n in range(4000):
         media.agenda.run_until(n)
         sender.carry(b"\xff" * 100, n, None, outcomes.append)
-    lost = [{hop.target for hop, due_s in each if due_s == LOST} for each in outcomes]
-    means = [fmean(name in each for each in lost) for name in ("hub", "cam2", "cam3")]
+    lost = [{hop.target for hop, due_s in outcome if due_s == LOST} for outcome in outcomes]
+    means = [fmean(name in targets for targets in lost) for name in ("hub", "cam2", "cam3")]
     assert means == pytest.approx([0.4, 0.5, 0.5], abs=0.03)
-    assert fmean(len(each) == 3 for each in lost) == pytest.approx(all_lose, abs=0.03)
+    assert fmean(len(targets) == 3 for targets in lost) == pytest.approx(all_lose, abs=0.03)
 
 
 def test_a_channel_loses_the_same_frames_on_both_fabrics():
@@ -87,13 +89,13 @@ def test_a_channel_loses_the_same_frames_on_both_fabrics():
 
 
 def test_the_manifest_has_the_loss_of_each_direction():
-    (info,) = (each for each in link_infos(network_of(AIR + PAIR)) if each.asymmetric)
+    (info,) = (link for link in link_infos(network_of(AIR + PAIR)) if link.asymmetric)
     assert {info.a: info.loss_ratio, info.b: info.back[2]} == {"cam1": 0.4, "hub": 0.5}
 
 
 def test_probes_meet_the_mean_loss_without_outages():
     streams = plan_streams(network_of("links.radio.outage_ratio = 0.5"))
-    (spec,) = (each.probe_spec for each in streams if each.source == "cam1")
+    (spec,) = (stream.probe_spec for stream in streams if stream.source == "cam1")
     assert (spec.loss_ratio, spec.fade_s, spec.outage_ratio) == (0.1, 0, 0)
 
 
@@ -114,8 +116,8 @@ def test_contradictory_keys_are_refused(text, message):
 
 
 def test_warns_about_an_outage_duration_without_outages():
-    found = birdhouse.check({"links": {"radio": {"outage_s": 5}}, "architectures": ["star"]}).diagnostics
-    assert "links.radio.outage_s" in [each.key for each in found]
+    notes = birdhouse.check({"links": {"radio": {"outage_s": 5}}, "architectures": ["star"]}).diagnostics
+    assert "links.radio.outage_s" in [note.key for note in notes]
 
 
 def test_each_direction_has_its_own_trace(tmp_path):

@@ -47,7 +47,7 @@ def topology(folder, table, **keys):
 
 
 def ratios(folder, table, **keys):
-    return {(a, b): each.delivery_ratios for a, b, each in topology(folder, table, **keys).network.measured}
+    return {(a, b): link.delivery_ratios for a, b, link in topology(folder, table, **keys).network.measured}
 
 
 def run(folder, table, fabric="simulation", **keys):
@@ -73,7 +73,7 @@ def test_delivery_follows_the_survey_and_the_retries(tmp_path, table, radio, exp
     result = run(tmp_path, table, radio=radio)
     error = (expected * (1 - expected) / 990) ** 0.5
     assert result.summary.delivery.ratio == pytest.approx(expected, abs=3 * error)
-    assert "file-value-ignored" not in [each.code for each in result.diagnostics]
+    assert "file-value-ignored" not in [diagnostic.code for diagnostic in result.diagnostics]
 
 
 def test_a_one_way_link_delivers_but_uses_all_retries(tmp_path):
@@ -119,13 +119,13 @@ def test_mininet_replays_a_link_and_a_channel_and_follows_them_with_its_routes(t
     [("", (0.9, 0.3), (0.6, 0)), (", round_s = 0", (0.9, 0.3), (0.6,)), (", start_s = 18000", (0.3,), (0,))],
 )
 def test_k7_gives_one_channel_in_rounds(tmp_path, survey, to_1, to_2):
-    found = ratios(tmp_path, K7, survey=f"channel = 11{survey}", duration_s=20_000)
-    assert found == {("0", "1"): to_1, ("0", "2"): to_2, ("1", "0"): (0.8,), ("2", "0"): (0,)}
+    by_pair = ratios(tmp_path, K7, survey=f"channel = 11{survey}", duration_s=20_000)
+    assert by_pair == {("0", "1"): to_1, ("0", "2"): to_2, ("1", "0"): (0.8,), ("2", "0"): (0,)}
 
 
 def test_a_device_that_only_receives_is_reported(tmp_path):
-    found = topology(tmp_path, K7, survey="channel = 11").diagnostics
-    assert [each.subjects for each in found if each.code == "never-in-range"] == [("2",)]
+    diagnostics = topology(tmp_path, K7, survey="channel = 11").diagnostics
+    assert [note.subjects for note in diagnostics if note.code == "never-in-range"] == [("2",)]
 
 
 def test_the_benchmark_replays_a_trace_within_sampling_error(tmp_path):

@@ -57,14 +57,14 @@ CASES = {
 
 def unused(text):
     spec = parse_spec(to_toml(parse_spec(STAR + text)))
-    return [each for each in build_topology(spec).diagnostics if each.code == "unused-key"]
+    return [diagnostic for diagnostic in build_topology(spec).diagnostics if diagnostic.code == "unused-key"]
 
 
 @pytest.mark.parametrize(("text", "key"), CASES.values(), ids=CASES)
 def test_reports_only_keys_without_effect(text, key):
-    assert [each.key for each in unused(text)] == ([key] if key else [])
+    assert [diagnostic.key for diagnostic in unused(text)] == ([key] if key else [])
 
 
 def test_groups_the_keys_of_one_table():
-    (found,) = unused(DELAY + "links.radio.loss_ratio = 0\n" + CHANNEL)
-    assert (found.key, found.subjects) == ("links.radio", ("delay_ms", "loss_ratio"))
+    (diagnostic,) = unused(DELAY + "links.radio.loss_ratio = 0\n" + CHANNEL)
+    assert (diagnostic.key, diagnostic.subjects) == ("links.radio", ("delay_ms", "loss_ratio"))

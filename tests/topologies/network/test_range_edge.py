@@ -23,7 +23,7 @@ def test_a_device_delivers_only_if_it_is_in_range(case, distance_m, tmp_path):
         },
     }[case]
     summary = summary_of(tmp_path, settings)
-    warned = "never-in-range" in [each.code for each in summary.diagnostics]
+    warned = "never-in-range" in [diagnostic.code for diagnostic in summary.diagnostics]
     assert warned == (summary.delivery.ratio == 0) == (distance_m > 1000)
 
 
@@ -38,5 +38,5 @@ def test_a_device_that_hears_no_replies_is_out_of_range(architecture, needs_repl
     }
     summary = summary_of(tmp_path, settings, architecture)
     assert summary.delivery.ratio == (0 if needs_replies else 1)
-    assert ("one-way-range" in [each.code for each in summary.diagnostics]) == needs_replies
-    assert ({each.cause for each in summary.ledger.reasons} == {"out-of-range"}) == needs_replies
+    assert ("one-way-range" in [diagnostic.code for diagnostic in summary.diagnostics]) == needs_replies
+    assert ({reason.cause for reason in summary.ledger.reasons} == {"out-of-range"}) == needs_replies

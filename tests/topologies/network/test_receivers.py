@@ -9,12 +9,12 @@ from topologies.spec.model import Spec
 
 
 def network_of(profile, device=None, **keys):
-    given = {
+    defaults = {
         "network": {"shape": "star", "birdhouses": 2, "relays": 0, "sink_at": ["hub"]},
         "channel": [{"name": "air", "profile": profile, "members": ["hub", "cam*"]}],
         "device": [{"devices": "cam1", **device}] if device else [],
     }
-    return build_topology(msgspec.convert(given | keys, Spec)).network
+    return build_topology(msgspec.convert(defaults | keys, Spec)).network
 
 
 @pytest.mark.parametrize(
@@ -38,7 +38,7 @@ def test_only_the_wait_beyond_the_profiles_delay_is_added_and_the_hub_has_none(p
 
 @pytest.mark.parametrize("profile", ["802.15.4", "ble", "lora-sf7", "wifi-good", "lte-m", "gprs", "lte"])
 def test_no_radio_listens_less_for_free(profile):
-    more, less = (receive_waits_s(network_of(profile, {"listen_ratio": each})) for each in (0.002, 0.001))
+    more, less = (receive_waits_s(network_of(profile, {"listen_ratio": ratio})) for ratio in (0.002, 0.001))
     assert less["cam1", "air"] > more["cam1", "air"] > 0
 
 
@@ -70,4 +70,4 @@ def test_listen_ratio_0_for_all_puts_only_birdhouses_to_sleep():
     tree = {"shape": "tree", "birdhouses": 2, "relays": 1}
     network = network_of("ble", {"devices": "*", "listen_ratio": 0}, network=tree, storage={"kind": "paxos"})
     assert network.sleepers == {"cam1", "cam2"}
-    assert {each.radio.listen_ratio for each in network.device("hub").power.radios} == {1}
+    assert {radio_power.radio.listen_ratio for radio_power in network.device("hub").power.radios} == {1}

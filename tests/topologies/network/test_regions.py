@@ -63,7 +63,7 @@ def test_frames_that_exceed_the_dwell_time_are_refused(keys, problem, tmp_path):
 
 
 def test_warns_of_a_reading_that_exceeds_the_regions_frame(tmp_path):
-    assert "fragment-delay" in [each.code for each in diagnose(experiment_of(tmp_path))]
+    assert "fragment-delay" in [diagnostic.code for diagnostic in diagnose(experiment_of(tmp_path))]
 
 
 def test_us915_has_no_duty_cycle(tmp_path):

@@ -35,12 +35,12 @@ def spec(tmp_path):
 
 def devices(spec, settings):
     network = build_topology(load_spec(spec, settings), spec.parent).network
-    return {each.name: each for each in network.devices}
+    return {device.name: device for device in network.devices}
 
 
 def test_the_rows_that_no_name_chooses_are_taken_in_order(spec):
-    found = devices(spec, {})
-    assert [found[name].track.position_m(0)[0] for name in ("cam1", "hub", "cam2")] == [10, 20, 30]
+    by_name = devices(spec, {})
+    assert [by_name[name].track.position_m(0)[0] for name in ("cam1", "hub", "cam2")] == [10, 20, 30]
 
 
 @pytest.mark.parametrize(

@@ -56,7 +56,7 @@ def test_listen_ratio_changes_only_the_energy(tmp_path):
 def test_an_architecture_that_needs_downlinks_is_warned_of_class_a(architecture, tmp_path):
     settings = CLASS_A | {"architectures": [architecture]}
     checked = birdhouse.check(room(tmp_path), settings=settings)
-    assert "class-a-downlink" in [each.code for each in checked.diagnostics]
+    assert "class-a-downlink" in [diagnostic.code for diagnostic in checked.diagnostics]
     assert summary_of(tmp_path, settings, architecture).energy.by_device["cam1"].listen_j == 0
 
 
@@ -71,7 +71,9 @@ def test_an_architecture_that_needs_downlinks_is_warned_of_class_a(architecture,
 )
 def test_class_a_needs_lora_and_a_listener(settings, message, tmp_path):
     with pytest.raises(InputError, match=f"class_a: {message}"):
-        birdhouse.check(room(tmp_path), settings={f"channel.0.{key}": each for key, each in settings.items()})
+        birdhouse.check(
+            room(tmp_path), settings={f"channel.0.{key}": value for key, value in settings.items()}
+        )
 
 
 def test_why_names_class_a(tmp_path):

@@ -17,17 +17,17 @@ class GossipRun:
         self.world.run_until(spec["duration_s"])
         self.world.finish()
         self._records = self.world.records()
-        self.made_s = {each["id"]: each["t"] for each in self.records("generated")}
+        self.made_s = {record["id"]: record["t"] for record in self.records("generated")}
         assert self.made_s
-        self.delivered = Counter(each["id"] for each in self.records("delivered"))
+        self.delivered = Counter(record["id"] for record in self.records("delivered"))
         self.on_time = {
-            (each["id"], each["device"])
-            for each in self.records("delivered")
-            if each["t"] - self.made_s[each["id"]] <= spec["deadline_s"]
+            (record["id"], record["device"])
+            for record in self.records("delivered")
+            if record["t"] - self.made_s[record["id"]] <= spec["deadline_s"]
         }
         self.sent = Counter()
-        for each in self.records("messages-sent"):
-            self.sent[each["message"]] += each["count"]
+        for tally in self.records("messages-sent"):
+            self.sent[tally["message"]] += tally["count"]
 
     def records(self, event):
-        return [each for each in self._records if each["event"] == event]
+        return [record for record in self._records if record["event"] == event]

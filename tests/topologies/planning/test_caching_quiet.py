@@ -48,11 +48,13 @@ def all_on_time(result):
 
 
 def mirrors_used(result):
-    return [mirror for each in TraceData.of(result.folder).sightings.copies.values() for _, mirror in each]
+    return [
+        mirror for copies in TraceData.of(result.folder).sightings.copies.values() for _, mirror in copies
+    ]
 
 
 def causes(result):
-    return {(*each.fates, each.cause, *each.places) for each in result.summary.ledger.reasons}
+    return {(*reason.fates, reason.cause, *reason.places) for reason in result.summary.ledger.reasons}
 
 
 @pytest.mark.parametrize("links", [radio("wifi-good", loss_ratio=0.1), radio("lte-m"), radio("nb-iot")])
@@ -66,8 +68,8 @@ def test_a_sleeper_pushes_each_reading_and_photograph_once(run, links):
 def test_an_interrupted_photograph_is_completed(run, kind):
     keys = {"links": radio("nb-iot"), "sensor": [PHOTOGRAPHS], "deadline_s": 900}
     healthy = run(**keys)
-    (made,) = TraceData.of(healthy.folder).made.values()
-    result = run({"kind": kind, "devices": "hub", "at_s": made.t_s + 40, "for_s": 20}, **keys)
+    (observation,) = TraceData.of(healthy.folder).made.values()
+    result = run({"kind": kind, "devices": "hub", "at_s": observation.t_s + 40, "for_s": 20}, **keys)
     assert all_on_time(result)
     assert result.summary.delivery.p50_s > healthy.summary.delivery.p50_s + 15
 
@@ -114,7 +116,7 @@ def test_a_sleeper_uses_another_mirror_and_returns(run):
     (first,) = set(mirrors_used(run(**keys)))
     result = run(crash(first, 0, for_s=120), **keys)
     assert all_on_time(result)
-    assert [each == first for each in mirrors_used(result)] == [False] * 3 + [True] * 3
+    assert [mirror == first for mirror in mirrors_used(result)] == [False] * 3 + [True] * 3
 
 
 def test_a_class_a_sleeper_recovers_from_a_missed_response(run):
@@ -162,4 +164,4 @@ def test_long_idle_timers_deliver_as_much_on_time(run, faults, seed):
 )
 def test_max_age_follows_the_workload_unless_it_is_given(run, keys, max_age_s):
     records = read_trace(next(run(sleep=False, **keys).folder.glob("trace.jsonl*")))
-    assert {each["max_age_s"] for each in records if each["event"] == "served"} == {max_age_s}
+    assert {record["max_age_s"] for record in records if record["event"] == "served"} == {max_age_s}

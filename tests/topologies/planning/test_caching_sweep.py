@@ -123,12 +123,12 @@ def test_a_durable_log_delivers_after_a_restart(run):
     results = (
         run({}, [readings(1)], 25, 20, fault=faults, caching={"durable_log": on}) for on in (False, True)
     )
-    assert [each.summary.delivery.undelivered for each in results] == [10, 0]
+    assert [result.summary.delivery.undelivered for result in results] == [10, 0]
 
 
 def test_what_follows_a_lost_disk_is_not_taken_for_old_entries(run):
     faults = [{"kind": "crash", "at_s": 20, "for_s": 1}, {"kind": "lose-disk", "at_s": 20.5}]
-    result = run({}, [readings(1)], 30, 10, fault=[each | {"device": "cam2"} for each in faults])
+    result = run({}, [readings(1)], 30, 10, fault=[fault | {"device": "cam2"} for fault in faults])
     assert result.summary.delivery.undelivered == 0
 
 
@@ -147,9 +147,9 @@ def test_what_follows_a_lost_disk_is_not_taken_for_old_entries(run):
 def test_what_a_durable_log_loses(run, faults, lost):
     """cam2 is cut off from 10 s to the end, and down from 20 to 21 s."""
     faults = [{"kind": "crash", "at_s": 20, "for_s": 1}, *faults]
-    faults = [CUT_OFF | {"for_s": 100}, *(each | {"device": "cam2"} for each in faults)]
+    faults = [CUT_OFF | {"for_s": 100}, *(fault | {"device": "cam2"} for fault in faults)]
     ledger = run({}, [readings(1)], 25, 5, fault=faults, caching={"durable_log": True}).summary.ledger
-    assert {each.cause: each.count for each in ledger.reasons if "lost" in each.fates} == lost
+    assert {reason.cause: reason.count for reason in ledger.reasons if "lost" in reason.fates} == lost
 
 
 @pytest.mark.parametrize(
@@ -174,7 +174,7 @@ def test_the_ack_timeout_is_named_where_a_detour_outlasts_it(run):
     }
     reasons = run({}, [readings(2)], 100, 30, **keys).summary.ledger.reasons
     assert reasons
-    assert all("caching.ack_timeout_s" in each.keys for each in reasons)
+    assert all("caching.ack_timeout_s" in reason.keys for reason in reasons)
     assert all_on_time(run({}, [readings(2)], 100, 60, **keys, caching={"ack_timeout_s": 8}))
 
 

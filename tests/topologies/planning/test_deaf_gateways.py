@@ -50,7 +50,7 @@ def test_everything_made_after_the_last_fault_is_delivered(seed):
 
 def undelivered(spec, made_from_s):
     records = simulated(plan_of(parse_spec(spec, file="s.toml"), "star"))
-    made = [each["id"] for each in records if each["event"] == "generated" and each["t"] >= made_from_s]
-    assert made
-    delivered = {each["id"] for each in records if each["event"] == "delivered"}
-    return [id_ for id_ in made if id_ not in delivered]
+    generated_ids = [row["id"] for row in records if row["event"] == "generated" and row["t"] >= made_from_s]
+    assert generated_ids
+    delivered = {record["id"] for record in records if record["event"] == "delivered"}
+    return [id_ for id_ in generated_ids if id_ not in delivered]

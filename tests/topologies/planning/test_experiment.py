@@ -56,7 +56,7 @@ def test_the_workload_is_the_same_for_every_architecture(subscribers: str) -> No
         assert all("sensors" in names[f"cam{i}"] for i in range(1, 5))
         assert "sink" in names["sink"]
     sources = [experiment_of(spec, name).sources for name in ARCHITECTURES]
-    assert all(each == sources[0] for each in sources)
+    assert all(other == sources[0] for other in sources)
 
 
 def test_sensors_fit_the_runs_phases() -> None:
@@ -154,10 +154,10 @@ def test_a_flow_has_its_rate() -> None:
 def test_a_run_without_faults_delivers_everything(name: str) -> None:
     """Spec to trace on the simulation: each observation reaches the sink and is stored."""
     records = simulated(build_plan(experiment_of(name=name)))
-    made = {r["id"] for r in records if r["event"] == "generated"}
-    assert len(made) == pytest.approx(4 * 14, abs=4)
-    assert {r["id"] for r in records if r["event"] == "delivered" and r["device"] == "sink"} == made
-    assert {r["id"] for r in records if r["event"] == "stored"} == made
+    generated_ids = {r["id"] for r in records if r["event"] == "generated"}
+    assert len(generated_ids) == pytest.approx(4 * 14, abs=4)
+    assert {r["id"] for r in records if r["event"] == "delivered" and r["device"] == "sink"} == generated_ids
+    assert {r["id"] for r in records if r["event"] == "stored"} == generated_ids
 
 
 # ---------------------------------------------------------------------------------------------------- options

@@ -24,8 +24,8 @@ fault = [{ kind = "crash", at_s = 6, when = { leader = "*", group = "g1" } }]
 def test_storing_goes_on_before_an_attempt_has_timed_out(kind):
     spec = parse_spec(SPEC + f'storage = {{ kind = "{kind}", hosts = 3 }}')
     stored_s = defaultdict(list)  # by device, since the shards that others lead go on
-    for each in simulated(plan_of(spec, "star")):
-        if each["event"] == "stored":
-            stored_s[each["id"].partition(":")[0]].append(each["t"])
+    for record in simulated(plan_of(spec, "star")):
+        if record["event"] == "stored":
+            stored_s[record["id"].partition(":")[0]].append(record["t"])
     stall_s = max(after - before for times_s in stored_s.values() for before, after in pairwise(times_s))
     assert 0.4 < stall_s < 0.9 * RetryPolicy().try_s

@@ -47,10 +47,10 @@ def run(spec):
     world.run_until(spec["duration_s"])
     world.finish()
     records = world.records()
-    arrived_s = {each["id"]: each["t"] for each in records if each["event"] == "delivered"}
-    made = [each for each in records if each["event"] == "generated"]
-    messages = sum(each["count"] for each in records if each["event"] == "messages-sent")
-    return [arrived_s.get(each["id"], float("inf")) - each["t"] for each in made], messages / len(made)
+    arrived_s = {record["id"]: record["t"] for record in records if record["event"] == "delivered"}
+    generated = [record for record in records if record["event"] == "generated"]
+    messages = sum(record["count"] for record in records if record["event"] == "messages-sent")
+    return [arrived_s.get(row["id"], float("inf")) - row["t"] for row in generated], messages / len(generated)
 
 
 @pytest.mark.parametrize("shared", [False, True], ids=["links", "channel"])
@@ -111,7 +111,7 @@ CUT = {"kind": "partition", "groups": [["cam1", "cam2", "cam3"]], "at_s": 1, "fo
 def test_a_limit_that_fires_is_named(tmp_path, radio, keys, cause, key):
     spec = spec_of({"profile": "802.15.4", "loss_ratio": 0} | radio, 1, 20, 4, **keys)
     reasons = simulate(spec, tmp_path / "run").summary.ledger.reasons
-    assert any(each.cause == cause and f"gossip.{key}" in each.keys for each in reasons)
+    assert any(reason.cause == cause and f"gossip.{key}" in reason.keys for reason in reasons)
 
 
 def test_the_window_follows_a_long_path_and_a_small_one_is_named(tmp_path):

@@ -35,7 +35,7 @@ def stores(run, birdhouses):
 def test_losses_do_not_stall_a_picture_over_five_hops(profile, size_bytes, deadline_s):
     run = GossipRun(camera("line", 5, {"profile": profile}, size_bytes, deadline_s))
     assert len(run.on_time) == len(run.made_s)
-    assert {each["hops"] for each in run.records("delivered")} == {6}
+    assert {record["hops"] for record in run.records("delivered")} == {6}
 
 
 def test_chunks_go_by_unicast_where_most_broadcasts_would_be_lost():
@@ -80,8 +80,8 @@ def test_a_backlog_is_not_copied_while_the_sink_works_through_it():
     run = GossipRun(camera("star", 2, radio, period_s=2, gossip=ON_DEMAND, **times))
     assert run.delivered.keys() == run.made_s.keys()
     assert len(run.on_time) < len(run.made_s)
-    sent_by_hub = [each for each in run.records("messages-sent") if each["device"] == "hub"]
-    chunks_and_tombstones = sum(each["count"] for each in sent_by_hub if each["message"] == "Gossip")
+    sent_by_hub = [record for record in run.records("messages-sent") if record["device"] == "hub"]
+    chunks_and_tombstones = sum(record["count"] for record in sent_by_hub if record["message"] == "Gossip")
     assert chunks_and_tombstones < 1.5 * CHUNKS * len(run.made_s)
 
 

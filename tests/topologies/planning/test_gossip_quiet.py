@@ -82,6 +82,6 @@ def test_an_idle_cable_causes_no_probes_on_lora():
             "sensor": [{"kind": "temperature", "period_s": 900}],
         }
     )
-    airtime_s = sum(each["airtime_s"] for each in run.records("link-usage") if each["source"] == "relay1")
+    airtime_s = sum(row["airtime_s"] for row in run.records("link-usage") if row["source"] == "relay1")
     duty_cycle_s = 0.01 * 6300
     assert airtime_s < duty_cycle_s / 2

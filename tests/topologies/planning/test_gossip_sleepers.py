@@ -72,7 +72,7 @@ def test_readings_overtake_a_photograph_that_lorawan_cannot_carry():
     lora = {"radio": {"profile": "lorawan-sf7", "shared": True}}
     run = GossipRun(ALONE | {"links": lora, "sensor": sensors, "duration_s": 4000, "deadline_s": 1000})
     assert set(run.delivered) == {
-        each["id"] for each in run.records("generated") if each["kind"] == "temperature"
+        record["id"] for record in run.records("generated") if record["kind"] == "temperature"
     }
 
 
@@ -106,6 +106,6 @@ def test_the_ledger_blames_no_crash_after_the_handover(tmp_path):
 )
 def test_the_ledger_names_where_a_reading_was_lost(faults, options, cause, device, tmp_path):
     ledger = simulate(ALONE | {"fault": faults, "gossip": options}, tmp_path / "run").summary.ledger
-    (reason,) = (each for each in ledger.reasons if each.cause == cause)
+    (reason,) = (entry for entry in ledger.reasons if entry.cause == cause)
     assert device in reason.text
     assert all(f"gossip.{key}" in reason.keys for key in options)

@@ -240,10 +240,10 @@ def test_a_job_says_the_same_of_a_run_on_mininet_and_of_its_simulation(tmp_path:
     spec.write_text(BOTH_FABRICS)
     jobs: list[JobResult] = []
     for fabric in ("simulation", "mininet"):
-        made = topologies.run(spec, fabric=fabric, settings={"fabric.dilation": 1}, out=tmp_path / fabric)
-        jobs += read_jobs(made.folder)
-        assert made.verdict.named("broken") == ()
-        assert made.verdict.checks["out_of_order"].result == "passed"
+        result = topologies.run(spec, fabric=fabric, settings={"fabric.dilation": 1}, out=tmp_path / fabric)
+        jobs += read_jobs(result.folder)
+        assert result.verdict.named("broken") == ()
+        assert result.verdict.checks["out_of_order"].result == "passed"
     simulated, emulated = jobs
     assert emulated.state == simulated.state == "done"
     assert emulated.records == simulated.records > 70

@@ -84,17 +84,17 @@ def records_of(architecture: str, more: str = "", seed: int = 1, gateways: int =
 
 def stored_at(records: list[dict[str, Any]]) -> dict[str, Counter[str]]:
     """By observation, how often each gateway saw it into the tier."""
-    found: dict[str, Counter[str]] = {}
+    stores: dict[str, Counter[str]] = {}
     for record in records:
         if record["event"] == "stored":
-            found.setdefault(record["id"], Counter())[record["device"]] += 1
-    return found
+            stores.setdefault(record["id"], Counter())[record["device"]] += 1
+    return stores
 
 
 def assert_all_stored(records: list[dict[str, Any]]) -> None:
-    made = {record["id"] for record in records if record["event"] == "generated"}
-    assert made
-    assert set(stored_at(records)) == made
+    generated_ids = {record["id"] for record in records if record["event"] == "generated"}
+    assert generated_ids
+    assert set(stored_at(records)) == generated_ids
     looked = [record for record in records if record["event"] == "read-back"]
     assert looked
     assert [record["missing"] for record in looked] == [[]] * len(looked)
@@ -233,7 +233,7 @@ def some_faults(seed: int) -> str:
     """A few faults of gateways and of their links, all over by 40 s."""
     rng = Random(f"side by side {seed}")
     sinks = ("sink", "sink2")
-    found = ""
+    faults = ""
     for _ in range(rng.randint(2, 5)):
         at_s, for_s = (
             round(rng.uniform(5, 30), 2),
@@ -242,11 +242,11 @@ def some_faults(seed: int) -> str:
         sink = rng.choice(sinks)
         match rng.choice(("crash", "crash", "pause", "cut off", "cut from the tier", "apart")):
             case "cut off":
-                found += CUT.format("hub", sink, at_s, for_s) + CUT.format("relay2", sink, at_s, for_s)
+                faults += CUT.format("hub", sink, at_s, for_s) + CUT.format("relay2", sink, at_s, for_s)
             case "cut from the tier":
-                found += "".join(CUT.format(f"store{n}", sink, at_s, for_s) for n in (1, 2, 3))
+                faults += "".join(CUT.format(f"store{n}", sink, at_s, for_s) for n in (1, 2, 3))
             case "apart":
-                found += CUT.format(*sinks, at_s, for_s)
+                faults += CUT.format(*sinks, at_s, for_s)
             case kind:
-                found += CRASH.format(sink, at_s, for_s).replace("crash", kind)
-    return found
+                faults += CRASH.format(sink, at_s, for_s).replace("crash", kind)
+    return faults

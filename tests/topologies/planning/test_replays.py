@@ -23,18 +23,20 @@ def built(folder, keys=""):
 
 def replayed(sensor):
     samples = [sensor.track("").sample(k, 1) for k in range(3)]
-    return [(each.t_event - 1717200000, msgspec.msgpack.decode(each.payload)) for each in samples]
+    return [(sample.t_event - 1717200000, msgspec.msgpack.decode(sample.payload)) for sample in samples]
 
 
 def test_every_kind_is_replayed_in_the_order_of_time_and_repeats(tmp_path):
     experiment = built(tmp_path)
-    found = {
-        (device, each.kind): replayed(each) for device, own in experiment.sources.items() for each in own
+    replays = {
+        (device, source.kind): replayed(source)
+        for device, own in experiment.sources.items()
+        for source in own
     }
-    assert len(found) == 4
-    assert found["cam1", "warme"] == [(0, 1.5), (600, 2.5), (1200, 1.5)]
-    assert found["cam2", "soil"][0] == (0, 40)
-    (sentinel,) = (each for each in experiment.replays[0].diagnostics if each.code == "sentinel-value")
+    assert len(replays) == 4
+    assert replays["cam1", "warme"] == [(0, 1.5), (600, 2.5), (1200, 1.5)]
+    assert replays["cam2", "soil"][0] == (0, 40)
+    (sentinel,) = (note for note in experiment.replays[0].diagnostics if note.code == "sentinel-value")
     assert sentinel.file == "garden.csv"
     assert "table.missing = [-999]" in sentinel.hint
 
@@ -81,9 +83,9 @@ def test_sensors_that_send_one_kind_in_different_units_are_named(tmp_path, text,
     (tmp_path / "a.csv").write_text("time,power (W)\n9,1\n")
     (tmp_path / "b.csv").write_text(text)
     spec = parse_spec('sensor = [{file = "a.csv", period_s = 1}, {file = "b.csv", period_s = 1}]')
-    found = unit_diagnostics(spec.sensor, build_experiment(spec, "star", tmp_path).replays)
+    diagnostics = unit_diagnostics(spec.sensor, build_experiment(spec, "star", tmp_path).replays)
     expected = [("sensor-units-differ", f"power is sent in W by sensor[0] and in {unit} by sensor[1]")]
-    assert [(each.code, each.message) for each in found] == (expected if unit else [])
+    assert [(diagnostic.code, diagnostic.message) for diagnostic in diagnostics] == (expected if unit else [])
 
 
 @pytest.mark.parametrize(("unit", "means"), [("kW", {1000}), ("VA", set())])

@@ -105,7 +105,7 @@ def test_sequence_numbers_continue_whatever_happens_to_sensors_and_clocks(seed, 
         unix_s = last.unix_s + rng.choice([-3600.0, 1.0, YEAR_S])
     assert len(seeds) == 6
     assert len(numbers["cam1"]) > 10
-    assert all(found == list(range(len(found))) for found in numbers.values())
+    assert all(sequence == list(range(len(sequence))) for sequence in numbers.values())
 
 
 @pytest.mark.parametrize(
@@ -126,9 +126,9 @@ def test_a_spec_that_would_not_find_the_data_is_refused(settings, architecture, 
 
 def test_faults_end_after_the_duration_of_the_spec():
     faults = experiment({"fault": [{"kind": "crash", "device": "cam1", "at_s": 70, "for_s": 5}]}).faults
-    assert [(each.at_s, each.fault) for each in faults] == [(70, Crash("cam1")), (75, Restart("cam1"))]
+    assert [(step.at_s, step.fault) for step in faults] == [(70, Crash("cam1")), (75, Restart("cam1"))]
     faults = experiment({"random_fault": [{"devices": ["cam1"], "mtbf_s": 1, "mttr_s": 1e6}]}).faults
-    assert [each.fault for each in faults] == [Crash("cam1"), Restart("cam1")]
+    assert [step.fault for step in faults] == [Crash("cam1"), Restart("cam1")]
 
 
 @pytest.mark.parametrize(

@@ -43,8 +43,8 @@ def spec(tmp_path: Path) -> Path:
 
 
 def test_an_observation_is_explained(spec: Path) -> None:
-    ran = subprocess.run([*COMMAND, spec, HOT, "--json"], capture_output=True, check=True)
-    (step,) = json.loads(ran.stdout)
+    process = subprocess.run([*COMMAND, spec, HOT, "--json"], capture_output=True, check=True)
+    (step,) = json.loads(process.stdout)
     assert (step["to"], step["takes"]) == ("alarms", True)
     shown = subprocess.run([*COMMAND, spec, "-"], input=HOT.encode(), capture_output=True, check=True).stdout
     assert b"takes it" in shown
@@ -54,9 +54,9 @@ def test_an_observation_is_explained(spec: Path) -> None:
 
 @pytest.mark.slow
 def test_an_invalid_observation_is_one_line(spec: Path) -> None:
-    for given in ("{", "@nowhere", '{"device": "cam3"}', f"[{HOT}, {HOT}]"):
-        ran = subprocess.run([*COMMAND, spec, given], capture_output=True, check=False)
-        assert (ran.returncode, len(ran.stderr.splitlines())) == (2, 1), ran.stderr
+    for argument in ("{", "@nowhere", '{"device": "cam3"}', f"[{HOT}, {HOT}]"):
+        process = subprocess.run([*COMMAND, spec, argument], capture_output=True, check=False)
+        assert (process.returncode, len(process.stderr.splitlines())) == (2, 1), process.stderr
 
 
 @pytest.mark.parametrize(

@@ -31,8 +31,8 @@ def test_every_architecture_carries_a_payload_of_the_given_size(architecture, si
     short = {"duration_s": 20, "warmup_s": 5, "deadline_s": 5, "sensor.0.period_s": 5}
     settings = short | {"channel.0.profile": "ideal", "sensor.0.payload_bytes": size}
     assert summary_of(tmp_path, settings, architecture).delivery.ratio == 1
-    made = [each for each in read_trace(tmp_path / "run/trace.jsonl") if each["event"] == "generated"]
-    assert {each["size_bytes"] - size for each in made} <= {40, 41}
+    generated = [row for row in read_trace(tmp_path / "run/trace.jsonl") if row["event"] == "generated"]
+    assert {record["size_bytes"] - size for record in generated} <= {40, 41}
 
 
 @pytest.mark.parametrize(
@@ -59,5 +59,5 @@ def test_keys_that_contradict_each_other_are_refused(sensor, message, tmp_path):
     ],
 )
 def test_check_reports(settings, code, reported, tmp_path):
-    found = birdhouse.check(room(tmp_path), settings=settings).diagnostics
-    assert (code in [each.code for each in found]) == reported
+    diagnostics = birdhouse.check(room(tmp_path), settings=settings).diagnostics
+    assert (code in [diagnostic.code for diagnostic in diagnostics]) == reported

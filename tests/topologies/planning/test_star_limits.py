@@ -51,7 +51,7 @@ def test_on_lossless_links_all_is_on_time_and_no_connection_ends(run, radio, per
     result = run(spec(period_s, radio=radio))
     fates = result.summary.ledger.fates
     assert (fates.scheduled, fates.on_time) == (16, 16)
-    assert not [each for each in result.trace() if each.get("state") == "disconnected"]
+    assert not [record for record in result.trace() if record.get("state") == "disconnected"]
 
 
 def test_one_birdhouse_delivers_all_under_a_duty_cycle_of_one_percent(run):
@@ -236,7 +236,7 @@ def test_tcp_that_stalls_on_lost_fragments_is_warned_of_and_not_blamed_on_its_qu
         ],
     }
     run = simulate(spec, tmp_path / "run")
-    assert "fragment-loss" in [each.code for each in run.manifest.diagnostics]
+    assert "fragment-loss" in [diagnostic.code for diagnostic in run.manifest.diagnostics]
     assert "links.radio.loss_ratio" in run.summary.ledger.reasons[0].keys
 
 
@@ -251,7 +251,7 @@ def test_slow_start_is_named_on_a_fast_and_long_path(tmp_path):
         "links": {"radio": {"profile": "ethernet-100m", "delay_ms": 1000}},
         "sensor": [{"kind": "photograph", "period_s": 50, "payload_bytes": 60_000}],
     }
-    assert [each.cause for each in simulate(spec, tmp_path / "run").summary.ledger.reasons] == ["slow-start"]
+    assert [why.cause for why in simulate(spec, tmp_path / "run").summary.ledger.reasons] == ["slow-start"]
 
 
 def test_a_short_early_fault_is_not_blamed_for_a_client_that_can_never_connect(tmp_path):

@@ -38,7 +38,7 @@ def with_standby(**keys):
 
 
 def events(result, name, device="cam1"):
-    return [each for each in result.trace() if (each["event"], each.get("device")) == (name, device)]
+    return [record for record in result.trace() if (record["event"], record.get("device")) == (name, device)]
 
 
 @pytest.fixture
@@ -65,7 +65,7 @@ def test_a_sleeper_resumes_its_session_for_each_reading(run, sent, qos):
     fates = result.summary.ledger.fates
     assert fates.on_time == fates.scheduled == 20
     assert sent["ConnectPacket"] == sent["PublishPacket"] == sent["DisconnectPacket"] >= 10
-    assert sum(each["resumed"] for each in events(result, "session-changed")) == sent["ConnectPacket"] - 1
+    assert sum(record["resumed"] for record in events(result, "session-changed")) == sent["ConnectPacket"] - 1
 
 
 @pytest.mark.parametrize("qos", [0, 1, 2])
@@ -81,14 +81,14 @@ def test_a_sleeper_stays_awake_for_a_photograph_on_a_slow_link(run, qos):
     result = run(spec({"rate_kbps": 30}, device=ASLEEP, **keys))
     fates = result.summary.ledger.fates
     assert fates.on_time == fates.scheduled == 2
-    assert not any(each.get("backoff_s") for each in events(result, "slept"))
+    assert not any(record.get("backoff_s") for record in events(result, "slept"))
 
 
 def test_a_sleeper_sends_the_readings_of_a_batch_before_its_photographs(run):
     device = [{"devices": "cam*", "sleep": {"batch": 6}}]
     result = run(spec(device=device, sensor=[TEMPERATURE, LARGE | {"period_s": 60, "payload_bytes": 5000}]))
-    kinds = {each["id"]: each["kind"] for each in events(result, "generated")}
-    assert [kinds[each["id"]] for each in events(result, "copied")][:6] == ["temperature"] * 3 + [
+    kinds = {record["id"]: record["kind"] for record in events(result, "generated")}
+    assert [kinds[record["id"]] for record in events(result, "copied")][:6] == ["temperature"] * 3 + [
         "humidity"
     ] * 3
 
@@ -98,7 +98,7 @@ def test_a_sleeper_fails_over_across_wakeups_and_stays_with_the_standby(run):
     result = run(with_standby(device=device, star={"standby": True}))
     fates = result.summary.ledger.fates
     assert fates.on_time == fates.scheduled
-    assert sum("backoff_s" in each for each in events(result, "slept")) <= 2
+    assert sum("backoff_s" in record for record in events(result, "slept")) <= 2
 
 
 @pytest.mark.parametrize(
@@ -107,8 +107,8 @@ def test_a_sleeper_fails_over_across_wakeups_and_stays_with_the_standby(run):
 )
 def test_the_default_session_outlasts_the_sleep(star, expiry_s):
     device = [{"devices": "cam*", "sleep": {"interval_s": 172_800, "backoff_max_s": 600}}]
-    given = msgspec.convert(spec(device=device, star=star), Spec)
-    [node] = deploy(build_experiment(given, "star")).devices["cam1"].nodes
+    parsed = msgspec.convert(spec(device=device, star=star), Spec)
+    [node] = deploy(build_experiment(parsed, "star")).devices["cam1"].nodes
     assert node.make().node._sessions["hub"]._config.session_expiry_s == expiry_s
 
 
@@ -147,4 +147,4 @@ def test_failures_cost_no_more_than_with_fixed_timers(run, faulty, qos):
 def test_planned_sleep_is_not_blamed_for_a_crashed_sink(run):
     result = run(spec(device=ASLEEP, fault=fault("crash", "sink", 200)))
     assert result.summary.ledger.fates.late
-    assert not {each.cause for each in result.summary.ledger.reasons} & {"no-connection", "unknown"}
+    assert not {reason.cause for reason in result.summary.ledger.reasons} & {"no-connection", "unknown"}

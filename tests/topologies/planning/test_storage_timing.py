@@ -86,7 +86,7 @@ def test_the_write_window_limits_what_a_slow_store_takes(key, keeps_up, tmp_path
     lines = "links.storage.delay_ms = 100", f"gateway = {{ batch_observations = 1, {key} }}"
     summary = run(spec_of("paxos", 120, *lines, readings=120, deadline_s=10), tmp_path)
     reasons = summary.ledger.storage_reasons
-    assert [each.cause for each in reasons[:1]] == ([] if keeps_up else ["write-window"])
+    assert [reason.cause for reason in reasons[:1]] == ([] if keeps_up else ["write-window"])
 
 
 @pytest.mark.parametrize("kind", ["paxos", "sharded"])
@@ -142,7 +142,7 @@ def test_a_quiet_store_starts_at_once_and_fails_over_within_the_deadline(kind, s
     }
     result = simulate(spec, tmp_path / "run")
     made_s, stored_s = (
-        {each["id"]: each["t"] for each in result.trace() if each["event"] == event}
+        {record["id"]: record["t"] for record in result.trace() if record["event"] == event}
         for event in ("generated", "stored")
     )
     assert max(stored_s[id_] - t_s for id_, t_s in made_s.items() if t_s < 99) < 2
@@ -170,8 +170,8 @@ def test_the_election_timeout_follows_the_deadline_only_if_nobody_waits(line, ti
 def test_workers_that_were_silent_until_their_job_do_not_delay_it():
     spec = spec_of("paxos", 44, 'job = [{ job = "devices", at_s = 33 }]', readings=2)
     quiet, fixed = (
-        [each for each in simulated(plan_of(each)) if each["event"] == "job-ended"]
-        for each in (spec, replace(spec, idle_timers="fixed"))
+        [record for record in simulated(plan_of(variant)) if record["event"] == "job-ended"]
+        for variant in (spec, replace(spec, idle_timers="fixed"))
     )
-    assert [each["state"] for each in quiet] == [each["state"] for each in fixed] == ["done"]
+    assert [record["state"] for record in quiet] == [record["state"] for record in fixed] == ["done"]
     assert quiet[0]["t"] == pytest.approx(fixed[0]["t"], abs=1)

@@ -144,7 +144,7 @@ def test_a_tier_that_is_away_keeps_what_comes_when_it_is_back(tmp_path: Path) ->
 
 
 def test_the_shipped_comparison_of_stores_is_valid_for_every_kind() -> None:
-    path = next(each for each in topologies_examples() if each.name == "storage.toml")
+    path = next(example for example in topologies_examples() if example.name == "storage.toml")
     for kind in KINDS:
         spec = load_spec(path, [("storage.kind", kind)])
         plan = build_plan(build_experiment(spec, "star", path.parent))

@@ -36,4 +36,4 @@ def run(text: str = FLOOD, **keys) -> birdhouse.Run:
 
 
 def reasons(result: birdhouse.Run) -> dict[str, int]:
-    return {each.text: each.count for each in result.summary.ledger.reasons}
+    return {reason.text: reason.count for reason in result.summary.ledger.reasons}

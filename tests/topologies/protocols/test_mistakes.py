@@ -169,7 +169,7 @@ def test_a_flood_that_forgets_what_it_has_seen_is_named(caplog, monkeypatch):
     assert "[broadcast-storm]" not in caplog.text
     storm = changed(SEEN, "pass", SEND, f"{SEND}; {SEND}", "= 16", "= 5")
     ignored = run(storm, ignore=["broadcast-storm"])
-    assert "broadcast-storm" not in [each.code for each in ignored.summary.diagnostics]
+    assert "broadcast-storm" not in [diagnostic.code for diagnostic in ignored.summary.diagnostics]
     assert "[broadcast-storm]" not in caplog.text
-    assert "broadcast-storm" in [each.code for each in run(storm).summary.diagnostics]
+    assert "broadcast-storm" in [diagnostic.code for diagnostic in run(storm).summary.diagnostics]
     assert caplog.text.count("[broadcast-storm]") == 1

@@ -12,7 +12,7 @@ import birdhouse
 from tests.docs.manual import blocks
 from tests.topologies.protocols.line import FLOOD, SPEC, changed, reasons, run
 
-ACKED = next(each.text for each in blocks("docs/guides/own-protocol.md") if each.file == "acked.py")
+ACKED = next(block.text for block in blocks("docs/guides/own-protocol.md") if block.file == "acked.py")
 LOSSY = {"radio": {"profile": "ethernet-100m", "loss_ratio": 0.3}}
 CRASH = {"kind": "crash", "device": "cam1", "at_s": 5, "for_s": 3}
 
@@ -23,7 +23,7 @@ def on_time(result):
 
 def test_the_guide_shows_what_new_writes():
     assert birdhouse.new("mine", protocol=True).read_text() == FLOOD
-    assert FLOOD in [each.text for each in blocks("docs/guides/own-protocol.md")]
+    assert FLOOD in [block.text for block in blocks("docs/guides/own-protocol.md")]
 
 
 def test_a_flood_crosses_each_link_of_a_line_once():
@@ -39,7 +39,7 @@ def test_an_option_is_swept_and_the_protocol_gets_the_blame():
     sweep = birdhouse.compare(
         SPEC, architectures="mine.py", settings={"mine.hops_max": [2, 3, 4]}, report=False
     )
-    assert [on_time(each) for each in sweep.runs] == [10, 20, 30]
+    assert [on_time(result) for result in sweep.runs] == [10, 20, 30]
     assert reasons(sweep.runs[1]) == {"the protocol on the hub did not forward it towards the subscriber": 10}
 
 
@@ -143,28 +143,28 @@ def test_a_campaign_shrinks_the_faults_behind_an_exception():
     text = changed("= set()\n", "= set()\n        assert ctx.device != 'cam2' or ctx.now < 1, 'restarted'\n")
     Path("mine.py").write_text(text)
     faults = [CRASH | {"device": name} for name in ("cam1", "cam2", "cam3")]
-    found = birdhouse.campaign(
+    campaign = birdhouse.campaign(
         SPEC | {"fault": faults}, architectures="mine.py", seeds=1, workers=1, report=False
     )
-    (shrunk,) = found.shrunk
+    (shrunk,) = campaign.shrunk
     assert [fault["device"] for fault in shrunk.faults] == ["cam2"]
     assert "AssertionError: restarted (in on_start on cam2" in shrunk.sentence
-    assert (found.folder / "mine.py").read_text() == text
+    assert (campaign.folder / "mine.py").read_text() == text
     Path("mine.py").write_text(FLOOD)
-    assert birdhouse.run(found.folder / shrunk.file, report=False).summary, "the spec follows the repair"
+    assert birdhouse.run(campaign.folder / shrunk.file, report=False).summary, "the spec follows the repair"
 
 
 def test_a_stored_run_is_never_executed():
     result = run(fault=[CRASH | {"at_s": 15, "for_s": 0.5}])
     assert (result.folder / "mine.py").read_text() == FLOOD
-    found = birdhouse.campaign(SPEC, architectures="mine.py", seeds=1, workers=1, report=False)
-    for path in (Path("mine.py"), result.folder / "mine.py", found.folder / "mine.py"):
+    campaign = birdhouse.campaign(SPEC, architectures="mine.py", seeds=1, workers=1, report=False)
+    for path in (Path("mine.py"), result.folder / "mine.py", campaign.folder / "mine.py"):
         path.write_text("open('executed', 'w').close()")
     (result.folder / "schedule.json").unlink()
     (result.folder / "summary.json").unlink()
     assert on_time(birdhouse.load(result.folder)) == 30
     birdhouse.report(result, "run.html")
-    birdhouse.report(found, "campaign.html")
+    birdhouse.report(campaign, "campaign.html")
     birdhouse.export_timeline(result.folder)
     assert "--trust" in birdhouse.replay(result).notes[0]
     with pytest.raises(birdhouse.InputError, match="--trust"):
@@ -175,8 +175,8 @@ def test_a_stored_run_is_never_executed():
 def test_a_trusted_run_is_repeated_with_its_own_copy():
     result = run()
     Path("mine.py").write_text("edited since")
-    found = birdhouse.replay(result, observation="cam3:5", trust=True)
-    assert [(each.message, each.source, each.fields["hops"]) for each in found.messages] == [
+    replay = birdhouse.replay(result, observation="cam3:5", trust=True)
+    assert [(message.message, message.source, message.fields["hops"]) for message in replay.messages] == [
         ("Flood", device, str(hops)) for hops, device in enumerate(("cam3", "cam2", "cam1", "hub"), 1)
     ]
 
@@ -214,12 +214,12 @@ def test_a_harmless_fault_is_not_blamed_for_a_protocols_batches():
     """Batches leave at about 8, 16 and 24 s. The last one never fills."""
     harmless = CRASH | {"device": "hub", "at_s": 12, "for_s": 2}
     result = run(BATCHING, duration_s=36, cooldown_s=10, route_convergence_s=0, fault=[harmless])
-    assert [each.cause for each in result.summary.ledger.reasons] == ["held"]
+    assert [reason.cause for reason in result.summary.ledger.reasons] == ["held"]
 
 
 def test_a_batch_is_lost_with_its_devices_memory():
     result = run(BATCHING, duration_s=36, cooldown_s=10, fault=[CRASH | {"device": "cam3", "at_s": 13}])
-    (reason,) = (each for each in result.summary.ledger.reasons if each.cause == "memory")
+    (reason,) = (entry for entry in result.summary.ledger.reasons if entry.cause == "memory")
     assert reason.fates == {"lost": 4}
 
 
@@ -232,8 +232,8 @@ def test_what_a_protocol_sends_only_once_is_lost_and_not_under_way():
 def test_one_of_two_gateways_is_enough(sinks):
     direct = changed("in ctx.neighbours", f"in {sinks} * (not message.hops)")
     summary = run(direct, storage={"kind": "paxos", "hosts": 3, "gateways": 2}).summary
-    made = 30 + 3  # with the warm-up
-    assert (summary.verdict.state, summary.tier.kept, summary.tier.unavailable_s) == ("safe", made, 0)
+    observations = 30 + 3  # with the warm-up
+    assert (summary.verdict.state, summary.tier.kept, summary.tier.unavailable_s) == ("safe", observations, 0)
 
 
 def test_a_star_import_and_a_field_named_type_are_fine():
@@ -245,13 +245,13 @@ def test_an_architecture_that_raises_is_not_ranked_by_its_other_runs():
     Path("mine.py").write_text(
         changed("= set()\n", "= set()\n        assert ctx.device != 'hub' or ctx.rng.random() > 0.5\n")
     )
-    found = birdhouse.campaign(
+    campaign = birdhouse.campaign(
         SPEC, architectures=["mine.py", "unconfirmed"], seeds=5, workers=1, shrink=0, report=False
     )
-    assert 0 < found.counts["error"] < 5
+    assert 0 < campaign.counts["error"] < 5
     assert (
         "of mine ended in an error, so only the other architectures are compared. Unconfirmed"
-        in found._repr_html_()
+        in campaign._repr_html_()
     )
 
 
@@ -269,7 +269,7 @@ def test_a_random_walk_is_not_blamed_for_lost_frames():
         "if neighbour != sender",
         "if True",
     )
-    causes = {each.cause for each in run(walk, links=LOSSY, mine={"hops_max": 10**6}).summary.ledger.reasons}
+    causes = {why.cause for why in run(walk, links=LOSSY, mine={"hops_max": 10**6}).summary.ledger.reasons}
     assert causes == {"air"}
 
 
@@ -312,14 +312,14 @@ def test_a_route_that_avoids_the_link_to_a_neighbour_is_warned_of():
     Path("mine.py").write_text(FLOOD)
     bad = {"between": ["cam2", "hub"], "profile": "lora-sf12"}
     for links, warned in (([], False), ([bad], True)):
-        found = birdhouse.check(SPEC | {"link": links}, architectures="mine.py").diagnostics
-        detours = [name for each in found if each.code == "neighbour-detour" for name in each.subjects]
+        diagnostics = birdhouse.check(SPEC | {"link": links}, architectures="mine.py").diagnostics
+        detours = [name for note in diagnostics if note.code == "neighbour-detour" for name in note.subjects]
         assert ("hub → cam2 through cam1" in detours) == warned
 
 
 def test_a_batch_that_the_links_lose_is_not_blamed_on_its_wait():
-    found = run(BATCHING, duration_s=36, cooldown_s=10, links=LOSSY).summary.ledger.reasons
-    assert {each.cause for each in found if "lost" in each.fates} == {"air"}
+    ledger_reasons = run(BATCHING, duration_s=36, cooldown_s=10, links=LOSSY).summary.ledger.reasons
+    assert {reason.cause for reason in ledger_reasons if "lost" in reason.fates} == {"air"}
 
 
 def test_a_routed_message_is_blamed_on_the_link_that_lost_it():
@@ -345,7 +345,7 @@ def test_a_late_observation_is_blamed_on_the_link_that_lost_it_and_not_its_ackno
 def test_a_crash_that_ends_the_retries_is_named_beside_the_cut():
     cut = {"kind": "link-down", "between": ["cam1", "hub"], "at_s": 4, "for_s": 8}
     result = run(ACKED, duration_s=24, fault=[cut, CRASH | {"at_s": 8, "for_s": 1}], route_convergence_s=0)
-    (lost,) = (each for each in result.summary.ledger.reasons if "lost" in each.fates)
+    (lost,) = (reason for reason in result.summary.ledger.reasons if "lost" in reason.fates)
     assert lost.text.startswith("the memory of cam1 was lost")
     assert len(lost.faults) == 2
 
@@ -354,7 +354,7 @@ def test_a_crash_behind_an_observation_is_not_blamed():
     lossy = [{"between": ["cam1", "hub"], "loss_ratio": 0.5}]
     fault = CRASH | {"device": "cam3", "at_s": 10, "for_s": 2}
     result = run(ACKED, link=lossy, fault=[fault], mine={"retry_s": 5}, duration_s=90, cooldown_s=70)
-    assert {each.cause for each in result.summary.ledger.reasons if "late" in each.fates} == {"air"}
+    assert {reason.cause for reason in result.summary.ledger.reasons if "late" in reason.fates} == {"air"}
 
 
 def test_a_forwarder_can_say_that_it_gave_up():
@@ -369,8 +369,8 @@ def test_a_forwarder_can_say_that_it_gave_up():
 def test_a_late_batch_is_blamed_on_its_wait_and_its_losses_on_the_link():
     """A batch takes 8 s to fill, and the deadline is 4 s: the first half is late before it leaves."""
     result = run(BATCHING, duration_s=28, links=LOSSY)
-    found = [result.why(f"cam3:{number}") for number in range(8, 12)]
-    assert {(each.fates.late, each.reasons[0].cause) for each in found} == {(1, "held"), (0, "air")}
+    explanations = [result.why(f"cam3:{number}") for number in range(8, 12)]
+    assert {(why.fates.late, why.reasons[0].cause) for why in explanations} == {(1, "held"), (0, "air")}
 
 
 def test_a_sink_that_sends_on_and_does_not_deliver_is_told_so():

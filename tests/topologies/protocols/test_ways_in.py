@@ -15,14 +15,14 @@ from topologies.spec.tables.protocols import offered
 
 
 def delivered(comparison):
-    return [each.summary.ledger.fates.on_time for each in comparison.runs]
+    return [result.summary.ledger.fates.on_time for result in comparison.runs]
 
 
 def test_a_file_a_dict_and_a_spec_give_the_same_run():
     Path("s.toml").write_text(tomli_w.dumps(SPEC))
     specs = ("s.toml", SPEC, birdhouse.load_spec("s.toml"))
-    runs = [birdhouse.run(each, "gossip", settings={"seed": np.int64(3)}, report=False) for each in specs]
-    assert len({(each.folder / "trace.jsonl").read_bytes() for each in runs}) == 1
+    runs = [birdhouse.run(spec, "gossip", settings={"seed": np.int64(3)}, report=False) for spec in specs]
+    assert len({(result.folder / "trace.jsonl").read_bytes() for result in runs}) == 1
     assert runs[0].manifest.seed == 3
 
 
@@ -133,5 +133,5 @@ def test_a_settings_object_has_its_present_attributes(monkeypatch):
         birdhouse.check(SPEC, architectures=notebook.Flooding)
     del notebook.config.more
     for notebook.config.hops in (2, 3):
-        found = birdhouse.compare(SPEC, architectures=notebook.Flooding, report=False)
-        assert delivered(found) == [10 * (notebook.config.hops - 1)]
+        comparison = birdhouse.compare(SPEC, architectures=notebook.Flooding, report=False)
+        assert delivered(comparison) == [10 * (notebook.config.hops - 1)]

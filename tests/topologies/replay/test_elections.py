@@ -52,15 +52,19 @@ def test_a_write_waits_only_for_the_group_that_stores_it(spec, tmp_path):
     run = simulated(spec, tmp_path / "run", storage=storage, fault=fault, **{"network.birdhouses": 6})
     replay = birdhouse.replay(run)
     groups = {
-        key: each.to.partition("/")[2]
-        for each in replay.messages
-        if each.message == "Accept"
-        for key in each.keys
+        key: message.to.partition("/")[2]
+        for message in replay.messages
+        if message.message == "Accept"
+        for key in message.keys
     }
-    waited = [(each.term.group, groups[write.key]) for each in replay.elections for write in each.waiting]
+    waited = [
+        (election.term.group, groups[write.key])
+        for election in replay.elections
+        for write in election.waiting
+    ]
     assert waited
-    later = [each for each in replay.elections if each.term.start_s > 5]
-    assert all("partition store1, store2 at 5.000 s" in each.sentences[0] for each in later)
+    later = [election for election in replay.elections if election.term.start_s > 5]
+    assert all("partition store1, store2 at 5.000 s" in election.sentences[0] for election in later)
     assert all(elected == storing for elected, storing in waited)
 
 

@@ -17,8 +17,8 @@ def test_shows_a_takeover_in_roles_and_logs(tmp_path):
     }
     run = birdhouse.run(spec, "star", fabric="simulation", out=tmp_path / "run")
     data = re.search(r'application/json">(.*?)</script>', birdhouse.replay(run).export())[1]
-    hosts = {each["device"]: each for each in json.loads(data)["hosts"]}
-    assert {name: each["roles"][-1][1] for name, each in hosts.items()} == {
+    hosts = {host["device"]: host for host in json.loads(data)["hosts"]}
+    assert {name: host["roles"][-1][1] for name, host in hosts.items()} == {
         "hub": "broker",
         "sink": "gateway",
         "store1": "spare",

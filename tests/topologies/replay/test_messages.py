@@ -68,5 +68,5 @@ def test_equal_messages_keep_their_own_fates(tmp_path):
     plan = plan_of(devices, [("a", "b")], faults=faults, duration_s=4.5)
     Simulation().run(msgspec.structs.replace(plan, describe_message=describe), tmp_path)
     messages = []
-    assert read_messages(tmp_path / "messages.jsonl", (), lambda each: not messages.append(each))
-    assert [[round(t_s, 2) for _, t_s in each.arrivals] for each in messages] == [[], [3.5], [3.5], [4.01]]
+    assert read_messages(tmp_path / "messages.jsonl", (), lambda message: not messages.append(message))
+    assert [[round(t_s, 2) for _, t_s in sent.arrivals] for sent in messages] == [[], [3.5], [3.5], [4.01]]

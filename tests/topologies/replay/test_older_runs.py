@@ -39,12 +39,12 @@ def test_only_records_newer_than_the_run_may_be_absent(old, absent, repeats, tmp
     remove_lines(run.folder / "trace.jsonl", f'.*"event":"({absent})')
     if old:
         remove_lines(run.folder / "spec.toml", "ignore = ")
-    assert ("no-messages" not in [each.code for each in birdhouse.replay(run).diagnostics]) == repeats
+    assert ("no-messages" not in [note.code for note in birdhouse.replay(run).diagnostics]) == repeats
 
 
 def test_a_newer_event_that_the_run_has_must_be_equal(tmp_path):
     (tmp_path / "lossy.toml").write_text(CELLULAR.replace("loss_ratio = 0", "loss_ratio = 1"))
     run = birdhouse.run(tmp_path / "lossy.toml", fabric="simulation", report=False, out=tmp_path / "run")
-    assert "no-messages" not in [each.code for each in birdhouse.replay(run).diagnostics]
+    assert "no-messages" not in [diagnostic.code for diagnostic in birdhouse.replay(run).diagnostics]
     remove_lines(run.folder / "trace.jsonl", '.*"observations-dropped".*"cam1:2"')
-    assert "no-messages" in [each.code for each in birdhouse.replay(run).diagnostics]
+    assert "no-messages" in [diagnostic.code for diagnostic in birdhouse.replay(run).diagnostics]

@@ -106,13 +106,15 @@ def test_a_deposed_leader_a_late_write_and_a_missing_observation_are_told(browse
     follow(browser, "cam2:20")
     says(browser, "#card", "cam2:20 was due, but was not generated")
     hosts = [
-        complex(*each["way"][0][1:]) for each in data_of(browser)["devices"] if each["role"] == "storage"
+        complex(*device["way"][0][1:])
+        for device in data_of(browser)["devices"]
+        if device["role"] == "storage"
     ]
     assert all(abs(((b - a) / (c - a)).imag) > 0.2 for a, b, c in combinations(hosts, 3)), "not in a line"
 
 
 def test_the_map_says_when_it_may_miss_holders(browser, recorded, whole, tmp_path):
-    sent_s = next(each.t_s for each in whole.messages if "cam2:8" in each.carried)
+    sent_s = next(message.t_s for message in whole.messages if "cam2:8" in message.carried)
     for from_s, partial in ((sent_s - 0.1, False), (sent_s + 1e-3, True)):
         show(browser, birdhouse.replay(recorded, from_s=from_s).write(tmp_path / f"{partial}.html"))
         follow(browser, "cam2:8")

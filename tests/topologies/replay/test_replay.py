@@ -29,14 +29,14 @@ def test_recording_leaves_the_trace_as_it_is(tier, recorded, whole):
 
 
 def test_the_messages_are_those_that_the_trace_counts(tier, whole):
-    counted, found = Counter(), Counter()
+    counted, replayed = Counter(), Counter()
     for record in events(tier, "messages-sent"):
         counted[record["device"], record["message"], "count"] += record["count"]
         counted[record["device"], record["message"], "bytes"] += record["bytes"]
     for message in whole.messages:
-        found[message.source, message.message, "count"] += 1
-        found[message.source, message.message, "bytes"] += message.size_bytes
-    assert found == counted
+        replayed[message.source, message.message, "count"] += 1
+        replayed[message.source, message.message, "bytes"] += message.size_bytes
+    assert replayed == counted
 
 
 def test_an_election_tells_who_called_it_who_voted_and_which_write_waited(tier, whole):
@@ -46,31 +46,31 @@ def test_an_election_tells_who_called_it_who_voted_and_which_write_waited(tier, 
     assert first.term.end_s == events(tier, "fault-applied")[0]["t"]
     assert (election.term.device, election.voters) == (new["device"], (third,))
     assert 4 < election.called_s < new["t"]
-    returned_s = {each["number"]: each["t"] for each in events(tier, "store-returned")}
+    returned_s = {record["number"]: record["t"] for record in events(tier, "store-returned")}
     calls = [
-        each for each in events(tier, "store-called") if each["t"] < new["t"] < returned_s[each["number"]]
+        call for call in events(tier, "store-called") if call["t"] < new["t"] < returned_s[call["number"]]
     ]
-    assert [write.key for write in election.waiting] == [key for each in calls for key in each["keys"]] != []
-    said = " ".join(election.sentences)
-    assert f"{new['device']} called the election" in said
-    assert f"no vote came from {old['device']}" in said
-    assert f"that of {election.waiting[0].observation} " in said
+    assert [write.key for write in election.waiting] == [key for call in calls for key in call["keys"]] != []
+    account = " ".join(election.sentences)
+    assert f"{new['device']} called the election" in account
+    assert f"no vote came from {old['device']}" in account
+    assert f"that of {election.waiting[0].observation} " in account
 
 
 def test_nothing_arrives_at_a_crashed_device(tier, whole):
     crash, restart = events(tier, "fault-applied")
-    to_it = [each for each in whole.messages if each.target == crash["fault"]["device"]]
-    assert not [t_s for each in to_it for _, t_s in each.arrivals if crash["t"] < t_s < restart["t"]]
-    assert [each.arrivals for each in to_it if each.message == "Prepare" and each.t_s > 4] == [[]]
+    to_it = [message for message in whole.messages if message.target == crash["fault"]["device"]]
+    assert not [t_s for message in to_it for _, t_s in message.arrivals if crash["t"] < t_s < restart["t"]]
+    assert [message.arrivals for message in to_it if message.message == "Prepare" and message.t_s > 4] == [[]]
 
 
 def test_an_observation_is_followed_from_its_sensor_into_the_log(recorded):
     followed = birdhouse.replay(recorded, observation="cam2:3", to_s=3)
-    assert Counter(each.message for each in followed.messages) == {
+    assert Counter(message.message for message in followed.messages) == {
         "PublishPacket": 2, "PubackPacket": 2, "Submit": 1, "Accept": 2, "Accepted": 2, "Answered": 1,
     }  # fmt: skip
     by_key = birdhouse.replay(recorded, key="obs:{cam2}:*:0000000003", to_s=3)
-    assert by_key.messages == [each for each in followed.messages if "Packet" not in each.message]
+    assert by_key.messages == [message for message in followed.messages if "Packet" not in message.message]
 
 
 @pytest.mark.parametrize("architecture", ["gossip", "caching"])
@@ -89,12 +89,12 @@ def test_every_delivery_follows_a_message_about_its_observation(spec, tmp_path, 
     replay = birdhouse.replay(run)
     assert replay.notes == (), "its own log is accepted, with broadcasts too"
     messages = replay.messages
-    got = {(id_, device) for each in messages for id_ in each.carried for device, _ in each.arrivals}
-    delivered = {(each["id"], each["device"]) for each in events(run, "delivered")}
+    got = {(id_, device) for message in messages for id_ in message.carried for device, _ in message.arrivals}
+    delivered = {(record["id"], record["device"]) for record in events(run, "delivered")}
     remote = {(id_, device) for id_, device in delivered if not id_.startswith(f"{device}:")}
     assert remote
     assert remote <= got
-    assert all(each.observations for each in messages if each.message in ("Offer", "Gossip"))
+    assert all(message.observations for message in messages if message.message in ("Offer", "Gossip"))
 
 
 @pytest.mark.parametrize(
@@ -117,7 +117,7 @@ def test_a_large_run_keeps_complete_periods_and_names_them(recorded, whole, monk
     periods = [(float(a), float(b)) for a, b in re.findall(r"([\d.]+) to ([\d.]+) s", note)]
 
     def inside(messages):
-        return [each for each in messages if any(a + 1e-3 < each.t_s < b - 1e-3 for a, b in periods)]
+        return [message for message in messages if any(a + 1e-3 < message.t_s < b - 1e-3 for a, b in periods)]
 
     assert 150 < len(replay.messages) <= 300
     assert inside(replay.messages) == inside(whole.messages)
@@ -138,7 +138,7 @@ def test_an_edited_spec_and_a_cut_trace_are_named(tier, tmp_path):
     assert re.search(r"differ from 4\.00\d s on. Its spec.toml", birdhouse.replay(folder).notes[0])
     trace.write_text(trace.read_text().partition('{"t":3.')[0])
     replay = birdhouse.replay(folder)
-    assert [each.code for each in replay.diagnostics] == ["no-messages", "truncated-trace"]
+    assert [diagnostic.code for diagnostic in replay.diagnostics] == ["no-messages", "truncated-trace"]
     assert "ends at 2." in replay.notes[1]
     assert "not generated" not in str(replay)
 
@@ -183,9 +183,9 @@ def test_why_says_that_a_replay_needs_trust_and_never_adds_it_unasked(spec, tier
 
 
 def test_each_flow_for_perfetto_joins_the_two_slices_of_its_message(whole):
-    assert len({(each.source, each.t_s) for each in whole.messages}) < len(whole.messages)
+    assert len({(message.source, message.t_s) for message in whole.messages}) < len(whole.messages)
     exported = json.loads(whole.export("perfetto"))["traceEvents"]
-    devices = {each["pid"]: each["args"]["name"] for each in exported if each["name"] == "process_name"}
+    devices = {entry["pid"]: entry["args"]["name"] for entry in exported if entry["name"] == "process_name"}
     slices, flows = defaultdict(list), defaultdict(list)
     for event in exported:
         if event["ph"] == "X":
@@ -199,9 +199,9 @@ def test_each_flow_for_perfetto_joins_the_two_slices_of_its_message(whole):
         (start["name"], start["args"]["to"], end["args"]["from"], devices[end["pid"]], end["ts"])
         for start, end in flows.values()
     ) == Counter(
-        (each.message, each.to, each.sender, device, round(t_s * 1e6))
-        for each in whole.messages
-        for device, t_s in each.arrivals
+        (message.message, message.to, message.sender, device, round(t_s * 1e6))
+        for message in whole.messages
+        for device, t_s in message.arrivals
     )
 
 
@@ -218,7 +218,7 @@ def test_hostile_text_stays_text_in_the_exports(recorded, tmp_path):
     )
     for line in replay.export("mermaid").splitlines()[1:]:
         assert re.fullmatch(r"  (participant d\d as|Note over d\d:|d\d-+[>x]+d\d:) (#\d+;|[^<>;#%])+", line)
-    assert HOSTILE in {each["name"] for each in json.loads(replay.export("perfetto"))["traceEvents"]}
+    assert HOSTILE in {event["name"] for event in json.loads(replay.export("perfetto"))["traceEvents"]}
     assert "<img" not in replay.export("html") + replay._repr_html_()
 
 
@@ -267,9 +267,9 @@ def test_mininet_records_messages_when_asked(spec, tmp_path):
     replay = birdhouse.replay(run)
     assert replay.elections[-1].term.start_s > 4
     assert replay.elections[-1].voters
-    assert all(each.t_s <= t_s for each in replay.messages for _, t_s in each.arrivals or ())
-    assert any(each.arrivals == [] for each in replay.messages if each.message == "PreVote")
-    assert {"Publish", "Received", "Submit"} <= {each.message for each in replay.messages if each.carried}
+    assert all(message.t_s <= t_s for message in replay.messages for _, t_s in message.arrivals or ())
+    assert any(message.arrivals == [] for message in replay.messages if message.message == "PreVote")
+    assert {"Publish", "Received", "Submit"} <= {sent.message for sent in replay.messages if sent.carried}
     assert any("real libraries" in note for note in replay.notes)
     (run.folder / "messages.jsonl").unlink()
     assert "without --messages" in birdhouse.replay(run).notes[0]

@@ -21,16 +21,16 @@ def day(tmp_path_factory):
 
 def test_a_window_has_the_messages_that_the_whole_run_has_then(day):
     whole, hour = birdhouse.replay(day, to_s=86_400), birdhouse.replay(day, from_s=40_000)
-    assert hour.messages == [each for each in whole.messages if 40_000 <= each.t_s <= 43_600] != []
-    assert [each.code for each in hour.diagnostics] == ["partial-replay"]
+    assert hour.messages == [message for message in whole.messages if 40_000 <= message.t_s <= 43_600] != []
+    assert [diagnostic.code for diagnostic in hour.diagnostics] == ["partial-replay"]
     assert "cam1: wakes" in str(hour)
     assert "cam2: wakes" not in str(hour)
 
 
 def test_an_observation_is_found_at_any_time(day):
-    found = birdhouse.replay(day, observation="cam1:40")
-    assert found.messages[0].t_s > 72_000
-    assert not found.diagnostics
+    replay = birdhouse.replay(day, observation="cam1:40")
+    assert replay.messages[0].t_s > 72_000
+    assert not replay.diagnostics
 
 
 def test_a_window_is_verified_against_the_trace(day, tmp_path):

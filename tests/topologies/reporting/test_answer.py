@@ -32,7 +32,7 @@ def run(name, share, *, seed=1, settings=None, weight=1.0, killed=None, exact=Fa
 
 def repeated(*runs):
     """The same results in three seeds, so that every difference is certain."""
-    return [each._replace(seed=seed) for each in runs for seed in range(3)]
+    return [row._replace(seed=seed) for row in runs for seed in range(3)]
 
 
 @pytest.mark.parametrize("others", [[], [run("flooding", 0.1)]])
@@ -78,9 +78,9 @@ def test_swapping_results_swaps_the_names_in_the_answer(seed):
 
     def anonymous(names):
         owners = dict(zip(names, results, strict=True))
-        rows = [run(name, seed=n, **each) for name in NAMES for n, each in enumerate(owners[name])]
+        rows = [run(name, seed=n, **figures) for name in NAMES for n, figures in enumerate(owners[name])]
         text = " ".join(answer(rows)).lower()
-        return re.sub("|".join(NAMES), lambda found: f"#{names.index(found[0])}", text)
+        return re.sub("|".join(NAMES), lambda match: f"#{names.index(match[0])}", text)
 
     texts = {anonymous(names) for names in permutations(NAMES)}
     assert len(texts) == 1
@@ -400,9 +400,9 @@ def test_headlines_have_about_twenty_words():
     for seed in range(40):
         results = zip(NAMES, random_results(Random(seed), seeds=1 + seed % 4), strict=True)
         rows = [
-            run(name, seed=n, reason="the hub was down", **each)
+            run(name, seed=n, reason="the hub was down", **figures)
             for name, own in results
-            for n, each in enumerate(own)
+            for n, figures in enumerate(own)
         ]
         lengths.append(len(answer(rows)[0].replace(" %", "%").split()))
     assert max(lengths) <= 30
@@ -415,7 +415,7 @@ def test_every_promise_has_words():
 
 def test_the_table_omits_a_repeated_row_and_shows_the_range_of_an_infinite_mean():
     def table(*runs):
-        return {each.label: each.cells for each in entries([Contender("star", runs)], [])}
+        return {entry.label: entry.cells for entry in entries([Contender("star", runs)], [])}
 
     assert "on-time rate of generated data" not in table(run("star", 0.5))
     assert table(run("star", 0.5, delivery_ratio=1.0))["on-time rate of generated data"] == ["100 %"]

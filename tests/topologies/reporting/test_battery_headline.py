@@ -39,7 +39,7 @@ def test_no_battery_life_is_projected_beside_an_empty_battery():
 def test_several_names_for_architectures_are_no_sweep(tmp_path):
     spec = {"network": {"shape": "star", "birdhouses": 1}, "sensor": [{"kind": "humidity", "period_s": 9}]}
     settings = {"architectures": ["star", "unconfirmed"]}
-    found = birdhouse.compare(
+    comparison = birdhouse.compare(
         spec, settings=settings, fabric="simulation", out=tmp_path / "out", report=False, workers=1
     )
-    assert [run.folder.name for run in found.runs] == ["star", "unconfirmed"]
+    assert [run.folder.name for run in comparison.runs] == ["star", "unconfirmed"]

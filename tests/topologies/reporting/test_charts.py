@@ -29,12 +29,12 @@ def shaded_s(drawing):
     """The shaded periods, read off the drawing by its own ticks."""
     ticks = re.findall(r'text-anchor: middle[^>]* x="([\d.]+)"[^>]*>([\d.]+) s<', drawing)
     (x0, t0), *_, (x1, t1) = [map(float, tick) for tick in ticks]
-    found = []
+    spans = []
     for path, style in re.findall(r'<path d="([^"]+)"[^>]*style="([^"]+)"', drawing):
         for box in path.split("z")[:-1] if "fill: var(--alert)" in style else ():
             times = [t0 + (float(x) - x0) * (t1 - t0) / (x1 - x0) for x in re.findall(r"[ML] (\S+)", box)]
-            found.append((round(min(times)), round(max(times))))
-    return sorted(found)
+            spans.append((round(min(times)), round(max(times))))
+    return sorted(spans)
 
 
 @pytest.mark.parametrize(

@@ -17,5 +17,5 @@ def test_caching_and_gossip_tie_and_the_star_suffers_from_its_hub(seed, tmp_path
     demo = birdhouse.compare(
         fabric="simulation", settings={"seed": seed}, out=tmp_path, workers=1, report=False
     )
-    text = " ".join(answer([each.row for each in shown_runs([run.folder for run in demo.runs])]))
+    text = " ".join(answer([shown.row for shown in shown_runs([run.folder for run in demo.runs])]))
     assert fnmatchcase(text, HEADLINE), text

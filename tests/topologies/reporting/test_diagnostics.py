@@ -39,7 +39,7 @@ def test_a_notebook_shows_warnings_and_the_screen_does_not(tmp_path):
 
 def test_diagnostics_are_grouped_under_the_names_of_their_runs(tmp_path):
     runs = shown_runs([run_in(tmp_path / "a"), run_in(tmp_path / "b")], ["near", "far"])
-    assert [each.architectures for each in diagnostics_of(runs)] == [("near", "far"), ()]
+    assert [diagnostic.architectures for diagnostic in diagnostics_of(runs)] == [("near", "far"), ()]
 
 
 def test_a_spec_ignores_a_code_only_for_its_own_runs(tmp_path):
@@ -51,4 +51,4 @@ def test_a_spec_ignores_a_code_only_for_its_own_runs(tmp_path):
 def test_a_comparison_without_a_finished_run_is_incomplete(tmp_path):
     (tmp_path / Comparison.FILE).write_text("[]")
     (tmp_path / Comparison.INCOMPLETE).write_text("Stopped after 0 of 3 runs.")
-    assert [each.code for each in Comparison(tmp_path).diagnostics] == ["incomplete-comparison"]
+    assert [diagnostic.code for diagnostic in Comparison(tmp_path).diagnostics] == ["incomplete-comparison"]

@@ -20,10 +20,12 @@ SPEC = {
 def test_a_setting_in_which_nothing_is_due_leaves_the_answer_of_the_others(tmp_path):
     spec = SPEC | {"fault": [{"at_s": 1, "kind": "crash", "devices": ["cam1", "cam2", "cam3"]}]}
     settings = {"sensor.0.period_s": [1, 10_000]}
-    found = birdhouse.compare(spec, fabric="simulation", settings=settings, out=tmp_path, report=False)
-    assert [run.summary.row["scheduled"] for run in found.runs] == [40, 0]
-    assert "delivered only 25 % on time" in " ".join(answer_of(found))
-    shown = [line.text("star") for line in lines([run.summary for run in found.runs]) if "p50" in line.label]
+    comparison = birdhouse.compare(spec, fabric="simulation", settings=settings, out=tmp_path, report=False)
+    assert [run.summary.row["scheduled"] for run in comparison.runs] == [40, 0]
+    assert "delivered only 25 % on time" in " ".join(answer_of(comparison))
+    shown = [
+        line.text("star") for line in lines([run.summary for run in comparison.runs]) if "p50" in line.label
+    ]
     assert shown
     assert "∞" not in "".join(shown)
 
@@ -54,8 +56,8 @@ def test_a_job_says_how_much_was_stored_too_late_for_it(job, tmp_path):
 
 def test_a_swept_key_that_no_run_uses_is_named(tmp_path):
     settings = {"gossip.eager_max": [1, 4], "sensor.0.period_s": [1, 2]}
-    found = birdhouse.compare(
+    comparison = birdhouse.compare(
         SPEC, fabric="simulation", settings=settings, out=tmp_path, report=False, workers=1
     )
-    idle = [line for line in answer_of(found) if "changed no figure" in line]
+    idle = [line for line in answer_of(comparison) if "changed no figure" in line]
     assert idle == ["gossip.eager_max changed no figure; these runs may not use it."]

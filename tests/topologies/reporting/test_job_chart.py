@@ -43,7 +43,7 @@ def test_each_kind_and_each_chosen_column_has_a_panel_with_its_unit():
 
 def test_filled_windows_are_dotted_and_empty_ones_are_gaps():
     cells = [(1, 5), (0, 6), (1, 7), (0, None), (1, 9)]
-    rows = tuple((f"2024-06-0{day}", *each) for day, each in enumerate(cells, 1))
+    rows = tuple((f"2024-06-0{day}", *cell) for day, cell in enumerate(cells, 1))
     (axes,) = job_figure("resample", Table(("window", "n", "value"), rows, 1), 86_400).axes
     assert {line.get_linestyle(): heights(line) for line in axes.lines} == {
         ":": [5, 6, 7, None, 9],

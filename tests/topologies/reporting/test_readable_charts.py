@@ -62,7 +62,7 @@ def bars(*values, share=False):
     axes = Figure().subplots()
     drawn = [Bar(n, value, "", "red") for n, value in enumerate(values)]
     draw_bars(axes, drawn, 0.9, common_scale(drawn, share=share))
-    return axes, [each.get_window_extent().width / axes.bbox.width for each in axes.patches]
+    return axes, [bar.get_window_extent().width / axes.bbox.width for bar in axes.patches]
 
 
 def test_one_huge_value_makes_no_slivers():
@@ -81,4 +81,4 @@ def test_shares_and_similar_values_stay_proportional(low, share):
 def test_infinity_is_the_longest_bar_and_is_hatched():
     axes, (finite, infinite) = bars(5, inf)
     assert finite < infinite < 1
-    assert [bool(each.get_hatch()) for each in axes.patches] == [False, True]
+    assert [bool(bar.get_hatch()) for bar in axes.patches] == [False, True]

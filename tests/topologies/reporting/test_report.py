@@ -80,7 +80,7 @@ def test_the_page_stands_alone(three: list[Path], tmp_path: Path) -> None:
     namespaces = {"http://www.w3.org/1999/xlink", "http://www.w3.org/2000/svg"}
     assert set(re.findall(r"https?://[^\s\"'<)]+", text)) <= namespaces
     assert not re.search(r"<script|@import|\bsrc=|url\((?!#)", text)
-    assert {found for found in re.findall(r'href="([^"]*)"', text) if not found.startswith("#")} == {"data:,"}
+    assert {href for href in re.findall(r'href="([^"]*)"', text) if not href.startswith("#")} == {"data:,"}
 
 
 def test_ids_are_unique_and_references_resolve(three: list[Path], tmp_path: Path) -> None:
@@ -194,7 +194,7 @@ def test_the_page_says_what_its_figures_leave_out(tmp_path):
         "cam3: nodes ended by a signal",
         "at 50.0 s: nothing is cut",
     ]
-    assert [each for each in expected if each not in text] == []
+    assert [phrase for phrase in expected if phrase not in text] == []
     assert "never-failed" not in text, "only --kill samples victims"
 
 

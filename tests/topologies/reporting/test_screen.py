@@ -69,8 +69,8 @@ def test_the_screen_fits_and_opens_with_the_answer(line, extra, tmp_path, monkey
     fitting(text)
     loaded = topologies.load("out")
     runs = shown_runs([run.folder for run in getattr(loaded, "runs", [loaded])])
-    said, *_, paths = text.split("\n\n")
-    assert " ".join(said.split()) == " ".join(answer([run.row for run in runs]))
+    opening, *_, paths = text.split("\n\n")
+    assert " ".join(opening.split()) == " ".join(answer([run.row for run in runs]))
     assert "birdhouse why out" in paths
     assert paths.endswith("results: out\n")
 
@@ -79,11 +79,11 @@ def test_every_mean_is_the_mean_of_the_runs_files(tmp_path, monkeypatch):
     """In some seeds the hub is still down at the end, which once removed them from the means."""
     text = birdhouse("compare -a star --seeds 6", SPEC + FLAKY, tmp_path, monkeypatch)
     files = [json.loads(path.read_text()) for path in tmp_path.glob("out/*/summary.json")]
-    assert {any(o["end_s"] is None for o in each["outages"]) for each in files} == {True, False}
-    share = percent(fmean(each["delivery"]["ratio"] for each in files))
+    assert {any(o["end_s"] is None for o in summary["outages"]) for summary in files} == {True, False}
+    share = percent(fmean(summary["delivery"]["ratio"] for summary in files))
     assert row(text, "on-time rate") == [share]
     assert row(text, "bytes on air per delivery") == [
-        size(fmean(each["traffic"]["air_bytes_per_delivered"] for each in files))
+        size(fmean(summary["traffic"]["air_bytes_per_delivered"] for summary in files))
     ]
     page = (tmp_path / "out/report.html").read_text()
     assert re.search("of generated data</th><td>(.*?) <small>", page)[1] == share

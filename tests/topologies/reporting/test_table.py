@@ -55,7 +55,7 @@ def test_a_process_that_ended_by_itself_is_named_with_its_last_line(tmp_path: Pa
     text = shown([write_run(tmp_path, [made(20.0, "cam1:0"), (21.0, "hub", ended)])])
     last_line = "OSError: [Errno 98] [/in use]"
     assert last_line in " ".join(text.split())
-    (died,) = (each for each in summarize(tmp_path).diagnostics if each.code == "process-died")
+    (died,) = (note for note in summarize(tmp_path).diagnostics if note.code == "process-died")
     assert f"hub: reader ended by itself, status 1: {last_line}" in died.message
 
 

@@ -66,14 +66,14 @@ class Up:
 def up(tmp_path: Path, *options: str, spec: str = SPEC) -> Iterator[Up]:
     """Bring it up; whatever happens it is down at the end."""
     (tmp_path / "small.toml").write_text(spec)
-    said, errors = tmp_path / "said", tmp_path / "errors"
-    with said.open("wb") as out, errors.open("wb") as err:
+    stdout_path, errors = tmp_path / "said", tmp_path / "errors"
+    with stdout_path.open("wb") as out, errors.open("wb") as err:
         process = subprocess.Popen(
             [*COMMAND, "up", "small.toml", "--json", *options], stdout=out, stderr=err, cwd=tmp_path
         )
     try:
-        await_(lambda: said.read_text().rstrip().endswith("]"), process, errors)
-        yield Up(process, {way["name"]: way for way in json.loads(said.read_text())}, errors)
+        await_(lambda: stdout_path.read_text().rstrip().endswith("]"), process, errors)
+        yield Up(process, {way["name"]: way for way in json.loads(stdout_path.read_text())}, errors)
     finally:
         if process.poll() is None:
             process.send_signal(signal.SIGTERM)
@@ -96,12 +96,12 @@ def output(*command: str) -> str:
 
 
 def descendants(pid: int) -> list[int]:
-    found = [pid]
-    for parent in found:
+    pids = [pid]
+    for parent in pids:
         with suppress(FileNotFoundError, ProcessLookupError):  # it has just ended
             for task in Path(f"/proc/{parent}/task").iterdir():
-                found += [int(child) for child in (task / "children").read_text().split()]
-    return found[1:]
+                pids += [int(child) for child in (task / "children").read_text().split()]
+    return pids[1:]
 
 
 PAXOS_SPEC = """

@@ -72,9 +72,9 @@ class TestRun:
             "summary.csv",
             "report.html",
         }
-        saved, given = load_spec(run.folder / "spec.toml"), load_spec(spec)
-        assert (saved.architectures[0], set(saved.architectures)) == ("gossip", set(given.architectures))
-        assert msgspec.structs.replace(saved, architectures=given.architectures) == given
+        saved, original = load_spec(run.folder / "spec.toml"), load_spec(spec)
+        assert (saved.architectures[0], set(saved.architectures)) == ("gossip", set(original.architectures))
+        assert msgspec.structs.replace(saved, architectures=original.architectures) == original
         assert run.manifest.command == "birdhouse run"
         assert next(iter(run.trace()))["event"] == "run-started"
         (row,) = run.table()
@@ -159,7 +159,7 @@ class TestCompare:
             fabric="simulation",
             settings={"links.radio.loss_ratio": [0, 0.05], "duration_s": [14]},
         )
-        assert [(each.settings, each.names) for each in comparison.together()] == [
+        assert [(group.settings, group.names) for group in comparison.together()] == [
             ({"links.radio.loss_ratio": 0}, ("star", "gossip")),
             ({"links.radio.loss_ratio": 0.05}, ("star", "gossip")),
         ]
@@ -361,7 +361,7 @@ def test_runs_of_an_edited_protocol_are_not_pooled(tmp_path):
     edited = run_of(tmp_path, "edited", 3, architecture=protocol)
     assert combined([one, two]).names == ["mine"] * 2
     assert combined([one, edited]).names == ["mine in run1", "mine in edited"]
-    assert "protocol.mine (SHA-256)" in [each.name for each in topologies.diff(one, edited).settings]
+    assert "protocol.mine (SHA-256)" in [setting.name for setting in topologies.diff(one, edited).settings]
 
 
 def test_a_named_file_is_found_from_the_results_and_its_edits_are_noticed(tmp_path):
@@ -371,8 +371,8 @@ def test_a_named_file_is_found_from_the_results_and_its_edits_are_noticed(tmp_pa
     first = run_of(tmp_path, "first", 1)
     assert not combined([first, run_of(tmp_path, "again", 2, "first/spec.toml")]).warnings
     (tmp_path / "t.csv").write_text("time,depth\n9,2\n")
-    (found,) = combined([first, run_of(tmp_path, "edited", 2)]).warnings
-    assert (found.code, found.subjects) == ("folders-differ", ("sensor",))
+    (warning,) = combined([first, run_of(tmp_path, "edited", 2)]).warnings
+    assert (warning.code, warning.subjects) == ("folders-differ", ("sensor",))
 
 
 def test_a_report_replaces_no_other_file(tmp_path):

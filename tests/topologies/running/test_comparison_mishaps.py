@@ -40,16 +40,16 @@ def text_of(table):
     ids=["late once", "late twice", "turned off", "invalid for another reason", "valid"],
 )
 def test_only_a_late_run_is_repeated_and_only_once(compare, monkeypatch, validities, repeat_late):
-    left, said = list(validities), []
+    left, lines = list(validities), []
     monkeypatch.setattr(runner, "_validity", lambda *_: left.pop(0))
-    comparison = compare(architectures=["star"], repeat_late=repeat_late, say=said.append)
+    comparison = compare(architectures=["star"], repeat_late=repeat_late, say=lines.append)
     (run,) = comparison.runs
     repeats = len(validities) - 1
     assert left == []
     assert run.manifest.verdict == validities[-1]
     assert run.summary.run.set_aside == (LATE.reason,) * repeats
-    assert sum("repeating it once" in line for line in said) == repeats
-    assert [each.code for each in comparison.diagnostics].count("run-repeated") == repeats
+    assert sum("repeating it once" in line for line in lines) == repeats
+    assert [diagnostic.code for diagnostic in comparison.diagnostics].count("run-repeated") == repeats
     assert len(list(comparison.folder.glob("set-aside/star/trace.jsonl"))) == repeats
 
 
@@ -101,7 +101,7 @@ def test_targeted_victims_are_the_same_for_all_and_are_named(compare, tmp_path):
     killed = [case.killed for case in comparison.cases]
     assert killed[0::2] == killed[1::2]
     text = text_of(survival_table(comparison))
-    last = {each.code: each for each in comparison.diagnostics}
+    last = {diagnostic.code: diagnostic for diagnostic in comparison.diagnostics}
     assert last["failed-devices"].message == f"2 failed: {' + '.join(sorted(killed[-1]))} (seed 1)"
     assert "reachable at all 100.0%" in text
     spared = last["never-failed"].subjects
@@ -110,7 +110,7 @@ def test_targeted_victims_are_the_same_for_all_and_are_named(compare, tmp_path):
 
 def test_each_network_of_a_sweep_has_its_own_list_of_spared_machines(compare):
     comparison = compare(architectures=["star"], kill=1, settings={"network.birdhouses": [2, 6]})
-    lists = [each.subjects for each in comparison.diagnostics if each.code == "never-failed"]
+    lists = [note.subjects for note in comparison.diagnostics if note.code == "never-failed"]
     for case, spared in zip((case for case in comparison.cases if case.killed), lists, strict=True):
         assert set(case.killed).isdisjoint(spared)
 

@@ -26,8 +26,8 @@ def now(monkeypatch):
 )
 def test_each_attempt_reports_the_time_left_of_all_runs(now, monkeypatch, runs, left_s):
     monkeypatch.setattr(countdown, "LONG_S", 50)
-    said = []
-    shown = countdown.Countdown(said.append, [10] * len(runs))
+    lines = []
+    shown = countdown.Countdown(lines.append, [10] * len(runs))
     for factors in runs:
         for factor in factors:
             with shown.attempt(factor) as on_start:
@@ -35,7 +35,7 @@ def test_each_attempt_reports_the_time_left_of_all_runs(now, monkeypatch, runs, 
                 on_start()
                 now[0] += 10 * factor
         shown.next_run()
-    assert said == [f"about {each} s left" for each in left_s]
+    assert lines == [f"about {seconds} s left" for seconds in left_s]
 
 
 def test_a_terminal_counts_down_and_no_thread_exists_when_the_fabric_forks(now, monkeypatch):

@@ -19,7 +19,7 @@ QUICK = {"fabric": "simulation", "report": False}
 
 
 def codes(diagnostics):
-    return [each.code for each in diagnostics if each.code in (BEFORE, AFTER)]
+    return [diagnostic.code for diagnostic in diagnostics if diagnostic.code in (BEFORE, AFTER)]
 
 
 @pytest.mark.parametrize("workers", [1, 2])
@@ -48,6 +48,6 @@ def test_the_texts_of_an_earlier_release_become_diagnostics(tmp_path):
     for path, stored in zip(paths, (manifest, summary), strict=True):
         del stored["diagnostics"]
         path.write_text(json.dumps(stored))
-    found = {each.code: each.message for each in topologies.load(tmp_path).diagnostics}
-    assert (found["legacy-note"], found["legacy-warning"]) == ("old note", "old warning")
-    assert AFTER in found
+    messages = {diagnostic.code: diagnostic.message for diagnostic in topologies.load(tmp_path).diagnostics}
+    assert (messages["legacy-note"], messages["legacy-warning"]) == ("old note", "old warning")
+    assert AFTER in messages

@@ -44,10 +44,10 @@ def attempts(tmp_path, monkeypatch):
             late = EmulationValidity("invalid", "late", health={"late_ratio": needed / factor}, late=True)
             return VALID if factor >= needed else late
 
-        made = dilation.emulate(*planned(text, **settings), tmp_path, attempt, lambda _: None, repeat=repeat)
-        assert (made.factor, len(made.set_aside)) == (tried[-1][0], len(tried) - 1)
+        kept = dilation.emulate(*planned(text, **settings), tmp_path, attempt, lambda _: None, repeat=repeat)
+        assert (kept.factor, len(kept.set_aside)) == (tried[-1][0], len(tried) - 1)
         assert (tmp_path / "spec.toml").exists()
-        assert made.validity == VALID or not tried[-1][1], "an attempt that counts is never stopped early"
+        assert kept.validity == VALID or not tried[-1][1], "an attempt that counts is never stopped early"
         return [factor for factor, _ in tried]
 
     return attempts

@@ -70,17 +70,17 @@ def run(folder, radio, faults=(), architecture="unconfirmed", fabric="simulation
 
 
 def select_records(records, event):
-    return [each for each in records if each["event"] == event]
+    return [record for record in records if record["event"] == event]
 
 
 def recorded_and_counted(records):
     recorded, counted = Counter(), Counter()
-    for each in select_records(records, "observations-dropped"):
-        if "link" in each and each["reason"] in COUNTERS:
-            recorded[each["link"], each["device"], COUNTERS[each["reason"]]] += each.get("count", 1)
-    for each in select_records(records, "link-usage"):
+    for record in select_records(records, "observations-dropped"):
+        if "link" in record and record["reason"] in COUNTERS:
+            recorded[record["link"], record["device"], COUNTERS[record["reason"]]] += record.get("count", 1)
+    for record in select_records(records, "link-usage"):
         for counter in ("lost", "queue_dropped", "cut"):
-            counted[each["link"], each["source"], counter] += each[counter]
+            counted[record["link"], record["source"], counter] += record[counter]
     return recorded, +counted
 
 
@@ -91,10 +91,10 @@ def test_a_datagram_is_delivered_dropped_or_in_transit_as_the_counters_say(case,
     _, records = run(tmp_path, radio, faults, seed=seed)
     recorded, counted = recorded_and_counted(records)
     assert recorded == counted
-    assert reasons <= {each["reason"] for each in select_records(records, "observations-dropped")}
-    found = Counter(each["id"] for each in select_records(records, "delivered"))
-    found.update(id_ for each in records if each["event"].startswith("observations-") for id_ in each["ids"])
-    assert found == Counter(each["id"] for each in select_records(records, "generated"))
+    assert reasons <= {record["reason"] for record in select_records(records, "observations-dropped")}
+    accounted = Counter(record["id"] for record in select_records(records, "delivered"))
+    accounted.update(id_ for row in records if row["event"].startswith("observations-") for id_ in row["ids"])
+    assert accounted == Counter(record["id"] for record in select_records(records, "generated"))
 
 
 @pytest.mark.parametrize("architecture", ["star", "caching", "gossip"])
@@ -106,8 +106,8 @@ def test_records_never_exceed_the_counters(architecture, shared, tmp_path):
     recorded, counted = recorded_and_counted(records)
     assert recorded
     assert recorded <= counted
-    on_hops = [each for each in select_records(records, "observations-dropped") if "link" in each]
-    assert {each.get("resent", False) for each in on_hops} == {architecture == "star"}
+    on_hops = [record for record in select_records(records, "observations-dropped") if "link" in record]
+    assert {record.get("resent", False) for record in on_hops} == {architecture == "star"}
 
 
 @pytest.mark.parametrize("seed", [1, 2])
@@ -119,7 +119,7 @@ def test_the_ledger_blames_each_link_for_its_own_losses(seed, tmp_path):
     ]
     result, records = run(tmp_path, {"profile": "ideal"}, faults, seed=seed)
     _, counted = recorded_and_counted(records)
-    blamed = [count for each in result.summary.ledger.reasons for count in each.places.values()]
+    blamed = [count for reason in result.summary.ledger.reasons for count in reason.places.values()]
     assert sorted(blamed) == sorted(counted.values())
 
 
@@ -129,8 +129,8 @@ def test_the_ether_records_each_lost_datagram(tmp_path):
     recorded, counted = recorded_and_counted(records)
     assert recorded
     assert recorded == counted
-    assert {each["to"] for each in select_records(records, "observations-dropped")} == {"sink"}
-    assert [each["complete"] for each in select_records(records, "drops-recorded")] == [False]
+    assert {record["to"] for record in select_records(records, "observations-dropped")} == {"sink"}
+    assert [record["complete"] for record in select_records(records, "drops-recorded")] == [False]
 
 
 def test_a_lost_batch_of_a_users_protocol_names_all_its_observations(tmp_path):
@@ -138,4 +138,4 @@ def test_a_lost_batch_of_a_users_protocol_names_all_its_observations(tmp_path):
     _, records = run(tmp_path, LOSSY, architecture=str(tmp_path / "pairs.py"))
     recorded, counted = recorded_and_counted(records)
     assert recorded == counted
-    assert {len(each["ids"]) for each in select_records(records, "observations-dropped")} == {2}
+    assert {len(record["ids"]) for record in select_records(records, "observations-dropped")} == {2}

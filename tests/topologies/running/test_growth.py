@@ -48,7 +48,7 @@ def test_the_broker_spends_no_time_on_other_publishers(tmp_path):
 def test_hearers_add_no_usage_records_to_the_file(tmp_path, access):
     def records(birdhouses):
         folder = simulate(tmp_path / str(birdhouses), "unconfirmed", room(birdhouses, access)).folder
-        events = Counter(each["event"] for each in read_written(folder / "trace.jsonl"))
+        events = Counter(record["event"] for record in read_written(folder / "trace.jsonl"))
         return events["link-usage"], events["overheard"]
 
     assert records(3) == records(12)
@@ -69,7 +69,7 @@ def test_a_trace_with_a_record_for_each_hearer_gives_the_same_figures(tmp_path, 
     run = simulate(tmp_path / "room", "unconfirmed", room(4, access))
     summary = run.summary
     assert summary.energy.by_device["cam4"].receive_j > 0
-    lines = [json.dumps(each) + "\n" for each in run.trace() if each["event"] != "overheard"]
+    lines = [json.dumps(record) + "\n" for record in run.trace() if record["event"] != "overheard"]
     (run.folder / "trace.jsonl").write_text("".join(lines))
     assert summarize(run.folder) == summary
 
@@ -84,6 +84,6 @@ def test_those_who_follow_a_trace_get_the_hearers_records(tmp_path):
         trace.write(1.0, LinkUsage("air", "a", "c", lost=1))
         trace.write(1.0, LinkUsage("other", "a", "*", frames=1, airtime_s=0.1))
         trace.flush()
-    received = [(each["target"], each["received_s"]) for each in followed]
+    received = [(record["target"], record["received_s"]) for record in followed]
     assert received == [("*", 0.0), ("b", 0.5), ("c", 0.5), ("c", 0.0), ("*", 0.0)]
     assert list(read_trace(tmp_path / "trace.jsonl"))[1:] == followed

@@ -54,7 +54,7 @@ def test_a_script_without_a_main_guard_runs_jobs_over_frames(tmp_path):
 def test_a_result_has_typed_rows_and_an_escaped_view(tmp_path):
     result = birdhouse.query("""select '<b>' as "<i>", to_timestamp(0) as t, date '2024-01-02' as d""")
     assert result.rows == [{"<i>": "<b>", "t": datetime.fromtimestamp(0, UTC), "d": date(2024, 1, 2)}]
-    assert all(each in result._repr_html_() for each in ("&lt;b&gt;", "&lt;i&gt;"))
+    assert all(escaped in result._repr_html_() for escaped in ("&lt;b&gt;", "&lt;i&gt;"))
     result.save(tmp_path / "a.csv")
     assert (tmp_path / "a.csv").read_text() == "<i>,t,d\n<b>,1970-01-01T00:00:00Z,2024-01-02\n"
 

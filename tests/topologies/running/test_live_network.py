@@ -129,7 +129,7 @@ def check_tier(net):
     picture = b"\xff\xd8\xff" + bytes(100_000) + b"\xff\xd9"
     api.request("POST", "/api/v1/topics/birdhouse/pond/photograph", picture)
     net.wait_for(lambda: len(net.observations("pond")) == 1002, PATIENCE_S)
-    assert [each.payload for each in net.observations(kind="photograph")] == [picture]
+    assert [observation.payload for observation in net.observations(kind="photograph")] == [picture]
     assert net.observations("nobody") == net.observations("nobody", "level") == []
 
     with pytest.raises(ApiError):
@@ -137,7 +137,7 @@ def check_tier(net):
     until(lambda: "last message that sink2 rejected: " in timeout_text(net))
 
     net.fault("crash", device="sink2")
-    assert [each.payload for each in net.observations("pond", "level")] == [n / 2 for n in range(1001)]
+    assert [row.payload for row in net.observations("pond", "level")] == [n / 2 for n in range(1001)]
     with pytest.raises(birdhouse.StoreFailed):  # the other gateway has never heard of the pond
         net.observations("pond")
 
@@ -258,8 +258,8 @@ def test_a_plain_sink_stores_a_retry_once_and_rejects_milliseconds(birdhouse_liv
     for text in (first, first, late, f"[{late},{after_reboot}]"):
         publish = ["mosquitto_pub", "-h", "hub", "-q", "1", "-t", "birdhouse/pond/air", "-m", text]
         net.exec("cam1", publish, check=True)
-    net.wait_for(lambda: any(each.payload == 7 for each in net.observations("pond")))
-    assert [each.payload for each in net.observations("pond")] == [39.2, 7]
+    net.wait_for(lambda: any(observation.payload == 7 for observation in net.observations("pond")))
+    assert [observation.payload for observation in net.observations("pond")] == [39.2, 7]
     command = [Path(sys.executable).with_name("birdhouse"), "logs", "sink", "--dead-letters", "--run", net.id]
     letters = json.loads(subprocess.check_output(command))
     assert [letter["observation"]["t_event"] for letter in letters] == [1262307600000] * 2

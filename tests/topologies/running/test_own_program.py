@@ -98,23 +98,23 @@ def test_figures_and_reasons_are_those_of_the_programs(tmp_path):
     assert any(trace.made[id_].kind == "photograph" for id_ in logged)
     assert max(trace.made[id_].t_s for id_ in logged if id_.startswith("cam5")) > 3
     records = map(json.loads, (run.folder / "trace.jsonl").read_text().splitlines())
-    assert Counter(each["id"] for each in records if each["event"] == "delivered") == Counter(logged)
+    assert Counter(record["id"] for record in records if record["event"] == "delivered") == Counter(logged)
 
-    found = {}
+    misses = {}
     for miss in DeliveryAnalysis(trace).accounts.misses:
-        found.setdefault(miss.source, set()).add((miss.fate, miss.finding.cause))
+        misses.setdefault(miss.source, set()).add((miss.fate, miss.finding.cause))
     # Inside a program, an observation counts as lost only once a later one has overtaken it.
-    assert found["cam1"] - {("under_way", "air")} == {("lost", "air")}
-    assert ("lost", "fault") in found["cam2"]
-    assert found["cam3"] == {("under_way", "not-read")}
-    assert found["cam4"] - {("under_way", "not-printed")} == {("lost", "not-printed")}
-    assert ("never_made", "fault") in found["cam5"]
-    assert found["cam6"] == {("lost", "altered")}
+    assert misses["cam1"] - {("under_way", "air")} == {("lost", "air")}
+    assert ("lost", "fault") in misses["cam2"]
+    assert misses["cam3"] == {("under_way", "not-read")}
+    assert misses["cam4"] - {("under_way", "not-printed")} == {("lost", "not-printed")}
+    assert ("never_made", "fault") in misses["cam5"]
+    assert misses["cam6"] == {("lost", "altered")}
 
     checks = run.summary.verdict.checks
     assert (checks["lost"].result, checks["stored_twice"].result) == ("passed", "passed")
     assert checks["died"].sentence == "A process died: source on cam2."
-    (ignored,) = (each for each in run.diagnostics if each.code == "output-ignored")
+    (ignored,) = (diagnostic for diagnostic in run.diagnostics if diagnostic.code == "output-ignored")
     unreadable, unknown, changed = ignored.message.split("; ")
     assert ("1 line " in unreadable, "2 lines" in unknown, "changed payload" in changed) == (True,) * 3
     traffic = run.summary.traffic
@@ -151,7 +151,7 @@ def test_check_refuses_a_program_that_cannot_start(source, message, tmp_path):
 )
 def test_check_warns_of_a_missing_file_of_any_program(argv, warned, tmp_path):
     path = spec_with(tmp_path, more=f'program = [{{ name = "p", devices = "hub", argv = {argv} }}]')
-    assert any(each.key == "program[0].argv" for each in topologies.check(path).diagnostics) == warned
+    assert any(note.key == "program[0].argv" for note in topologies.check(path).diagnostics) == warned
 
 
 def test_programs_are_placed_by_role_and_find_the_specs_folder(tmp_path):
@@ -163,7 +163,9 @@ def test_programs_are_placed_by_role_and_find_the_specs_folder(tmp_path):
         build_experiment(with_spec_dir(spec, tmp_path), "mine"),  # as a campaign does
     ):
         devices = build_plan(experiment).devices
-        placed = {name: {each.name: each.argv for each in plan.programs} for name, plan in devices.items()}
+        placed = {
+            name: {program.name: program.argv for program in plan.programs} for name, plan in devices.items()
+        }
         assert placed["cam1"] == {"source": ("python3", f"{tmp_path}/tx.py"), "sink": ("cat",)}
         assert placed["hub"] == {"relay": ("cat",), "p": ("ls", str(tmp_path))}
         assert placed["sink"] == {"sink": ("cat",)}
@@ -204,4 +206,4 @@ def test_a_dilation_that_the_programs_may_ignore_is_warned_of(tmp_path):
     path = spec_with(tmp_path)
     for factor, warned in (("auto", False), (4, True)):
         warnings = topologies.check(path, settings={"fabric.dilation": factor}).diagnostics
-        assert any(each.code == "program-clock" for each in warnings) == warned
+        assert any(warning.code == "program-clock" for warning in warnings) == warned

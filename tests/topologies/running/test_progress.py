@@ -24,12 +24,12 @@ def play(monkeypatch):
     """Give steps to a `Progress` at their times. Returns what it says, by time."""
 
     def play(steps, architectures=("star",), at_once=1, say=None):
-        now, said = [0.0], {}
+        now, printed = [0.0], {}
         monkeypatch.setattr(progress, "monotonic", lambda: now[0])
-        with Progress(say or (lambda text: said.update({now[0]: text})), architectures, at_once) as shown:
-            for now[0], step in sorted(steps, key=lambda each: each[0]):
+        with Progress(say or (lambda text: printed.update({now[0]: text})), architectures, at_once) as shown:
+            for now[0], step in sorted(steps, key=lambda entry: entry[0]):
                 shown.update(step)
-        return said
+        return printed
 
     return play
 
@@ -52,9 +52,9 @@ def test_a_long_run_says_so_first_and_then_rarely(play):
 
 
 def test_lines_get_rarer_in_a_run_of_hours(play):
-    said = play(run(4 * 3600))
-    assert said[10] == "simulating will take about 4.0 h"
-    assert len(said) < 30
+    printed = play(run(4 * 3600))
+    assert printed[10] == "simulating will take about 4.0 h"
+    assert len(printed) < 30
 
 
 @pytest.mark.parametrize("steps", [run(59), run(40, set_up_s=8)], ids=["steady", "with a slow set-up"])
@@ -68,8 +68,8 @@ def test_many_short_runs_add_up_and_share_the_workers(play):
 
 
 def test_a_slow_architecture_is_announced_when_it_begins(play):
-    said = play(run(5) + run(75, "gossip", start_s=5), ["star", "gossip"])
-    assert next(iter(said.items())) == (8, "simulating will take about 80 s")
+    printed = play(run(5) + run(75, "gossip", start_s=5), ["star", "gossip"])
+    assert next(iter(printed.items())) == (8, "simulating will take about 80 s")
 
 
 def test_a_terminal_gets_one_line_that_stays_below_messages_and_is_erased(play, monkeypatch):
@@ -95,13 +95,15 @@ def spec(tmp_path):
 
 def test_a_run_is_announced_and_its_pauses_leave_the_trace_as_it_is(spec, tmp_path, monkeypatch):
     def trace(name):
-        result = topologies.run(spec, fabric="simulation", report=False, out=tmp_path / name, say=said.append)
+        result = topologies.run(
+            spec, fabric="simulation", report=False, out=tmp_path / name, say=lines.append
+        )
         return (result.folder / "trace.jsonl").read_bytes()
 
-    said = []
+    lines = []
     monkeypatch.setattr(progress, "monotonic", count(0.0, 0.1).__next__)
     paused = trace("paused")
-    assert sum(line.startswith("simulating will take") for line in said) == 1
+    assert sum(line.startswith("simulating will take") for line in lines) == 1
     monkeypatch.setattr(progress, "_PAUSES", 0)
     assert trace("at once") == paused
 

@@ -76,7 +76,7 @@ def moves(summary):
     """The cause and target of each handover, in a run that delivered everything once."""
     row = summary.row
     assert (row["delivery_ratio_ever"], row["lost"], row["stored_twice"]) == (1, 0, 0)
-    return [(each.cause, each.target) for each in handovers(summary)]
+    return [(handover.cause, handover.target) for handover in handovers(summary)]
 
 
 def crash(device, at_s, **more):
@@ -160,7 +160,9 @@ def test_a_crowd_is_split_without_anyone_moving_twice(run, load_db, moved):
     crowd |= {f"channel.{n}.members": [f"relay{n + 1}", "cam*"] for n in (0, 1)}
     crowd |= {f"channel.{n}.signal.exponent": 3 for n in (0, 1)}
     stations = run(crowd | {"roaming": {"devices": "cam*", "load_db": load_db}}).roaming.stations
-    assert Counter(len(each.handovers) for each in stations.values()) == Counter({0: 6 - moved, 1: moved})
+    assert Counter(len(station.handovers) for station in stations.values()) == Counter(
+        {0: 6 - moved, 1: moved}
+    )
 
 
 def next_hops(world, t_s, *pairs):

@@ -73,7 +73,7 @@ def test_everybodys_tools_reach_it_a_crash_is_seen_and_nothing_is_left(tmp_path:
             control.inject(Restart("cam2"), system.run)
             await_(lambda: _state(http, "cam2")["kept"] > before)
             shards = Path(control.status(system.run)["folder"]) / "shards"
-            assert [each.name for each in shards.glob("2-cam2.*")] == ["2-cam2.jsonl"], "one, and bounded"
+            assert [shard.name for shard in shards.glob("2-cam2.*")] == ["2-cam2.jsonl"], "one, and bounded"
         system.process.send_signal(signal.SIGINT)
         assert system.process.wait(PATIENCE_S) == 130
     assert not (state_directory() / system.run).exists()
@@ -129,8 +129,8 @@ def test_a_port_that_is_not_to_be_had_is_one_line_and_nothing_is_built(tmp_path:
 
 def _state(http: httpx.Client, device: str) -> dict[str, Any]:
     devices = http.get("/api/v1/state").json()["devices"]
-    found: dict[str, Any] = next(each for each in devices if each["name"] == device)
-    return found
+    state: dict[str, Any] = next(entry for entry in devices if entry["name"] == device)
+    return state
 
 
 def _served(redis: RedisCluster) -> bool:
@@ -145,7 +145,7 @@ def _coap(address: str) -> bytes:
 
 
 def _said(command: Sequence[str]) -> bytes:
-    ran = subprocess.run(
+    process = subprocess.run(
         command, stdin=subprocess.DEVNULL, capture_output=True, timeout=PATIENCE_S, check=False
     )
-    return ran.stdout.strip()
+    return process.stdout.strip()

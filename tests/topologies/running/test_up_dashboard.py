@@ -20,11 +20,11 @@ CAM = '.device[aria-label^="cam2,"]'
 
 @pytest.fixture
 def browser(tmp_path: Path) -> Iterator[Browser]:
-    made = Browser(tmp_path)
+    instance = Browser(tmp_path)
     try:
-        yield made
+        yield instance
     finally:
-        made.close()
+        instance.close()
 
 
 @pytest.mark.needs(*CHROMIUM)
@@ -60,7 +60,7 @@ def _depose_a_leader(browser: Browser, http: httpx.Client) -> None:
     http.post("/api/v1/faults", json={"kind": "crash", "device": old}).raise_for_status()
     browser.wait(f"{ELECTIONS}.some((line) => line.includes('leader of g1, after {old}'))", 25)
     browser.wait(f"{LEADERS}.some((said) => said.includes('g1') && !said.startsWith('{old},'))")
-    assert not any(said.startswith(f"{old},") for said in browser.value(LEADERS))
+    assert not any(label.startswith(f"{old},") for label in browser.value(LEADERS))
 
 
 def _crash_and_restart(browser: Browser, http: httpx.Client) -> None:
@@ -70,7 +70,7 @@ def _crash_and_restart(browser: Browser, http: httpx.Client) -> None:
     browser.click(ACTION)
     browser.wait(f"document.querySelector('{CAM}').dataset.state === 'down'")
     document = http.get("/api/v1/state").json()
-    assert [each["name"] for each in document["devices"] if not each["up"]] == ["cam2"]
+    assert [device["name"] for device in document["devices"] if not device["up"]] == ["cam2"]
     assert not any(link["up"] for link in document["links"] if "cam2" in (link["a"], link["b"]))
     assert not any(link["cut"] for link in document["links"])
     kept = _device(document, "cam2")["kept"]
@@ -101,5 +101,5 @@ def _cut(http: httpx.Client) -> list[tuple[str, str]]:
 
 
 def _device(document: dict[str, Any], name: str) -> dict[str, Any]:
-    found: dict[str, Any] = next(each for each in document["devices"] if each["name"] == name)
-    return found
+    state: dict[str, Any] = next(device for device in document["devices"] if device["name"] == name)
+    return state

@@ -55,7 +55,7 @@ def test_acknowledged_readings_outlive_the_broker_and_the_network(tmp_path, gate
             fault("restart", sink)
         await_(lambda: len(get(http, f"{SERIES}/observations").get("observations", ())) >= 3)
         stored = get(http, f"{SERIES}/observations")["observations"]
-        assert len({json.dumps(each["payload"]) for each in stored}) == 3
+        assert len({json.dumps(observation["payload"]) for observation in stored}) == 3
         latest = get(http, f"{SERIES}/latest")
     with up(tmp_path, *options, spec=SPEC) as system, system.http() as http:
         await_(lambda: get(http, "/api/v1/devices"))

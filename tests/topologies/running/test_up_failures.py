@@ -111,7 +111,7 @@ def check_faults_by_http(http):
     cut = post(kind="link-down", between=["store1", "store2"]).json()
     assert cut["done"] == {"fault": "link-down", "a": "store1", "b": "store2"}
     assert post(fault="crash", device="cam1", for_s=0.2).json()["for_s"] == 0.2
-    await_(lambda: [each["fault"] for each in http.get("/api/v1/network").json()["faults"]] == [cut["done"]])
+    await_(lambda: [row["fault"] for row in http.get("/api/v1/network").json()["faults"]] == [cut["done"]])
     assert all(device["up"] for device in http.get("/api/v1/network").json()["devices"])
 
 
@@ -132,7 +132,7 @@ def load(system, first=0):
                         return
                     with suppress(httpx.TransportError):
                         answer = http.post("/api/v1/observations", json=batch)
-                assert {each["outcome"] for each in answer.json()["verdicts"]} <= {"kept", "duplicate"}
+                assert {verdict["outcome"] for verdict in answer.json()["verdicts"]} <= {"kept", "duplicate"}
                 acknowledged.extend(numbers)
 
     with ThreadPoolExecutor(1) as pool:

@@ -108,7 +108,7 @@ def test_jobs_on_a_network_that_is_up(tmp_path: Path) -> None:
             for latest in device["latest"]
             if latest["kind"] == "temperature"
         )
-        await_(lambda: all(each["waiting"] == 0 for each in http.get("/api/v1/destinations").json()))
+        await_(lambda: all(row["waiting"] == 0 for row in http.get("/api/v1/destinations").json()))
         export = tmp_path / "export.ndjson"
         lines = [
             http.get(
@@ -146,7 +146,8 @@ def test_jobs_on_a_network_that_is_up(tmp_path: Path) -> None:
         )
         await_(
             lambda: any(
-                each["name"] == "slow" and each["state"] in ("running", "done") for each in _jobs(system)
+                listed["name"] == "slow" and listed["state"] in ("running", "done")
+                for listed in _jobs(system)
             )
         )
         http.post("/api/v1/faults", json={"fault": "crash", "device": "store2"}).raise_for_status()
@@ -178,14 +179,14 @@ def _run(system: Up, folder: Path, *arguments: str) -> tuple[dict[str, Any], lis
 def _explained(system: Up, folder: Path, *options: str) -> dict[str, Any]:
     done = _command(system, folder, "explain", "hourly", "--json", *options)
     assert done.returncode == 0, done.stderr
-    found: dict[str, Any] = json.loads(done.stdout)
-    return found
+    explanation: dict[str, Any] = json.loads(done.stdout)
+    return explanation
 
 
 def _jobs(system: Up) -> list[dict[str, Any]]:
     with system.http() as http:
-        found: list[dict[str, Any]] = http.get("/api/v1/jobs").json()["jobs"]
-    return found
+        jobs: list[dict[str, Any]] = http.get("/api/v1/jobs").json()["jobs"]
+    return jobs
 
 
 def _command(system: Up, folder: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
@@ -204,8 +205,8 @@ def _at(system: Up) -> str:
 
 
 def _kept(http: Any, device: str) -> int:
-    found = {each["name"]: each["kept"] for each in http.get("/api/v1/devices").json()}
-    return int(found.get(device, 0))
+    kept = {entry["name"]: entry["kept"] for entry in http.get("/api/v1/devices").json()}
+    return int(kept.get(device, 0))
 
 
 def test_a_gateway_that_is_not_there_is_one_line(tmp_path: Path) -> None:

@@ -120,7 +120,7 @@ def is_complete(http: httpx.Client, folder: Path, cam: str, last: int) -> bool:
 
 
 def devices(http: httpx.Client) -> dict[str, dict[str, Any]]:
-    return {each["name"]: each for each in http.get("/api/v1/devices").raise_for_status().json()}
+    return {device["name"]: device for device in http.get("/api/v1/devices").raise_for_status().json()}
 
 
 @pytest.mark.timeout(180)
@@ -148,7 +148,7 @@ def test_one_of_two_gateways_is_killed_under_load_and_nothing_acknowledged_is_lo
                 await_(lambda: poster.by_gateway[1] >= 400)
                 # Who publishes went over too: each of them is heard by the one that is left.
                 await_(lambda: len(devices(two)) == 6)
-                heard = {name: each["kept"] for name, each in devices(two).items() if name.startswith("cam")}
+                heard = {name: row["kept"] for name, row in devices(two).items() if name.startswith("cam")}
                 await_(lambda: all(devices(two)[name]["kept"] > kept for name, kept in heard.items()))
                 job = two.post("/api/v1/jobs", json={"name": "devices"})
                 assert job.status_code == 503
@@ -162,7 +162,7 @@ def test_one_of_two_gateways_is_killed_under_load_and_nothing_acknowledged_is_lo
                 poster.end()
             assert poster.acknowledged >= 800
             await_(lambda: len(stored(two, "watch")) >= 60)
-            await_(lambda: all(each["waiting"] == 0 for each in one.get("/api/v1/destinations").json()))
+            await_(lambda: all(row["waiting"] == 0 for row in one.get("/api/v1/destinations").json()))
             await_(lambda: set(stored(two, "phone")) >= set(range(poster.acknowledged)))
             for http in (one, two):
                 numbers = stored(http, "phone")
@@ -174,6 +174,6 @@ def test_one_of_two_gateways_is_killed_under_load_and_nothing_acknowledged_is_lo
                 numbers = stored(two, cam)
                 assert numbers == sorted(set(numbers))
                 await_(partial(is_complete, two, tmp_path, cam, numbers[-1]))
-            ran = two.post("/api/v1/jobs", json={"name": "devices"}).raise_for_status().json()
-            await_(lambda: two.get(f"/api/v1/jobs/{ran['id']}").json()["state"] == "done")
-            assert one.get(f"/api/v1/jobs/{ran['id']}").json()["state"] == "done"
+            submitted = two.post("/api/v1/jobs", json={"name": "devices"}).raise_for_status().json()
+            await_(lambda: two.get(f"/api/v1/jobs/{submitted['id']}").json()["state"] == "done")
+            assert one.get(f"/api/v1/jobs/{submitted['id']}").json()["state"] == "done"

@@ -68,7 +68,7 @@ def finished_job(http):
 @pytest.mark.slow
 def test_the_readings_are_in_the_store_and_in_a_result(http):
     for name, celsius in SENSORS.items():
-        assert [(each["t_event"], each["payload"]) for each in stored(http, name)] == [
+        assert [(observation["t_event"], observation["payload"]) for observation in stored(http, name)] == [
             (1_719_835_200 + 60 * minute, {"celsius": celsius + minute - 1}) for minute in range(3)
         ]
     rows = http.get(f"{finished_job(http)}/result").json()["rows"]
@@ -108,11 +108,11 @@ def test_every_answer_matches_the_openapi_document(http):
     for path in [
         *(name.removeprefix("GET ") for name, _ in contract.unseen if "GET" in name and "{" not in name),
         *(door, f"{door}/level/latest", f"{door}/photograph/latest.jpg", job, f"{job}/parts/0"),
-        *(f"{door}/level/observations?format={each}" for each in ("json", "ndjson", "csv")),
+        *(f"{door}/level/observations?format={format_name}" for format_name in ("json", "ndjson", "csv")),
         f"{door}/level/chart",
         f"{door}/pictures",
         *(f"/api/v1/thumbnails/obs:{{door}}:photograph:{0:017.3f}:{number:010}" for number in (1, 2)),
-        *(f"{job}/result?format={each}" for each in ("ndjson", "csv", "raw")),
+        *(f"{job}/result?format={format_name}" for format_name in ("ndjson", "csv", "raw")),
         *(f"/api/v1/objects/obs:{{door}}:{kind}:{0:017.3f}:{1:010}" for kind in ("level", "photograph")),
     ]:
         await_(lambda path=path: succeeds(http, path))

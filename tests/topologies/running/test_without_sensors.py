@@ -30,9 +30,9 @@ def comparison(tmp_path_factory):
 
 def test_traffic_counts_from_the_warm_up(comparison):
     """20 packets a second for 10 s, on one hop."""
-    (run,) = (each for each in comparison.runs if each.manifest.architecture == "unconfirmed")
+    (run,) = (result for result in comparison.runs if result.manifest.architecture == "unconfirmed")
     assert run.summary.traffic.frames == pytest.approx(200, abs=1)
-    assert {each.summary.verdict.state for each in comparison.runs} == {"safe"}
+    assert {result.summary.verdict.state for result in comparison.runs} == {"safe"}
 
 
 @pytest.mark.parametrize("show_all", [False, True])

@@ -40,7 +40,7 @@ def test_code_is_named_before_it_is_executed(key, caplog):
 @pytest.mark.parametrize("key", SPECS)
 def test_no_exec_lists_the_code_and_what_is_unchecked(key):
     checked = birdhouse.check(SPECS[key], execute=False, say=pytest.fail)
-    assert [each.key for each in checked.code] == [each.split(":")[0] for each in checked.unchecked] == [key]
+    assert [code.key for code in checked.code] == [note.split(":")[0] for note in checked.unchecked] == [key]
     assert not checked.executed
     assert checked.network_known == bool(checked.birdhouses) == (key != "network.file")
 
@@ -77,8 +77,8 @@ def test_the_command_names_code_on_stderr_and_in_json():
     Path("s.toml").write_text('architectures = ["mine.py"]')
     result = CliRunner().invoke(app, ["check", "s.toml", "--json"])
     assert "executing the Python file 'mine.py'" in result.stderr
-    found = json.loads(result.stdout)
-    assert (found["executed"], found["code"][0]["name"]) == (True, "mine.py")
+    document = json.loads(result.stdout)
+    assert (document["executed"], document["code"][0]["name"]) == (True, "mine.py")
 
 
 def test_the_command_describes_no_network_that_it_has_not_built():

@@ -42,7 +42,7 @@ def test_a_spec_stored_by_the_first_release_gives_the_same_positions():
 def test_the_suggested_range_is_the_least_that_suits_all_seeds(cases, key):
     with pytest.raises(InputError, match="with every seed") as caught:
         cases(f"range_m = 5\n{key}", seeds=10)
-    ranges_m = [float(each) for each in re.findall(r"([\d.]+) m", caught.value.hint)]
+    ranges_m = [float(distance) for distance in re.findall(r"([\d.]+) m", caught.value.hint)]
     cases(f"range_m = {ranges_m[0]}\n{key}", seeds=10)
     cases(f"range_m = {ranges_m[-1]}\n{key}", seed=500, seeds=30)
     with pytest.raises(InputError, match="too short"):

@@ -21,8 +21,8 @@ def test_coverage_of_one_observation(tmp_path: Path) -> None:
     records += [
         arrived(20.0 + t, "cam1:0", at) for t, at in ((1, "cam2"), (2, "cam3"), (3, "cam4"), (9, "sink"))
     ]
-    found = summarize(write_run(tmp_path, records, RUN)).convergence
-    assert (found.t50_s, found.t90_s, found.t100_s, found.same_set_s) == (2.0, 9.0, 9.0, 9.0)
+    times = summarize(write_run(tmp_path, records, RUN)).convergence
+    assert (times.t50_s, times.t90_s, times.t100_s, times.same_set_s) == (2.0, 9.0, 9.0, 9.0)
 
 
 def test_dead_nodes_need_not_hold_it_and_live_ones_must(tmp_path: Path) -> None:
@@ -30,9 +30,9 @@ def test_dead_nodes_need_not_hold_it_and_live_ones_must(tmp_path: Path) -> None:
     records += [arrived(21.0, "cam1:0", at) for at in ("cam2", "cam3")]
     assert summarize(write_run(tmp_path / "a", records, RUN)).convergence.same_set_s is None
     records.append(arrived(25.0, "cam1:0", "sink"))
-    found = summarize(write_run(tmp_path / "b", records, RUN)).convergence
-    assert found.same_set_s == 5.0
-    assert found.t100_s is None
+    times = summarize(write_run(tmp_path / "b", records, RUN)).convergence
+    assert times.same_set_s == 5.0
+    assert times.t100_s is None
 
 
 def test_an_observation_that_no_live_node_holds_does_not_delay_the_same_set(tmp_path: Path) -> None:

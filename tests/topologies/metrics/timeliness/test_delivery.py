@@ -30,8 +30,8 @@ def test_percentiles(values: list[float], share: float, expected: float | None) 
 
 @given(st.lists(st.floats(0, 100) | st.just(inf), min_size=1), st.floats(0.01, 1))
 def test_at_least_the_share_does_not_exceed_its_percentile(values: list[float], share: float) -> None:
-    found = percentile(sorted(values), share)
-    bound = inf if found is None else found + 1e-6
+    quantile = percentile(sorted(values), share)
+    bound = inf if quantile is None else quantile + 1e-6
     assert sum(value <= bound for value in values) >= share * len(values) - 1e-6
 
 
@@ -49,20 +49,20 @@ def test_deadline_late_lost_and_uncounted(tmp_path: Path) -> None:
         ],
     )  # fmt: skip
     summary = summarize(run)
-    found = summary.delivery
-    assert (found.observations, found.expected, found.on_time, found.late, found.undelivered) == (
+    total = summary.delivery
+    assert (total.observations, total.expected, total.on_time, total.late, total.undelivered) == (
         4,
         4,
         2,
         1,
         1,
     )
-    assert (found.ratio, found.ratio_ever) == (0.5, 0.75)
-    assert (found.p50_s, found.p99_s) == (10.0, None)
-    assert found.quantiles_s[0] == 0.5
-    assert found.quantiles_s[150] == 15.0
-    assert found.quantiles_s[151:] == (None,) * 50
-    assert {kind: each.ratio for kind, each in summary.by_kind.items()} == {"motion": 0.0, "temperature": 1.0}
+    assert (total.ratio, total.ratio_ever) == (0.5, 0.75)
+    assert (total.p50_s, total.p99_s) == (10.0, None)
+    assert total.quantiles_s[0] == 0.5
+    assert total.quantiles_s[150] == 15.0
+    assert total.quantiles_s[151:] == (None,) * 50
+    assert {kind: part.ratio for kind, part in summary.by_kind.items()} == {"motion": 0.0, "temperature": 1.0}
 
 
 def test_with_all_subscribing_the_receivers_are_everyone_but_the_source(tmp_path: Path) -> None:

@@ -27,7 +27,7 @@ device = [
 
 
 def diagnostics_by_code(spec, settings):
-    return {each.code: each for each in topologies.check(spec, settings=settings).diagnostics}
+    return {note.code: note for note in topologies.check(spec, settings=settings).diagnostics}
 
 
 @pytest.fixture

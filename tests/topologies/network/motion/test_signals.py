@@ -80,7 +80,7 @@ def test_lorawan_over_four_kilometres(tmp_path, settings, ratio):
     (spec := tmp_path / "far.toml").write_text(FAR)
     run = birdhouse.run(spec, fabric="simulation", settings=settings, out=tmp_path / "run", report=False)
     assert run.summary.row["scheduled_ratio"] == ratio
-    assert ("never-in-range" in {each.code for each in run.diagnostics}) == (not ratio)
+    assert ("never-in-range" in {diagnostic.code for diagnostic in run.diagnostics}) == (not ratio)
 
 
 @pytest.mark.parametrize(
@@ -99,7 +99,7 @@ def test_rejects_contradictory_or_incomplete_keys(profile, keys, message):
 
 def test_warns_about_a_height_that_the_path_loss_ignores():
     topology = build_topology(parse_spec(FAR, [("device.0.height_m", 9), ("channel.0.signal.exponent", 2)]))
-    assert "device[0].height_m" in [each.key for each in topology.diagnostics]
+    assert "device[0].height_m" in [diagnostic.key for diagnostic in topology.diagnostics]
 
 
 def test_a_given_range_also_holds_between_birdhouses():

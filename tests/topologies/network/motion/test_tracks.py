@@ -73,8 +73,8 @@ def test_the_options_of_a_track(tracks, track, content, after_10_s):
 
 
 def test_numbered_tracks_go_to_the_devices_in_order(tracks):
-    found = tracks('"walk"', "t,node,x,y\n0,10,1,1\n0,9,2,2", '["cam1", "cam2"]')
-    assert (found["cam1"].position_m(0), found["cam2"].position_m(0)) == ((2, 2), (1, 1))
+    by_device = tracks('"walk"', "t,node,x,y\n0,10,1,1\n0,9,2,2", '["cam1", "cam2"]')
+    assert (by_device["cam1"].position_m(0), by_device["cam2"].position_m(0)) == ((2, 2), (1, 1))
 
 
 @pytest.mark.parametrize(
@@ -87,8 +87,8 @@ def test_numbered_tracks_go_to_the_devices_in_order(tracks):
     ],
 )
 def test_a_table_without_times_gives_fixed_positions(tracks, track, content):
-    found = tracks(track, content, '["cam1", "cam2"]')
-    assert [found[name].points_m for name in ("cam1", "cam2")] == [((0, 0),), ((-20.5, 5),)]
+    by_device = tracks(track, content, '["cam1", "cam2"]')
+    assert [by_device[name].points_m for name in ("cam1", "cam2")] == [((0, 0),), ((-20.5, 5),)]
 
 
 def test_fixed_positions_under_other_names_are_refused(tracks):
@@ -97,8 +97,8 @@ def test_fixed_positions_under_other_names_are_refused(tracks):
 
 
 def test_a_tables_first_point_is_the_origin_even_if_no_device_takes_it(tracks):
-    found = tracks('"walk"', "name,lat,lon\nhub,52,13\ncam1,52.001,13")
-    assert found["cam1"].position_m(0) == pytest.approx((0, 111.2), abs=0.1)
+    by_device = tracks('"walk"', "name,lat,lon\nhub,52,13\ncam1,52.001,13")
+    assert by_device["cam1"].position_m(0) == pytest.approx((0, 111.2), abs=0.1)
 
 
 def test_a_timed_set_is_a_jump_that_ends_the_current_leg(tracks):
@@ -110,8 +110,8 @@ def test_a_timed_set_is_a_jump_that_ends_the_current_leg(tracks):
 
 
 def test_geographic_positions_and_files_share_one_origin(tracks):
-    found = tracks('"walk"', GPX, more='[[device]]\ndevices = "hub"\nposition_deg = [60.001, 179.9995]')
-    assert found["cam1"].position_m(0) == pytest.approx((0, -111.2), abs=0.01)
+    by_device = tracks('"walk"', GPX, more='[[device]]\ndevices = "hub"\nposition_deg = [60.001, 179.9995]')
+    assert by_device["cam1"].position_m(0) == pytest.approx((0, -111.2), abs=0.01)
 
 
 def test_random_waypoints_depend_on_seed_and_device_and_never_end(tracks):

@@ -23,8 +23,8 @@ def spec_with(keys, name="web", devices="cam*"):
 
 def endpoints(spec, ports=None):
     experiment = build_experiment(spec, "star")
-    found = ports_to_forward(experiment, live_plan(experiment), ports or {})
-    return {each.name: (each.local_port, each.port, *each.transports) for each in found if each.of_program}
+    forwards = ports_to_forward(experiment, live_plan(experiment), ports or {})
+    return {port.name: (port.local_port, port.port, *port.transports) for port in forwards if port.of_program}
 
 
 @pytest.mark.parametrize(
@@ -73,6 +73,6 @@ def test_an_endpoint_cannot_replace_a_built_in_one():
 def test_a_readiness_command_is_located_and_checked_like_argv(tmp_path):
     spec = spec_with('ready.command = ["{spec_dir}/probe"]')
     assert with_spec_dir(spec, tmp_path).program[0].ready.command == (f"{tmp_path}/probe",)
-    assert [each.key for each in command_diagnostics(spec, spec.star, tmp_path)] == [
+    assert [note.key for note in command_diagnostics(spec, spec.star, tmp_path)] == [
         "program[0].ready.command"
     ]
