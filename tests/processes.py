@@ -35,18 +35,18 @@ def reset_signals() -> None:
 
 def end_processes_of(owner: str) -> None:
     """Kill the processes that carry this mark, and their descendants."""
-    found: dict[int, psutil.Process] = {}
+    by_pid: dict[int, psutil.Process] = {}
     for process in psutil.process_iter():
         with suppress(psutil.Error):
             marked = process.pid != os.getpid() and process.environ().get(OWNER) == owner
             if marked and not any(name in word for name in _SHARED for word in process.cmdline()):
-                found |= {each.pid: each for each in (process, *process.children(recursive=True))}
-    for process in found.values():
+                by_pid |= {member.pid: member for member in (process, *process.children(recursive=True))}
+    for process in by_pid.values():
         with suppress(psutil.Error):
             process.kill()
     # A `Popen` that nobody waited for warns when it is collected, which would fail some later test.
     for child in gc.get_objects():
-        if type(child) is subprocess.Popen and getattr(child, "pid", None) in found:
+        if type(child) is subprocess.Popen and getattr(child, "pid", None) in by_pid:
             with suppress(BrokenPipeError):
                 child.__exit__(None, None, None)
 

@@ -38,7 +38,7 @@ def test_the_next(server):
 def test_children_get_default_signals_and_end_with_a_failed_test(tmp_path):
     (tmp_path / "test_it.py").write_text(TESTS)
     pytest = [sys.executable, "-m", "pytest", "-p", "tests.conftest", "-W", "error", "-q", "test_it.py"]
-    ran = subprocess.run(
+    process = subprocess.run(
         ["sh", "-c", 'trap "" INT QUIT HUP TERM; exec "$@"', "sh", *pytest],
         cwd=tmp_path,
         env={**os.environ, "PYTHONPATH": str(Path(__file__).parents[1])},
@@ -47,6 +47,6 @@ def test_children_get_default_signals_and_end_with_a_failed_test(tmp_path):
         text=True,
         check=False,
     )
-    assert "1 failed, 6 passed" in ran.stdout, ran.stdout + ran.stderr
-    assert "ResourceWarning" not in ran.stdout + ran.stderr
+    assert "1 failed, 6 passed" in process.stdout, process.stdout + process.stderr
+    assert "ResourceWarning" not in process.stdout + process.stderr
     assert [pid for pid in map(int, (tmp_path / "pids").read_text().split()) if is_alive(pid)] == []

@@ -271,6 +271,6 @@ def destination_writes(scene: Scene) -> list[tuple[str, str]]:
 
 
 def route_state(scene: Scene, name: str) -> RouteState:
-    found = next(state for state in scene.ask(RouteStates()) if state.name == name)
-    assert isinstance(found, RouteState)
-    return found
+    route = next(state for state in scene.ask(RouteStates()) if state.name == name)
+    assert isinstance(route, RouteState)
+    return route

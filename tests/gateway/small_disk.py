@@ -27,5 +27,5 @@ def resize(folder: Path, size: str) -> None:
 
 def take_room(folder: Path, left_bytes: int) -> None:
     """Another program leaves so much."""
-    found = os.statvfs(folder)
-    (folder / "another's").write_bytes(bytes(found.f_bavail * found.f_frsize - left_bytes))
+    disk = os.statvfs(folder)
+    (folder / "another's").write_bytes(bytes(disk.f_bavail * disk.f_frsize - left_bytes))

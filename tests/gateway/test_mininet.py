@@ -96,8 +96,8 @@ def plan_with_faults(
     poster = ProgramPlan("poster", (sys.executable, "{dir}/poster.py"), {"poster.py": script})
     hub = devices["hub"]
     programs = tuple(
-        mosquitto(BrokerConfig(autosave_on_changes=True)) if each.name == BROKER else each
-        for each in hub.programs
+        mosquitto(BrokerConfig(autosave_on_changes=True)) if program.name == BROKER else program
+        for program in hub.programs
     )
     devices["hub"] = msgspec.structs.replace(hub, programs=programs)
     devices["cam1"] = merge_plans(devices["cam1"], DevicePlan(programs=(poster,)))
@@ -137,10 +137,10 @@ class Outcome:
 
         The client starts before the server and may outlive it when the run ends.
         """
-        said = [status for _, status, _ in self.said]
-        while said[-1] == 0:
-            said.pop()
-        return set(said[said.index(200) :])
+        codes = [status for _, status, _ in self.said]
+        while codes[-1] == 0:
+            codes.pop()
+        return set(codes[codes.index(200) :])
 
 
 def run(folder: Path, plan: Plan) -> Outcome:
@@ -159,9 +159,9 @@ def assert_all_stored(outcome: Outcome) -> None:
     assert read_back["checked"] > 0
     kinds = {
         decision["outcome"]
-        for _, status, said in outcome.said
+        for _, status, body in outcome.said
         if status == 200
-        for decision in said["verdicts"]
+        for decision in body["verdicts"]
     }
     assert kinds <= {"kept", "duplicate"}
 

@@ -114,9 +114,9 @@ def test_the_audit_finds_missing_and_altered_observations() -> None:
     assert scene.do(b"DEL", gone.key()) == 1
     scene.do(b"SET", changed.key(), b"something else")
     scene.world.run_until(25.0)
-    (found,) = scene.traced("read-back")
-    assert found["checked"] == 3
-    assert sorted(found["missing"]) == ids([gone, changed])
+    (record,) = scene.traced("read-back")
+    assert record["checked"] == 3
+    assert sorted(record["missing"]) == ids([gone, changed])
 
 
 def test_the_audit_waits_for_an_unreachable_tier() -> None:
@@ -129,8 +129,8 @@ def test_the_audit_waits_for_an_unreachable_tier() -> None:
     assert scene.traced("read-back") == []
     scene.world.apply(Heal())
     scene.run(10.0)
-    (found,) = scene.traced("read-back")
-    assert (found["checked"], found["missing"]) == (2, [])
+    (record,) = scene.traced("read-back")
+    assert (record["checked"], record["missing"]) == (2, [])
 
 
 def test_an_endpoint_gets_one_decision_per_observation() -> None:
@@ -180,8 +180,8 @@ def test_a_blocking_floods_surplus_is_dead_lettered() -> None:
     scene = Scene(config=GatewayConfig(bounds=Bounds(entries_max=100)))
     scene.world.apply(Partition((HOSTS,)))
     scene.offer(make_observation("cam2", 0, "temperature"))
-    for each in flood:
-        scene.world.inject("sink/gateway", Arrived(each, may_drop_surplus=True), sender="sink/feeder")
+    for surplus in flood:
+        scene.world.inject("sink/gateway", Arrived(surplus, may_drop_surplus=True), sender="sink/feeder")
     scene.run(1.0)
     assert scene.kept == Counter(ids(flood))
     (cam1, cam2) = scene.ask(Devices())

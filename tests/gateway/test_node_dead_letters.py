@@ -61,8 +61,8 @@ def test_dead_letters_can_go_to_a_destination_and_outlive_a_crash_on_their_way()
     keys = [key for key in scene.world.durable("sink/@files") if key.startswith(b"letters/")]
     letter = Observation.decode(scene.world.durable("sink/@files")[keys[0]])
     assert letter.kind == "dead-letter"
-    said = decode_reading(letter.kind, letter.payload)
-    assert (said["door"], said["id"], said["sample"]) == (
+    reading = decode_reading(letter.kind, letter.payload)
+    assert (reading["door"], reading["id"], reading["sample"]) == (
         "http",
         "cam1:1",
         invalid_observations(1)[0].encode(),
@@ -88,7 +88,7 @@ def test_unreadable_input_is_acknowledged_on_request() -> None:
         scene.world.inject("sink/gateway", told, sender="sink/feeder")
     scene.run(1.0)
     assert scene.kept == {"#1": 1}
-    letters = [(each.door, each.sender, each.reason) for each in scene.ask(DeadLetters(10))]
+    letters = [(letter.door, letter.sender, letter.reason) for letter in scene.ask(DeadLetters(10))]
     assert letters == [("star", "birdhouse/eve/motion", "no msgpack")] * 2
 
 

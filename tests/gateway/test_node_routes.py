@@ -50,7 +50,7 @@ def test_observations_follow_their_routes() -> None:
     assert elsewhere == {"cam1:2": ["album"], "noisy1:1": ["drop"]}
     states = {state.name: (state.taken, state.delivered) for state in scene.ask(DestinationStates())}
     assert states == {"store": (2, 2), "archive": (1, 1), "album": (1, 1)}
-    routes = [(each.name, each.to, each.matched, each.written) for each in scene.ask(RouteStates())]
+    routes = [(route.name, route.to, route.matched, route.written) for route in scene.ask(RouteStates())]
     assert routes == [
         ("archive", "archive", 1, 1),
         ("store", "store", 1, 1),

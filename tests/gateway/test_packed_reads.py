@@ -20,7 +20,7 @@ SERVICE = GatewayConfig(durable_registry=True, follow_store=True, takes_imports=
 
 
 def entries_of(observations):
-    return {each.key(): each.encode() for each in observations}
+    return {observation.key(): observation.encode() for observation in observations}
 
 
 def put(store, values):
@@ -35,7 +35,7 @@ def pack(store, entries):
 
 
 def latest(scene):
-    return [each.id for state in scene.ask(Devices(), 0.1) for each in state.latest]
+    return [observation.id for state in scene.ask(Devices(), 0.1) for observation in state.latest]
 
 
 def test_pages_cursors_and_objects_do_not_change_while_a_series_is_packed():

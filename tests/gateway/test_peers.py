@@ -43,14 +43,14 @@ def latest(kind: str, t_event: float) -> Latest:
 
 
 def device(name: str, kept: int = 1, **more: Any) -> DeviceState:
-    given: dict[str, Any] = {
+    defaults: dict[str, Any] = {
         "duplicates": 0,
         "dead_letters": 0,
         "last_heard": 1.0,
         "age_s": 2.0,
         "latest": (),
     }
-    return DeviceState(name=name, kept=kept, **(given | more))
+    return DeviceState(name=name, kept=kept, **(defaults | more))
 
 
 def test_a_device_that_moved_between_gateways_is_one_device() -> None:
@@ -58,9 +58,9 @@ def test_a_device_that_moved_between_gateways_is_one_device() -> None:
         "cam1", 3, duplicates=1, age_s=9.0, last_heard=4.0, latest=(latest("image", 5), latest("t", 9))
     )
     after = device("cam1", 4, dead_letters=2, age_s=0.5, last_heard=8.0, latest=(latest("t", 11),))
-    found = merge(Devices(), [[before, device("cam3")], [device("cam2"), after]])
-    assert [each.name for each in found] == ["cam1", "cam2", "cam3"]
-    assert found[0] == DeviceState(
+    merged = merge(Devices(), [[before, device("cam3")], [device("cam2"), after]])
+    assert [state.name for state in merged] == ["cam1", "cam2", "cam3"]
+    assert merged[0] == DeviceState(
         name="cam1",
         kept=7,
         duplicates=1,
@@ -83,8 +83,8 @@ def test_counters_are_added_up_and_trouble_is_kept() -> None:
 
 def test_the_newest_dead_letters_of_all_come_first() -> None:
     letters = [DeadLetter(float(at), "http", "", "bad", b"") for at in range(6)]
-    found = merge(DeadLetters(limit=4), [letters[4::-2], letters[5::-2]])
-    assert [letter.at for letter in found] == [5.0, 4.0, 3.0, 2.0]
+    merged = merge(DeadLetters(limit=4), [letters[4::-2], letters[5::-2]])
+    assert [letter.at for letter in merged] == [5.0, 4.0, 3.0, 2.0]
 
 
 class QueryingGateway(Node):
@@ -98,7 +98,7 @@ class QueryingGateway(Node):
         """When, and of how many devices."""
 
     def on_start(self, ctx: Context) -> None:
-        self._fellows = Peers([each for each in GATEWAYS if each != ctx.device], self._rows)
+        self._fellows = Peers([gateway for gateway in GATEWAYS if gateway != ctx.device], self._rows)
         self._device = ctx.device
         ctx.set_timer("ask", ASK_S)
 
@@ -147,19 +147,19 @@ def answers(own: int, *faults: tuple[float, AnyFault], until_s: float = 20.0) ->
 @pytest.mark.parametrize("own", [0, 1, 3000], ids=["nothing", "one each", "more than a message holds"])
 @pytest.mark.slow
 def test_results_include_every_peers_rows(own: int) -> None:
-    found = answers(own)
-    assert len(found) == 19
-    assert {count for _, count in found} == {3 * own}
+    replies = answers(own)
+    assert len(replies) == 19
+    assert {count for _, count in replies} == {3 * own}
 
 
 def test_a_dead_peer_delays_one_query_and_is_probed_again() -> None:
     """Found again once TCP has noticed: a retransmission is answered with a reset."""
-    found = answers(2, (4.5, Crash("sink2")), (10.5, Restart("sink2")), until_s=40.0)
-    counts = [count for _, count in found]
+    replies = answers(2, (4.5, Crash("sink2")), (10.5, Restart("sink2")), until_s=40.0)
+    counts = [count for _, count in replies]
     assert counts[:4] == [6] * 4
     assert counts[4:10] == [4] * 6
     assert counts[-3:] == [6] * 3
-    waited_s = [took_s for took_s, _ in found]
+    waited_s = [took_s for took_s, _ in replies]
     assert sum(took_s >= TIMEOUT_S for took_s in waited_s) <= 2
     assert max(waited_s) <= TIMEOUT_S + 0.01
 

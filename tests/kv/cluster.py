@@ -201,13 +201,13 @@ class FaultWindow(msgspec.Struct, frozen=True):
 
 def schedule(windows: Sequence[FaultWindow]) -> list[TimedFault]:
     """Each window ends only its own faults, so no fault may be left when all have ended."""
-    found = []
+    timed_faults = []
     for number, window in enumerate(windows, 1):
         lasting, *others = window.begin
-        found.append(TimedFault(window.from_s, lasting, number))
-        found += [TimedFault(window.from_s, fault) for fault in others]
-        found.append(TimedFault(window.to_s, inverse_of(lasting), ends=number))
-    return found
+        timed_faults.append(TimedFault(window.from_s, lasting, number))
+        timed_faults += [TimedFault(window.from_s, fault) for fault in others]
+        timed_faults.append(TimedFault(window.to_s, inverse_of(lasting), ends=number))
+    return timed_faults
 
 
 def random_faults(rng: Random, hosts: Sequence[str], clients: Sequence[str], disks: int) -> list[FaultWindow]:
@@ -361,12 +361,12 @@ class Cluster:
 
     def history(self) -> list[Call]:
         """What all clients saw."""
-        found: list[Call] = []
+        calls: list[Call] = []
         for client_node in self.client_nodes():
-            found += client_node.calls
+            calls += client_node.calls
             if client_node.pending is not None:
-                found.append(client_node.pending)
-        return found
+                calls.append(client_node.pending)
+        return calls
 
     def client_nodes(self) -> list[RandomClient]:
         """The clients."""

@@ -51,12 +51,12 @@ class Serving:
 @contextmanager
 def serving(folder: Path, *options: str) -> Iterator[Serving]:
     """Serve until the block ends, and check that it then exits cleanly."""
-    said = folder.with_suffix(".log")
-    with said.open("wb") as file:
+    log = folder.with_suffix(".log")
+    with log.open("wb") as file:
         process = subprocess.Popen(
             [*COMMAND, "serve", "--dir", str(folder), *options], stdout=file, stderr=subprocess.STDOUT
         )
-    running = Serving(process, said)
+    running = Serving(process, log)
     try:
         running.until("ready;")
         yield running

@@ -34,11 +34,11 @@ def ask(world: World, replica: Address, question: object) -> object:
 
 
 def status(world: World, replica: Address) -> Status:
-    found = ask(world, replica, AskStatus(1))
-    assert isinstance(found, Status)
-    return found
+    answer = ask(world, replica, AskStatus(1))
+    assert isinstance(answer, Status)
+    return answer
 
 
 def leader(world: World, replicas: tuple[Address, ...]) -> Status:
-    (found,) = [each for each in (status(world, replica) for replica in replicas) if each.role in LEADS]
-    return found
+    (leading,) = [state for state in (status(world, replica) for replica in replicas) if state.role in LEADS]
+    return leading

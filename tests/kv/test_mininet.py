@@ -159,9 +159,9 @@ def test_histories_are_linearizable_and_the_store_recovers_from_faults(kind: Kin
             for call in history
         ), f"{client} was not answered any more"
     written = {call.key for call in history if call.client == HOARDER and call.outcome == OK}
-    found = {call.key for call in history if call.command[0] == b"GET" and call.outcome is not None}
+    read = {call.key for call in history if call.command[0] == b"GET" and call.outcome is not None}
     assert written
-    assert written <= found  # and what was found there is right, or it would be a violation
+    assert written <= read  # and what was found there is right, or it would be a violation
 
 
 # ---------------------------------------------------------------------------------------------------- helpers

@@ -17,10 +17,10 @@ from underlay.node import device_of
 
 def test_replicas_are_spread_evenly_and_never_two_of_a_group_on_a_host() -> None:
     for hosts, groups, replicas in [(5, 3, 3), (5, 1, 5), (7, 9, 3), (3, 4, 3), (4, 2, 1)]:
-        made = tier("sharded", [f"s{n}" for n in range(hosts)], groups, replicas)
-        everywhere = [*made.groups.values(), made.controller]
-        assert all(len({device_of(each) for each in group}) == replicas for group in everywhere)
-        counts = Counter(device_of(each) for group in everywhere for each in group)
+        store = tier("sharded", [f"s{n}" for n in range(hosts)], groups, replicas)
+        everywhere = [*store.groups.values(), store.controller]
+        assert all(len({device_of(replica) for replica in group}) == replicas for group in everywhere)
+        counts = Counter(device_of(replica) for group in everywhere for replica in group)
         assert max(counts.values()) - min(counts[f"s{n}"] for n in range(hosts)) <= 1
 
 
@@ -38,35 +38,35 @@ def test_the_first_configuration_has_all_groups_and_is_number_1() -> None:
 
 
 def test_the_view_service_is_on_a_host_of_its_own_where_there_are_enough() -> None:
-    made = tier("primary-backup", HOSTS)
-    assert made.views == "store5/views"
-    assert device_of(made.views) not in map(device_of, made.groups["g1"])
+    store = tier("primary-backup", HOSTS)
+    assert store.views == "store5/views"
+    assert device_of(store.views) not in map(device_of, store.groups["g1"])
 
 
 @pytest.mark.parametrize("kind", ["primary-backup", "paxos", "sharded"])
 def test_a_fresh_tier_becomes_ready_by_itself(kind: Kind) -> None:
-    made = tier(kind, HOSTS)
-    world = running(made)
+    store = tier(kind, HOSTS)
+    world = running(store)
     world.run_until(3.0)
-    leaders = [leader(world, replicas) for replicas in made.groups.values()]
-    ranges = sorted(slots for each in leaders for slots in each.slots)
+    leaders = [leader(world, replicas) for replicas in store.groups.values()]
+    ranges = sorted(slots for leading in leaders for slots in leading.slots)
     assert sum(last - first + 1 for first, last in ranges) == SLOTS
     answers: list[Outcome] = []
-    for each in leaders:
-        answer = ask(world, each.leader, submit(2, (b"SET", b"a", b"1")))
+    for leading in leaders:
+        answer = ask(world, leading.leader, submit(2, (b"SET", b"a", b"1")))
         assert isinstance(answer, Answered)
         answers += answer.outcomes
     assert answers.count(OK) == 1
 
 
 def test_a_group_that_is_added_later_serves_when_it_has_joined() -> None:
-    made = tier("sharded", HOSTS, groups=2).with_group("g3", ["store1", "store3", "store5"])
-    world = running(made)
+    store = tier("sharded", HOSTS, groups=2).with_group("g3", ["store1", "store3", "store5"])
+    world = running(store)
     world.run_until(3.0)
-    replicas = made.groups["g3"]
+    replicas = store.groups["g3"]
     assert leader(world, replicas).slots == ()
     join = submit(2, (b"BH.JOIN", b"g3", *(replica.encode() for replica in replicas)))
-    controller = leader(world, made.controller).leader
+    controller = leader(world, store.controller).leader
     answer = ask(world, controller, join)
     assert isinstance(answer, Answered)
     assert answer.outcomes == (Outcome(2),)
@@ -90,8 +90,8 @@ def test_an_impossible_tier_is_refused(hosts: int, groups: int, replicas: int) -
 
 @pytest.mark.parametrize(("hosts", "groups"), [(3, 3), (5, 3), (4, 4), (3, 6)])
 def test_the_first_leaders_are_spread_evenly(hosts: int, groups: int) -> None:
-    made = tier("sharded", HOSTS[:hosts], groups)
-    world = running(made)
+    store = tier("sharded", HOSTS[:hosts], groups)
+    world = running(store)
     world.run_until(3.0)
-    led = Counter(device_of(leader(world, replicas).leader) for replicas in made.groups.values())
+    led = Counter(device_of(leader(world, replicas).leader) for replicas in store.groups.values())
     assert max(led.values()) == -(-groups // hosts)

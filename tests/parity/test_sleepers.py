@@ -31,7 +31,7 @@ def test_both_fabrics_give_the_same_deliveries_and_energy(architecture, tmp_path
     )
     assert emulated.delivery.ratio == simulated.delivery.ratio == 1
     for name in ("cam1", "cam2", "cam3"):
-        expected, found = simulated.energy.by_device[name], emulated.energy.by_device[name]
-        print(name, expected.mean_w, found.mean_w, expected.awake_ratio, found.awake_ratio)
-        assert found.wakeups == expected.wakeups == 3
-        assert found.mean_w == pytest.approx(expected.mean_w, rel=0.1)
+        expected, actual = simulated.energy.by_device[name], emulated.energy.by_device[name]
+        print(name, expected.mean_w, actual.mean_w, expected.awake_ratio, actual.awake_ratio)
+        assert actual.wakeups == expected.wakeups == 3
+        assert actual.mean_w == pytest.approx(expected.mean_w, rel=0.1)

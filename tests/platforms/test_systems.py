@@ -233,9 +233,9 @@ def test_a_missing_package_costs_only_its_feature(tmp_path, linux_trace):
 )
 def test_doctor_says_what_works(system, without, failing, tmp_path):
     (text,) = Machine(tmp_path, system, without=without).expect(("doctor --json", 1, "features"))
-    found = json.loads(text)
-    assert not found["mininet"]
-    assert [each["name"] for each in found["features"] if not each["works"]] == failing, found
+    report = json.loads(text)
+    assert not report["mininet"]
+    assert [feature["name"] for feature in report["features"] if not feature["works"]] == failing, report
 
 
 @pytest.mark.parametrize("name", ["gateway.py", "underlay.py", "topologies/__init__.py"])

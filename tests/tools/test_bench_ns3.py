@@ -14,7 +14,7 @@ def test_a_scenario_delivers_a_reading_for_each_birdhouse_and_period(tmp_path, n
     (tmp_path / "spec.toml").write_text(scenario.spec())
     run = topologies.run(tmp_path / "spec.toml", fabric="simulation", out=tmp_path / "run", report=False)
     assert run.summary.delivery.on_time == pytest.approx(2 / scenario.period_s, rel=0.1)
-    (readings,) = (each for each in run.summary.traffic.messages.values() if each.payload)
+    (readings,) = (messages for messages in run.summary.traffic.messages.values() if messages.payload)
     headers_bytes = 47 if scenario.program == "wpan" else 0  # IP and UDP, and framing beyond ns-3's own
     size_bytes = readings.bytes / readings.count + headers_bytes
     assert size_bytes == pytest.approx(READING_BYTES[scenario.program], rel=0.1)

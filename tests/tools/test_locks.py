@@ -30,19 +30,29 @@ def applying(lines, platform):
     system, machine, python = platform.split()
     values = {"sys_platform": system, "platform_machine": machine}
     values |= {"python_version": python, "python_full_version": f"{python}.0"}
-    return [each for each in map(Requirement, lines) if not each.marker or each.marker.evaluate(values)]
+    return [
+        requirement
+        for requirement in map(Requirement, lines)
+        if not requirement.marker or requirement.marker.evaluate(values)
+    ]
 
 
 def locked(name, platform):
     lines = [
         line.rstrip(" \\") for line in (ROOT / name).read_text().splitlines() if not line.startswith(" ")
     ]
-    return {each.name: str(each.specifier).removeprefix("==") for each in applying(lines, platform)}
+    return {
+        requirement.name: str(requirement.specifier).removeprefix("==")
+        for requirement in applying(lines, platform)
+    }
 
 
 @platforms
 def test_only_packages_without_a_wheel_are_left_out(platform, without_wheel):
-    assert OPTIONAL - {each.name for each in applying(PROJECT["dependencies"], platform)} == without_wheel
+    assert (
+        OPTIONAL - {requirement.name for requirement in applying(PROJECT["dependencies"], platform)}
+        == without_wheel
+    )
     assert OPTIONAL - set(locked("requirements.lock", platform)) == without_wheel
 
 
@@ -53,6 +63,8 @@ def test_the_locks_satisfy_the_project(platform, without_wheel):
     assert not {"pytest", "mypy", "ruff", "mkdocs", "distributed"} & set(user)
     extras = [line for extra in PROJECT["optional-dependencies"].values() for line in extra]
     for lines, versions in ((PROJECT["dependencies"], user), (extras, dev)):
-        for each in applying(lines, platform):
-            if each.name != "birdhouse":
-                assert each.specifier.contains(versions[canonicalize_name(each.name)], prereleases=True), each
+        for requirement in applying(lines, platform):
+            if requirement.name != "birdhouse":
+                assert requirement.specifier.contains(
+                    versions[canonicalize_name(requirement.name)], prereleases=True
+                ), requirement

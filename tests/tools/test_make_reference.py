@@ -29,16 +29,16 @@ def test_every_public_name_and_event_has_a_heading(generated):
     assert set(names) == set(birdhouse.__all__)
     events = re.findall(r"^### `(.*)`", generated["docs/reference/events.md"], re.MULTILINE)
     ours = (
-        each
-        for each in Event.__subclasses__()
-        if re.match("underlay|edge|kv|gateway|topologies", each.__module__)
+        event_type
+        for event_type in Event.__subclasses__()
+        if re.match("underlay|edge|kv|gateway|topologies", event_type.__module__)
     )
-    assert sorted(events) == sorted(each.__struct_config__.tag for each in ours)
+    assert sorted(events) == sorted(event_type.__struct_config__.tag for event_type in ours)
 
 
 def test_no_two_headings_of_a_page_share_an_anchor(generated):
     for text in generated.values():
-        anchors = [markdown.link("", each) for each in re.findall(r"^#+ (.*)", text, re.MULTILINE)]
+        anchors = [markdown.link("", heading) for heading in re.findall(r"^#+ (.*)", text, re.MULTILINE)]
         assert len(anchors) == len(set(anchors))
 
 

@@ -54,7 +54,7 @@ def environment(tmp_path):
     """Python does not read the `.pth` files of borrowed folders, so the editable checkout stays invisible."""
     folder = tmp_path / "env"
     venv.create(folder, symlinks=True)
-    borrowed = [each for each in sys.path if each.endswith("site-packages")]
+    borrowed = [entry for entry in sys.path if entry.endswith("site-packages")]
     Path(sysconfig.get_path("purelib", "venv", {"base": folder}), "borrowed.pth").write_text(
         "\n".join(borrowed)
     )

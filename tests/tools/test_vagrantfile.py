@@ -32,6 +32,8 @@ def test_what_the_host_built_stays_behind(tmp_path):
 def excluded(checkout, which):
     (listed,) = re.findall(r"rsync__exclude: (\[.*?\])", (ROOT / "Vagrantfile").read_text(), re.DOTALL)
     patterns = [".vagrant/", *json.loads(listed)]  # Vagrant adds the first
-    assert all(re.fullmatch(r"/?[\w.]+/", each) for each in patterns), "git and rsync may differ on this"
-    command = ["git", "ls-files", which, "--ignored", *(f"--exclude={each}" for each in patterns)]
+    assert all(re.fullmatch(r"/?[\w.]+/", pattern) for pattern in patterns), (
+        "git and rsync may differ on this"
+    )
+    command = ["git", "ls-files", which, "--ignored", *(f"--exclude={pattern}" for pattern in patterns)]
     return subprocess.check_output(command, cwd=checkout, text=True).splitlines()

@@ -77,16 +77,16 @@ job = Job(mapper, reducer, reducer, reduces=3)
 def observations(seed: int, devices: int = 12, each: int = 40) -> list[Observation]:
     """Temperatures and humidities of some devices, hours apart."""
     rng = Random(seed)
-    found = []
+    generated = []
     for n in range(devices):
         for sequence in range(each):
             kind, unit = ("temperature", "Cel") if sequence % 3 else ("humidity", "%RH")
             payload = Measurement(rng.randint(-1000, 3000), unit).encode()
             t_event = 1_357_000_000.0 + sequence * 900
-            found.append(
+            generated.append(
                 Observation(ObservationId(f"cam{n}", sequence), kind, t_event, float(sequence), payload)
             )
-    return found
+    return generated
 
 
 class ToCoordinator(Message, frozen=True, array_like=True, tag=2):
@@ -215,7 +215,7 @@ class Scene:
 
     def store(self, given: Sequence[Observation]) -> None:
         """Into the tier, and wait."""
-        self.do(*((b"SET", each.key(), each.encode()) for each in given))
+        self.do(*((b"SET", observation.key(), observation.encode()) for observation in given))
 
     def do(self, *commands: Command) -> None:
         """Have commands executed, and wait."""
@@ -283,14 +283,14 @@ def sequential(source: JobSource, given: Sequence[Observation], folder: Path) ->
     path = folder / "all.jsonl"
     documents = (
         {
-            "device": each.id.device,
-            "sequence": each.id.sequence,
-            "kind": each.kind,
-            "t_event": each.t_event,
-            "t_gen": each.t_gen,
-            "payload": msgspec.msgpack.decode(each.payload),
+            "device": observation.id.device,
+            "sequence": observation.id.sequence,
+            "kind": observation.kind,
+            "t_event": observation.t_event,
+            "t_gen": observation.t_gen,
+            "payload": msgspec.msgpack.decode(observation.payload),
         }
-        for each in given
+        for observation in given
     )
     path.write_bytes(b"".join(msgspec.json.encode(document) + b"\n" for document in documents))
     return run_local(source, [path])

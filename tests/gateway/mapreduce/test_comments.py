@@ -105,7 +105,9 @@ def test_sql_comments_change_nothing(query, warnings, seed, tmp_path):
     plain, other = (
         job_sql.run_sql(q, [path], TableOptions(timezone="Asia/Tokyo")) for q in (query, commented)
     )
-    assert sum(each.code in ("utc-windows", "mixed-kinds") for each in plain.diagnostics) == warnings
+    assert (
+        sum(diagnostic.code in ("utc-windows", "mixed-kinds") for diagnostic in plain.diagnostics) == warnings
+    )
     assert (other.result.digest, other.diagnostics) == (plain.result.digest, plain.diagnostics)
 
 

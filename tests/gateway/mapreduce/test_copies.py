@@ -29,7 +29,7 @@ def counts(outcome: Outcome) -> list[int]:
 
 
 def hints(outcome: Outcome, code: str = "duplicate-readings") -> list[str]:
-    return [each.hint for each in outcome.diagnostics if each.code == code]
+    return [diagnostic.hint for diagnostic in outcome.diagnostics if diagnostic.code == code]
 
 
 def test_the_hint_for_overlapping_exports_gives_the_result_of_one_export(tmp_path: Path) -> None:
@@ -37,7 +37,7 @@ def test_the_hint_for_overlapping_exports_gives_the_result_of_one_export(tmp_pat
     with pytest.raises(Ambiguous, match=r"a.csv and b.csv overlap") as caught:
         run(source_of("hourly", BY_SITE), "local", files)
     chosen = [
-        run(source_of("hourly", BY_SITE, each.options), "local", files) for each in caught.value.choices
+        run(source_of("hourly", BY_SITE, choice.options), "local", files) for choice in caught.value.choices
     ]
     assert list(map(counts, chosen)) == [[50], [60]]
     for table in (None, ONE_DEVICE):
@@ -135,7 +135,7 @@ def test_once_ignores_the_fields_that_the_job_does_not_read_but_keeps_equal_even
 def test_once_merges_equal_readings_of_the_store() -> None:
     engine, reading = Scene(), observations(0, devices=1, each=2)[1]
     engine.do(*((b"SET", key, reading.encode()) for key in (reading.key(), reading.alternate_key())))
-    jobs = [engine.submit(source_of("hourly", given)) for given in ({}, {"input.same_instant": "once"})]
+    jobs = [engine.submit(source_of("hourly", options)) for options in ({}, {"input.same_instant": "once"})]
     assert [engine.finished(job).records for job in jobs] == [2, 1]
 
 

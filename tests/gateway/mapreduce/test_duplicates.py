@@ -61,7 +61,7 @@ def readings_of(header, rows):
     if header == LONG:
         return rows
     cells = ((*row[:2], header[at], row[at]) for row in rows for at in (2, 3))
-    return [each for each in cells if each[-1] is not None]
+    return [reading for reading in cells if reading[-1] is not None]
 
 
 def union(parts):
@@ -76,7 +76,7 @@ def planned(paths, wanted=BY_KIND, missed_keys="keep"):
 
 def read(plan, split_bytes=1 << 20):
     records = (record for split in plan.splits(split_bytes) for record in records_of_file(split, Selection()))
-    return Counter((each.device, each.t_event, each.kind, each.value) for each in records)
+    return Counter((reading.device, reading.t_event, reading.kind, reading.value) for reading in records)
 
 
 @pytest.mark.parametrize("header", [LONG, WIDE], ids=["long", "wide"])

@@ -59,8 +59,8 @@ def test_dask_gives_the_same_bytes(year: Path) -> None:
 
 
 def test_daily_statistics_agree_with_duckdb(year: Path) -> None:
-    made = run_local(ready_made("hourly", {"kind": "*", "window": "1d"}), [year])
-    found = {tuple(row[:3]): row[3:] for row in made.table().rows}
+    result = run_local(ready_made("hourly", {"kind": "*", "window": "1d"}), [year])
+    by_window = {tuple(row[:3]): row[3:] for row in result.table().rows}
     with duckdb.connect() as connection:
         asked = connection.execute(
             f"""
@@ -70,18 +70,18 @@ def test_daily_statistics_agree_with_duckdb(year: Path) -> None:
             from read_csv('{year}') group by all
             """
         ).fetchall()
-    assert len(asked) == len(found) > 2000
+    assert len(asked) == len(by_window) > 2000
     for device, kind, day, count, mean, low, high in asked:
-        mine = found[device, kind, day]
+        mine = by_window[device, kind, day]
         assert mine[0] == count
         assert mine[1] == pytest.approx(mean, rel=1e-12)
         assert (mine[2], mine[3]) == (low, high)
 
 
 def test_quantiles_are_within_their_error_of_duckdbs(year: Path) -> None:
-    made = run_local(ready_made("percentiles", {"kind": "humidity"}), [year])
+    result = run_local(ready_made("percentiles", {"kind": "humidity"}), [year])
     with duckdb.connect() as connection:
-        for device, _, count, p50, p90, p99 in made.table().rows:
+        for device, _, count, p50, p90, p99 in result.table().rows:
             right = connection.execute(
                 f"""
                 select count(*), quantile_disc(value, [0.5, 0.9, 0.99]) from read_csv('{year}')
@@ -106,9 +106,9 @@ def test_join_finds_the_temperature_at_each_motion(tmp_path: Path) -> None:
         "cam1,motion,5,0.5\ncam1,temperature,10,3.5\ncam1,motion,20,1.5\ncam1,temperature,30,4.5\n"
         "cam1,motion,30,2\ncam2,motion,40,1\n"
     )
-    made = run_local(ready_made("join"), [path])
-    assert made.table().rows == (("cam1", 20, 1.5, 3.5), ("cam1", 30, 2, 4.5))
-    assert made.counters == {"events before the first reading": 2}
+    result = run_local(ready_made("join"), [path])
+    assert result.table().rows == (("cam1", 20, 1.5, 3.5), ("cam1", 30, 2, 4.5))
+    assert result.counters == {"events before the first reading": 2}
 
 
 def test_gaps_and_age_tell_what_was_lost(tmp_path: Path) -> None:
@@ -132,8 +132,8 @@ def test_open_windows_are_held_back(tmp_path: Path) -> None:
     path = tmp_path / "readings.csv"
     path.write_text("device,kind,t_event,value\na,t,10,1\na,t,70,1\na,t,130,1\n")
     text = 'job = Observations().key("device").window(60, lateness=5).aggregate(n=Count())'
-    made = run_local(JobSource("late", "late.py", IMPORT + text), [path])
-    assert [key for key, _ in made.rows()] == [("a", 0), ("a", 60)]
+    result = run_local(JobSource("late", "late.py", IMPORT + text), [path])
+    assert [key for key, _ in result.rows()] == [("a", 0), ("a", 60)]
 
 
 @pytest.mark.parametrize(

@@ -98,7 +98,7 @@ def rows_of(world: World, at_s: float = 6.0) -> tuple[int, list[tuple[Any, Any]]
     """How many records the root has heard of, and what they come to."""
     world.run_until(at_s)
     told = [record for record in world.records() if record["event"] == "combined-rows"]
-    data = b"".join(b64decode(each["data"]) for each in told)
+    data = b"".join(b64decode(entry["data"]) for entry in told)
     return told[0]["records"], list(Result(("key",), 0.0, (data,)).rows())
 
 
@@ -106,8 +106,8 @@ def test_a_record_that_the_aggregates_cannot_take_is_left_out() -> None:
     good = Measurement(390, "Cel").encode()
     cold = msgspec.msgpack.encode({"celsius": "cold"})
     text = 'job = Observations().key("device").aggregate(n=Count(), low=Min())'
-    found = combined(text, "temperature", [good, cold, good])
-    assert found == (2, [(("cam1",), {"n": 2, "low": 3.9})])
+    result = combined(text, "temperature", [good, cold, good])
+    assert result == (2, [(("cam1",), {"n": 2, "low": 3.9})])
 
 
 def test_a_key_whose_state_becomes_too_large_keeps_the_one_it_has() -> None:
@@ -152,7 +152,8 @@ def test_batches_of_many_pieces_count_once_despite_loss_and_crashes(seed) -> Non
         "cam1": place(parent="sink", children=(), level=1),
     }
     devices = {
-        name: DevicePlan((NodePlan(NAME, partial(Combine, each), PORT),)) for name, each in configs.items()
+        name: DevicePlan((NodePlan(NAME, partial(Combine, device_config), PORT),))
+        for name, device_config in configs.items()
     }
     lossy = LinkSpec(delay_ms=300, jitter_ms=250, loss_ratio=0.2)
     network = Network((Device("sink"), Device("cam1")), (Link("cam1", "sink", lossy, lossy),))

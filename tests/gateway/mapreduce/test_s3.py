@@ -97,7 +97,7 @@ def test_dask_workers_read_the_objects_for_the_client(store, tmp_path, monkeypat
 def test_only_the_range_that_is_read_is_fetched(store, monkeypatch):
     data, fetch, fetched = table("ash", 30_000), s3._range, []
     store("birds/range", data)
-    monkeypatch.setattr(s3, "_range", lambda *given: fetched.append(fetch(*given)) or fetched[-1])
+    monkeypatch.setattr(s3, "_range", lambda *arguments: fetched.append(fetch(*arguments)) or fetched[-1])
     with input_files(["s3://birds/range"])[0].open("rb") as file:
         file.seek(500_000)
         assert file.read(100) == data[500_000:500_100]
@@ -117,7 +117,7 @@ def test_settings_come_from_the_aws_files_and_stay_out_of_splits(disk, tmp_path,
 
 
 def assert_no_settings(text):
-    assert not [each for each in (KEY_ID, SECRET, "127.0.0.1") if each in text]
+    assert not [private for private in (KEY_ID, SECRET, "127.0.0.1") if private in text]
 
 
 @pytest.mark.parametrize(

@@ -65,10 +65,10 @@ def test_typed_aggregates_agree(path, typed):
         (avg(value), var_samp(value), quantile_disc(value, 0.5)),
         list((t_event, value) order by t_event) filter (value is not null)""",
     )
-    found = dict(typed.rows())
-    assert (typed.records, typed.counters, len(found)) == (ROWS, {}, len(expected))
+    by_key = dict(typed.rows())
+    assert (typed.records, typed.counters, len(by_key)) == (ROWS, {}, len(expected))
     for key, exact, (mean, variance, median), readings in expected:
-        row = found[key]
+        row = by_key[key]
         assert (row["rows"], row["n"], row["min"], row["max"]) == exact
         assert (row["mean"], row["variance"]) == pytest.approx((mean, variance), abs=1e-9)
         if readings:
@@ -78,8 +78,8 @@ def test_typed_aggregates_agree(path, typed):
 
 
 def test_raw_functions_agree(path):
-    found = run_local(RAW, [path], split_bytes=1 << 20, budget_bytes=1 << 20)
-    assert dict(found.rows()) == dict(ask_duckdb(path, "(device, kind), count(distinct t_event)"))
+    result = run_local(RAW, [path], split_bytes=1 << 20, budget_bytes=1 << 20)
+    assert dict(result.rows()) == dict(ask_duckdb(path, "(device, kind), count(distinct t_event)"))
 
 
 @pytest.mark.timeout(180)

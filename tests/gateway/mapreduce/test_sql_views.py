@@ -33,7 +33,7 @@ def rows(outcome):
 
 
 def warnings(outcome):
-    return [each.code for each in outcome.diagnostics if each.severity == "warning"]
+    return [diagnostic.code for diagnostic in outcome.diagnostics if diagnostic.severity == "warning"]
 
 
 def test_source_has_each_row_once_with_typed_columns():
@@ -81,8 +81,8 @@ def test_a_table_of_words_has_its_first_line_as_the_header():
 
 def test_files_are_united_by_name():
     texts = "time,a,b\n2024-01-01,1,\n", "b;time\n2,5;2024-01-02\n", "time,a,b\n2024-01-03,3,\n"
-    found = rows(run("select filename, a, b from source order by time", *texts))
-    assert found == [("a.csv", 1, None), ("b.csv", None, 2.5), ("c.csv", 3, None)]
+    selected = rows(run("select filename, a, b from source order by time", *texts))
+    assert selected == [("a.csv", 1, None), ("b.csv", None, 2.5), ("c.csv", 3, None)]
 
 
 def test_a_late_cell_decides_the_type_of_its_column():
@@ -99,8 +99,8 @@ def test_a_word_among_whole_readings_is_null_unless_it_may_be_a_name():
 
 def test_a_repeated_hour_and_a_row_without_a_time_are_kept():
     text = "time,t\n" + "".join(f"2024-10-27 02:{minute},1\n" for minute in (10, 50, 10, 50)) + ",1\n"
-    found = rows(run("select hour(time at time zone 'UTC') from source", text, timezone="Europe/Berlin"))
-    assert found == [(0,), (0,), (1,), (1,), (None,)]
+    hours = rows(run("select hour(time at time zone 'UTC') from source", text, timezone="Europe/Berlin"))
+    assert hours == [(0,), (0,), (1,), (1,), (None,)]
 
 
 def test_unclear_dates_and_numbers_stay_text():
@@ -139,8 +139,8 @@ def test_queries_and_mappers_may_name_a_hobo_kind_as_released(tmp_path, kind):
         "from birdhouse import Job\n"
         f"job = Job(lambda r: [(0, r.value)] if r.kind == {kind!r} else [], lambda _, each: sum(each))\n"
     )
-    for each in (f"select sum(value) as value from readings where kind = '{kind}'", job):
-        assert [row["value"] for row in birdhouse.query(each, table).rows] == [2]
+    for query in (f"select sum(value) as value from readings where kind = '{kind}'", job):
+        assert [row["value"] for row in birdhouse.query(query, table).rows] == [2]
 
 
 def test_durations_and_wide_integers_of_a_frame_keep_their_values():

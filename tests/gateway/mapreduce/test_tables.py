@@ -31,7 +31,7 @@ def test_all_executors_agree(tmp_path, monkeypatch):
     source = with_table(ready_made("hourly", {"kind": "t"}), TableOptions(missing=(-3.25,)))
     result = run_local(source, paths)
     assert [(row[0], *row[3:5]) for row in result.table().rows if row[3]] == [("Köln", 1, 12.5)]
-    assert [bool(each.layout.copies) for each in result.findings.files] == [False] + [True] * 4
+    assert [bool(file.layout.copies) for file in result.findings.files] == [False] + [True] * 4
     assert run_on_dask(source, paths, workers=1).digest == result.digest
     engine = Scene()
     job = engine.submit(source, *paths)
@@ -133,7 +133,9 @@ def test_a_short_year_in_front_is_detected(tmp_path, cell):
 @pytest.mark.parametrize("cell", ["1{}/03/24 10:00", "17040672{}0"])
 def test_ordinary_times_are_not_doubted(tmp_path, cell):
     text = "time,temperature\n" + "".join(f"{cell.format(n)},20\n" for n in (3, 4, 5))
-    assert not any("--time-format" in each.hint for each in outcome_of(tmp_path, "hourly", text).diagnostics)
+    assert not any(
+        "--time-format" in diagnostic.hint for diagnostic in outcome_of(tmp_path, "hourly", text).diagnostics
+    )
 
 
 @pytest.mark.parametrize(
@@ -304,8 +306,8 @@ def test_a_mean_over_several_kinds_is_reported(tmp_path, query, is_mixed, stored
     text = "device,kind,time,value\na,temperature,9,20\na,humidity,9,60\n"
     text = row.format("temperature") + row.format("humidity") if stored else text
     outcome = outcome_of(tmp_path, str(tmp_path / "job.py"), text)
-    said = text_of(outcome, "suspect-series" if stored else "mixed-kinds")
-    assert ("the kinds 'humidity', 'temperature' without" in said) == is_mixed
+    message = text_of(outcome, "suspect-series" if stored else "mixed-kinds")
+    assert ("the kinds 'humidity', 'temperature' without" in message) == is_mixed
 
 
 def test_an_underscore_makes_no_number(tmp_path):
@@ -415,9 +417,9 @@ def test_what_map_ignores_is_reported(tmp_path, call):
 )
 def test_thousands_that_their_own_column_does_not_show_are_reported(tmp_path, rows, warning):
     text = "time;temperature;humidity\n" + "".join(f"{1717322400 + n};{row}\n" for n, row in enumerate(rows))
-    found = outcome_of(tmp_path, "hourly", text).diagnostics
-    messages = [each.message for each in found if each.code == "ambiguous-number"]
-    assert [each for each in messages if "in the column" in each] == [warning] * bool(warning)
+    diagnostics = outcome_of(tmp_path, "hourly", text).diagnostics
+    messages = [diagnostic.message for diagnostic in diagnostics if diagnostic.code == "ambiguous-number"]
+    assert [message for message in messages if "in the column" in message] == [warning] * bool(warning)
 
 
 def test_sql_takes_an_offset_and_a_date_of_javascript(tmp_path):

@@ -24,7 +24,7 @@ def stored(scene):
 def test_a_reused_number_is_kept_and_counted(kind):
     scene = Scene(kind)
     assert scene.offer(*SAME_NUMBER * 2) == ["kept"] * 3 + ["duplicate"] * 3
-    assert ["used before" in each.reason for each in scene.decisions[:3]] == [False, True, True]
+    assert ["used before" in decision.reason for decision in scene.decisions[:3]] == [False, True, True]
     assert stored(scene) == SAME_NUMBER
     (device,) = scene.ask(Devices(), for_s=1.0)
     assert (device.kept, device.duplicates, device.reused_numbers) == (3, 3, 2)
@@ -60,14 +60,14 @@ def test_a_restarted_gateway_overwrites_nothing_and_stores_no_retry(size_bytes):
     ],
 )
 def test_observations_without_a_time(sent, retries):
-    duplicates, found = Duplicates(generation_size=2), []
+    duplicates, recognized = Duplicates(generation_size=2), []
     for n, (sequence, payload, at_s) in enumerate(sent):
         one = replace(*make_observations(sequence), payload=payload, t_event=float(at_s))
         if duplicates.has(one, one.fingerprint(), undated=True):
-            found.append(n)
+            recognized.append(n)
         else:
             duplicates.add(one, one.fingerprint(), undated=True)
-    assert found == retries
+    assert recognized == retries
 
 
 def test_the_oldest_are_forgotten():
@@ -89,5 +89,7 @@ def test_parquet_keeps_reused_numbers_once_and_guesses_no_types(tmp_path):
     ColumnarFolder(tmp_path).write(SAME_NUMBER * 2)
     with duckdb.connect() as database:
         table = database.sql(f"SELECT t_event, value, payload FROM '{tmp_path}/**/*.parquet'")
-        assert [str(each) for each in table.types] == ["DOUBLE", "VARCHAR", "BLOB"]
-        assert table.fetchall() == [(each.t_event, None, each.payload) for each in SAME_NUMBER]
+        assert [str(column_type) for column_type in table.types] == ["DOUBLE", "VARCHAR", "BLOB"]
+        assert table.fetchall() == [
+            (observation.t_event, None, observation.payload) for observation in SAME_NUMBER
+        ]

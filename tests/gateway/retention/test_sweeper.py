@@ -41,7 +41,7 @@ def gateway_plan(retention, node=Gateway):
 
 
 def keys(observations):
-    return sorted(each.key() for each in observations)
+    return sorted(observation.key() for observation in observations)
 
 
 def stored_keys(scene, devices=("cam1",)):
@@ -67,7 +67,7 @@ def test_keep_bytes_leaves_the_newest_of_all_devices(kind):
         scene.offer(*some[start : start + 100])
     scene.run(3.0)
     assert stored_keys(scene, ("cam0", "cam1", "cam2")) == keys(some[-100:])
-    assert sum(each["size_bytes"] for each in scene.traced("expired")) == size(some[:500])
+    assert sum(record["size_bytes"] for record in scene.traced("expired")) == size(some[:500])
 
 
 def test_keep_days_counts_from_storing_and_across_a_restart():
@@ -210,10 +210,10 @@ def test_two_gateways_share_the_limit_of_a_spec(tmp_path):
     assert run.summary.tier.lost == 0
     (trace,) = tmp_path.rglob("trace.jsonl")
     records = [json.loads(line) for line in trace.read_text().splitlines()]
-    expired = [each for each in records if each["event"] == "expired"]
-    count = sum(each["count"] for each in expired)
-    left = sum(each["event"] == "stored" for each in records) - count
-    assert 1700 < left * sum(each["size_bytes"] for each in expired) / count <= 2000
+    expired = [record for record in records if record["event"] == "expired"]
+    count = sum(record["count"] for record in expired)
+    left = sum(record["event"] == "stored" for record in records) - count
+    assert 1700 < left * sum(record["size_bytes"] for record in expired) / count <= 2000
 
 
 def test_a_retention_without_a_storage_tier_is_an_error(tmp_path):

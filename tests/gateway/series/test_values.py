@@ -30,7 +30,9 @@ OTHERS = [
 
 
 def column_of(kind, payloads):
-    rows = [Observation(ObservationId("cam", n), kind, MAY_S, 0.0, each) for n, each in enumerate(payloads)]
+    rows = [
+        Observation(ObservationId("cam", n), kind, MAY_S, 0.0, payload) for n, payload in enumerate(payloads)
+    ]
     return value_column(Block.of({row.key(): row for row in rows}, MAY_S), kind)
 
 

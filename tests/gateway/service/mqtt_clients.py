@@ -48,10 +48,10 @@ def _dead_letters(service):
 
 def stored(service, series):
     """The payloads of `device/kind`, by time."""
-    found, query = [], "limit=1000"
+    payloads, query = [], "limit=1000"
     while True:
         page = json.loads(service.patiently(f"/api/v1/devices/{series}/observations?{query}"))
-        found += [each["payload"] for each in page["observations"]]
+        payloads += [observation["payload"] for observation in page["observations"]]
         if not page.get("next"):
-            return found
+            return payloads
         query = urlencode({"limit": 1000, "after": page["next"]})

@@ -19,12 +19,12 @@ BIRDHOUSE = (sys.executable, "-c", "from birdhouse.cli import main; main()")
 
 def descendants(pid: int) -> dict[int, str]:
     """The names of the processes below this one, by id."""
-    found = {}
+    names = {}
     with suppress(OSError):
         for child in map(int, Path(f"/proc/{pid}/task/{pid}/children").read_text().split()):
-            found[child] = Path(f"/proc/{child}/comm").read_text().strip()
-            found |= descendants(child)
-    return found
+            names[child] = Path(f"/proc/{child}/comm").read_text().strip()
+            names |= descendants(child)
+    return names
 
 
 class Served:

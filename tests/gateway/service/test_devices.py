@@ -77,7 +77,8 @@ def coap(service, token, path, body, content_format=None):
 def messages(name):
     """Each way to name a device, as path, body and format."""
     batch = [
-        {"device": each, "sequence": 1, "kind": "level", "t_event": 1, "payload": 1} for each in ("own", name)
+        {"device": device, "sequence": 1, "kind": "level", "t_event": 1, "payload": 1}
+        for device in ("own", name)
     ]
     pack = json.dumps([{"bn": f"{name}/", "n": "level", "v": 1}]).encode()
     return [

@@ -17,7 +17,9 @@ def test_a_reading_does_not_wait_for_photographs():
     async def scenario():
         node = NodeClient(Mock())
         node.submit(b"camera", photograph, Mock(), Origin.LIVE).cancel()  # The camera leaves.
-        waiting = [asyncio.create_task(node.wait_for_room(each)) for each in (photograph, reading)]
+        waiting = [
+            asyncio.create_task(node.wait_for_room(publication)) for publication in (photograph, reading)
+        ]
         await asyncio.sleep(0)
         assert [task.done() for task in waiting] == [False, True]
         node.on_decided(Decided(0))

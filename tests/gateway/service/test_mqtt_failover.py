@@ -77,12 +77,12 @@ def stored_after(fault, seed):
         "mqtt": partial(RemoteIngest, "hub", "cluster", connect, (), print),
         "endpoint": Endpoint,
     }
-    nodes = {host: own | {each.name: each.make for each in plans} for host, plans in store.nodes().items()}
+    nodes = {host: own | {plan.name: plan.make for plan in plans} for host, plans in store.nodes().items()}
     world = World(
         plan_of(
             nodes | {"hub": {}, "pond": {"sensor": Sensor}},
             [("pond", "hub", LINK), *((a, b, LINK) for a, b in every_pair(("hub", *HOSTS)))],
-            faults=sorted(faults, key=lambda each: each[0]),
+            faults=sorted(faults, key=lambda timed: timed[0]),
             bindings={
                 name: [BindingPlan(CLIENT, ModelClient, PahoBinding, 1883)] for name in ("pond", *HOSTS)
             },

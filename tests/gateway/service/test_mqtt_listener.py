@@ -232,7 +232,9 @@ def test_a_bridges_live_readings_count_and_its_replays_do_not(service, tmp_path,
 def test_mosquitto_has_no_port_and_is_restarted(service):
     pid = service.pid("mosquitto")
     tcp = {f"socket:[{line.split()[9]}]" for line in Path("/proc/net/tcp").read_text().splitlines()}
-    assert tcp.isdisjoint(Path(os.path.realpath(each)).name for each in Path(f"/proc/{pid}/fd").iterdir())
+    assert tcp.isdisjoint(
+        Path(os.path.realpath(descriptor)).name for descriptor in Path(f"/proc/{pid}/fd").iterdir()
+    )
     os.kill(pid, signal.SIGKILL)
     service.until("mosquitto is running again")
     assert publish(service.port("mqtt"), "birdhouse/again/level", "-m", "1").returncode == 0

@@ -49,11 +49,11 @@ def broker(tmp_path):
         "certificate": own.certificate,
         "key": own.key,
     }
-    found = remote_broker(f"mqtts://ann@127.0.0.1:{port}", **files)
+    remote = remote_broker(f"mqtts://ann@127.0.0.1:{port}", **files)
     with subprocess.Popen([find_mosquitto(), "-c", "conf"], cwd=tmp_path) as process:
         try:
-            until(lambda: send(found, "ready", "-n").returncode == 0)
-            yield found
+            until(lambda: send(remote, "ready", "-n").returncode == 0)
+            yield remote
         finally:
             process.kill()
 

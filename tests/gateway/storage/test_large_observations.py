@@ -28,21 +28,28 @@ def photo(n, size=PAYLOAD_LIMIT_DEFAULT, device="cam1"):
 
 def digests(observations):
     """Compared instead of the observations, to keep the report of a failure short."""
-    return [sha256(each.encode()).hexdigest() for each in observations]
+    return [sha256(observation.encode()).hexdigest() for observation in observations]
 
 
 def listed(scene, device="cam1"):
-    found, after = [], b""
+    hashes, after = [], b""
     while True:
         page = scene.ask(TimeRange(device, "photograph", after=after), 1.0)
-        assert sum(len(each.payload) for each in page.observations) <= PAYLOAD_LIMIT_DEFAULT + WHOLE_BYTES_MAX
-        found += digests(page.observations)
+        assert (
+            sum(len(observation.payload) for observation in page.observations)
+            <= PAYLOAD_LIMIT_DEFAULT + WHOLE_BYTES_MAX
+        )
+        hashes += digests(page.observations)
         if not (after := page.next):
-            return found
+            return hashes
 
 
 def keys_of(*observations):
-    return sorted(key for each in observations for key in (each.key(), *Manifest.of(each).chunk_keys()))
+    return sorted(
+        key
+        for observation in observations
+        for key in (observation.key(), *Manifest.of(observation).chunk_keys())
+    )
 
 
 @pytest.mark.parametrize("kind", TIERS)
@@ -55,7 +62,7 @@ def test_every_size_is_listed_and_fetched_unchanged(kind):
     assert scene.stored == ids(some)
     assert scene.has(some[1])
     assert listed(scene) == digests(some)
-    assert digests(scene.ask(Fetch(each.key()), 1.0) for each in some) == digests(some)
+    assert digests(scene.ask(Fetch(observation.key()), 1.0) for observation in some) == digests(some)
 
 
 def test_the_limit_is_on_the_payload_whatever_the_names():
@@ -81,9 +88,9 @@ def test_a_reused_number_overwrites_nothing_and_a_late_retry_adds_nothing():
 def test_crashes_during_the_transfer_lose_nothing(kind, seed):
     rng, scene = Random(seed), Scene(kind)
     some = [photo(n) for n in range(4)]
-    for each, device in zip(some, rng.sample(["sink", *HOSTS], 4), strict=True):
-        assert scene.offer(each, for_s=rng.uniform(0.05, 0.2)) == ["kept"]
-        assert str(each.id) not in scene.stored
+    for observation, device in zip(some, rng.sample(["sink", *HOSTS], 4), strict=True):
+        assert scene.offer(observation, for_s=rng.uniform(0.05, 0.2)) == ["kept"]
+        assert str(observation.id) not in scene.stored
         scene.world.apply(Crash(device))
         scene.run(rng.uniform(0.0, 3.0))
         scene.world.apply(Restart(device))
@@ -138,4 +145,4 @@ def test_a_lines_file_recognises_everything_that_was_in_flight_at_a_crash(tmp_pa
         LinesFile(path).write(some)
     with path.open() as file:
         written = [sha256(b64decode(json.loads(line)["value"])).digest() for line in file]
-    assert written == [sha256(each.payload).digest() for each in some]
+    assert written == [sha256(observation.payload).digest() for observation in some]

@@ -14,7 +14,7 @@ def test_random_histories_get_the_verdict_of_the_search():
     for _ in range(1500):
         times = [(start, start + 4 * rng.random()) for start in (6 * rng.random() for _ in range(6))]
         writes = [Access(n, a, inf if rng.random() < 0.2 else b) for n, (a, b) in enumerate(times[:3])]
-        reads = [Access(rng.choice([None, 0, 1, 2]), *each) for each in times[3:]]
+        reads = [Access(rng.choice([None, 0, 1, 2]), *interval) for interval in times[3:]]
         calls = [
             Call("w", (b"SET", b"x", b"<%d>" % n), a, *([] if b == inf else [b, OK])) for n, a, b in writes
         ]

@@ -21,10 +21,10 @@ from underlay.node import device_of
 @pytest.fixture(params=["paxos", "sharded"])
 def running(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Running]:
     kind: Kind = request.param
-    made = Running(tier(kind, HOSTS, groups=2), tmp_path)
-    with made.hosts:
-        made.hosts.start()
-        yield made
+    cluster = Running(tier(kind, HOSTS, groups=2), tmp_path)
+    with cluster.hosts:
+        cluster.hosts.start()
+        yield cluster
 
 
 def test_versioned_puts_locks_and_transactions(running: Running) -> None:
@@ -77,8 +77,10 @@ def test_each_method_of_the_store_has_its_effect(running: Running) -> None:
         large = [b"big:{large}:%d" % n for n in range(5)]
         for key in large:
             await store.set(key, key * 4000)
-        found = [item async for page in store.pages(b"big:{large}:", b"big:{large};") for item in page.items]
-        assert found == [(key, key * 4000) for key in large]
+        scanned = [
+            item async for page in store.pages(b"big:{large}:", b"big:{large};") for item in page.items
+        ]
+        assert scanned == [(key, key * 4000) for key in large]
         assert sorted([key async for key in store.scan(b"obs:*", 7)]) == keys
         for group, replicas in store.directory.groups.items():
             told = []
@@ -116,14 +118,14 @@ def test_without_a_majority_nothing_is_promised(running: Running) -> None:
 
 
 def test_the_controller_is_a_group_of_its_own(tmp_path: Path) -> None:
-    made = Running(tier("sharded", HOSTS, groups=2), tmp_path)
+    cluster = Running(tier("sharded", HOSTS, groups=2), tmp_path)
 
     async def use(store: Store) -> None:
         await store.set(b"k", b"v")
         current = store.directory.configuration
         others = {
-            name: each
-            for name, each in current.groups.items()
+            name: group
+            for name, group in current.groups.items()
             if name != store.directory.group_of(slot_of(b"k"))
         }
         store.directory.configuration = replace(current, number=0, groups=others)
@@ -132,6 +134,6 @@ def test_the_controller_is_a_group_of_its_own(tmp_path: Path) -> None:
         assert reply.outcome is not None
         assert reply.outcome.value == 2
 
-    with made.hosts:
-        made.hosts.start()
-        made.use(use)
+    with cluster.hosts:
+        cluster.hosts.start()
+        cluster.use(use)

@@ -34,7 +34,7 @@ def test_a_scan_returns_every_key_that_stays_and_invents_none(
     put(machine, staying + going)
     departures = [key for key in going if key not in staying]
     arrivals = list(coming)
-    cursor, found = page(machine, b"0", count)
+    cursor, scanned = page(machine, b"0", count)
     while cursor != b"0":
         for key in departures[-3:]:
             machine.execute(Operation((b"DEL", key)), 1.0)
@@ -46,25 +46,25 @@ def test_a_scan_returns_every_key_that_stays_and_invents_none(
             machine = restored
         cursor, keys = page(machine, cursor, count)
         assert len(keys) <= count
-        found += keys
-    assert set(staying) <= set(found) <= {*staying, *going, *coming}
+        scanned += keys
+    assert set(staying) <= set(scanned) <= {*staying, *going, *coming}
     if machine is first or not going:
-        assert len([key for key in found if key in staying]) == len(set(staying)), "each once"
+        assert len([key for key in scanned if key in staying]) == len(set(staying)), "each once"
 
 
 def test_a_large_slot_keeps_its_scan_order_through_writes() -> None:
     machine = KeyValueMachine(history=1)
     keys = [b"{a}%d" % number for number in range(2 * PAGE_WORK)]
     put(machine, keys)
-    cursor, found = page(machine, b"0", 100)
+    cursor, scanned = page(machine, b"0", 100)
     pages = 1
     while cursor != b"0":
         put(machine, [b"{a}new%d" % pages])
         machine.execute(Operation((b"DEL", b"{a}new%d" % (pages - 1))), 1.0)
         cursor, more = page(machine, cursor, 100)
-        found += more
+        scanned += more
         pages += 1
-    assert set(keys) <= set(found)
+    assert set(keys) <= set(scanned)
     assert pages >= 2 * PAGE_WORK / 100
 
 

@@ -9,8 +9,8 @@ from underlay.node import device_of
 
 class Group:
     def __init__(self, kind):
-        made = tier(kind, HOSTS[:3], replicas=3 if kind == "paxos" else 2)
-        self.world, self.replicas = running(made), made.groups["g1"]
+        store = tier(kind, HOSTS[:3], replicas=3 if kind == "paxos" else 2)
+        self.world, self.replicas = running(store), store.groups["g1"]
         self.world.run_until(3.0)
         assert self.do(b"SET", b"k", b"v") == OK
         self.leader = leader(self.world, self.replicas).leader

@@ -48,5 +48,5 @@ def test_the_next_view(
     expected: tuple[Member | None, Member | None],
 ) -> None:
     """A view's number grows by 1, and its members are the expected ones."""
-    found = successor(ViewState(View(7, *view), *come), alive, silent=silent)
-    assert found == (None if expected == NOBODY else View(8, *expected))
+    next_view = successor(ViewState(View(7, *view), *come), alive, silent=silent)
+    assert next_view == (None if expected == NOBODY else View(8, *expected))

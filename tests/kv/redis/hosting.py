@@ -83,7 +83,9 @@ class Cluster:
 
     def leader(self, key: str = "") -> str:
         """The device that serves a key's slot; waits until one does."""
-        return until(lambda: next((each for each in self.hosts.running if self._serves(each, key)), None))
+        return until(
+            lambda: next((device for device in self.hosts.running if self._serves(device, key)), None)
+        )
 
     def _serves(self, device: str, key: str) -> bool:
         with self.client(device) as client:

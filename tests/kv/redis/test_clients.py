@@ -59,8 +59,8 @@ def _empty(request: pytest.FixtureRequest) -> Iterator[None]:
 def cli(cluster: Cluster, *arguments: str, device: str = "s1", stdin: str | None = None) -> str:
     """What redis-cli prints."""
     command = ["redis-cli", "-h", cluster.addresses[device], *arguments]
-    ran = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=30, check=True)
-    return ran.stdout.strip()
+    process = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=30, check=True)
+    return process.stdout.strip()
 
 
 def cluster_client(
@@ -100,9 +100,9 @@ def test_redis_cli_takes_inline_commands_and_scans(spread: Cluster, version: str
 
 @pytest.mark.needs("redis-cli")
 def test_redis_cli_checks_the_cluster(spread: Cluster) -> None:
-    said = cli(spread, "--cluster", "check", f"{spread.addresses['s2']}:6379")
-    assert "All nodes agree about slots configuration" in said
-    assert "All 16384 slots covered" in said
+    output = cli(spread, "--cluster", "check", f"{spread.addresses['s2']}:6379")
+    assert "All nodes agree about slots configuration" in output
+    assert "All 16384 slots covered" in output
 
 
 @pytest.mark.needs("redis-cli")
@@ -145,11 +145,11 @@ def test_redis_benchmark_of_the_cluster(spread: Cluster) -> None:
 
 def measured(*arguments: str) -> set[str]:
     """The tests that redis-benchmark completed; it ends with an error where a reply is one."""
-    ran = subprocess.run(
+    process = subprocess.run(
         ["redis-benchmark", *arguments], capture_output=True, text=True, timeout=50, check=True
     )
-    assert "rror" not in ran.stdout + ran.stderr, ran.stdout + ran.stderr
-    return {line.split('"')[1] for line in ran.stdout.splitlines() if line.startswith('"')} - {"test"}
+    assert "rror" not in process.stdout + process.stderr, process.stdout + process.stderr
+    return {line.split('"')[1] for line in process.stdout.splitlines() if line.startswith('"')} - {"test"}
 
 
 # --------------------------------------------------------------------------------------------------- redis-py
@@ -242,8 +242,8 @@ def test_a_pipeline_is_a_transaction(spread: Cluster, protocol: int, commands: i
 @pytest.mark.needs("redis-cli")
 @pytest.mark.parametrize("end", ["discard", "reset"])
 def test_commands_are_executed_again_after_a_transaction(spread: Cluster, end: str) -> None:
-    said = cli(spread, stdin=f"incr n\nmulti\nincr n\n{end}\nincr n\n", device=spread.leader("n"))
-    assert said.splitlines()[-1] == "2"
+    output = cli(spread, stdin=f"incr n\nmulti\nincr n\n{end}\nincr n\n", device=spread.leader("n"))
+    assert output.splitlines()[-1] == "2"
 
 
 @pytest.mark.parametrize("protocol", [2, 3])

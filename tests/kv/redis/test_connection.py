@@ -57,7 +57,7 @@ def test_answers(line: str, reply: bytes) -> None:
 
 
 def test_a_connection_keeps_its_options_until_reset() -> None:
-    said = replies_to(
+    replies = replies_to(
         "HELLO 3 SETNAME me",
         "CLIENT SETINFO lib-name lib",
         "READONLY",
@@ -65,8 +65,8 @@ def test_a_connection_keeps_its_options_until_reset() -> None:
         "RESET",
         "CLIENT GETNAME",
     )
-    assert b"name=me age=0 flags=r db=0 resp=3 lib-name=lib" in said
-    assert said.endswith(b"+RESET\r\n$-1\r\n"), "in version 2 again"
+    assert b"name=me age=0 flags=r db=0 resp=3 lib-name=lib" in replies
+    assert replies.endswith(b"+RESET\r\n$-1\r\n"), "in version 2 again"
 
 
 @pytest.mark.parametrize("name", ["a b", "a\nb", "\x00"])
@@ -97,7 +97,7 @@ def test_info_has_the_sections_that_are_asked_for() -> None:
 
 
 def test_every_command_says_its_arity_and_its_keys() -> None:
-    said = replies_to("COMMAND", "COMMAND COUNT")
-    count = int(said.rpartition(b":")[2])
-    assert said.startswith(b"*%d\r\n" % count)
-    assert b"$3\r\nset\r\n:-3\r\n*2\r\n+write\r\n+denyoom\r\n:1\r\n:1\r\n:1\r\n" in said
+    replies = replies_to("COMMAND", "COMMAND COUNT")
+    count = int(replies.rpartition(b":")[2])
+    assert replies.startswith(b"*%d\r\n" % count)
+    assert b"$3\r\nset\r\n:-3\r\n*2\r\n+write\r\n+denyoom\r\n:1\r\n:1\r\n:1\r\n" in replies

@@ -112,12 +112,12 @@ commands_strategy = st.lists(
 def test_pieces_make_no_difference(commands: list[Command], sizes: list[int]) -> None:
     data = b"".join(request(*command) for command in commands)
     requests = RequestParser(SMALL)
-    found: list[Command] = []
+    parsed: list[Command] = []
     for size in sizes:
         piece, data = data[:size], data[size:]
-        found += requests.feed(piece) if piece else []
-    found += requests.feed(data)
-    assert (found, requests.failure, requests.buffered) == (commands, "", 0)
+        parsed += requests.feed(piece) if piece else []
+    parsed += requests.feed(data)
+    assert (parsed, requests.failure, requests.buffered) == (commands, "", 0)
 
 
 @pytest.mark.parametrize(
@@ -165,12 +165,12 @@ hostile = st.lists(
 def test_anything_is_parsed_or_refused_and_little_is_held(pieces: Sequence[bytes]) -> None:
     at_once = parsed(b"".join(pieces), SMALL)
     requests = RequestParser(SMALL)
-    found: list[Command] = []
+    received: list[Command] = []
     for piece in pieces:
-        found += requests.feed(piece) if piece else []
+        received += requests.feed(piece) if piece else []
         assert requests.buffered <= SMALL.request_bytes + SMALL.arguments * 24 + INLINE_BYTES_MAX
-    assert (found, requests.failure) == at_once
-    for command in found:
+    assert (received, requests.failure) == at_once
+    for command in received:
         assert command
         assert all(type(argument) is bytes for argument in command)
 
@@ -179,9 +179,9 @@ def test_a_large_value_in_small_pieces_is_put_together_once() -> None:
     value = bytes(range(256)) * 2000
     data = request(b"SET", b"k", value)
     requests = RequestParser()
-    found = [requests.feed(data[at : at + 1000]) for at in range(0, len(data), 1000)]
-    assert found[-1] == [(b"SET", b"k", value)]
-    assert not any(found[:-1])
+    parsed = [requests.feed(data[at : at + 1000]) for at in range(0, len(data), 1000)]
+    assert parsed[-1] == [(b"SET", b"k", value)]
+    assert not any(parsed[:-1])
 
 
 @pytest.mark.parametrize(

@@ -378,7 +378,7 @@ def test_scan_goes_from_group_to_group() -> None:
     harness = Harness({"g1": ["s1"], "g2": ["s2"], "g3": ["s1", "s2"], "g4": ["s1"]})
     harness.open(1)
     pages = [("g1", 77, b"a"), ("g1", 0, b"b"), ("g3", None, b""), ("g4", 0, b"c")]
-    cursor, found = b"0", []
+    cursor, scanned = b"0", []
     for group, following, key in pages:
         harness.ask([(b"SCAN", cursor, b"MATCH", b"*")])
         (submit,) = harness.submits(f"s1/{group}")
@@ -390,9 +390,9 @@ def test_scan_goes_from_group_to_group() -> None:
         ((_, reply),) = harness.replies()
         words = reply.split(b"\r\n")
         cursor, keys = words[2], words[5:-1]
-        found += keys
+        scanned += keys
     assert cursor == b"0"
-    assert found == [b"a", b"b", b"c"]
+    assert scanned == [b"a", b"b", b"c"]
 
 
 def test_a_group_is_asked_for_the_cursor_it_gave() -> None:

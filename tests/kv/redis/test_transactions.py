@@ -25,22 +25,22 @@ LARGE = bytes(range(256)) * 1600
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
     groups = {"g1": ["s1"], "g2": ["s2"], "g3": ["s1"]}
-    with running(Cluster(tmp_path_factory.mktemp("hosts"), groups, timeout_s=20.0)) as made:
-        yield made
+    with running(Cluster(tmp_path_factory.mktemp("hosts"), groups, timeout_s=20.0)) as started:
+        yield started
 
 
 @pytest.fixture
 def everywhere(cluster):
-    with RedisCluster(cluster.addresses["s1"], 6379, socket_timeout=20) as made:
-        made.flushall()
-        yield made
+    with RedisCluster(cluster.addresses["s1"], 6379, socket_timeout=20) as connection:
+        connection.flushall()
+        yield connection
 
 
 @pytest.fixture
 def client(cluster, everywhere):
     """A client of the host that serves `a`, `{a}b` and so on."""
-    with cluster.client(cluster.leader("a")) as made:
-        yield made
+    with cluster.client(cluster.leader("a")) as connection:
+        yield connection
 
 
 DIALOGUES = {
@@ -164,20 +164,20 @@ def test_a_transaction_beyond_a_limit_names_it_and_does_nothing(client, commands
 
 
 def test_the_lock_of_redis_py(client, everywhere):
-    for each in (client, everywhere):
-        with each.lock("a", timeout=1000) as lock:
-            assert not each.lock("a").acquire(blocking=False)
-            before_ms = each.pexpiretime("a")
+    for connection in (client, everywhere):
+        with connection.lock("a", timeout=1000) as lock:
+            assert not connection.lock("a").acquire(blocking=False)
+            before_ms = connection.pexpiretime("a")
             assert lock.extend(500)
-            assert each.pexpiretime("a") == before_ms + 500_000
+            assert connection.pexpiretime("a") == before_ms + 500_000
             assert lock.reacquire()
-            assert each.ttl("a") <= 1000
+            assert connection.ttl("a") <= 1000
         assert lock.acquire(blocking=False)
-        each.set("a", "the next holder")
+        connection.set("a", "the next holder")
         for late in (lock.reacquire, lock.release):
             with pytest.raises(LockNotOwnedError):
                 late()
-        assert each.getdel("a") == b"the next holder"
+        assert connection.getdel("a") == b"the next holder"
 
 
 @pytest.mark.parametrize(

@@ -77,11 +77,11 @@ def test_a_backup_under_writes_and_moves_shows_one_instant_of_all_groups(tmp_pat
             acknowledged += 1
 
     def check():
-        before, found = acknowledged, contents(folder)
-        numbers = sorted(int(value) for key, value, _ in found if key in ring)
+        before, entries = acknowledged, contents(folder)
+        numbers = sorted(int(value) for key, value, _ in entries if key in ring)
         assert numbers == list(range(numbers[0], numbers[0] + len(ring)))
         assert numbers[-1] >= before
-        assert [item for item in found if item[0] not in ring] == ITEMS
+        assert [item for item in entries if item[0] not in ring] == ITEMS
 
     with running(folder) as hosts, ThreadPoolExecutor() as threads:
         writer = threads.submit(use, folder, write, PATIENCE_S)

@@ -23,7 +23,7 @@ HOSTS = ("store1", "store2", "store3")
 
 def whole(now):
     roles = ("leader", "follower", "primary", "backup")
-    return now.slots == 16384 and all(each.role in roles and each.lag == 0 for each in now.replicas)
+    return now.slots == 16384 and all(replica.role in roles and replica.lag == 0 for replica in now.replicas)
 
 
 def synced(views_copy):

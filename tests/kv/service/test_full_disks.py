@@ -72,6 +72,6 @@ def test_full_disks_cost_one_host_then_writes_and_nothing_once_there_is_room(tmp
 
         for host in HOSTS:
             (folder / host / "filler").unlink()
-        until(folder, lambda now: all(each.lag == 0 and not each.disk_full for each in now.replicas))
+        until(folder, lambda now: all(member.lag == 0 and not member.disk_full for member in now.replicas))
         do(folder, b"SET", b"more", b"v")
         until(folder, lambda now: all(replica.keys == 2 for replica in now.replicas))

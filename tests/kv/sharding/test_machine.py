@@ -33,10 +33,10 @@ RETURNED = move(GIVEN, [(SLOT, SLOT)], "g1")
 
 
 def machine(group: str, *configurations: Configuration) -> ShardMachine:
-    made = ShardMachine(group, KeyValueMachine())
+    shard = ShardMachine(group, KeyValueMachine())
     for configuration in configurations:
-        told(made, *config_command(configuration))
-    return made
+        told(shard, *config_command(configuration))
+    return shard
 
 
 def told(machine: ShardMachine, *command: bytes, session: int = 0, sequence: int = 0) -> Outcome:
@@ -45,12 +45,12 @@ def told(machine: ShardMachine, *command: bytes, session: int = 0, sequence: int
 
 def source_group() -> ShardMachine:
     """g1, with a value, about to give the slot."""
-    made = machine("g1", ONE)
-    told(made, b"SET", KEY, b"1")
-    told(made, b"APPEND", KEY, b"2", session=7, sequence=1)
+    shard = machine("g1", ONE)
+    told(shard, b"SET", KEY, b"1")
+    told(shard, b"APPEND", KEY, b"2", session=7, sequence=1)
     for configuration in (TWO, GIVEN):
-        told(made, *config_command(configuration))
-    return made
+        told(shard, *config_command(configuration))
+    return shard
 
 
 def receiving_group() -> ShardMachine:
@@ -170,8 +170,8 @@ def test_the_next_configuration_waits_for_slots_in_transit() -> None:
 
 
 def test_it_skips_no_configuration_that_concerns_it() -> None:
-    made = machine("g1", ONE)
-    assert told(made, *config_command(GIVEN)) == Outcome(1)
+    shard = machine("g1", ONE)
+    assert told(shard, *config_command(GIVEN)) == Outcome(1)
     stranger = machine("g9")
     assert told(stranger, *config_command(GIVEN)) == Outcome(3)
     assert told(stranger, *config_command(ONE)) == Outcome(3), "and never goes back"
@@ -216,38 +216,38 @@ COMMANDS: list[Command] = [
 @given(st.lists(st.sampled_from(COMMANDS), max_size=25), st.integers(0, 25), st.sampled_from(["g1", "g2"]))
 def test_its_records_are_its_state(commands: list[Command], cut: int, group: str) -> None:
     """Saved by changes, by a frozen copy, or not at all: it is the same machine afterwards."""
-    made = machine(group)
+    shard = machine(group)
     stored: dict[bytes, bytes] = {}
     for place, command in enumerate(commands):
         if place == cut:
-            made_again = ShardMachine(group, KeyValueMachine())
-            restore(made_again, records_of(made))
-            assert records_of(made_again) == records_of(made)
-            checkpoint(made)
-            stored = dict(records_of(made_again))
-            made = made_again
-        told(made, *command, session=5, sequence=place + 1)
-        for key, value in checkpoint(made).items():
+            shard_again = ShardMachine(group, KeyValueMachine())
+            restore(shard_again, records_of(shard))
+            assert records_of(shard_again) == records_of(shard)
+            checkpoint(shard)
+            stored = dict(records_of(shard_again))
+            shard = shard_again
+        told(shard, *command, session=5, sequence=place + 1)
+        for key, value in checkpoint(shard).items():
             if value is None:
                 stored.pop(key, None)
             else:
                 stored[key] = value
     copy = ShardMachine(group, KeyValueMachine())
     restore(copy, sorted(stored.items()))
-    keys = [key for key, _ in records_of(made)]
+    keys = [key for key, _ in records_of(shard)]
     assert keys == sorted(keys)
     fresh = dict(records_of(machine(group)))
-    assert fresh | dict(records_of(copy)) == fresh | dict(records_of(made))
+    assert fresh | dict(records_of(copy)) == fresh | dict(records_of(shard))
 
 
 def test_replicas_agree_although_one_has_more_left_to_drop() -> None:
     """That happens when they upgrade from layout 1 at different checkpoints."""
     done, behind = machine("g1", ONE, TWO, GIVEN), machine("g1", ONE, TWO, GIVEN)
-    for each in (done, behind):
+    for shard in (done, behind):
         for number in range(DROPPED_RECORDS_MAX + 50):
-            told(each, b"SET", b"{a}%d" % number, b"v", b"EX", b"5")
-        told(each, *release_command(3, [SLOT]))
-        told(each, *drop_command(3, [SLOT]))
+            told(shard, b"SET", b"{a}%d" % number, b"v", b"EX", b"5")
+        told(shard, *release_command(3, [SLOT]))
+        told(shard, *drop_command(3, [SLOT]))
     told(done, *drop_command(3, [SLOT]))
     assert (done.settled, behind.settled) == (True, False)
     for command in [(b"BH.PUT", b"b", b"v", b"0"), (b"FLUSHALL",), (b"GET", b"b")]:
@@ -265,11 +265,11 @@ def test_a_slot_in_transit_blocks_flushes_and_the_next_configuration_even_after_
     running = start()
     restarted = machine(running.group)
     restore(restarted, records_of(running))
-    for made in (running, restarted):
+    for shard in (running, restarted):
         for flush in (b"FLUSHDB", b"FLUSHALL"):
-            assert told(made, flush) == Outcome(failure="TRYAGAIN slots are moving")
-        assert told(made, *config_command(RETURNED)) == Outcome(3)
-        assert (made.source_of(SLOT), made.owner_of(SLOT)) == ("g1", "g2")
+            assert told(shard, flush) == Outcome(failure="TRYAGAIN slots are moving")
+        assert told(shard, *config_command(RETURNED)) == Outcome(3)
+        assert (shard.source_of(SLOT), shard.owner_of(SLOT)) == ("g1", "g2")
 
 
 @pytest.mark.parametrize("number", [2, 4])
@@ -289,25 +289,25 @@ def test_a_drop_of_another_configuration_keeps_a_frozen_slot(number: int) -> Non
     ids=["release", "drop", "install"],
 )
 def test_each_command_changes_only_slots_in_the_state_before_it(command, changes) -> None:
-    made = receiving_group()
+    shard = receiving_group()
     for state in SlotState:
-        made._states[SLOT] = state
-        told(made, *command)
-        assert (made.state(SLOT) is not state) == (state in changes)
+        shard._states[SLOT] = state
+        told(shard, *command)
+        assert (shard.state(SLOT) is not state) == (state in changes)
 
 
 def test_each_change_of_state_reaches_the_next_checkpoint() -> None:
-    made = source_group()
+    shard = source_group()
     for command, state in [
         (release_command(3, [SLOT]), SlotState.FROZEN),
         (drop_command(3, [SLOT]), SlotState.ABSENT),
         (config_command(RETURNED), SlotState.ARRIVING),
         (install_command(4, 0, [SlotPart(SLOT, b"", (), last=True)]), SlotState.OWNED),
     ]:
-        checkpoint(made)
-        told(made, *command)
-        restore(made, records_of(made))
-        assert (made.state(SLOT), made.revision) == (state, 2)
+        checkpoint(shard)
+        told(shard, *command)
+        restore(shard, records_of(shard))
+        assert (shard.state(SLOT), shard.revision) == (state, 2)
 
 
 def test_a_returning_slot_keeps_no_record_of_its_earlier_stay(monkeypatch) -> None:
@@ -331,9 +331,9 @@ def test_no_cursor_outlives_its_move() -> None:
 
 
 def test_a_wiped_replica_owns_nothing() -> None:
-    made = source_group()
-    restore(made, [])
-    assert (made.configuration, made.served_ranges(), made.settled) == (Configuration(), (), True)
+    shard = source_group()
+    restore(shard, [])
+    assert (shard.configuration, shard.served_ranges(), shard.settled) == (Configuration(), (), True)
 
 
 def test_a_group_skips_neither_into_nor_out_of_its_membership() -> None:
@@ -349,9 +349,9 @@ def test_a_move_between_other_groups_changes_nothing_here() -> None:
 def test_commands_over_many_slots_see_only_the_served_ones() -> None:
     target = receiving_group()
     told(target, *install_command(3, 2, parts_of(frozen(), size=1)[:1]))
-    for made, count in [(source_group(), 1), (frozen(), 0), (target, 0)]:
-        restore(made, records_of(made))
-        assert made.query((b"BH.COUNT", b"%d" % SLOT)) == Outcome(count)
+    for shard, count in [(source_group(), 1), (frozen(), 0), (target, 0)]:
+        restore(shard, records_of(shard))
+        assert shard.query((b"BH.COUNT", b"%d" % SLOT)) == Outcome(count)
 
 
 def test_an_empty_command_is_an_error_during_a_move_too() -> None:

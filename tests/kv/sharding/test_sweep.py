@@ -34,22 +34,22 @@ def service(seed: int, **options: object) -> Service:
 def changes(rng: Random, service: Service, count: int) -> list[Command]:
     """Joins, leaves and moves that make sense in this order; many of the hot slots."""
     here = dict.fromkeys(service.groups)
-    found: list[Command] = []
-    while len(found) < count:
+    commands: list[Command] = []
+    while len(commands) < count:
         group = rng.choice(list(service.groups))
         kind = rng.random()
         if kind < 0.5 and group in here:
             first = rng.randrange(SLOTS)
             last = min(SLOTS - 1, first + rng.choice([0, 300, 8000]))
-            found.append((b"BH.MOVE", b"%d-%d" % (first, last), group.encode()))
+            commands.append((b"BH.MOVE", b"%d-%d" % (first, last), group.encode()))
         elif group not in here:
             here[group] = None
             replicas = [replica.encode() for replica in service.groups[group]]
-            found.append((b"BH.JOIN", group.encode(), *replicas))
+            commands.append((b"BH.JOIN", group.encode(), *replicas))
         elif len(here) > 1 and kind < 0.8:
             del here[group]
-            found.append((b"BH.LEAVE", group.encode()))
-    return found
+            commands.append((b"BH.LEAVE", group.encode()))
+    return commands
 
 
 def inject_faults(rng: Random, service: Service, until_s: float) -> None:
@@ -94,26 +94,26 @@ def check_all(service: Service, number: int) -> None:
 @pytest.mark.sweep(3)
 def test_moves_without_faults(seed: int) -> None:
     rng = Random(seed)
-    made = service(seed)
-    made.settle(1)
-    made.run(1.5)
-    for command in changes(rng, made, 5):
-        made.do(command, wait_s=30.0)
-        made.run(rng.uniform(0.0, 1.0))
-    check_all(made, 6)
-    assert not [call for call in made.calls() if call.outcome is not None and call.outcome.failure]
+    store = service(seed)
+    store.settle(1)
+    store.run(1.5)
+    for command in changes(rng, store, 5):
+        store.do(command, wait_s=30.0)
+        store.run(rng.uniform(0.0, 1.0))
+    check_all(store, 6)
+    assert not [call for call in store.calls() if call.outcome is not None and call.outcome.failure]
 
 
 @pytest.mark.timeout(120)
 @pytest.mark.sweep(6)
 def test_moves_with_crashes_and_partitions(seed: int) -> None:
     rng = Random(seed)
-    made = service(seed, timings=Timings(chunk_bytes=rng.choice([600, 36 * 1024])))
-    made.settle(1)
-    made.run(1.0)
-    made.order(*changes(rng, made, 6))
-    inject_faults(rng, made, until_s=14.0)
-    check_all(made, 7)
+    store = service(seed, timings=Timings(chunk_bytes=rng.choice([600, 36 * 1024])))
+    store.settle(1)
+    store.run(1.0)
+    store.order(*changes(rng, store, 6))
+    inject_faults(rng, store, until_s=14.0)
+    check_all(store, 7)
 
 
 @pytest.mark.timeout(120)
@@ -127,9 +127,9 @@ def test_moves_with_lost_requests_and_lost_replies(seed: int) -> None:
         Rule(target="clerk*", lost_ratio=0.18, to_s=14.0),
         Rule(source="s*", lost_ratio=0.03, duplicated_ratio=0.03, delayed_ratio=0.05, delay_s=0.4, to_s=14.0),
     ]
-    made = service(seed, tamper=rules, timings=Timings(chunk_bytes=rng.choice([600, 36 * 1024])))
-    made.settle(1)
-    made.run(1.0)
-    made.order(*changes(rng, made, 6))
-    inject_faults(rng, made, until_s=14.0)
-    check_all(made, 7)
+    store = service(seed, tamper=rules, timings=Timings(chunk_bytes=rng.choice([600, 36 * 1024])))
+    store.settle(1)
+    store.run(1.0)
+    store.order(*changes(rng, store, 6))
+    inject_faults(rng, store, until_s=14.0)
+    check_all(store, 7)

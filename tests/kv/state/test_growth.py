@@ -38,11 +38,11 @@ def test_many_keys_need_no_long_handler(protocol, seed, accesses, request):
     leader = group.leader()
     for fault in (Crash(leader), Restart(leader)):
         group.world.apply(fault)
-    cursor, found = b"", 0
+    cursor, scanned = b"", 0
     while cursor != b"0":
         ((cursor, keys),) = group.do((b"SCAN", cursor or b"0", b"COUNT", b"1000000"))
-        found += len(keys)
-    assert found == 500 * batches
+        scanned += len(keys)
+    assert scanned == 500 * batches
     assert group.do((b"FLUSHALL",), (b"DBSIZE",), (b"GET", b"{1}1")) == ["OK", 0, None]
     group.settle()
     assert 1000 < accesses["most"] < 4000

@@ -33,22 +33,22 @@ def test_computed_gaps_match_the_loss_process(timeout_s):
 @pytest.mark.parametrize("timeout_s", [None, 9.0])
 def test_round_trips_give_one_way_settings(truth, timeout_s):
     round_trips_ms = tuple(np.random.default_rng(1).uniform(15, 25, (5000, 2)).sum(axis=1))
-    found = fit(generated(truth, round_trips_ms=round_trips_ms, timeout_s=timeout_s)).links["a"]
-    assert found == pytest.approx(truth | {"delay_ms": 20, "jitter_ms": 5}, rel=0.1)
+    fitted = fit(generated(truth, round_trips_ms=round_trips_ms, timeout_s=timeout_s)).links["a"]
+    assert fitted == pytest.approx(truth | {"delay_ms": 20, "jitter_ms": 5}, rel=0.1)
 
 
 def test_finds_outages_in_an_interrupted_log():
     log = generated(OUTAGES, frames=100_000)
-    found = fit(log.only(log.times_s // 2000 % 2 == 0)).links["a"]
-    assert found | {"outage_shape": 3.0} == pytest.approx(OUTAGES, rel=0.25)
+    fitted = fit(log.only(log.times_s // 2000 % 2 == 0)).links["a"]
+    assert fitted | {"outage_shape": 3.0} == pytest.approx(OUTAGES, rel=0.25)
 
 
 @pytest.mark.parametrize("common", [{}, FADES])
 def test_separates_common_loss_from_that_of_each_gateway(common):
     links = INDEPENDENT, INDEPENDENT, {"loss_ratio": 0.4, "fade_s": 5.0}
-    found = fit(generated(*links, common=common))
-    assert found.common == pytest.approx(common, rel=0.1)
-    assert list(found.links.values()) == [pytest.approx(each, rel=0.1) for each in links]
+    fitted = fit(generated(*links, common=common))
+    assert fitted.common == pytest.approx(common, rel=0.1)
+    assert list(fitted.links.values()) == [pytest.approx(link, rel=0.1) for link in links]
 
 
 def test_intervals_cover_the_next_log_and_fades_are_not_drift():
@@ -66,22 +66,22 @@ def test_a_gateway_that_heard_nothing_is_dead():
 def test_the_longer_interruptions_are_the_outages():
     log = generated(FADES, frames=10_000)
     log.heard[0, 3000:3400] = False
-    found = fit(log).links["a"]
-    assert found["fade_s"] == pytest.approx(8, rel=0.2)
-    assert found["outage_s"] > found["fade_s"]
+    fitted = fit(log).links["a"]
+    assert fitted["fade_s"] == pytest.approx(8, rel=0.2)
+    assert fitted["outage_s"] > fitted["fade_s"]
 
 
 def test_slow_changes_of_delay_are_not_jitter():
     noise_ms = np.random.default_rng(1).uniform(-2, 2, (3000, 2)).sum(axis=1)
     round_trips_ms = tuple(np.repeat([150, 250, 200], 1000) + noise_ms)
-    found = fit(generated({}, frames=3000, round_trips_ms=round_trips_ms)).links["a"]
-    assert (found["delay_ms"], found["jitter_ms"]) == pytest.approx((100, 2), rel=0.1)
+    fitted = fit(generated({}, frames=3000, round_trips_ms=round_trips_ms)).links["a"]
+    assert (fitted["delay_ms"], fitted["jitter_ms"]) == pytest.approx((100, 2), rel=0.1)
 
 
 def test_jitter_survives_rounding_and_ignores_a_spike():
     rounded_ms = np.random.default_rng(1).uniform(99.5, 100.5, (3000, 2)).sum(axis=1).round()
-    found = fit(generated({}, frames=3001, round_trips_ms=(9000, *rounded_ms))).links["a"]
-    assert found["jitter_ms"] == pytest.approx(0.5, abs=0.1)
+    fitted = fit(generated({}, frames=3001, round_trips_ms=(9000, *rounded_ms))).links["a"]
+    assert fitted["jitter_ms"] == pytest.approx(0.5, abs=0.1)
 
 
 def test_segments_are_simulated_independently():

@@ -183,7 +183,7 @@ def test_rows_can_mark_lost_frames(saved):
 
 def test_warns_about_a_changed_period(saved):
     log = read_log(saved("time,seq", *(f"{10 * n + 90 * max(n - 200, 0)},{n}" for n in range(300))))
-    assert [each.code for each in log.diagnostics] == ["irregular-log"]
+    assert [diagnostic.code for diagnostic in log.diagnostics] == ["irregular-log"]
 
 
 @pytest.mark.parametrize(

@@ -35,7 +35,7 @@ def check(settings):
 
 
 def found(settings):
-    return {each.code: each for each in check(settings).diagnostics}
+    return {diagnostic.code: diagnostic for diagnostic in check(settings).diagnostics}
 
 
 SF7, SF12 = channel("lora-sf7"), channel("lora-sf12")
@@ -81,7 +81,7 @@ PROBLEMS = [
 ]
 
 
-@pytest.mark.parametrize(("code", "problem", "fix"), PROBLEMS, ids=[each[0] for each in PROBLEMS])
+@pytest.mark.parametrize(("code", "problem", "fix"), PROBLEMS, ids=[problem[0] for problem in PROBLEMS])
 def test_reports_a_problem_until_it_is_fixed(code, problem, fix):
     assert code in found(problem)
     assert code not in found(problem | fix)
@@ -94,7 +94,7 @@ def test_overload_names_the_link_that_all_sources_share():
 
 def test_one_cause_is_reported_once_for_all_links_and_architectures():
     checked = check({"links.radio.profile": "lora-sf9", PERIOD: 10, "architectures": ["star", "caching"]})
-    overload, tcp = (each for each in checked.diagnostics if each.severity == "warning")
+    overload, tcp = (diagnostic for diagnostic in checked.diagnostics if diagnostic.severity == "warning")
     assert (overload.code, len(overload.subjects), overload.architectures) == ("link-overloaded", 4, ())
     assert overload.magnitude == pytest.approx(0.523 / 10 / 0.01, rel=0.01)  # airtime, period, duty cycle
     assert (tcp.code, tcp.architectures) == ("tcp-timeouts", ("star",))

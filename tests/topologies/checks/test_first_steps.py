@@ -17,7 +17,9 @@ assert SPECS
 
 
 def warnings(path):
-    return [each for each in birdhouse.check(path).diagnostics if each.severity == "warning"]
+    return [
+        diagnostic for diagnostic in birdhouse.check(path).diagnostics if diagnostic.severity == "warning"
+    ]
 
 
 def test_quickstart():

@@ -48,7 +48,7 @@ def test_the_store_outlives_all_its_first_hosts(tmp_path, kind):
     settings |= SENSORS | {"duration_s": 19, "route_convergence_s": 0, "client.0.read_from": "any"}
     summary = run(tmp_path, CLIENTS.replace("0.02", "0.1"), settings).summary
     assert (summary.changes.unfinished, summary.changes.moved_ratio) == (0, 0)
-    assert all(each.moved_bytes > 0 for each in summary.changes.each)
+    assert all(change.moved_bytes > 0 for change in summary.changes.each)
     assert summary.changes.throughput_after_per_s > 15
     assert (summary.clients.writes_lost, summary.clients.unpropagated, summary.tier.lost) == (0, 0, 0)
     holders = [name for name, host in summary.tier_cost.hosts.items() if host.data_bytes]

@@ -49,7 +49,9 @@ def test_the_top_key_gets_its_share_of_zipf(tmp_path):
     text = (
         'client = [{ rate_per_s = 300, read_ratio = 1, keys = 10, distribution = "zipf", zipf_exponent = 1 }]'
     )
-    keys = Counter(each.get("key", 0) for each in run(tmp_path, text).trace() if each.get("kind") == "read")
+    keys = Counter(
+        record.get("key", 0) for record in run(tmp_path, text).trace() if record.get("kind") == "read"
+    )
     assert keys.total() == pytest.approx(300 * 6.5, rel=0.08)
     assert keys[0] / keys.total() == pytest.approx(1 / sum(1 / k for k in range(1, 11)), abs=0.04)
 
@@ -75,7 +77,7 @@ def test_a_store_that_drops_writes_is_caught(tmp_path, monkeypatch):
 
     monkeypatch.setattr(KeyValueMachine, "execute_steps", forgetful)
     result = run(tmp_path, "client = [{ think_s = 0.1, keys = 1, read_ratio = 0 }]")
-    dropped = sum(each["event"] == "client-called" and each["t"] > 6 for each in result.trace())
+    dropped = sum(record["event"] == "client-called" and record["t"] > 6 for record in result.trace())
     assert (result.summary.clients.writes_lost, result.verdict.state) == (dropped, "broken")
 
 
@@ -109,7 +111,7 @@ def test_a_ring_of_hosts_is_said_where_it_lengthens_a_quorum(tmp_path):
     path = spec_file(tmp_path, "client = [{}]")
     for hosts in (3, 4):
         assumed = topologies.check(path, settings={"storage.hosts": hosts}).assumed
-        assert any("form a ring" in each for each in assumed) == (hosts > 3)
+        assert any("form a ring" in assumption for assumption in assumed) == (hosts > 3)
 
 
 def test_slight_corruption_is_not_blamed_for_a_link_that_loses_everything(tmp_path):

@@ -48,15 +48,15 @@ def test_beta_keeps_the_rate_and_the_time_down_and_is_the_common_share(law, seed
     # A part under repair misses a common failure. This one is repaired at once, so it has them all.
     witnessed = histories("cam3", re.sub(r"(for_s|mttr_s)=\d+", r"\1=0.001", keys), seed)
     common = [len(starts(one) & starts(other)) for one, other in zip(grouped, witnessed, strict=True)]
-    assert have_same_mean(common, (beta * len(each) for each in grouped))
+    assert have_same_mean(common, (beta * len(history) for history in grouped))
 
 
 @pytest.mark.parametrize("age_s", [0, 60])
 def test_parts_that_are_never_repaired_keep_their_whole_law(age_s):
     keys = f"wear_out_s=100, age_s={age_s}, beta=0.6"
     one, other = (histories(device, keys, seed=1, count=2000) for device in ("cam1", "cam3"))
-    assert {len(each) for each in one} == {1}
-    lives_s = [each.start_s for (each,) in one]
+    assert {len(history) for history in one} == {1}
+    lives_s = [failure.start_s for (failure,) in one]
     assert follows(lives_s, lambda t: exp((age_s / 100) ** 3 - ((age_s + t) / 100) ** 3))
     # The common cause is the first of the pair's three causes with probability 0.6 / (0.6 + 2 * 0.4).
     together = fmean(starts(a) == starts(b) for a, b in zip(one, other, strict=True))
@@ -101,11 +101,11 @@ def histories(device, keys, seed, count=HISTORIES):
 
 
 def down_s(failures):
-    return sum(min(each.end_s, LONG_S) - each.start_s for each in failures)
+    return sum(min(failure.end_s, LONG_S) - failure.start_s for failure in failures)
 
 
 def starts(failures):
-    return {each.start_s for each in failures}
+    return {failure.start_s for failure in failures}
 
 
 def have_same_mean(found, expected):

@@ -29,7 +29,10 @@ def test_what_a_fault_delays_beyond_the_end_is_not_lost(tmp_path, fault):
 
 
 def warned(settings):
-    return [(each.code, each.key) for each in topologies.check(LINE, settings=settings).diagnostics]
+    return [
+        (diagnostic.code, diagnostic.key)
+        for diagnostic in topologies.check(LINE, settings=settings).diagnostics
+    ]
 
 
 def test_warns_about_an_ignored_rate(tmp_path):
@@ -45,7 +48,7 @@ def test_traffic_that_was_still_queued_at_the_end_is_reported(tmp_path):
     """Two packets a second for 21 s take a second each, so the link is about 19 s behind at the end."""
     load = {"links.radio.rate_kbps": 8.5, "sensor.0.period_s": 0.5, "sensor.0.payload_bytes": 1000}
     run = topologies.run(LINE, "unconfirmed", fabric="simulation", settings=load, out=tmp_path, report=False)
-    (backlog,) = (each for each in run.summary.diagnostics if each.code == "unsent-backlog")
+    (backlog,) = (diagnostic for diagnostic in run.summary.diagnostics if diagnostic.code == "unsent-backlog")
     assert backlog.subjects == ("cam1 → hub",)
     assert backlog.magnitude == pytest.approx(19, abs=2)
 

@@ -207,5 +207,7 @@ NO_CUT = ("fault[0]", "at 5 s, the partition has no effect: no link joins two of
 )
 def test_a_fault_without_effect_gives_a_warning(faults, warnings) -> None:
     spec = changed(fault=tuple(faults))
-    found = timeline_diagnostics(spec, build_topology(spec))
-    assert [(d.code, d.key, d.message) for d in found] == [("fault-no-effect", *each) for each in warnings]
+    diagnostics = timeline_diagnostics(spec, build_topology(spec))
+    assert [(d.code, d.key, d.message) for d in diagnostics] == [
+        ("fault-no-effect", *warning) for warning in warnings
+    ]

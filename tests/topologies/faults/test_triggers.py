@@ -45,7 +45,7 @@ def simulate(spec, architecture="star"):
 
 
 def select_records(records, event, **fields):
-    return [each for each in records if each["event"] == event and fields.items() <= each.items()]
+    return [record for record in records if record["event"] == event and fields.items() <= record.items()]
 
 
 def started_faults(records):
@@ -58,10 +58,12 @@ def just_after(record, delay_s=0):
 
 def without_numbers(records):
     """Also without the faults that had no effect, and their ends."""
-    numbers = {None, *(each.get("number") for each in select_records(records, "fault-applied"))}
-    kept = (each for each in records if each["event"] != "fault-triggered")
-    kept = (each for each in kept if "warning" not in each and each.get("ends") in numbers)
-    return [{key: each[key] for key in each if key not in ("number", "ends", "stream")} for each in kept]
+    numbers = {None, *(record.get("number") for record in select_records(records, "fault-applied"))}
+    kept = (record for record in records if record["event"] != "fault-triggered")
+    kept = (record for record in kept if "warning" not in record and record.get("ends") in numbers)
+    return [
+        {key: record[key] for key in record if key not in ("number", "ends", "stream")} for record in kept
+    ]
 
 
 def run(spec, folder, fabric="simulation"):
@@ -95,9 +97,13 @@ def test_a_leader_can_be_chosen_by_its_group():
 def test_the_origin_crashes_when_half_have_its_observation():
     fault = 'at_s=5, when={have_data_ratio=0.5, on="cam3"}, kind="crash"'
     records = simulate(spec_of('subscribers = "all"', fault=fault, duration_s=10), "gossip")
-    made = next(each for each in select_records(records, "generated", device="cam3") if each["t"] >= 5)
+    generated = next(
+        record for record in select_records(records, "generated", device="cam3") if record["t"] >= 5
+    )
     others = [
-        each for each in select_records(records, "delivered", id=made["id"]) if each["device"] != "cam3"
+        record
+        for record in select_records(records, "delivered", id=generated["id"])
+        if record["device"] != "cam3"
     ]
     assert started_faults(records) == [(just_after(others[1]), "crash cam3")]
 
@@ -116,8 +122,10 @@ def test_a_backlog_fires_again_only_after_its_fault_has_ended():
         'when={backlog=3}, kind="slow-disk", factor=2, for_s=2.5, times=2',
     ]
     records = simulate(spec_of(fault=faults))
-    made = [each for each in select_records(records, "generated", device="cam4") if each["t"] > 5]
-    assert started_faults(records)[1:] == [(just_after(made[n]), "slow-disk cam4 factor=2") for n in (3, 6)]
+    generated = [record for record in select_records(records, "generated", device="cam4") if record["t"] > 5]
+    assert started_faults(records)[1:] == [
+        (just_after(generated[n]), "slow-disk cam4 factor=2") for n in (3, 6)
+    ]
 
 
 def test_an_event_starts_a_repetition_and_a_chain():
@@ -183,11 +191,14 @@ def test_a_battery_runs_empty_when_the_summary_projects_it(tmp_path):
         (tmp_path / name).mkdir()
         records, again = run(spec_of(text, duration_s=15, **tables), tmp_path / name)
         summaries.append(topologies.load(tmp_path / name / "run").summary)
-    projected_s, drained_s = (each.energy.by_device["relay1"].full_life_s for each in summaries)
+    projected_s, drained_s = (summary.energy.by_device["relay1"].full_life_s for summary in summaries)
     assert started_faults(records) == [(pytest.approx(projected_s, abs=0.05), "empty-battery relay1")]
     assert started_faults(records) == started_faults(simulate(again))
     assert drained_s == pytest.approx(projected_s, rel=0.02)
-    assert ["battery-exceeded" in [d.code for d in each.diagnostics] for each in summaries] == [True, False]
+    assert ["battery-exceeded" in [d.code for d in summary.diagnostics] for summary in summaries] == [
+        True,
+        False,
+    ]
 
 
 def test_a_battery_rests_in_a_crash_drains_faster_under_load_and_is_recharged():
@@ -235,7 +246,7 @@ def test_the_exported_timeline_gives_the_same_run(tmp_path):
         cascade='devices="relay*", wear_bytes=5e4, for_s=1',
     )
     records, again = run(spec, tmp_path)
-    assert {each["table"] for each in select_records(records, "fault-triggered")} == {
+    assert {record["table"] for record in select_records(records, "fault-triggered")} == {
         "fault[3]",
         "cascade[0]",
     }
@@ -288,11 +299,11 @@ def test_mininet_has_the_same_drawn_faults_and_reacts_to_the_same_conditions(tmp
         ],
     )
     records, again = run(spec, tmp_path, "mininet")
-    real, simulated = ([verb for _, verb in started_faults(each)] for each in (records, simulate(spec)))
+    real, simulated = ([verb for _, verb in started_faults(trace)] for trace in (records, simulate(spec)))
     drawn = [verb for verb in real if verb.startswith("slow-disk")]
     assert drawn == [verb for verb in simulated if verb.startswith("slow-disk")] != []
     assert {"lose-disk cam4", "lose-disk cam3", "crash relay1", "empty-battery cam2"} <= set(real) & set(
         simulated
     )
-    assert {f"pause {each['device']}" for each in select_records(records, "took-office")} & set(real)
+    assert {f"pause {record['device']}" for record in select_records(records, "took-office")} & set(real)
     assert started_faults(simulate(again)) == started_faults(records)

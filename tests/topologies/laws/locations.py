@@ -9,16 +9,29 @@ from topologies.metrics.ledger.loss_location import Locator
 
 def locations(trace):
     """By id and subscriber, for each generated observation that has not arrived."""
-    manifest, found = trace.manifest, {}
+    manifest, located = trace.manifest, {}
     locator = Locator(trace, DeliveryAnalysis(trace).accounts.journeys.routes)
     for receiver in (manifest.sink, *(manifest.birdhouses if manifest.subscribers == "all" else ())):
         targets = tuple(sorted(manifest.sinks)) if receiver == manifest.sink else (receiver,)
-        for source in sorted({each.source for each in trace.made.values()} - {receiver}):
-            made = {id_: each for id_, each in trace.made.items() if each.source == source}
-            arrived_s = [trace.arrived[id_].get(receiver, inf) for id_ in made]
-            flow = Flow([each.t_s for each in made.values()], arrived_s, manifest.deadline_s)
-            for id_, each in made.items():
+        for source in sorted({observation.source for observation in trace.made.values()} - {receiver}):
+            observations = {
+                id_: observation for id_, observation in trace.made.items() if observation.source == source
+            }
+            arrived_s = [trace.arrived[id_].get(receiver, inf) for id_ in observations]
+            flow = Flow(
+                [observation.t_s for observation in observations.values()], arrived_s, manifest.deadline_s
+            )
+            for id_, observation in observations.items():
                 if receiver not in trace.arrived[id_]:
-                    case = Case(id_, source, each.kind, each.size_bytes, receiver, each.t_s, inf, flow)
-                    found[id_, receiver] = locator.of(case, targets)
-    return found
+                    case = Case(
+                        id_,
+                        source,
+                        observation.kind,
+                        observation.size_bytes,
+                        receiver,
+                        observation.t_s,
+                        inf,
+                        flow,
+                    )
+                    located[id_, receiver] = locator.of(case, targets)
+    return located

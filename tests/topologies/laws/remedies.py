@@ -37,12 +37,14 @@ def _remove_faults(spec, finding, named_in):
         kind = "rot-disk" if fault.cause == "disk-damaged" else fault.kind
         if kind in ("lose-disk", "rot-disk"):  # The trace does not name the table of an instant fault.
             spec["fault"] = [
-                each for each in spec["fault"] if (each["kind"], each.get("device")) != (kind, fault.subject)
+                entry
+                for entry in spec["fault"]
+                if (entry["kind"], entry.get("device")) != (kind, fault.subject)
             ]
         for path in fault.tables:
             table, name = _table(named_in, path), path.partition("[")[0]
             ending = f"end-of-{table.get('name')}"
-            spec[name] = [each for each in spec[name] if each != table and each.get("name") != ending]
+            spec[name] = [entry for entry in spec[name] if entry != table and entry.get("name") != ending]
 
 
 def _table(spec, path):

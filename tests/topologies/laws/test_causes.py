@@ -165,7 +165,7 @@ class Harm(NamedTuple):
 
 
 def headline(run):
-    return " ".join(answer([each.row for each in shown_runs([run.folder])]))
+    return " ".join(answer([shown.row for shown in shown_runs([run.folder])]))
 
 
 def harms(run):
@@ -197,10 +197,10 @@ def has_remedy(harm):
 
 def assert_named_causes_matter(runs, spec):
     run = runs.of(spec)
-    said = headline(run)
+    sentence = headline(run)
     for result, harm in harms(run).items():
-        if has_remedy(harm) and harm.text in said:
-            assert matters(runs, spec, result, harm), f"{result}: {said}"
+        if has_remedy(harm) and harm.text in sentence:
+            assert matters(runs, spec, result, harm), f"{result}: {sentence}"
 
 
 def matters(runs, spec, result, harm):

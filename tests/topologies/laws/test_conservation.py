@@ -34,8 +34,8 @@ def scenario(architecture, options, *faults):
 
 def outcome(trace):
     """Of an observation that cam1 generates shortly before `CRASH`."""
-    found = locations(trace)["cam1:15", "sink"]
-    return found.device, found.loss.reason if found.loss else found.waiting_for, found.recorded
+    location = locations(trace)["cam1:15", "sink"]
+    return location.device, location.loss.reason if location.loss else location.waiting_for, location.recorded
 
 
 CUT = {"kind": "link-down", "devices": "cam1", "at_s": 5}

@@ -32,11 +32,11 @@ def test_both_fabrics_deliver_alike(seed, tmp_path):
         birdhouse.run(spec, fabric=fabric, out=tmp_path / fabric, report=False)
         for fabric in ("simulation", "mininet")
     )
-    expected, found = simulated.summary.ledger.fates, emulated.summary.ledger.fates
-    print(case, expected, simulated.verdict.sentence, found, emulated.verdict.sentence, sep="\n")
-    assert found.scheduled == expected.scheduled
+    expected, actual = simulated.summary.ledger.fates, emulated.summary.ledger.fates
+    print(case, expected, simulated.verdict.sentence, actual, emulated.verdict.sentence, sep="\n")
+    assert actual.scheduled == expected.scheduled
     for name in SAFETY_CHECKS:
         assert emulated.verdict.checks[name].result == simulated.verdict.checks[name].result, name
     # A real process takes time to start, so a recovery may come one period later.
     per_period = expected.scheduled / (STOP_PERIODS - WARMUP_PERIODS)
-    assert found.on_time == pytest.approx(expected.on_time, abs=per_period)
+    assert actual.on_time == pytest.approx(expected.on_time, abs=per_period)

@@ -217,8 +217,10 @@ def forget_the_dead(monkeypatch, sources=lambda name: True):
     counted = trace_data.counted
 
     def without(*arguments):
-        found = counted(*arguments)
-        return found._replace(never_made={k: v for k, v in found.never_made.items() if not sources(v.source)})
+        counts = counted(*arguments)
+        return counts._replace(
+            never_made={k: v for k, v in counts.never_made.items() if not sources(v.source)}
+        )
 
     monkeypatch.setattr(trace_data, "counted", without)
 
@@ -245,7 +247,7 @@ def test_spreading_energy_over_the_time_down_raises_battery_life(monkeypatch, tm
     joules = DeviceMeter.joules
 
     def spread(meter, read):
-        return {part: each * meter.on.at(20) / 20 for part, each in joules(meter, read).items()}
+        return {part: part_j * meter.on.at(20) / 20 for part, part_j in joules(meter, read).items()}
 
     monkeypatch.setattr(DeviceMeter, "joules", spread)
     with pytest.raises(AssertionError, match=r"1\.01"):

@@ -21,21 +21,21 @@ loads = st.lists(st.integers(0, 10_000), min_size=1, max_size=30)
 def test_fairness_of_small_examples(
     values: list[int], expected_gini: float | None, expected_jain: float | None, expected_max: float | None
 ) -> None:
-    found = (gini(values), jain(values), max_over_mean(values))
-    assert found == pytest.approx((expected_gini, expected_jain, expected_max))
+    indices = (gini(values), jain(values), max_over_mean(values))
+    assert indices == pytest.approx((expected_gini, expected_jain, expected_max))
 
 
 @given(loads)
 def test_gini_is_half_the_relative_mean_difference(values: list[int]) -> None:
-    found, n = gini(values), len(values)
-    if found is None:
+    coefficient, n = gini(values), len(values)
+    if coefficient is None:
         assert not any(values)
     else:
         differences = sum(abs(a - b) for a in values for b in values)
-        assert found == pytest.approx(differences / (2 * n * sum(values)))
+        assert coefficient == pytest.approx(differences / (2 * n * sum(values)))
 
 
 @given(loads)
 def test_jain_lies_between_one_at_all_and_all_alike(values: list[int]) -> None:
-    found = jain(values)
-    assert found is None or 1 / len(values) - 1e-9 <= found <= 1 + 1e-9
+    index = jain(values)
+    assert index is None or 1 / len(values) - 1e-9 <= index <= 1 + 1e-9

@@ -57,7 +57,7 @@ def solar_life_s(battery_j, mean_w, panel_w, sun):
 
 
 def codes(summary):
-    return [each.code for each in summary.diagnostics]
+    return [diagnostic.code for diagnostic in summary.diagnostics]
 
 
 @pytest.mark.parametrize("architecture", ["unconfirmed", "star"])
@@ -83,29 +83,31 @@ def test_lorawan_class_a(run, medium, power, awake_s):
     board, radio = device_profile("sensor-node").board, radio_profiles()["sx1276"]
     expected_s = life_s(board, radio, awake_s, 0.062 * radio.transmit_ma + 0.221 * radio.receive_ma, 0.01)
     settings = medium | {"sensor.0.payload_bytes": 12}
-    found = run(SLEEPER | {"profile": "sensor-node", "power": power}, "lorawan-sf7", **settings).energy
-    assert found.lifetime_s == pytest.approx(expected_s, rel=0.03), found.by_device["cam1"]
+    energy = run(SLEEPER | {"profile": "sensor-node", "power": power}, "lorawan-sf7", **settings).energy
+    assert energy.lifetime_s == pytest.approx(expected_s, rel=0.03), energy.by_device["cam1"]
 
 
 @pytest.mark.parametrize("medium", LORAWAN_MEDIA, ids=str)
 def test_the_board_sleeps_through_the_duty_cycle(run, medium):
     """Two frames take 0.53 s together, with over 30 s of silence between them."""
     settings = medium | {"sensor.0.payload_bytes": 300}
-    found = run(SLEEPER | {"profile": "sensor-node"}, "lorawan-sf7", **settings).energy
-    assert 300 * found.awake_ratio == pytest.approx(0.055 + 0.53 + 2 * 2.229, abs=0.05)
+    energy = run(SLEEPER | {"profile": "sensor-node"}, "lorawan-sf7", **settings).energy
+    assert 300 * energy.awake_ratio == pytest.approx(0.055 + 0.53 + 2 * 2.229, abs=0.05)
 
 
 @pytest.mark.parametrize("architecture", ["star", "gossip"])
 @pytest.mark.parametrize("access", ["csma", "queue"])
 def test_both_ends_of_a_channel_count_the_same_bytes(run, architecture, access):
-    found = run({}, "wifi-good", architecture, **{"links.radio.shared": True, "links.radio.access": access})
-    assert found.energy.mb_per_month == pytest.approx(found.energy.by_device["hub"].mb_per_month, rel=1e-3)
+    summary = run({}, "wifi-good", architecture, **{"links.radio.shared": True, "links.radio.access": access})
+    assert summary.energy.mb_per_month == pytest.approx(
+        summary.energy.by_device["hub"].mb_per_month, rel=1e-3
+    )
 
 
 def test_overheard_frames_are_no_volume(run):
     channel = {"name": "air", "members": ["hub", "cam*"], "profile": "wifi-good"}
-    found = run({}, channel=[channel], **{"network.birdhouses": 3}).energy
-    assert found.by_device["hub"].mb_per_month == pytest.approx(3 * found.mb_per_month)
+    energy = run({}, channel=[channel], **{"network.birdhouses": 3}).energy
+    assert energy.by_device["hub"].mb_per_month == pytest.approx(3 * energy.mb_per_month)
 
 
 def test_a_second_radio_does_not_make_the_first_overhear(run):
@@ -116,9 +118,9 @@ def test_a_second_radio_does_not_make_the_first_overhear(run):
 
 
 def test_one_unknown_life_makes_that_of_the_run_unknown(run):
-    found = run(SLEEPER | {"sleep": {"batch": 10}}, **{"network.birdhouses": 2}).energy
-    assert found.by_device["cam2"].lifetime_s
-    assert (found.lifetime_s, found.mb_per_month) == (None, None)
+    energy = run(SLEEPER | {"sleep": {"batch": 10}}, **{"network.birdhouses": 2}).energy
+    assert energy.by_device["cam2"].lifetime_s
+    assert (energy.lifetime_s, energy.mb_per_month) == (None, None)
 
 
 @pytest.mark.parametrize("radio", ["wifi-good", "lte-m"])
@@ -129,9 +131,9 @@ def test_a_rare_event_costs_its_expected_share_whether_or_not_it_occurs(run, rad
     regular = run(camera, radio, "star", sensor=[reading, photograph], duration_s=7000).energy
     sensors = [reading, photograph | {"trigger": "motion"}]
     rare = [run(camera, radio, "star", sensor=sensors, seed=seed).energy for seed in range(4)]
-    assert {each.by_device["cam1"].parts_j["sensing"] > 1 for each in rare} == {True, False}
-    for each in rare:
-        assert (each.lifetime_s, each.mb_per_month) == pytest.approx(
+    assert {energy.by_device["cam1"].parts_j["sensing"] > 1 for energy in rare} == {True, False}
+    for energy in rare:
+        assert (energy.lifetime_s, energy.mb_per_month) == pytest.approx(
             (regular.lifetime_s, regular.mb_per_month), rel=0.05
         )
 
@@ -139,9 +141,9 @@ def test_a_rare_event_costs_its_expected_share_whether_or_not_it_occurs(run, rad
 def test_lte_m_pays_for_its_tail_while_the_board_sleeps(run):
     board, radio = device_profile("sensor-node").board, radio_profiles()["lte-m-module"]
     radio_mas = radio.connect_s * radio.connect_ma + radio.tail_s * radio.tail_ma
-    found = run(SLEEPER | {"profile": "sensor-node"}, "lte-m").energy
-    assert found.lifetime_s == pytest.approx(life_s(board, radio, radio.connect_s, radio_mas, 0.01), rel=0.1)
-    assert found.awake_ratio * 300 < radio.tail_s / 2
+    energy = run(SLEEPER | {"profile": "sensor-node"}, "lte-m").energy
+    assert energy.lifetime_s == pytest.approx(life_s(board, radio, radio.connect_s, radio_mas, 0.01), rel=0.1)
+    assert energy.awake_ratio * 300 < radio.tail_s / 2
 
 
 def test_a_modem_without_sleep_connects_for_each_reading_and_is_billed_both_ways(run):
@@ -166,17 +168,17 @@ def test_monthly_volume_leaves_out_link_retries(tmp_path):
         (30.0, None, LinkUsage("air", "cam1", "*", frames=1, bytes_on_air=360, airtime_s=0.01)),
         (30.0, None, AccessUsage("air", "cam1", transmissions=3, retries=2, packets=1, packet_bytes=120)),
     ]
-    found = summarize(
+    summary = summarize(
         write_run(tmp_path, records, manifest(devices=devices, links=links, birdhouses=("cam1",)))
     )
-    assert found.energy.mb_per_month == pytest.approx(100e-6 / 80 * 30 * DAY_S)
+    assert summary.energy.mb_per_month == pytest.approx(100e-6 / 80 * 30 * DAY_S)
 
 
 @pytest.mark.parametrize(("profile", "volts"), [("esp32-cam", 3.7), ("esp32", 6), ("raspberry-pi", 12)])
 def test_own_currents_give_capacity_over_mean_current(run, profile, volts):
     keys = {"profile": profile, "battery_mah": 1000, "battery_volts": volts}
-    found = run(keys | {"power": {"awake_ma": 30}, "radio": {"listen_ma": 20}}).energy
-    assert (found.battery_mean_ma, found.lifetime_s) == pytest.approx((50, 20 * 3600), rel=1e-3)
+    energy = run(keys | {"power": {"awake_ma": 30}, "radio": {"listen_ma": 20}}).energy
+    assert (energy.battery_mean_ma, energy.lifetime_s) == pytest.approx((50, 20 * 3600), rel=1e-3)
 
 
 def test_a_raspberry_pi_lasts_33_hours_on_111_wh_at_any_voltage(run):
@@ -197,7 +199,9 @@ def test_a_raspberry_pi_lasts_33_hours_on_111_wh_at_any_voltage(run):
     ids=str,
 )
 def test_the_window_does_not_bias_the_projection(run, settings):
-    long, short = (run(SLEEPER, "lte-m", "star", **each).energy for each in ({"duration_s": 7000}, settings))
+    long, short = (
+        run(SLEEPER, "lte-m", "star", **overrides).energy for overrides in ({"duration_s": 7000}, settings)
+    )
     assert (short.lifetime_s, short.mb_per_month) == pytest.approx(
         (long.lifetime_s, long.mb_per_month), rel=0.01
     )
@@ -212,8 +216,8 @@ def test_a_batch_boots_for_each_reading_and_connects_once(run):
 
 def test_a_photograph_keeps_board_and_camera_on(run):
     power = {"awake_ma": 40, "photograph_ma": 60, "photograph_s": 3}
-    found = run(SLEEPER | {"power": power}, "wifi-good", "star", **{"sensor.0.kind": "photograph"}).energy
-    assert found.by_device["cam1"].parts_w["sensing"] == pytest.approx(3.7 * 0.1 * 3 / 300)
+    energy = run(SLEEPER | {"power": power}, "wifi-good", "star", **{"sensor.0.kind": "photograph"}).energy
+    assert energy.by_device["cam1"].parts_w["sensing"] == pytest.approx(3.7 * 0.1 * 3 / 300)
 
 
 @pytest.mark.parametrize(
@@ -238,7 +242,7 @@ def test_a_cascade_empties_the_battery_when_the_summary_says(run, monkeypatch, k
     monkeypatch.setattr(BatteryWatch, "_on_timer", lambda *args: timers.append(on_timer(*args)))
     projected_s = run(keys, radio).energy.lifetime_s
     drained = run(keys, radio, cascade=DRAIN, usage_interval_s=100)
-    assert [each.start_s for each in drained.outages] == [pytest.approx(projected_s, abs=within_s)]
+    assert [outage.start_s for outage in drained.outages] == [pytest.approx(projected_s, abs=within_s)]
     assert drained.energy.by_device["cam1"].full_life_s == pytest.approx(projected_s, rel=0.01)
     assert len(timers) < 100
 
@@ -288,7 +292,7 @@ def test_parts_add_up_and_a_second_radio_never_lengthens_life(run, seed):
     tables = random_tables(rng)
     tables["device"].append({"devices": "cam*", "forwards": False})
     before = run({}, **CUSTOM, **tables).energy.by_device
-    unused = [each for each in RADIOS if each != tables["link"][0]["profile"]]
+    unused = [radio for radio in RADIOS if radio != tables["link"][0]["profile"]]
     tables["link"].insert(rng.randrange(4), {"between": ["cam1", "cam5"], "profile": rng.choice(unused)})
     after = run({}, **CUSTOM, **tables).energy.by_device
     assert after["cam1"].lifetime_s < before["cam1"].lifetime_s
@@ -302,8 +306,8 @@ def test_parts_add_up_and_a_second_radio_never_lengthens_life(run, seed):
 def test_the_times_of_all_states_add_up_to_the_run(run):
     power = {"awake_ma": 1, "sleep_ma": 1, "reading_ma": 0, "self_discharge_ratio": 0}
     radio = {f"{state}_ma": 2 for state in ("transmit", "receive", "listen", "sleep", "connect", "tail")}
-    found = run(SLEEPER | {"power": power, "radio": radio}, "lte-m", "star").energy
-    assert found.battery_mean_ma == pytest.approx(3)
+    energy = run(SLEEPER | {"power": power, "radio": radio}, "lte-m", "star").energy
+    assert energy.battery_mean_ma == pytest.approx(3)
 
 
 @pytest.mark.parametrize(
@@ -321,8 +325,8 @@ def test_refuses(run, keys, problem):
 
 def test_tables_merge_and_keys_without_effect_are_reported(run):
     tables = [{"devices": "cam1", "power": {key: 1}} for key in ("awake_ma", "reading_ma", "sleep_ma")]
-    found = run({}, device=[*tables, {"devices": "hub", "panel_w": 1}]).diagnostics
-    assert {each.key for each in found if each.code == "unused-key"} == {
+    diagnostics = run({}, device=[*tables, {"devices": "hub", "panel_w": 1}]).diagnostics
+    assert {diagnostic.key for diagnostic in diagnostics if diagnostic.code == "unused-key"} == {
         "device[2].power.sleep_ma",
         "device[3].panel_w",
     }

@@ -44,7 +44,7 @@ def run(folder, **keys):
 
 
 def records(result, *events):
-    return [each for each in read_written(result.folder / "trace.jsonl") if each["event"] in events]
+    return [record for record in read_written(result.folder / "trace.jsonl") if record["event"] in events]
 
 
 @pytest.mark.parametrize("case", CASES)
@@ -75,13 +75,13 @@ def test_a_frame_that_waited_for_the_duty_cycle_counts_in_the_second_in_which_it
 def test_intervals_are_short_after_a_fault(timing, tmp_path):
     result = run(tmp_path / "run", fault=[CRASH | timing], usage_interval_s=60)
     second = int(result.summary.outages[0].start_s)
-    assert {second + n for n in (1, 2, 4, 8)} <= {each["t"] for each in records(result, "usage-interval")}
+    assert {second + n for n in (1, 2, 4, 8)} <= {record["t"] for record in records(result, "usage-interval")}
 
 
 def test_a_week_has_a_bounded_number_of_intervals(tmp_path):
     daily = [{"kind": "temperature", "period_s": 86_400}]
     result = run(tmp_path / "run", duration_s=604_800, sensor=daily, architectures=["unconfirmed"])
-    events = Counter(each["event"] for each in read_written(result.folder / "trace.jsonl"))
+    events = Counter(record["event"] for record in read_written(result.folder / "trace.jsonl"))
     assert 500 < events["usage-interval"] < 600
     assert events.total() < 1000
 

@@ -49,12 +49,12 @@ def healthy(run):
     ids=["in the run", "ends after the run", "with a consequence", "twice", "restarted", "most of the run"],
 )
 def test_one_outage_is_charged_once(run, healthy, faults):
-    found = run(fault=faults).by_device["cam1"]
-    excess_j = found.total_j - healthy.total_j
-    assert found.mean_w == pytest.approx(healthy.mean_w, rel=0.01)
-    assert found.mb_per_month == pytest.approx(healthy.mb_per_month, rel=0.01)
-    assert found.one_off_j == pytest.approx(excess_j, rel=0.05)
-    lost_j = healthy.lifetime_s * healthy.mean_w - found.lifetime_s * found.mean_w
+    faulty = run(fault=faults).by_device["cam1"]
+    excess_j = faulty.total_j - healthy.total_j
+    assert faulty.mean_w == pytest.approx(healthy.mean_w, rel=0.01)
+    assert faulty.mb_per_month == pytest.approx(healthy.mb_per_month, rel=0.01)
+    assert faulty.one_off_j == pytest.approx(excess_j, rel=0.05)
+    lost_j = healthy.lifetime_s * healthy.mean_w - faulty.lifetime_s * faulty.mean_w
     assert lost_j == pytest.approx(excess_j, rel=0.05)
 
 
@@ -69,9 +69,9 @@ def test_one_outage_is_charged_once(run, healthy, faults):
     ids=["permanent", "recurring", "declared", "random"],
 )
 def test_other_faults_count_as_normal_operation(run, healthy, settings):
-    found = run(**settings).by_device["cam1"]
-    assert found.lifetime_s < 0.9 * healthy.lifetime_s
-    assert found.one_off_j == 0
+    faulty = run(**settings).by_device["cam1"]
+    assert faulty.lifetime_s < 0.9 * healthy.lifetime_s
+    assert faulty.one_off_j == 0
 
 
 def test_life_does_not_depend_on_when_an_outage_falls(run):
@@ -85,9 +85,9 @@ def test_life_does_not_depend_on_when_an_outage_falls(run):
     }
     healthy = run(**one_day).by_device["cam1"]
     for at_s in (7200, 50_000):
-        found = run(**one_day, fault=[CRASH | {"at_s": at_s, "for_s": 21_600}]).by_device["cam1"]
-        assert found.mean_w == pytest.approx(healthy.mean_w, rel=0.005)
-        assert found.one_off_j == pytest.approx(found.total_j - healthy.total_j, rel=0.1)
+        faulty = run(**one_day, fault=[CRASH | {"at_s": at_s, "for_s": 21_600}]).by_device["cam1"]
+        assert faulty.mean_w == pytest.approx(healthy.mean_w, rel=0.005)
+        assert faulty.one_off_j == pytest.approx(faulty.total_j - healthy.total_j, rel=0.1)
 
 
 def test_a_battery_that_ran_empty_is_not_sustained(run):

@@ -63,13 +63,18 @@ def test_counts_are_those_of_a_plain_comparison_of_all_rows(seed, tmp_path, monk
     )
     by_rows = job(MEAN.replace(".key", ".where(bool).key"))
     split_bytes = (1 << 20, 4000, 7000)[seed]
-    results = [run_local(each, [path], split_bytes=split_bytes) for each in (job(), by_rows)]
+    results = [run_local(variant, [path], split_bytes=split_bytes) for variant in (job(), by_rows)]
     assert results[0].digest == results[1].digest
     splits = split_files([path], 3000, expected_input(job()))
     rng.shuffle(splits)
-    for found in (*(result.findings for result in results), examine(job(), splits)):
-        assert (found.repeated, found.conflicting, found.tally.empty, found.tally.unselected) == expected
-        assert found.examples == results[0].findings.examples
+    for examined in (*(result.findings for result in results), examine(job(), splits)):
+        assert (
+            examined.repeated,
+            examined.conflicting,
+            examined.tally.empty,
+            examined.tally.unselected,
+        ) == expected
+        assert examined.examples == results[0].findings.examples
 
 
 def test_readings_in_order_are_not_compared(tmp_path, monkeypatch):
@@ -81,11 +86,11 @@ def test_readings_in_order_are_not_compared(tmp_path, monkeypatch):
 
 def test_events_may_share_an_instant_but_copies_in_another_file_are_left_out(tmp_path):
     source = with_table(job(), TableOptions(shape="events"))
-    rows = [f"a,t,{START_S},{each}" for each in ("1,owl", "1,owl", "2,tit")]
+    rows = [f"a,t,{START_S},{cells}" for cells in ("1,owl", "1,owl", "2,tit")]
     paths = [write(tmp_path / f"{n}.csv", rows[n:], HEADER[:-1] + ",bird\n") for n in (0, 2)]
     assert not warnings(source, paths[0])
-    (found,) = warnings(source, *paths)
-    assert found.message == "left out the copies in 1 row of 2.csv"
+    (warning,) = warnings(source, *paths)
+    assert warning.message == "left out the copies in 1 row of 2.csv"
 
 
 def test_two_values_at_one_instant_in_distant_splits_stop_the_job(tmp_path):
@@ -120,9 +125,9 @@ def test_a_job_that_ran_elsewhere_is_checked_across_folders(tmp_path):
     ],
 )
 def test_one_odd_row_at_the_end_is_reported(row, code, text, tmp_path):
-    (found,) = warnings(job(), write(tmp_path / "a.csv", [*CLEAN, row]))
-    assert found.code == code
-    assert text in found.message
+    (warning,) = warnings(job(), write(tmp_path / "a.csv", [*CLEAN, row]))
+    assert warning.code == code
+    assert text in warning.message
 
 
 @pytest.mark.parametrize(("time", "when"), [("1970-01-01", "in 1970"), ("2106-02-07", "after 2099")])
@@ -202,8 +207,10 @@ def test_rows_that_nothing_separates_all_count_with_a_warning(tmp_path):
 def test_a_measurement_is_not_proposed_as_part_of_a_device(heading, cells, columns, tmp_path):
     rows = [f"a,{START_S + max(n, 1)},{cells.format(n + 0.5)}" for n in range(200)]
     path = write(tmp_path / "a.csv", rows, f"device,t_event,{heading}\n")
-    found = InputFiles([path], TableOptions(columns=columns), keep_conflicts=False).diagnostics(len(rows))
-    assert any("No column separates the rows" in each.hint for each in found)
+    diagnostics = InputFiles([path], TableOptions(columns=columns), keep_conflicts=False).diagnostics(
+        len(rows)
+    )
+    assert any("No column separates the rows" in diagnostic.hint for diagnostic in diagnostics)
 
 
 @pytest.mark.parametrize("cells", [("air", "soil"), ("10", "20")])

@@ -22,7 +22,7 @@ from underlay.data.tables.layout import Layout
 def test_released_counters_become_diagnostics_in_the_http_api(names, codes):
     state = JobState("1", "hourly", "done", counters=dict.fromkeys([*names, "owls"], 2))
     body = msgspec.to_builtins(answers.JobState.of(state))
-    assert [each["code"] for each in body["diagnostics"]] == codes
+    assert [diagnostic["code"] for diagnostic in body["diagnostics"]] == codes
     assert body["counters"] == state.counters
     assert state.result(()).counters == {"owls": 2}
 

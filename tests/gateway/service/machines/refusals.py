@@ -26,9 +26,9 @@ def check_all_ports(clients: Clients, machine: Machine, foreign: Identity) -> No
         {line.split()[3] for line in machine.as_root(f"ss -Hln --{kind}").splitlines()}
         for kind in ("tcp", "udp")
     )
-    assert {each.replace("[::ffff:127.0.0.1]", "127.0.0.1") for each in udp} == {f"127.0.0.1:{COAP}"}
-    assert {each.rpartition(":")[0] for each in tcp} == {machine.ip}
-    node_ports = {int(each.rpartition(":")[2]) for each in tcp} - {HTTP, MQTT, REDIS}
+    assert {address.replace("[::ffff:127.0.0.1]", "127.0.0.1") for address in udp} == {f"127.0.0.1:{COAP}"}
+    assert {address.rpartition(":")[0] for address in tcp} == {machine.ip}
+    node_ports = {int(address.rpartition(":")[2]) for address in tcp} - {HTTP, MQTT, REDIS}
     assert node_ports
     for port in node_ports:
         _check_node_port(clients, (machine.ip, port), foreign)

@@ -126,7 +126,7 @@ def use_as_shown(clients, machines):
     assert "pond" in clients.desk.run(f"set -e; export no_proxy='*'; {shown('mosquitto_pub')}")
     assert clients.redis_cli(machines["barn"].ip, clients.tokens["read"], "get", "gate") == "open"
     # The later reading comes first, which proves that the clocks are skewed.
-    levels = [each["payload"] for each in clients.stored(machines["shed"].ip, "pond", "level")]
+    levels = [observation["payload"] for observation in clients.stored(machines["shed"].ip, "pond", "level")]
     assert levels == [42.5, 41.5]
 
 
@@ -160,8 +160,13 @@ def replace_barn(clients, machines, workload, spare):
 def check_readings(clients, machine, acknowledged):
     for device in {reading.device for reading in acknowledged}:
         stored = [
-            (each["device"], each["sequence"], each["t_event"], each["payload"]["celsius"])
-            for each in clients.stored(machine.ip, device, KIND)
+            (
+                observation["device"],
+                observation["sequence"],
+                observation["t_event"],
+                observation["payload"]["celsius"],
+            )
+            for observation in clients.stored(machine.ip, device, KIND)
         ]
         assert stored == [reading for reading in acknowledged if reading.device == device]
 
@@ -184,8 +189,8 @@ def check_job(desk, acknowledged):
             " min(celsius), max(celsius) FROM readings GROUP BY ALL ORDER BY ALL"
         ).fetchall()
     _, *rows = csv.reader(desk.run("birdhouse job run hourly --dir farm --format csv").splitlines())
-    found = sorted((device, window, *map(float, figures)) for device, _, window, *figures in rows)
-    assert found == expected
+    actual = sorted((device, window, *map(float, figures)) for device, _, window, *figures in rows)
+    assert actual == expected
 
 
 def check_log_and_stop(clients, machine):

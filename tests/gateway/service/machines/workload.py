@@ -87,7 +87,7 @@ class Workload:
         }
         topic, body = f"birdhouse/{reading.device}/{KIND}", json.dumps(fields)
         order = dict.fromkeys((host, *self._machines))
-        until(lambda: any(send(self._machines[each].ip, topic, body) for each in order), 0.3)
+        until(lambda: any(send(self._machines[name].ip, topic, body) for name in order), 0.3)
 
     def _post(self, ip, topic, body):
         return (

@@ -22,7 +22,7 @@ def run(folder: Path, latency_s: float, fabric: str = "simulation", **changes: o
 def test_link_keys_that_an_older_run_did_not_record_are_no_difference(tmp_path: Path) -> None:
     links = manifest().links
     older, newer, limited = (
-        run(tmp_path / str(ratio), 2.0, links=tuple(replace(each, duty_cycle_ratio=ratio) for each in links))
+        run(tmp_path / str(ratio), 2.0, links=tuple(replace(link, duty_cycle_ratio=ratio) for link in links))
         for ratio in (None, 1.0, 0.01)
     )
     assert diff(older, newer).settings == ()
@@ -30,30 +30,30 @@ def test_link_keys_that_an_older_run_did_not_record_are_no_difference(tmp_path: 
 
 
 def test_changed_settings_and_metrics_are_listed(tmp_path: Path) -> None:
-    found = diff(run(tmp_path / "a", 2.0), run(tmp_path / "b", 3.0, architecture="gossip", seed=8))
-    assert found.settings == (Setting("architecture", "star", "gossip"), Setting("seed", 7, 8))
-    changes = {change.name: change for change in found.changes}
+    difference = diff(run(tmp_path / "a", 2.0), run(tmp_path / "b", 3.0, architecture="gossip", seed=8))
+    assert difference.settings == (Setting("architecture", "star", "gossip"), Setting("seed", 7, 8))
+    changes = {change.name: change for change in difference.changes}
     assert changes["latency_p50_s"].relative == 0.5
     assert changes["delivery_ratio"].relative == 0.0
     assert changes["latency_p50_s"].within is None, "one fabric owes itself no parity"
-    assert found.first_difference == 1
+    assert difference.first_difference == 1
 
 
 def test_the_same_run_twice_differs_in_nothing(tmp_path: Path) -> None:
-    found = diff(run(tmp_path / "a", 2.0), run(tmp_path / "b", 2.0))
-    assert found.same_trace
-    assert found.settings == ()
-    assert all(change.a == change.b for change in found.changes)
+    difference = diff(run(tmp_path / "a", 2.0), run(tmp_path / "b", 2.0))
+    assert difference.same_trace
+    assert difference.settings == ()
+    assert all(change.a == change.b for change in difference.changes)
 
 
 def test_across_fabrics_the_bands_are_applied_and_shown(tmp_path: Path) -> None:
-    found = diff(run(tmp_path / "a", 2.0), run(tmp_path / "b", 2.3, fabric="mininet"))
-    parity = {change.name: change.within for change in found.changes if change.within is not None}
+    difference = diff(run(tmp_path / "a", 2.0), run(tmp_path / "b", 2.3, fabric="mininet"))
+    parity = {change.name: change.within for change in difference.changes if change.within is not None}
     assert parity["delivery_ratio"]
     assert parity["latency_p99_s"]
     assert not parity["latency_p50_s"]
     console = Console(width=120, record=True, file=io.StringIO())
-    console.print(table.difference(found))
+    console.print(table.difference(difference))
     (line,) = [line for line in console.export_text().splitlines() if "latency_p50_s" in line]
     assert "outside" in line
     assert "+15.0%" in line

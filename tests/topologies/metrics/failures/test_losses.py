@@ -65,5 +65,5 @@ def test_a_dead_letter_is_not_delivered(tmp_path):
     assert (summary.delivery.ratio_ever, summary.delivery.undelivered) == (0, 1)
     assert summary.dead_letters == {"bad name": 1}
     assert summary.tier.unavailable_s == 0
-    (found,) = (each for each in summary.diagnostics if each.code == "dead-letters")
-    assert found.message.endswith("count as undelivered: bad name")
+    (warning,) = (diagnostic for diagnostic in summary.diagnostics if diagnostic.code == "dead-letters")
+    assert warning.message.endswith("count as undelivered: bad name")

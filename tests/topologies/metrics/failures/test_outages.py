@@ -74,7 +74,7 @@ from underlay.faults import (
     ],
 )
 def test_pairing(timeline: list[tuple[float, AnyFault]], expected: list[Outage]) -> None:
-    assert [msgspec.structs.replace(each, numbers=()) for each in outages(timeline)] == expected
+    assert [msgspec.structs.replace(outage, numbers=()) for outage in outages(timeline)] == expected
 
 
 def test_what_the_star_recovered_after_its_hub_came_back(tmp_path: Path) -> None:
@@ -138,8 +138,8 @@ def test_time_to_recovery(delivered: str, baseline: float | None, expected: floa
         arrived_s,
         deadline_s=10.0,
     )
-    found = recovery(pairs, 100.0, baseline, 100.0 + 5 * len(delivered))
-    assert (found.after_s if found.state == "back" else found.state) == expected
+    recovered = recovery(pairs, 100.0, baseline, 100.0 + 5 * len(delivered))
+    assert (recovered.after_s if recovered.state == "back" else recovered.state) == expected
 
 
 @pytest.mark.parametrize(
@@ -172,7 +172,7 @@ def test_a_device_is_down_until_the_last_of_its_crashes_ends():
 
 def test_a_crash_whose_repair_falls_after_the_run_is_not_permanent():
     later, for_good = AppliedFault(1, Crash("a"), 1, until_s=500), AppliedFault(2, Crash("a"), 2)
-    assert [outages(each)[0].permanent for each in ([later], [for_good], [later, for_good])] == [
+    assert [outages(faults)[0].permanent for faults in ([later], [for_good], [later, for_good])] == [
         False,
         True,
         True,

@@ -81,7 +81,7 @@ def test_a_crash_loses_what_only_the_camera_had(run, architecture, options, lost
         architecture, fault=faults, duration_s=60, cooldown_s=35, **{architecture: options}
     ).summary.ledger
     assert (ledger.fates.lost, ledger.fates.never_made, ledger.fates.under_way) == (lost, 1, 0)
-    assert sum(each.count for each in ledger.reasons if each.cause == "memory") == lost
+    assert sum(reason.count for reason in ledger.reasons if reason.cause == "memory") == lost
 
 
 def test_gossip_survives_the_crash_of_a_camera_whose_neighbour_has_its_data(run):
@@ -119,7 +119,7 @@ def test_a_broker_that_crashes_loses_what_it_had_acknowledged(run):
     """Five seconds of three cameras. cam4 keeps its own, because its route to the hub leads over the sink."""
     faults = [fault("partition", 10, "sink", for_s=6), fault("crash", 15, "hub", for_s=1)]
     reasons = run(fault=faults, star={"retain": False}, duration_s=60, cooldown_s=35).summary.ledger.reasons
-    (loss,) = (each for each in reasons if "lost" in each.fates)
+    (loss,) = (reason for reason in reasons if "lost" in reason.fates)
     assert (loss.cause, loss.places, loss.fates) == ("memory", {"hub": 15}, {"lost": 15})
 
 
@@ -162,7 +162,7 @@ def test_the_first_reason_is_the_one_that_was_planted(run, architecture, keys, c
 def test_a_brief_fault_is_not_blamed_for_an_overloaded_link(run):
     faults = [fault("pause", 12, "hub", for_s=0.1), fault("link-down", 15, "cam2", for_s=0.01)]
     reasons = run(links=radio(rate_kbps=0.8), fault=faults).summary.ledger.reasons
-    assert [each.faults for each in reasons if each.faults] == []
+    assert [reason.faults for reason in reasons if reason.faults] == []
 
 
 def test_a_duty_cycle_that_a_fault_lowers_is_at_its_limit_and_the_fault_is_blamed(run):
@@ -210,7 +210,7 @@ def test_faults_in_storage_are_not_blamed_for_a_dead_camera(run):
 )
 def test_disks_that_fail_together_are_named_together(run, faults, text):
     result = run(storage=PAXOS | {"kind": "primary-backup" if text == "lost" else "paxos"}, fault=faults)
-    texts = [each.text for each in result.summary.ledger.storage_reasons]
+    texts = [reason.text for reason in result.summary.ledger.storage_reasons]
     assert f"the disks of store1, store2 and store3 were {text}" in texts
 
 
@@ -222,10 +222,12 @@ def test_a_queue_that_outlasts_a_low_rate_is_announced(tmp_path, slow, queue_byt
     changes = slow | {"queue_bytes": queue_bytes}
     dip = {"kind": "degrade", "at_s": 9, "between": ["cam1", "hub"], "changes": changes, "for_s": 3}
     (tmp_path / "dip.toml").write_text(tomli_w.dumps(BASE | {"fault": [dip]}))
-    found = [
-        each for each in topologies.check(tmp_path / "dip.toml").diagnostics if each.code == "fault-backlog"
+    warnings = [
+        diagnostic
+        for diagnostic in topologies.check(tmp_path / "dip.toml").diagnostics
+        if diagnostic.code == "fault-backlog"
     ]
-    assert (any("60 s" in each.message for each in found), bool(found)) == (warned, warned)
+    assert (any("60 s" in warning.message for warning in warnings), bool(warnings)) == (warned, warned)
 
 
 @pytest.mark.parametrize("storage", [PAXOS | {"hosts": 6}, {"kind": "sharded", "hosts": 6, "groups": 2}])
@@ -249,7 +251,7 @@ def test_an_earlier_fault_does_not_speed_up_the_routes_around_a_later_one(run):
 def test_faults_that_harm_only_together_are_a_reason_of_their_own(run):
     faults = [fault("crash", 15, "hub", for_s=20), fault("crash", 16, "cam2", for_s=20)]
     reasons = run("caching", network=GRID, fault=faults).summary.ledger.reasons
-    fates = {each.text: each.fates for each in reasons}
+    fates = {reason.text: reason.fates for reason in reasons}
     assert len(fates) == len(reasons)
     assert fates["cam2 was down"] == {"never_made": 9}
     assert "never_made" not in fates["cam2 and the hub were down"]
@@ -286,7 +288,7 @@ def test_the_victims_of_kill_are_not_held_against_a_protocol(tmp_path):
         tmp_path / "s.toml", architectures=["gossip"], kill=1, seeds=5, fabric="simulation", workers=1,
         out=tmp_path / "out", report=False,
     ).runs  # fmt: skip
-    states = {each.summary.survivors.failed: each.verdict.state for each in runs}
+    states = {result.summary.survivors.failed: result.verdict.state for result in runs}
     assert (states["cam1",], states["hub",]) == ("safe", "degraded"), "without the hub, three have no path"
 
 
@@ -313,7 +315,7 @@ def test_a_store_that_halts_is_broken_and_blamed_on_what_began_it(run):
     ]
     result = run(storage={"kind": "primary-backup", "hosts": 3}, fault=faults, duration_s=40)
     (reason,) = result.summary.ledger.storage_reasons
-    assert [each.split()[0] for each in reason.faults] == ["lose-disk", "pause", "crash"]
+    assert [label.split()[0] for label in reason.faults] == ["lose-disk", "pause", "crash"]
     assert result.verdict.causes == ("not_recovered",)
 
 
@@ -324,7 +326,7 @@ def test_a_failover_counts_from_the_first_write_that_stalls(run, disk):
     result = run(
         storage=PAXOS, sensor=SHORT_SENSOR, fault=[crash], device=[{"devices": "store*", "disk": disk}]
     )
-    stored_s = [each["t"] for each in result.trace() if each["event"] == "stored"]
+    stored_s = [record["t"] for record in result.trace() if record["event"] == "stored"]
     assert result.summary.tier.unavailable_s == pytest.approx(max(np.diff(stored_s)), abs=0.1)
 
 
@@ -410,7 +412,7 @@ def test_a_forwarding_camera_loses_what_its_own_full_queue_dropped(run):
         links={"radio": {"profile": "lora-sf12", "mtu_bytes": 100, "overhead_bytes": 70}},  # one frame each
         sensor=[{"kind": "temperature", "period_s": 20}],
     )
-    (reason,) = (each for each in result.summary.ledger.reasons if each.cause == "link-queue")
+    (reason,) = (candidate for candidate in result.summary.ledger.reasons if candidate.cause == "link-queue")
     assert reason.count == result.summary.traffic.queue_dropped
 
 
@@ -488,7 +490,7 @@ def test_killing_the_only_source_is_not_held_against_the_protocol(tmp_path):
     runs = topologies.compare(
         tmp_path / "s.toml", fabric="simulation", kill=1, seeds=2, out=tmp_path / "o", report=False
     ).runs
-    (verdict,) = (each.verdict for each in runs if each.summary.survivors.failed == ("cam1",))
+    (verdict,) = (result.verdict for result in runs if result.summary.survivors.failed == ("cam1",))
     assert (verdict.state, verdict.checks["missed_deadline"].result) == ("safe", "not applicable")
 
 
@@ -502,7 +504,7 @@ def test_what_qos_0_sent_into_a_cut_link_is_lost_whether_or_not_the_link_returns
 def test_a_short_crash_is_not_blamed_on_links_that_deliver_nothing(run, architecture):
     network, crash = {"shape": "star", "birdhouses": 4}, fault("crash", 10, "sink", for_s=4)
     result = run(architecture, network=network, links=radio(loss_ratio=1), fault=[crash])
-    assert [(each.cause, each.count) for each in result.summary.ledger.reasons] == [("air", 80)]
+    assert [(reason.cause, reason.count) for reason in result.summary.ledger.reasons] == [("air", 80)]
 
 
 @pytest.mark.parametrize(("cut_s", "expected"), [(24, ("cannot tell", None)), (34, ("back", 5))])
@@ -542,7 +544,7 @@ def test_a_repaired_crash_is_not_blamed_once_a_later_cut_has_moved_the_route(run
     faults = [fault("crash", 15, "a", for_s=10), {"kind": "link-down", "at_s": 30, "between": ["c", "b"]}]
     network = {"shape": "file", "file": str(tmp_path / "net.csv")}
     reasons = run(network=network, links={}, fault=faults, duration_s=50).summary.ledger.reasons
-    assert next(each for each in reasons if each.text == "a was down").end_s < 30
+    assert next(reason for reason in reasons if reason.text == "a was down").end_s < 30
 
 
 @pytest.mark.parametrize("architecture", ["star", "caching", "gossip"])
@@ -560,4 +562,4 @@ def test_a_crash_that_changed_no_route_is_not_blamed_after_its_repair(run):
     sensor = [{"kind": "temperature", "period_s": 0.1}]
     crash = fault("crash", 10, "sink", for_s=3)
     result = run("unconfirmed", links=radio(loss_ratio=0.2), sensor=sensor, fault=[crash])
-    assert next(each for each in result.summary.ledger.reasons if each.cause == "fault").end_s <= 13
+    assert next(reason for reason in result.summary.ledger.reasons if reason.cause == "fault").end_s <= 13

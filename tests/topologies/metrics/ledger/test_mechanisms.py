@@ -59,9 +59,9 @@ PLANTED = {
 
 def lost_frames(run):
     lost = Counter()
-    for each in run.trace():
-        if each["event"] == "link-usage":
-            lost[f"{each['source']} → {each['target']}"] += each["lost"]
+    for record in run.trace():
+        if record["event"] == "link-usage":
+            lost[f"{record['source']} → {record['target']}"] += record["lost"]
     return +lost
 
 
@@ -101,7 +101,7 @@ def test_losses_are_inferred_in_a_trace_without_drop_records(tmp_path):
     count, path = run.summary.ledger.reasons[0].count, run.folder / "trace.jsonl"
     lines = path.read_text().splitlines(keepends=True)
     path.write_text(
-        "".join(each for each in lines if '-recorded"' not in each and '"observations-' not in each)
+        "".join(line for line in lines if '-recorded"' not in line and '"observations-' not in line)
     )
     (reason,) = summarize(run.folder).ledger.reasons
     assert (reason.cause, reason.count, reason.recorded) == ("air", count, False)
@@ -122,7 +122,7 @@ def test_heavy_corruption_outweighs_stray_lost_frames(tmp_path):
     lossy = {"link": [{"between": ["cam3", "cam2"], "loss_ratio": 0.2}], "fault": [fault]}
     run = simulate(BASE | lossy | {"architectures": ["star"]}, tmp_path / "run")
     assert lost_frames(run)
-    assert [each.cause for each in run.summary.ledger.reasons] == ["fault"]
+    assert [reason.cause for reason in run.summary.ledger.reasons] == ["fault"]
 
 
 def test_a_bad_pair_is_named_although_some_of_its_frames_collide(tmp_path):
@@ -134,8 +134,10 @@ def test_a_bad_pair_is_named_although_some_of_its_frames_collide(tmp_path):
 
 def test_collisions_of_both_kinds_rank_as_one_reason():
     counts = {Finding("air", "a → b"): 6, Finding("collisions", "c"): 4, Finding("hidden-terminals", "d"): 3}
-    found = reasons(Miss("a:0", "a", "", 0.0, "sink", "lost", each) for each in Counter(counts).elements())
-    assert (found[0].count, found[0].text) == (7, "frames from c collided with others")
+    ranked = reasons(
+        Miss("a:0", "a", "", 0.0, "sink", "lost", finding) for finding in Counter(counts).elements()
+    )
+    assert (ranked[0].count, ranked[0].text) == (7, "frames from c collided with others")
 
 
 @pytest.mark.parametrize(
@@ -152,8 +154,10 @@ def test_the_main_reason_has_the_root_cause_with_most_misses(in_outage, overflow
         Finding("link-queue", "c", behind=Finding("hidden-terminals", "c")): 6,
         Finding("collisions", "d"): 5,
     }
-    found = reasons(Miss("a:0", "a", "", 0.0, "sink", "lost", each) for each in Counter(counts).elements())
-    assert found[0].brief == main
+    ranked = reasons(
+        Miss("a:0", "a", "", 0.0, "sink", "lost", finding) for finding in Counter(counts).elements()
+    )
+    assert ranked[0].brief == main
 
 
 def test_a_split_store_is_described_without_nested_parentheses():

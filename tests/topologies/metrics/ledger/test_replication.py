@@ -73,7 +73,7 @@ def test_a_replaced_host_is_no_longer_a_member(tmp_path):
 
 
 def test_names_an_election_timeout_below_the_round_trip(tmp_path):
-    found = run(tmp_path, PAXOS | {"election_timeout_s": 0.03}, links={"storage": {"delay_ms": 50}})
-    (reason,) = found.summary.ledger.storage_reasons
+    result = run(tmp_path, PAXOS | {"election_timeout_s": 0.03}, links={"storage": {"delay_ms": 50}})
+    (reason,) = result.summary.ledger.storage_reasons
     assert reason.brief == "election timeout too short"
     assert reason.text.startswith("the replicas never elected a leader")

@@ -47,7 +47,7 @@ def run(folder, architecture, sleep, **keys):
 )
 def test_planned_sleep_is_late_but_available(architecture, sleep, cause, tmp_path):
     summary = run(tmp_path, architecture, sleep).summary
-    assert [each.cause for each in summary.ledger.reasons] == [cause]
+    assert [reason.cause for reason in summary.ledger.reasons] == [cause]
     assert (summary.ledger.availability, summary.ledger.fates.lost, summary.outages) == (1, 0, ())
     assert summary.verdict.checks["unavailable"].sentence == "Nothing was unavailable."
 
@@ -65,7 +65,7 @@ def test_a_crash_in_the_last_moment_changes_neither_reason_nor_availability(devi
 
 def test_a_deadline_below_the_time_to_connect_is_blamed_on_waking(tmp_path):
     summary = run(tmp_path, "star", True, deadline_s=0.2).summary
-    assert [each.cause for each in summary.ledger.reasons] == ["waking"]
+    assert [reason.cause for reason in summary.ledger.reasons] == ["waking"]
 
 
 @pytest.mark.parametrize("architecture", ARCHITECTURES)
@@ -102,7 +102,7 @@ def test_frames_lost_long_after_the_reading_are_found(architecture, sleep, tmp_p
     }
     ledger = run(tmp_path, architecture, sleep, duration_s=14400, deadline_s=3600, **keys).summary.ledger
     assert ledger.fates.lost > 5
-    assert {each.cause for each in ledger.reasons} <= {"air", "collisions"}
+    assert {reason.cause for reason in ledger.reasons} <= {"air", "collisions"}
 
 
 @pytest.mark.parametrize(
@@ -120,6 +120,8 @@ def test_a_full_queue_discards_photographs_before_readings(architecture, keys, t
     ]
     run(tmp_path, architecture, {"interval_s": 600}, sensor=sensors, **keys)
     records = map(json.loads, (tmp_path / "run/trace.jsonl").read_text().splitlines())
-    own = [each for each in records if each.get("device") == "cam1"]
-    kinds = {each["id"]: each["kind"] for each in own if each["event"] == "generated"}
-    assert {kinds[each["id"]] for each in own if each["event"] in ("discarded", "evicted")} == {"photograph"}
+    own = [record for record in records if record.get("device") == "cam1"]
+    kinds = {record["id"]: record["kind"] for record in own if record["event"] == "generated"}
+    assert {kinds[record["id"]] for record in own if record["event"] in ("discarded", "evicted")} == {
+        "photograph"
+    }

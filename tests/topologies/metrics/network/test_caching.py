@@ -16,12 +16,12 @@ def test_by_hand() -> None:
         CacheResponse("stale", 9.0, 5.0),
         CacheResponse("error", 0.0, 0.0),
     ]
-    found = cache_use(answers, origin_requests=1)
-    assert found is not None
-    assert found.outcomes == {"error": 1, "hit": 2, "stale": 1, "validated": 1}
-    assert (found.hit_ratio, found.origin_load_reduction) == (0.4, 0.8)
-    assert (found.age_mean_s, found.age_p99_s) == (4.0, 9.0)
-    assert found.violations == 1, "the stale answer said so"
+    use = cache_use(answers, origin_requests=1)
+    assert use is not None
+    assert use.outcomes == {"error": 1, "hit": 2, "stale": 1, "validated": 1}
+    assert (use.hit_ratio, use.origin_load_reduction) == (0.4, 0.8)
+    assert (use.age_mean_s, use.age_p99_s) == (4.0, 9.0)
+    assert use.violations == 1, "the stale answer said so"
 
 
 def test_without_requests_there_are_no_cache_metrics() -> None:
@@ -40,10 +40,10 @@ def test_poisson_requests_at_one_cache(seed: int) -> None:
             answers.append(CacheResponse("miss", 0.0, lifetime_s))
         else:
             answers.append(CacheResponse("hit", t_s - fetched_s, lifetime_s))
-    found = cache_use(answers, sum(answer.outcome == "miss" for answer in answers))
-    assert found is not None
+    use = cache_use(answers, sum(answer.outcome == "miss" for answer in answers))
+    assert use is not None
     ratio = rate * lifetime_s / (1 + rate * lifetime_s)
-    assert found.hit_ratio == pytest.approx(ratio, abs=0.02)
-    assert found.origin_load_reduction == pytest.approx(ratio, abs=0.02)
-    assert found.age_mean_s == pytest.approx(ratio * lifetime_s / 2, abs=0.03)
-    assert found.violations == 0
+    assert use.hit_ratio == pytest.approx(ratio, abs=0.02)
+    assert use.origin_load_reduction == pytest.approx(ratio, abs=0.02)
+    assert use.age_mean_s == pytest.approx(ratio * lifetime_s / 2, abs=0.03)
+    assert use.violations == 0

@@ -45,7 +45,7 @@ def test_an_overloaded_flow_gets_the_links_rate_and_is_not_safe(run):
     assert flow.loss_ratio == pytest.approx(1 - UDP_KBPS / 3000, rel=0.003)
     assert flow.delay_p50_s == pytest.approx(0.01 + 15_000 * 8e-6, abs=1428 * 8e-6)
     assert summary.verdict.causes == ("flow_loss",)
-    assert [each.actual for each in summary.unmet] == [flow.loss_ratio]
+    assert [requirement.actual for requirement in summary.unmet] == [flow.loss_ratio]
 
 
 @pytest.mark.parametrize(
@@ -167,9 +167,13 @@ def test_flows_agree_with_iperf3(run):
     )
     for flow, device in zip(result.summary.flows.each, ("cam3", "cam4"), strict=True):
         log = json.loads((result.folder / "logs" / f"hub-server-{device}.log").read_text())
-        seconds = [each["sum"] for each in log["intervals"][2:12]]
-        kbps = sum(each["bytes"] for each in seconds) * 8e-3 / sum(each["seconds"] for each in seconds)
+        seconds = [interval["sum"] for interval in log["intervals"][2:12]]
+        kbps = (
+            sum(second["bytes"] for second in seconds) * 8e-3 / sum(second["seconds"] for second in seconds)
+        )
         assert flow.goodput_kbps == pytest.approx(kbps, rel=0.05)
         if flow.protocol == "udp":
-            lost = sum(each["lost_packets"] for each in seconds) / sum(each["packets"] for each in seconds)
+            lost = sum(second["lost_packets"] for second in seconds) / sum(
+                second["packets"] for second in seconds
+            )
             assert flow.loss_ratio == pytest.approx(lost, rel=0.05)

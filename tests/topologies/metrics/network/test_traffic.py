@@ -27,8 +27,8 @@ def test_bytes_per_delivered_split_and_setup(tmp_path: Path) -> None:
             link_usage(99.0, "hub", "cam1", 100, 0, cut=3),
         ],
     )  # fmt: skip
-    found = summarize(run)
-    traffic = found.traffic
+    summary = summarize(run)
+    traffic = summary.traffic
     assert (traffic.bytes_on_air, traffic.payload_bytes, traffic.control_bytes) == (900, 600, 300)
     assert traffic.setup_bytes == 700
     assert (traffic.bytes_per_delivered, traffic.payload_bytes_per_delivered) == (450, 300)
@@ -36,9 +36,9 @@ def test_bytes_per_delivered_split_and_setup(tmp_path: Path) -> None:
     # Two observations of 50 bytes arrived, with 600 bytes of payload packets.
     assert traffic.byte_redundancy == 5
     assert (traffic.lost_frames, traffic.cut_frames) == (1, 3)
-    assert found.load.by_device == {"cam1": 300, "cam2": 0, "hub": 600, "sink": 0}
-    assert found.load.max_over_mean == pytest.approx(600 / 225)
-    assert [(row.source, row.target, row.bytes_on_air) for row in found.links] == [
+    assert summary.load.by_device == {"cam1": 300, "cam2": 0, "hub": 600, "sink": 0}
+    assert summary.load.max_over_mean == pytest.approx(600 / 225)
+    assert [(row.source, row.target, row.bytes_on_air) for row in summary.links] == [
         ("cam1", "hub", 300),
         ("hub", "cam1", 100),
         ("hub", "sink", 500),
@@ -62,13 +62,13 @@ def broadcast(folder: Path, payload_messages: int, hops: int, receivers: int) ->
 
 def test_a_star_on_a_single_hop_graph_has_no_redundancy(tmp_path: Path) -> None:
     """n - 1 messages for n - 1 receivers (METRICS' oracle); announcements are no payload."""
-    found = broadcast(tmp_path, payload_messages=8, hops=1, receivers=8).traffic
-    assert found.redundancy == 0
-    assert found.transmissions == 58
+    traffic = broadcast(tmp_path, payload_messages=8, hops=1, receivers=8).traffic
+    assert traffic.redundancy == 0
+    assert traffic.transmissions == 58
 
 
 def test_redundancy_counts_hops_on_the_wire(tmp_path: Path) -> None:
     """Twelve transmissions over two hops each for eight receivers: 24 / 8 - 1."""
-    found = broadcast(tmp_path, payload_messages=12, hops=2, receivers=8).traffic
-    assert found.redundancy == 2
-    assert (found.last_hop_mean, found.last_hop_max) == (2, 2)
+    traffic = broadcast(tmp_path, payload_messages=12, hops=2, receivers=8).traffic
+    assert traffic.redundancy == 2
+    assert (traffic.last_hop_mean, traffic.last_hop_max) == (2, 2)

@@ -25,15 +25,15 @@ RUN = manifest(
 def test_joules_by_state_lifetime_and_fairness(tmp_path: Path) -> None:
     """Of the counted 80 s, cam1 sends for 10 and listens for 70: 0.6 J + 2.1 J; its 30 J last 889 s."""
     records = [made(20.0, "cam1:0"), *(sent("cam1", 5.0, at=t_s) for t_s in (5.0, 30.0, 60.0, 95.0))]
-    found = summarize(write_run(tmp_path, records, RUN)).energy
-    cam1, cam2 = found.by_device["cam1"], found.by_device["cam2"]
+    energy = summarize(write_run(tmp_path, records, RUN)).energy
+    cam1, cam2 = energy.by_device["cam1"], energy.by_device["cam2"]
     assert (cam1.transmit_j, cam1.receive_j, cam1.listen_j) == pytest.approx((0.6, 0.0, 2.1))
     assert cam1.lifetime_s == pytest.approx(30 / 2.7 * 80, abs=0.001)
     assert cam2.total_j == pytest.approx(2.4)
-    assert set(found.by_device) == {"cam1", "cam2"}, "the sink has no radio"
-    assert (found.all.nodes, found.battery.nodes, found.battery.jain) == (2, 1, 1.0)
-    assert found.all.jain == pytest.approx(5.1**2 / (2 * (2.7**2 + 2.4**2)))
-    assert found.lifetime_s == cam1.lifetime_s
+    assert set(energy.by_device) == {"cam1", "cam2"}, "the sink has no radio"
+    assert (energy.all.nodes, energy.battery.nodes, energy.battery.jain) == (2, 1, 1.0)
+    assert energy.all.jain == pytest.approx(5.1**2 / (2 * (2.7**2 + 2.4**2)))
+    assert energy.lifetime_s == cam1.lifetime_s
 
 
 def test_on_a_channel_everyone_in_range_pays(tmp_path: Path) -> None:
@@ -42,15 +42,15 @@ def test_on_a_channel_everyone_in_range_pays(tmp_path: Path) -> None:
         (30.0, None, LinkUsage("air", "cam1", "*", frames=1, airtime_s=5.0)),
         (30.0, None, LinkUsage("air", "cam1", "cam2", received_s=5.0)),
     ]
-    found = summarize(write_run(tmp_path, records, RUN)).energy.by_device
-    assert found["cam1"].transmit_j == pytest.approx(0.3)
-    assert found["cam2"].receive_j == pytest.approx(0.15)
+    by_device = summarize(write_run(tmp_path, records, RUN)).energy.by_device
+    assert by_device["cam1"].transmit_j == pytest.approx(0.3)
+    assert by_device["cam2"].receive_j == pytest.approx(0.15)
 
 
 def test_a_crashed_device_draws_nothing_and_its_battery_lasts_no_longer(tmp_path: Path) -> None:
     records = [broke(20.0, Crash("cam1")), broke(60.0, Restart("cam1"))]
-    found = summarize(write_run(tmp_path, records, RUN)).energy.by_device
-    assert (found["cam1"].total_j, found["cam1"].lifetime_s) == pytest.approx((0.03 * 40, 30 / 0.03))
+    by_device = summarize(write_run(tmp_path, records, RUN)).energy.by_device
+    assert (by_device["cam1"].total_j, by_device["cam1"].lifetime_s) == pytest.approx((0.03 * 40, 30 / 0.03))
 
 
 def sent(device: str, airtime_s: float, at: float) -> Timed:

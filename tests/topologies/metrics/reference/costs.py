@@ -59,15 +59,15 @@ def traffic(run):
 
 
 def links(run):
-    used, found = usage(run), []
+    used, link_rows = usage(run), []
     for key in sorted({(r["link"], r["source"], r["target"]) for r in used if r["frames"] or r["cut"]}):
         rows = [r for r in used if (r["link"], r["source"], r["target"]) == key]
-        found.append(
+        link_rows.append(
             {name: rows[0][name] for name in ("link", "source", "target")}
             | {name: total(rows, name) for name in ("bytes_on_air", "frames", "lost", "cut")}
             | {"payload_bytes": total(rows, "data_bytes")}
         )
-    return found
+    return link_rows
 
 
 def load(run):

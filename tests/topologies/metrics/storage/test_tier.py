@@ -99,7 +99,7 @@ def test_an_outage_belongs_either_to_the_tier_or_to_the_edge(
     tmp_path: Path, begin: AnyFault, end: AnyFault, behind: bool
 ) -> None:
     """An outage behind the sink is listed in `tier.effects`, any other in `effects`."""
-    found = summary(tmp_path, [broke(20.0, begin), *waiting_observation(1, 21.0, 0.1), broke(24.0, end)])
-    assert len(found.outages) == 1
-    assert len(found.tier.effects) == (1 if behind else 0)
-    assert len(found.effects) == (0 if behind else 1)
+    result = summary(tmp_path, [broke(20.0, begin), *waiting_observation(1, 21.0, 0.1), broke(24.0, end)])
+    assert len(result.outages) == 1
+    assert len(result.tier.effects) == (1 if behind else 0)
+    assert len(result.effects) == (0 if behind else 1)
