@@ -75,12 +75,12 @@ def up(folder: Path, devices: int) -> Iterator[tuple[str, int]]:
     """Start a network. Yields the gateway's HTTP address and process id."""
     (folder / "sixty.toml").write_text(SPEC.format(devices=devices, period_s=PERIOD_S))
     command = [sys.executable, "-c", "from birdhouse.cli import main; main()", "up", "sixty.toml", "--json"]
-    said = folder / "said"
-    with said.open("wb") as out:
+    output_path = folder / "said"
+    with output_path.open("wb") as out:
         process = subprocess.Popen(command, stdout=out, cwd=folder)
     try:
-        _await(lambda: said.read_text().rstrip().endswith("]"), process)
-        (http,) = [way for way in json.loads(said.read_text()) if way["name"] == "http"]
+        _await(lambda: output_path.read_text().rstrip().endswith("]"), process)
+        (http,) = [way for way in json.loads(output_path.read_text()) if way["name"] == "http"]
         (gateway,) = [pid for pid in _descendants(process.pid) if _name(pid) == GATEWAY]
         yield f"http://127.0.0.1:{http['local_port']}", gateway
     finally:
@@ -137,7 +137,7 @@ def _descendants(pid: int) -> list[int]:
         children = map(int, Path(f"/proc/{pid}/task/{pid}/children").read_text().split())
     except OSError:
         return []
-    return [each for child in children for each in (child, *_descendants(child))]
+    return [descendant for child in children for descendant in (child, *_descendants(child))]
 
 
 def _name(pid: int) -> str:
@@ -181,25 +181,25 @@ def main() -> None:
     options.add_argument("--devices", type=int, default=60)
     options.add_argument("--seconds", type=float, default=30.0)
     options.add_argument("--rounds", type=int, default=2)
-    given = options.parse_args()
+    arguments = options.parse_args()
     with tempfile.TemporaryDirectory() as scratch:
         folder = Path(scratch)
-        with up(folder, given.devices) as (address, gateway):
+        with up(folder, arguments.devices) as (address, gateway):
             browser = Browser(folder)
             try:
-                run = Run(browser, address, gateway, given.devices)
+                run = Run(browser, address, gateway, arguments.devices)
                 time.sleep(SETTLE_S)
                 loads = [run.load() for _ in range(LOADS)]
                 shut, watched = [], []
-                for _ in range(given.rounds):
+                for _ in range(arguments.rounds):
                     run.leave()
-                    shut.append(run.stretch(given.seconds))
+                    shut.append(run.stretch(arguments.seconds))
                     run.load()
-                    watched.append(run.stretch(given.seconds))
+                    watched.append(run.stretch(arguments.seconds))
                 complaints = list(browser.complaints)
             finally:
                 browser.close()
-    print(f"| {given.devices} devices at {1 / PERIOD_S:g} Hz, {LOADS} loads | asked | median | worst |")
+    print(f"| {arguments.devices} devices at {1 / PERIOD_S:g} Hz, {LOADS} loads | asked | median | worst |")
     print("|---|---|---|---|")
     for what, name in (
         ("first paint, ms", "first_ms"),
@@ -210,7 +210,7 @@ def main() -> None:
         asked = "" if name == "map_ms" else "1,000"
         print(f"| {what} | {asked} | {median(figures):.0f} | {max(figures):.0f} |")
     print()
-    print(f"| {given.rounds} stretches of {given.seconds:g} s | page closed | page open |")
+    print(f"| {arguments.rounds} stretches of {arguments.seconds:g} s | page closed | page open |")
     print("|---|---|---|")
     rows = (
         ("observations a second that the gateway kept", 2),

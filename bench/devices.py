@@ -131,7 +131,7 @@ def _disks() -> None:
     for name, drive in {**drives, "this machine": None}.items():
         plan = _pair(Server, Writer, Device("b", drive=drive), 1.0)
         traces = trace_of(plan), trace_of(plan, emulated=False)
-        real_ms, model_ms = (1e3 * median(b - a for a, b in pairwise(_seen_s(each))) for each in traces)
+        real_ms, model_ms = (1e3 * median(b - a for a, b in pairwise(_seen_s(trace))) for trace in traces)
         print(f"{name:14}{real_ms:10.2f}{model_ms:11.2f}")
 
 
@@ -142,11 +142,11 @@ def _pair(a: Callable[[], Node], b: Callable[[], Node], device: Device, duration
 
 
 def _busy_s(records: list[Record]) -> Counter[str]:
-    found: Counter[str] = Counter()
+    busy_s: Counter[str] = Counter()
     for record in records:
         if "busy_s" in record:
-            found[record["device"]] += record["busy_s"]
-    return found
+            busy_s[record["device"]] += record["busy_s"]
+    return busy_s
 
 
 def _seen_s(records: list[Record]) -> list[float]:

@@ -80,7 +80,7 @@ def main() -> int:
     print(f"{'fault':18}{'median ms':>10}{'worst ms':>10}")
     worst_ms = 0.0
     for fault in FAULTS:
-        delays_ms = [_delay_ms(seen, at_s) for at_s, each in timeline if each is fault]
+        delays_ms = [_delay_ms(seen, at_s) for at_s, injected in timeline if injected is fault]
         worst_ms = max(worst_ms, *delays_ms)
         print(f"{fault.__struct_config__.tag:18}{median(delays_ms):10.1f}{max(delays_ms):10.1f}")
     print(f"target of {TARGET_MS:g} ms: {'met' if worst_ms <= TARGET_MS else 'MISSED'}")

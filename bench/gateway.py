@@ -58,10 +58,10 @@ class Place:
     """A running store and gateway."""
 
     def __init__(self, folder: Path) -> None:
-        made = tier("sharded", HOSTS)
+        store_tier = tier("sharded", HOSTS)
         addresses = loopback_addresses((*HOSTS, SINK, HUB), "127.88.0.1")
-        devices = {host: DevicePlan(nodes) for host, nodes in made.nodes().items()}
-        node = NodePlan(NODE, partial(Gateway, partial(_client, made)), 7000)
+        devices = {host: DevicePlan(nodes) for host, nodes in store_tier.nodes().items()}
+        node = NodePlan(NODE, partial(Gateway, partial(_client, store_tier)), 7000)
         by_coap = coap_ingest_plan()
         star = StarConfig((HUB,), subscribe=SubscribeConfig(1, NODE))
         devices[SINK] = DevicePlan(
@@ -129,13 +129,13 @@ def readings(count: int, prefix: str) -> list[Observation]:
 
 def requests(count: int, round_: int, host: str) -> list[bytes]:
     """Make HTTP requests that carry `count` observations in total."""
-    found = []
+    requests = []
     work = readings(count, f"r{round_}")
     for first in range(0, count, BATCH):
         body = msgspec.msgpack.encode(work[first : first + BATCH])
         head = f"POST /api/v1/observations HTTP/1.1\r\nHost: {host}\r\nContent-Type: application/msgpack\r\n"
-        found.append(f"{head}Content-Length: {len(body)}\r\n\r\n".encode() + body)
-    return found
+        requests.append(f"{head}Content-Length: {len(body)}\r\n\r\n".encode() + body)
+    return requests
 
 
 async def load(address: tuple[str, int], work: Sequence[bytes], rate_per_s: float | None) -> list[float]:
@@ -233,7 +233,7 @@ class Run:
 
     def _publish(self, work: Sequence[Observation], rate_per_s: float | None) -> list[float]:
         """Publish, and return the seconds until the gateway acknowledged each observation."""
-        place, numbers = self._place, {str(each.id): n for n, each in enumerate(work)}
+        place, numbers = self._place, {str(observation.id): n for n, observation in enumerate(work)}
 
         async def all_of_it() -> list[float]:
             tap = gateway_mqtt.Tap(
@@ -277,24 +277,24 @@ def main() -> None:
     options.add_argument("--observations", type=int, default=30_000)
     options.add_argument("--rounds", type=int, default=3)
     options.add_argument("--only", choices=WAYS, help="one way in, beside mosquitto")
-    given = options.parse_args()
-    ways = [given.only] if given.only else WAYS
+    args = options.parse_args()
+    ways = [args.only] if args.only else WAYS
     with tempfile.TemporaryDirectory() as folder:
         place = Place(Path(folder))
-        run = Run(place, given.observations)
+        run = Run(place, args.observations)
         broker = gateway_mqtt.Broker(Path(folder) / "broker", place.broker_address)
         try:
             with place.hosts:
                 place.hosts.start()
                 place.await_ready()
-                for round_ in range(given.rounds):
+                for round_ in range(args.rounds):
                     for way in ways:
                         getattr(run, way)(round_)
                     run.peer(Path(folder))
                 memory_mb = place.memory_mb()
         finally:
             broker.close()
-    print(f"| {given.observations:,} readings, {DEVICES} devices, {given.rounds} rounds | asked | measured |")
+    print(f"| {args.observations:,} readings, {DEVICES} devices, {args.rounds} rounds | asked | measured |")
     print("|---|---|---|")
     peer = run.median("peer")
     print(f"| mosquitto alone, one subscriber, QoS 1, observations a second | | {peer:,.0f} |")
@@ -305,8 +305,8 @@ def main() -> None:
         print(f"| {way}: into the store, a second (beside mosquitto) | {asked:,} | {beside} |")
         print(f"| its CPU in the gateway's process, us an observation | | {cpu_us:.0f} |")
         waits = f"{run.median(f'{name} p50'):.1f} / {run.median(f'{name} p99'):.1f}"
-        each = ", ".join(f"{figure:.0f}" for figure in run.figures[f"{name} p99"])
-        print(f"| its acknowledgement at {at}, p50 / p99 ms | - / 100 | {waits} (of each round: {each}) |")
+        p99s = ", ".join(f"{figure:.0f}" for figure in run.figures[f"{name} p99"])
+        print(f"| its acknowledgement at {at}, p50 / p99 ms | - / 100 | {waits} (of each round: {p99s}) |")
     print(f"| memory of the gateway, MB | 150 | {memory_mb:.0f} |")
 
 

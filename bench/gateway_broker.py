@@ -89,9 +89,9 @@ def rate_per_s(address: tuple[str, int], count: int, payload_bytes: int) -> floa
 
 def measure(*, durable: bool) -> list[str]:
     with broker(durable=durable) as address:
-        found = [f"{round_trip_ms(address):.2f}", f"{rate_per_s(address, MESSAGES, 100):,.0f}"]
+        cells = [f"{round_trip_ms(address):.2f}", f"{rate_per_s(address, MESSAGES, 100):,.0f}"]
         rate_per_s(address, 100 * BACKLOG_MB, 10_000)
-        return [*found, f"{round_trip_ms(address):.2f}"]
+        return [*cells, f"{round_trip_ms(address):.2f}"]
 
 
 def main() -> None:

@@ -91,11 +91,11 @@ class Broadcasts:
 
 def arrivals(records: Sequence[Record]) -> dict[str, dict[str, float]]:
     """id -> device -> when it was first delivered there."""
-    found: dict[str, dict[str, float]] = {}
+    arrivals_s: dict[str, dict[str, float]] = {}
     for record in records:
         if record["event"] == "delivered":
-            found.setdefault(record["id"], {}).setdefault(record["device"], record["t"])
-    return found
+            arrivals_s.setdefault(record["id"], {}).setdefault(record["device"], record["t"])
+    return arrivals_s
 
 
 def node_of(life: Incarnation) -> GossipPeer:
@@ -110,11 +110,11 @@ def eager_most(world: World) -> int:
 
 
 def _eager(world: World) -> Mapping[str, Sequence[str]]:
-    found = {}
+    eager_peers = {}
     for endpoint in world.endpoints.values():
         if endpoint.live is not None:
-            found[endpoint.host.name] = list(node_of(endpoint.live).tree.eager)
-    return found
+            eager_peers[endpoint.host.name] = list(node_of(endpoint.live).tree.eager)
+    return eager_peers
 
 
 def broadcast(seed: int, duration_s: float = 60.0) -> dict[str, float]:
@@ -133,14 +133,14 @@ def broadcast(seed: int, duration_s: float = 60.0) -> dict[str, float]:
         if record["event"] == "messages-sent":
             sent[record["message"]] += record["count"]
     arrived = arrivals(records)
-    made = broadcasts.made_s
-    missing = sum(len(arrived.get(key, ())) < NODES - 1 for key in made)
+    made_s = broadcasts.made_s
+    missing = sum(len(arrived.get(key, ())) < NODES - 1 for key in made_s)
     last_s = sorted(
-        max(arrived[key].values()) - made[key] for key in made if len(arrived.get(key, ())) == NODES - 1
+        max(arrived[key].values()) - made_s[key] for key in made_s if len(arrived.get(key, ())) == NODES - 1
     )
     return {
-        "messages": sum(sent.values()) / len(made),
-        **{name: count / len(made) for name, count in sorted(sent.items())},
+        "messages": sum(sent.values()) / len(made_s),
+        **{name: count / len(made_s) for name, count in sorted(sent.items())},
         "median_ms": 1e3 * median(last_s),
         "p99_ms": 1e3 * last_s[int(0.99 * len(last_s))],
         "max_ms": 1e3 * last_s[-1],
@@ -192,7 +192,7 @@ def crash(broadcasts: Broadcasts, victims: Sequence[str]) -> tuple[float, str]:
 def crashes(seed: int, choices: int) -> list[tuple[float, str, str]]:
     """Crash the five most loaded nodes, then random sets of five. Each trial forks the same warm state."""
     broadcasts = warm(seed)
-    found = []
+    trials = []
     for choice in range(choices):
         victims = (
             most_loaded(broadcasts.world)
@@ -209,8 +209,8 @@ def crashes(seed: int, choices: int) -> list[tuple[float, str, str]]:
         with os.fdopen(read) as result:
             worst_text, which, run = result.read().split("|")
         os.waitpid(child, 0)
-        found.append((float(worst_text), which, run))
-    return found
+        trials.append((float(worst_text), which, run))
+    return trials
 
 
 def many(birdhouses: int, seed: int = 1, observations: int = 100, degree: int = 6) -> dict[str, float]:
@@ -228,7 +228,7 @@ def many(birdhouses: int, seed: int = 1, observations: int = 100, degree: int = 
     devices = [f"n{i}" for i in range(birdhouses)]
     while len(broadcasts.made_s) < observations:
         broadcasts.run_until(world.now + 0.1, devices)
-    made = len(broadcasts.made_s)
+    broadcast_count = len(broadcasts.made_s)
 
     def delivered() -> int:
         return sum(
@@ -237,7 +237,7 @@ def many(birdhouses: int, seed: int = 1, observations: int = 100, degree: int = 
             if endpoint.live is not None
         )
 
-    while delivered() < birdhouses * made and world.now < 60.0:
+    while delivered() < birdhouses * broadcast_count and world.now < 60.0:
         world.run_until(world.now + 0.5)
     ended = time.perf_counter()
     return {
@@ -245,8 +245,8 @@ def many(birdhouses: int, seed: int = 1, observations: int = 100, degree: int = 
         "run_s": ended - built,
         "total_s": ended - started,
         "virtual_s": world.now,
-        "made": made,
-        "ratio": delivered() / (birdhouses * made),
+        "made": broadcast_count,
+        "ratio": delivered() / (birdhouses * broadcast_count),
     }
 
 

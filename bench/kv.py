@@ -224,7 +224,7 @@ def fill(cluster: Cluster, keys: int, failovers: Failovers) -> float:
 
     def write_missing() -> None:
         connections = cluster.connect(FILLING_CLIENTS, blocks)
-        left = {each.socket.getpeername(): iter(each.blocks) for each in connections}
+        left = {connection.socket.getpeername(): iter(connection.blocks) for connection in connections}
         in_flight: dict[Connection, tuple[int, float]] = {}
 
         def send(connection: Connection) -> bool:

@@ -114,7 +114,7 @@ class Ours:
     def term(self) -> str:
         with self.client(self.leader()) as client:
             info: Any = client.info("everything")
-        (ballot,) = (each["ballot"] for each in info.values() if isinstance(each, dict) and "ballot" in each)
+        (ballot,) = (part["ballot"] for part in info.values() if isinstance(part, dict) and "ballot" in part)
         return str(ballot)
 
     def overwrite(self, keys: int, writes: int) -> None:
@@ -173,9 +173,9 @@ class Etcd(msgspec.Struct):
         deadline_s = time.monotonic() + READY_TIMEOUT_S
         while time.monotonic() < deadline_s:
             asked = subprocess.run(command, capture_output=True, check=False)
-            for each in json.loads(asked.stdout.strip() or "[]") or ():
-                if each["Status"].get("leader") == each["Status"]["header"]["member_id"]:
-                    return each
+            for endpoint in json.loads(asked.stdout.strip() or "[]") or ():
+                if endpoint["Status"].get("leader") == endpoint["Status"]["header"]["member_id"]:
+                    return endpoint
             time.sleep(0.1)
         raise TimeoutError("etcd has no leader")
 

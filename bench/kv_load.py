@@ -147,7 +147,7 @@ class Grpc(Connection):
 
 def drive(connections: Sequence[Connection], send: Callable[[Connection], bool]) -> list[float]:
     """Call `send` for each idle connection until it returns False. Close them, and return the latencies."""
-    latencies_s, waiting = [], {each.socket.fileno(): each for each in connections}
+    latencies_s, waiting = [], {client.socket.fileno(): client for client in connections}
 
     def proceed(fd: int, connection: Connection) -> None:
         connection.sent_s = perf_counter()

@@ -103,11 +103,11 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=(__doc__ or "").split("\n")[0])
     parser.add_argument("--readings", type=int, default=10_000_000)
     parser.add_argument("--only", nargs="*", default=["group", *PARTS])
-    given = parser.parse_args()
-    for part in given.only:
+    arguments = parser.parse_args()
+    for part in arguments.only:
         print(f"\n{part}")
         if part == "group":
-            group_by(given.readings)
+            group_by(arguments.readings)
         else:
             PARTS[part]()
 

@@ -145,7 +145,7 @@ def compare(name: str, rows: int, pairs: int, folder: Path) -> None:
     own, other = map(_typical, zip(*runs, strict=True))
     target = LARGE_TARGETS.get(name, case.target) if rows >= LARGE_ROWS else case.target
     verdict = "met" if ratio <= target and own.peak_mb < MEMORY_MB_MAX else "MISSED"
-    costs = "".join(f"{each.cpu_s:9.2f}{each.wall_s:9.2f}{each.peak_mb:6.0f}" for each in (own, other))
+    costs = "".join(f"{cost.cpu_s:9.2f}{cost.wall_s:9.2f}{cost.peak_mb:6.0f}" for cost in (own, other))
     print(f"{name:12}{costs}{ratio:7.1f}{target:8g}  {verdict}", flush=True)
 
 
@@ -160,7 +160,7 @@ def _measure(command: list[str]) -> Cost:
         while process.poll() is None:
             with suppress(psutil.NoSuchProcess):
                 family = (process, *process.children(recursive=True))
-                peak_bytes = max(peak_bytes, sum(each.memory_info().rss for each in family))
+                peak_bytes = max(peak_bytes, sum(member.memory_info().rss for member in family))
             with suppress(psutil.TimeoutExpired):
                 process.wait(0.03)
         took_s = time.perf_counter() - began_s
@@ -188,15 +188,15 @@ def main() -> None:
         "--cases", nargs="+", choices=CASES, help="default: all, or two from 30 million rows on"
     )
     parser.add_argument("--pairs", type=int, default=3)
-    given = parser.parse_args()
+    arguments = parser.parse_args()
     os.sched_setaffinity(0, sorted(os.sched_getaffinity(0))[:2])
-    for rows in given.rows:
+    for rows in arguments.rows:
         print(f"{rows:,} rows; the target also asks for less than {MEMORY_MB_MAX} MB")
         print(f"{'':12}{'Birdhouse':>24}{'DuckDB':>24}")
         print(f"{'':12}{'   CPU, s  wall, s    MB' * 2}{'ratio':>7}{'target':>8}")
-        for name in given.cases or (LARGE_TARGETS if rows >= LARGE_ROWS else CASES):
+        for name in arguments.cases or (LARGE_TARGETS if rows >= LARGE_ROWS else CASES):
             with tempfile.TemporaryDirectory(prefix="birdhouse-bench-") as folder:
-                compare(name, rows, given.pairs, Path(folder))
+                compare(name, rows, arguments.pairs, Path(folder))
 
 
 if __name__ == "__main__":

@@ -129,8 +129,8 @@ class Place:
     def __init__(self, folder: Path, budget_bytes: int) -> None:
         from gateway.mapreduce.engine.worker import WorkerConfig
 
-        made = tier("paxos", ("sink",), 1, 1)
-        connect = partial(_client, made)
+        store_tier = tier("paxos", ("sink",), 1, 1)
+        connect = partial(_client, store_tier)
         workers = ("worker1", "worker2")
         addresses = loopback_addresses(("sink", *workers), "127.89.0.1")
         engine = jobs_plan(
@@ -144,7 +144,7 @@ class Place:
         node = NodePlan(NODE, partial(Gateway, connect), 7000)
         own = engine["sink"]
         devices["sink"] = DevicePlan(
-            (*made.nodes()["sink"], node, *own.nodes), (*own.bindings, http_binding())
+            (*store_tier.nodes()["sink"], node, *own.nodes), (*own.bindings, http_binding())
         )
         self.hosts = LocalDevices(Site(folder, devices, addresses))
         self.url = f"http://{addresses['sink']}:8080"
@@ -252,7 +252,7 @@ def _peak_mb(path: Path) -> float:
         while process.poll() is None:
             with suppress(psutil.NoSuchProcess):
                 family = (process, *process.children(recursive=True))
-                peak_bytes = max(peak_bytes, sum(each.memory_info().rss for each in family))
+                peak_bytes = max(peak_bytes, sum(member.memory_info().rss for member in family))
             time.sleep(0.03)
     if process.returncode:
         raise subprocess.CalledProcessError(process.returncode, str(command))

@@ -129,7 +129,7 @@ def run_birdhouse(scenario: Scenario, folder: Path) -> Outcome:
         cpu_s, _ = _timed([command, "run", spec, "--fabric", "simulation", "--no-report", "--out", out])
         summary = json.loads((out / "summary.json").read_bytes())
     delivery = summary["delivery"]
-    frames = sum(each["transmissions"] for each in summary["access"]) or summary["traffic"]["frames"]
+    frames = sum(access["transmissions"] for access in summary["access"]) or summary["traffic"]["frames"]
     return Outcome(cpu_s, delivery["expected"], delivery["on_time"] + delivery["late"], frames)
 
 
@@ -171,10 +171,10 @@ def main() -> None:
 
 def _row(pairs: list[tuple[Outcome, Outcome]], target: float) -> str:
     counts = [f"{ours:,} / {theirs:,}" for ours, theirs in zip(pairs[0][0][1:], pairs[0][1][1:], strict=True)]
-    times = " / ".join(f"{median(each.cpu_s for each in side):.1f}" for side in zip(*pairs, strict=True))
+    times = " / ".join(f"{median(run.cpu_s for run in side):.1f}" for side in zip(*pairs, strict=True))
     ratios = [ours.cpu_s / theirs.cpu_s for ours, theirs in pairs]
     return (
-        f"{''.join(f'{each:>18}' for each in counts)}{times:>14}  {median(ratios):.2f} "
+        f"{''.join(f'{count:>18}' for count in counts)}{times:>14}  {median(ratios):.2f} "
         f"({min(ratios):.2f} to {max(ratios):.2f}), {target}{' MISSED' if median(ratios) > target else ''}"
     )
 

@@ -211,15 +211,15 @@ def _private_mb(runner: int) -> list[float]:
     own = os.readlink("/proc/self/ns/pid")
     children = Path(f"/proc/{runner}/task/{runner}/children").read_text().split()
     worlds = [world for pid in children if (world := _world(pid)) != own]
-    found = []
+    private_mb = []
     for process in Path("/proc").glob("[0-9]*"):
         try:
             if _world(process.name) in worlds and (process / "comm").read_text().startswith("bh-cam"):
                 rollup = (process / "smaps_rollup").read_text()
-                found.append(sum(map(int, re.findall(r"^Private_\w+:\s+(\d+) kB", rollup, re.M))) / 1024)
+                private_mb.append(sum(map(int, re.findall(r"^Private_\w+:\s+(\d+) kB", rollup, re.M))) / 1024)
         except OSError:
             continue
-    return found
+    return private_mb
 
 
 def _world(pid: str) -> str:

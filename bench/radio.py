@@ -31,7 +31,7 @@ def main() -> None:
             path, "unconfirmed", fabric="simulation", out=Path(folder, "run"), report=False
         ).summary
     memory_mb = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
-    load = sum(each.airtime_s for each in summary.access) / summary.run.stop_s
+    load = sum(access.airtime_s for access in summary.access) / summary.run.stop_s
     print(f"{summary.delivery.observations:,} readings, {summary.row['collisions']:,} collisions")
     print(f"delivered {summary.delivery.ratio:.3f}; pure ALOHA at this load delivers {exp(-2 * load):.3f}")
     print(f"{process_time():.1f} s of one core and {memory_mb:.0f} MB (target for a day: 60 s and 500 MB)")

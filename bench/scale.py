@@ -57,10 +57,10 @@ def measure(architecture: str, spec: str) -> Cost:
         command = (*_COMMAND, str(path), "-a", architecture, "--fabric", "simulation", "--out", str(out))
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as run:
             assert run.stdout is not None
-            said = run.stdout.read()
+            output = run.stdout.read()
             _, status, usage = os.wait4(run.pid, 0)
         if status:
-            raise SystemExit(said)
+            raise SystemExit(output)
         total = Counter[str]()
         for record in read_trace(out / "trace.jsonl"):
             total[record["event"]] += record.get("count", 1) * record.get("frames", 1)

@@ -220,7 +220,7 @@ def print_aims(costs: dict[tuple[str, int], Cost], small: int, large: int) -> No
     for name, aim, above, below, scale in aims:
         wall, cpu = (scale * costs[above][n] / costs[below][n] for n in (0, 1))
         print(f"{name:40} {wall:6.2f} {cpu:6.2f}  {aim}")
-    print(f"{'largest process, MB':40} {max(each.peak_mb for each in costs.values()):13.0f}  under 512")
+    print(f"{'largest process, MB':40} {max(cost.peak_mb for cost in costs.values()):13.0f}  under 512")
 
 
 def main() -> None:
@@ -228,21 +228,21 @@ def main() -> None:
     parser.add_argument("small", type=int, nargs="?", default=200_000)
     parser.add_argument("large", type=int, nargs="?", default=2_000_000)
     parser.add_argument("--rounds", type=int, default=3)
-    given = parser.parse_args()
-    if not HOUR_READINGS <= given.small < given.large or given.rounds < 1:
+    args = parser.parse_args()
+    if not HOUR_READINGS <= args.small < args.large or args.rounds < 1:
         parser.error(f"needs {HOUR_READINGS} <= small < large, and at least one round")
     runs: dict[tuple[str, int], list[Cost]] = {}
     with tempfile.TemporaryDirectory(prefix="birdhouse-bench-") as folder:
-        for name, count, cost in measurements(Path(folder), given.small, given.large, given.rounds):
+        for name, count, cost in measurements(Path(folder), args.small, args.large, args.rounds):
             print(f"{name}, {count:,}: {cost.wall_s:.2f} s", file=sys.stderr, flush=True)
             runs.setdefault((name, count), []).append(cost)
     costs = {}
     print(f"{'':22} {'readings':>10} {'wall, s':>8} {'CPU, s':>8} {'peak, MB':>9}")
-    for (name, count), found in runs.items():
-        walls_s, cpus_s, peaks = zip(*found, strict=True)
+    for (name, count), samples in runs.items():
+        walls_s, cpus_s, peaks = zip(*samples, strict=True)
         cost = costs[name, count] = Cost(median(walls_s), median(cpus_s), max(peaks))
         print(f"{name:22} {count:10,} {cost.wall_s:8.2f} {cost.cpu_s:8.2f} {cost.peak_mb:9.0f}")
-    print_aims(costs, given.small, given.large)
+    print_aims(costs, args.small, args.large)
 
 
 if __name__ == "__main__":

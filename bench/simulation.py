@@ -77,12 +77,12 @@ class Flooder(Node):
 def edges() -> list[tuple[str, str]]:
     """A connected random graph: a ring and random chords, `NEIGHBOURS` a device on average."""
     rng = seeded(1, "bench")
-    found = {(i, (i + 1) % DEVICES) for i in range(DEVICES)}
-    while len(found) < DEVICES * NEIGHBOURS // 2:
+    pairs = {(i, (i + 1) % DEVICES) for i in range(DEVICES)}
+    while len(pairs) < DEVICES * NEIGHBOURS // 2:
         a, b = rng.sample(range(DEVICES), 2)
-        if (b, a) not in found:
-            found.add((a, b))
-    return [(f"d{a}", f"d{b}") for a, b in sorted(found)]
+        if (b, a) not in pairs:
+            pairs.add((a, b))
+    return [(f"d{a}", f"d{b}") for a, b in sorted(pairs)]
 
 
 def birdhouse() -> tuple[int, float]:

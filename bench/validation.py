@@ -77,22 +77,22 @@ def predict(path: Path, out: Path, seeds: int, *, held_out: bool = True) -> tupl
     print(f"\n{name}: fitted to {len(known.times_s):,} frames, compared with {len(target.times_s):,}\n")
     print("| Gateway | Delivery, % | Predicted | Error | Independent | Gap p99 | Predicted | Independent |")
     print("|---" * 8 + "|")
-    for row, each in enumerate(results):
-        print(_row(each, [reception(target, [with_combined(run)[row]]).gap_p99_frames for run in fitted]))
+    for row, result in enumerate(results):
+        print(_row(result, [reception(target, [with_combined(run)[row]]).gap_p99_frames for run in fitted]))
     print(f"\n{_subsets(target, fitted)}", flush=True)
     return results
 
 
 def _subsets(target: Log, runs: list[Flags]) -> str:
     """The fit matches all gateways together, so smaller sets test the model of their correlation."""
-    found = []
+    sets = []
     for rows in map(list, combinations(range(len(target.receivers)), min(3, len(target.receivers)))):
         measured = 100 * target.heard[rows].any(axis=0).mean()
         predicted = 100 * np.mean([run[rows].any(axis=0) for run in runs])
-        found.append((abs(predicted - measured), measured, predicted, [target.receivers[n] for n in rows]))
-    _, measured, predicted, names = max(found)
+        sets.append((abs(predicted - measured), measured, predicted, [target.receivers[n] for n in rows]))
+    _, measured, predicted, names = max(sets)
     return (
-        f"{sum(each[0] <= 5 for each in found)} of {len(found)} sets of three gateways are within 5 points. "
+        f"{sum(trio[0] <= 5 for trio in sets)} of {len(sets)} sets of three gateways are within 5 points. "
         f"The worst is {', '.join(names)}: {measured:.1f} % measured, {predicted:.1f} % predicted."
     )
 
@@ -135,16 +135,16 @@ def _runs(fitted: Fit, target: Log, spec: Path, seeds: int) -> list[Flags]:
         gateways=gateways,
         period_s=PERIOD_S,
     )
-    links = {name: scaled(each) for name, each in fitted.links.items()}
+    links = {name: scaled(link) for name, link in fitted.links.items()}
     spec.write_text(head + toml_of(Fit(links, scaled(fitted.common))), encoding="utf-8")
     runs = []
     for seed in range(1, seeds + 1):
         with tempfile.TemporaryDirectory() as folder:
             run = birdhouse.run(spec, fabric="simulation", seed=seed, out=Path(folder, "run"), report=False)
-            uplinks = [each for each in run.trace() if each["event"] == "uplink"]
+            uplinks = [record for record in run.trace() if record["event"] == "uplink"]
         spacing_s = (uplinks[-1]["ended_s"] - uplinks[0]["ended_s"]) / (len(uplinks) - 1)
         assert abs(spacing_s / PERIOD_S - 1) < 0.02, f"uplinks are {spacing_s} s apart, not one per reading"
-        runs.append(np.array([[name in each["received"] for each in uplinks[:frames]] for name in gateways]))
+        runs.append(np.array([[name in row["received"] for row in uplinks[:frames]] for name in gateways]))
     return runs
 
 

@@ -82,7 +82,9 @@ def _rounds(k7: Path, channel: int) -> _Rounds:
 
 def _mean_ratio(rounds: list[tuple[float, dict[str, float]]], receiver: str, duration_s: float) -> float:
     ends_s = [0.0, *(time_s for time_s, _ in rounds[1:]), duration_s]
-    heard_s = sum(each.get(receiver, 0.0) * (ends_s[n + 1] - ends_s[n]) for n, (_, each) in enumerate(rounds))
+    heard_s = sum(
+        ratios.get(receiver, 0.0) * (ends_s[n + 1] - ends_s[n]) for n, (_, ratios) in enumerate(rounds)
+    )
     return heard_s / duration_s
 
 

@@ -50,13 +50,13 @@ class Block:
 
 
 def blocks(*pages: str) -> list[Block]:
-    found = []
+    blocks = []
     for page in pages:
         for info, text in _FENCE.findall(read(page)):
             language, *words = info.split(" ")
             file = next((word.removeprefix("file=") for word in words if word.startswith("file=")), "")
-            found.append(Block(language, text, file, "up" in words))
-    return found
+            blocks.append(Block(language, text, file, "up" in words))
+    return blocks
 
 
 def read(page: str | Path) -> str:

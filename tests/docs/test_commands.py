@@ -132,7 +132,7 @@ def test_mentioned_commands_exist(page):
                 command = COMMAND_LINE
                 while words and hasattr(command, "commands") and not words[0].startswith("-"):
                     command = command.commands[words.pop(0)]
-                options = {name for each in command.params for name in (*each.opts, *each.secondary_opts)}
+                options = {name for param in command.params for name in (*param.opts, *param.secondary_opts)}
                 assert {word for word in words if word.startswith("--")} <= {*options, "--help"}, line
 
 

@@ -87,7 +87,7 @@ def simulate(folder, architecture, sleep=True, **keys):
     spec = HOUR | {"architectures": [architecture], "device": [{"devices": "cam*", "sleep": sleep}]} | keys
     run = birdhouse.run(spec, fabric="simulation", out=folder / "run", report=False)
     records = list(read_written(run.folder / "trace.jsonl"))
-    return run.summary, lambda event: [each for each in records if each["event"] == event]
+    return run.summary, lambda event: [record for record in records if record["event"] == event]
 
 
 def reading(number, size_bytes=10):

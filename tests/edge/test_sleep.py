@@ -16,16 +16,16 @@ def awake_s(records):
 
 
 def latencies_s(records, kind="temperature"):
-    arrived = {each["id"]: each["t"] for each in reversed(records("delivered"))}
-    return [arrived[each["id"]] - each["t"] for each in records("generated") if each["kind"] == kind]
+    arrived = {record["id"]: record["t"] for record in reversed(records("delivered"))}
+    return [arrived[row["id"]] - row["t"] for row in records("generated") if row["kind"] == kind]
 
 
 @pytest.mark.parametrize("architecture", [*RELIABLE, "unconfirmed"])
 def test_a_batch_saves_connections_and_costs_latency(architecture, tmp_path):
     summary, records = simulate(tmp_path, architecture, {"batch": 5})
     assert len(records("woke")) == 8  # 36 readings; the last one waits as long as the first of any batch
-    assert [round(each, -2) for each in latencies_s(records)] == ([400, 300, 200, 100, 0] * 8)[:36]
-    assert not any(each.get("backoff_s") for each in records("slept"))
+    assert [round(delay_s, -2) for delay_s in latencies_s(records)] == ([400, 300, 200, 100, 0] * 8)[:36]
+    assert not any(record.get("backoff_s") for record in records("slept"))
     assert summary.delivery.ratio == 1
     assert not summary.outages
 
@@ -41,13 +41,13 @@ def test_the_guides_protocols_work_unchanged(example, shared, tmp_path):
     links = {"radio": HOUR["links"]["radio"] | {"shared": shared}, "backhaul": {"loss_ratio": 0}}
     summary, records = simulate(tmp_path, str(file), network=network, links=links)
     assert summary.delivery.ratio == 1
-    assert not any(each.get("backoff_s") for each in records("slept"))
+    assert not any(record.get("backoff_s") for record in records("slept"))
 
 
 def test_a_schedule_holds_readings_but_not_the_urgent_kind(tmp_path):
     sensors = [*HOUR["sensor"], {"kind": "humidity", "period_s": 1700}]
     _, records = simulate(tmp_path, "star", {"interval_s": 600, "wake_on": ["humidity"]}, sensor=sensors)
-    scheduled = [each["t"] for each in records("woke") if each["cause"] == "schedule"]
+    scheduled = [record["t"] for record in records("woke") if record["cause"] == "schedule"]
     assert {round(b - a, 3) % 600 for a, b in pairwise(scheduled)} == {0}
     assert 500 < max(latencies_s(records)) < 610
     assert max(latencies_s(records, "humidity")) < 10
@@ -57,7 +57,7 @@ def test_a_schedule_holds_readings_but_not_the_urgent_kind(tmp_path):
 def test_a_long_outage_costs_little_energy_and_no_data(architecture, tmp_path):
     outage = {"kind": "crash", "devices": "hub", "at_s": 300, "for_s": 3000}
     summary, records = simulate(tmp_path, architecture, fault=[outage])
-    backoffs_s = [each["backoff_s"] for each in records("slept") if "backoff_s" in each]
+    backoffs_s = [record["backoff_s"] for record in records("slept") if "backoff_s" in record]
     assert backoffs_s[:4] == sorted(backoffs_s[:4])
     assert 300 <= max(backoffs_s) <= 400
     assert awake_s(records) < 0.1 * outage["for_s"]

@@ -39,7 +39,7 @@ def test_a_run_with_the_printed_settings_reproduces_the_log():
     result = CliRunner().invoke(app, ["calibrate", "up.csv"])
     Path("site.toml").write_text(SPEC + result.stdout)
     run = birdhouse.run("site.toml", fabric="simulation", report=False)
-    ratios = {each.gateway: each.ratio for each in run.summary.reception}
+    ratios = {reception.gateway: reception.ratio for reception in run.summary.reception}
     assert ratios == pytest.approx({"hub": 0.54, "relay1": 0.3, "*": 0.57}, abs=0.04)
     assert "Gaps, combined" in Path("up-calibration.svg").read_text(encoding="utf-8")
 
@@ -47,9 +47,9 @@ def test_a_run_with_the_printed_settings_reproduces_the_log():
 def test_reports_drift():
     Path("log").write_text("\n".join(str(n) for n in range(400) if n % (2 if n < 200 else 10) != 1))
     result = CliRunner().invoke(app, ["calibrate", "log", "--period", "1", "--json", "--strict"])
-    found = json.loads(result.stdout)
-    assert (result.exit_code, [each["code"] for each in found["diagnostics"]]) == (3, ["link-drift"])
-    assert found["receivers"][0]["halves"] == [0.5, 0.9]
+    report = json.loads(result.stdout)
+    assert (result.exit_code, [entry["code"] for entry in report["diagnostics"]]) == (3, ["link-drift"])
+    assert report["receivers"][0]["halves"] == [0.5, 0.9]
 
 
 def test_a_log_without_loss_still_has_an_interval():
@@ -63,7 +63,7 @@ def test_a_log_without_loss_still_has_an_interval():
 def test_one_long_gap_is_reported_as_weak_evidence():
     Path("log").write_text("\n".join(map(str, [*range(5000), *range(10_000, 15_000)])))
     result = birdhouse.calibrate("log", period_s=1)
-    assert [each.code for each in result.diagnostics] == ["few-gaps"]
+    assert [diagnostic.code for diagnostic in result.diagnostics] == ["few-gaps"]
     assert 2500 < result.links["link"]["fade_s"] <= 15_000
 
 
@@ -84,13 +84,13 @@ def test_runs_without_replies_give_long_outages_and_a_lower_bound():
 
 def test_a_log_that_ends_in_its_only_outage_gives_a_lower_bound():
     Path("log").write_text("\n".join(["seq,received", *(f"{n},{n < 900}" for n in range(1000))]))
-    assert [each.code for each in birdhouse.calibrate("log", period_s=1).diagnostics] == ["censored-gaps"]
+    assert [entry.code for entry in birdhouse.calibrate("log", period_s=1).diagnostics] == ["censored-gaps"]
 
 
 def test_a_gateway_that_heard_one_frame_is_not_the_hub_and_needs_no_warning():
     Path("log").write_text("\n".join(["seq,gateway", "0,a", *(f"{n},b" for n in range(10_000))]))
     result = birdhouse.calibrate("log", period_s=1)
-    losses = {each["receiver"]: each["loss_ratio"] for each in msgspec.toml.decode(result.toml)["pair"]}
+    losses = {pair["receiver"]: pair["loss_ratio"] for pair in msgspec.toml.decode(result.toml)["pair"]}
     assert losses == {"hub": 0, "relay1": 0.9999}
     assert result.diagnostics == ()
     assert result.table()[0]["delivery"] == "0.01 %"

@@ -34,19 +34,19 @@ def birdhouse(command):
 
 
 def test_look_says_what_was_understood():
-    found = json.loads(birdhouse("data look garden.csv --json"))
-    assert found["columns"][1] == {"name": "Außen (°C)", "meaning": "kind außen", "type": "number, °C"}
-    assert [(each["step_s"], each["gaps"], each["longest_gap_s"]) for each in found["series"]] == [
+    report = json.loads(birdhouse("data look garden.csv --json"))
+    assert report["columns"][1] == {"name": "Außen (°C)", "meaning": "kind außen", "type": "number, °C"}
+    assert [(series["step_s"], series["gaps"], series["longest_gap_s"]) for series in report["series"]] == [
         (600, 1, 9600)
     ]
-    assert found["examples"][0].startswith("garden.csv line 8: the time 'Summe'")
-    assert [each["code"] for each in found["diagnostics"]] == [
+    assert report["examples"][0].startswith("garden.csv line 8: the time 'Summe'")
+    assert [diagnostic["code"] for diagnostic in report["diagnostics"]] == [
         "encoding-guessed",
         "utc-assumed",
         "sentinel-value",
     ]
     for option in ("--encoding", "--timezone", "--missing=-999"):
-        assert option in " ".join(found["warnings"])
+        assert option in " ".join(report["warnings"])
 
 
 def test_the_command_that_look_suggests_gives_hourly_means_and_a_plot():
@@ -116,7 +116,7 @@ def test_look_counts_the_events_of_a_folder():
     Path("logs").mkdir()
     for name, rows in ("a", 2), ("b", 1), ("c", 0):
         Path(f"logs/{name}.csv").write_text("time,species\n" + "2025-04-01T05:00Z,wren\n" * rows)
-    found = json.loads(birdhouse("data look logs --json"))
-    assert [(len(each["files"]), each["schema"]["shape"]) for each in found["schemas"]] == [(3, "events")]
-    assert (found["events"]["fields"][0]["frequent"], found["warnings"]) == ([["wren", 3]], [])
+    report = json.loads(birdhouse("data look logs --json"))
+    assert [(len(group["files"]), group["schema"]["shape"]) for group in report["schemas"]] == [(3, "events")]
+    assert (report["events"]["fields"][0]["frequent"], report["warnings"]) == ([["wren", 3]], [])
     assert "events: 3 from 2 devices" in birdhouse("data look 'logs/*.csv'")

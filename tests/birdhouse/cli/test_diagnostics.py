@@ -34,7 +34,7 @@ def test_a_warning_is_reported_once_unless_ignored(command, flags, exit_code, co
     result = birdhouse(f"{command} --json {flags}")
     assert result.exit_code == exit_code, result.output
     assert result.stderr.count("warning[unused-key]") == count
-    assert [each["code"] for each in json.loads(result.stdout)["diagnostics"]].count("unused-key") == count
+    assert [entry["code"] for entry in json.loads(result.stdout)["diagnostics"]].count("unused-key") == count
     assert any(Path("out").rglob("summary.json")) == (SIMULATE in command)
 
 
@@ -51,5 +51,5 @@ def test_an_unknown_code_is_rejected_first(command):
 def test_a_fault_without_effect_is_not_reported_again_after_the_run():
     with Path("spec.toml").open("a", encoding="utf-8") as file:
         file.write('\n[[fault]]\nkind = "restart"\ndevice = "cam1"\nat_s = 1\n')
-    found = json.loads(birdhouse(f"run {SIMULATE} --json --ignore unused-key").stdout)["diagnostics"]
-    assert [each["code"] for each in found if each["severity"] == "warning"] == ["fault-no-effect"]
+    diagnostics = json.loads(birdhouse(f"run {SIMULATE} --json --ignore unused-key").stdout)["diagnostics"]
+    assert [entry["code"] for entry in diagnostics if entry["severity"] == "warning"] == ["fault-no-effect"]

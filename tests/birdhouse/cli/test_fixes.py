@@ -76,12 +76,12 @@ def run(out="my run", settings=None, **keys):
 
 
 def crashes(*devices):
-    return [{"kind": "crash", "device": each, "at_s": 4} for each in devices]
+    return [{"kind": "crash", "device": device, "at_s": 4} for device in devices]
 
 
 def changes_for(text, **ledger):
     experiment = build_experiment(parse_spec(text), "unconfirmed")
-    return [each.change for each in candidates(experiment, Ledger(**ledger))]
+    return [candidate.change for candidate in candidates(experiment, Ledger(**ledger))]
 
 
 def paste(command):
@@ -93,7 +93,7 @@ def paste(command):
 def test_the_printed_command_reproduces_the_gain_of_a_second_uplink():
     run(network={"shape": "tree", "birdhouses": 2, "relays": 2}, fault=crashes("relay1"))
     fixes = json.loads(paste("birdhouse why 'my run' --test --json --workers 2"))["fixes"]
-    (fix,) = [each for each in fixes["found"] if each["settings"] == {"network.uplinks": 2}]
+    (fix,) = [candidate for candidate in fixes["found"] if candidate["settings"] == {"network.uplinks": 2}]
     means = []
     for out, arguments in ("before", ""), ("after", fix["arguments"]):
         text = paste(f"{fixes['command']} {arguments} --out {out} --no-report --workers 1")
@@ -124,9 +124,9 @@ def test_searches_from_a_mininet_run_of_an_earlier_release():
     with tarfile.open(Path(__file__).parents[2] / "compat/released/mininet.tar.xz") as archive:
         archive.extraction_filter = getattr(tarfile, "data_filter", None)  # Debian 12's Python has none
         archive.extractall()
-    said = []
-    assert birdhouse.find_fixes("mininet", budget_s=1e-9, workers=1, say=said.append).status == "out-of-time"
-    assert said
+    lines = []
+    assert birdhouse.find_fixes("mininet", budget_s=1e-9, workers=1, say=lines.append).status == "out-of-time"
+    assert lines
 
 
 def test_an_option_of_a_users_protocol_is_set_in_its_variant():
@@ -211,7 +211,7 @@ def test_a_change_means_the_same_in_a_short_spec_as_in_the_stored_one():
 )
 def test_no_rate_exceeds_that_of_the_radio(keys, faster):
     changes = changes_for(f'links.radio = {{ profile = "802.15.4"{keys} }}')
-    values = (each.get("links.radio.profile") or each.get("links.radio.rate_kbps") for each in changes)
+    values = (change.get("links.radio.profile") or change.get("links.radio.rate_kbps") for change in changes)
     assert list(filter(None, values)) == faster
 
 
@@ -222,7 +222,7 @@ def test_a_signal_model_brings_power_and_the_route_metric():
         device = [{ devices = "hub", position_m = [0, 0] }, { devices = "cam1", position_m = [40, 0] }]
     """)
     assert {"route_metric": "nominal"} in changes
-    assert [each["device"][-1]["tx_power_dbm"] for each in changes if "device" in each] == [6]
+    assert [change["device"][-1]["tx_power_dbm"] for change in changes if "device" in change] == [6]
 
 
 @pytest.mark.parametrize(
@@ -230,7 +230,7 @@ def test_a_signal_model_brings_power_and_the_route_metric():
 )
 def test_a_sleeper_gets_the_default_timeout_or_a_longer_one(sleep, timeout_s):
     text = f'device = [{{ devices = "cam1", sleep = {sleep} }}]'
-    (change,) = [each for each in changes_for(text) if "device.0.sleep" in each]
+    (change,) = [candidate for candidate in changes_for(text) if "device.0.sleep" in candidate]
     changed = build_experiment(parse_spec(text, change.items()), "unconfirmed")
     assert changed.sleep["cam1"].timeout_s == timeout_s
 

@@ -31,7 +31,7 @@ def test_no_help_shows_a_python_type(capsys):
         assert ROOT.main([*path, "--help"], "birdhouse", standalone_mode=False) == 0
         shown[" ".join(path)] = capsys.readouterr().out
     types = re.compile(r"<(?:bool|int|float|str|[Pp]ath|file|dir|list|\w+\|)[^>]*>|list\[")
-    assert {name: found for name, text in shown.items() if (found := types.findall(text))} == {}
+    assert {name: matches for name, text in shown.items() if (matches := types.findall(text))} == {}
     for words in ("--fabric auto|simulation|mininet", "--out PATH", "--seed N"):
         assert words in shown["run"]
     assert "Usage: birdhouse kv put" in shown["kv put"]
@@ -47,5 +47,7 @@ def test_redirected_output_is_as_wide_as_columns_says(command, columns, least, m
 
 @pytest.mark.parametrize("columns", ["", "0", "-5", "wide"])
 def test_a_senseless_columns_is_ignored(columns):
-    listed = [CliRunner().invoke(app, ["list", "faults"], env={"COLUMNS": each}) for each in (columns, "160")]
+    listed = [
+        CliRunner().invoke(app, ["list", "faults"], env={"COLUMNS": width}) for width in (columns, "160")
+    ]
     assert listed[0].stdout == listed[1].stdout != ""

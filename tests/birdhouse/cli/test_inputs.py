@@ -53,7 +53,7 @@ def birdhouse(*arguments):
 )
 def test_every_spelling_reads_each_row_once_and_detects_once(arguments, monkeypatch):
     calls, layouts_of = [], ExpectedInput.layouts_of
-    monkeypatch.setattr(ExpectedInput, "layouts_of", lambda *given: calls.append(1) or layouts_of(*given))
+    monkeypatch.setattr(ExpectedInput, "layouts_of", lambda *args: calls.append(1) or layouts_of(*args))
     row = msgspec.json.decode(birdhouse("job", "run", *arguments, "--format", "jsonl"))
     assert (row["mean"], len(calls)) == (4, 1)
 
@@ -81,7 +81,7 @@ def test_a_group_fits_in_a_message():
     encoded = list(map(msgspec.msgpack.encode, split_files(["*.txt"])))
     assert len(encoded) < 200
     assert max(map(len, encoded)) < MESSAGE_BYTES_MAX
-    assert sum(len(msgspec.msgpack.decode(each, type=Split).files) for each in encoded) == 4000
+    assert sum(len(msgspec.msgpack.decode(data, type=Split).files) for data in encoded) == 4000
     assert run_local(ready_made("wordcount"), ["*0.txt"]).records == 400
 
 

@@ -47,16 +47,16 @@ def run(*options: str) -> Result:
 )
 def test_what_a_result_cannot_become_is_said_first(options: tuple[str, ...], problem: str) -> None:
     """Before the job runs, and before anybody is asked for it."""
-    said = run(*options)
-    assert (said.exit_code, problem in said.output) == (2, True), said.output
+    result = run(*options)
+    assert (result.exit_code, problem in result.output) == (2, True), result.output
     assert not Path("loaded").exists()
-    said = CliRunner().invoke(app, ["job", "result", "j1", "--at", "http://127.0.0.1:9", *options])
-    assert (said.exit_code, problem in said.output) == (2, True), said.output
+    result = CliRunner().invoke(app, ["job", "result", "j1", "--at", "http://127.0.0.1:9", *options])
+    assert (result.exit_code, problem in result.output) == (2, True), result.output
 
 
 def test_a_plot_that_cannot_be_drawn_is_refused_before_the_job_runs() -> None:
-    said = run("--plot", "rows.gif")
-    assert (said.exit_code, "must end in .svg or .png" in said.output) == (2, True), said.output
+    result = run("--plot", "rows.gif")
+    assert (result.exit_code, "must end in .svg or .png" in result.output) == (2, True), result.output
     assert not Path("loaded").exists()
 
 
@@ -69,15 +69,15 @@ def test_a_plot_that_cannot_be_drawn_is_refused_before_the_job_runs() -> None:
     ],
 )
 def test_a_result_is_written_into_a_file(options: tuple[str, ...], name: str) -> None:
-    said = run(*options)
-    assert (said.exit_code, "2 records, 1 row; sha256" in said.stderr) == (0, True)
+    result = run(*options)
+    assert (result.exit_code, "2 records, 1 row; sha256" in result.stderr) == (0, True)
     assert Path(name).stat().st_size > 0
 
 
 def test_a_result_is_printed() -> None:
-    said = run("--format", "csv")
-    assert said.exit_code == 0, said.output
-    assert said.stdout == "key,value\ncam1,4.5\n"
+    result = run("--format", "csv")
+    assert result.exit_code == 0, result.output
+    assert result.stdout == "key,value\ncam1,4.5\n"
 
 
 @pytest.mark.parametrize(
@@ -90,17 +90,17 @@ def test_a_result_is_printed() -> None:
 )
 def test_a_misspelled_name_is_pointed_out(query: str, exit_code: int, hint: str) -> None:
     Path("mine.py").write_text(f"from gateway.mapreduce import *\njob = {query}.aggregate(mean=Mean())")
-    said = run("--out", "rows.csv")
-    assert (said.exit_code, hint in said.stderr) == (exit_code, True), said.output
+    result = run("--out", "rows.csv")
+    assert (result.exit_code, hint in result.stderr) == (exit_code, True), result.output
     assert Path("rows.csv").exists() == (exit_code == 0)
 
 
 @pytest.mark.parametrize("side", ["left", "right"])
 def test_a_join_names_the_side_that_found_nothing(side: str) -> None:
-    said = CliRunner().invoke(
+    result = CliRunner().invoke(
         app, ["job", "run", "nearest", "--input", "readings.csv", "--set", f"{side}=wind"]
     )
-    assert "no record matches kind 'wind'" in said.stderr
+    assert "no record matches kind 'wind'" in result.stderr
 
 
 def test_a_gateway_on_this_machine_is_not_asked_through_a_proxy(monkeypatch: pytest.MonkeyPatch) -> None:

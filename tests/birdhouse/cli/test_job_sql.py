@@ -51,38 +51,38 @@ def read(query):
 def test_a_query_over_two_equal_files_agrees_with_sqlite():
     rng = Random(1)
     names = ("007", "屋顶", "крыша", "سطح")
-    given = [
+    readings = [
         (rng.choice(names), "t", rng.randrange(10**6), rng.randrange(999) / 4 if n % 9 else None, n % 7)
         for n in range(12_000)
     ]
-    given.append(("007", "t", 5, 1.0, 7.5))
-    lines = "".join(",".join(map(str, row)).replace("None", "") + "\n" for row in given)
+    readings.append(("007", "t", 5, 1.0, 7.5))
+    lines = "".join(",".join(map(str, row)).replace("None", "") + "\n" for row in readings)
     for name in ("r.csv", "copy.csv"):
         Path(name).write_text("device,kind,t_event,value,in/out\n" + lines)
     query = """select device, count(*), count(value), sum(value), max("in/out"), min(t_event)
                from readings group by device order by device desc"""
     with closing(sqlite3.connect(":memory:")) as other:
         other.execute('create table readings (device, kind, t_event, value, "in/out")')
-        other.executemany("insert into readings values (?, ?, ?, ?, ?)", given)  # the copy counts once
+        other.executemany("insert into readings values (?, ?, ?, ?, ?)", readings)  # the copy counts once
         assert rows(query, "--input", "copy.csv") == other.execute(query).fetchall()
 
 
 def test_a_snapshot_has_every_stored_observation():
-    given = observations(1, devices=4)
+    stored = observations(1, devices=4)
     scene = Scene()
-    scene.store(given)
+    scene.store(stored)
     exported = scene.result(scene.finished(scene.submit(export_source(Selection()))).id)
     with open_database() as (database, folder):
         readings_of_export(database, folder, exported)
-        found = run_query(
+        result = run_query(
             database, "select device, sequence, kind, t_event, t_gen from readings order by all", exported
         )
         source_of_store(database, folder, exported, (), QueryUsage("from source"), "")
         assert database.sql("select count(*), count(celsius) from source").fetchall() == [
-            (len(given), sum(o.kind == "temperature" for o in given))
+            (len(stored), sum(o.kind == "temperature" for o in stored))
         ]
-    assert list(found.table().rows) == sorted(
-        (o.id.device, o.id.sequence, o.kind, o.t_event, o.t_gen) for o in given
+    assert list(result.table().rows) == sorted(
+        (o.id.device, o.id.sequence, o.kind, o.t_event, o.t_gen) for o in stored
     )
 
 

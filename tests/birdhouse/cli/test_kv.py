@@ -101,11 +101,11 @@ def test_a_stopped_store_is_not_mistaken_for_the_one_that_has_its_ports(tmp_path
 @pytest.mark.slow
 def test_nothing_is_left_of_a_store_whose_parent_was_killed(tmp_path: Path) -> None:
     folder, port = tmp_path / "store", free_port()
-    said = tmp_path / "said"
-    with said.open("wb") as file:
+    output_path = tmp_path / "said"
+    with output_path.open("wb") as file:
         command = [*COMMAND, "serve", "--kind", "paxos", "--dir", str(folder), "--port", str(port)]
         process = subprocess.Popen(command, stdout=file, stderr=subprocess.STDOUT)
-    running = Serving(process, said)
+    running = Serving(process, output_path)
     running.until("ready")
     hosts = [running.pid_of(f"store{number}") for number in (1, 2, 3)]
     process.kill()

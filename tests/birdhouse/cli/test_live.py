@@ -130,8 +130,8 @@ def test_clean_takes_own_runs_unless_all_are_asked_for(tmp_path, monkeypatch):
         other_user.setattr("underlay.emulation.run.cleanup.sudo_caller", lambda: User(4321, 4321))
         killed_while_making(foreign)
     shown = birdhouse("clean --all --dry-run").stdout
-    assert all(f"to remove: {each / 'log'}" in shown and each.exists() for each in (elsewhere, own, foreign))
+    assert all(f"to remove: {path / 'log'}" in shown and path.exists() for path in (elsewhere, own, foreign))
     assert "--all" in birdhouse("clean").stdout
-    assert [each.exists() for each in (elsewhere, own, foreign)] == [True, False, True]
+    assert [path.exists() for path in (elsewhere, own, foreign)] == [True, False, True]
     birdhouse("clean --all")
-    assert [each.exists() for each in (elsewhere, foreign)] == [False, False]
+    assert [path.exists() for path in (elsewhere, foreign)] == [False, False]

@@ -12,12 +12,12 @@ from underlay.errors import InputError
 
 @pytest.mark.parametrize(("mode", "codes"), [(0o644, ["token-file-readable"]), (0o640, [])])
 def test_warns_if_every_user_can_read_the_token(mode, codes):
-    with NamedTemporaryFile(dir="/tmp") as file, collecting() as found:
+    with NamedTemporaryFile(dir="/tmp") as file, collecting() as collector:
         path = Path(file.name)
         path.write_text("s3cret")
         path.chmod(mode)
         assert read_token("", path) == "s3cret"
-    assert [each.code for each in found.diagnostics] == codes
+    assert [diagnostic.code for diagnostic in collector.diagnostics] == codes
 
 
 @pytest.mark.parametrize("encoding", ["ascii", "utf-8-sig", "utf-16"])

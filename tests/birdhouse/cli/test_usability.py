@@ -37,7 +37,7 @@ def birdhouse_in(folder, *arguments):
 
 
 def files(folder, *below):
-    return {str(p.relative_to(folder)) for each in below for p in (folder / each).rglob("*") if p.is_file()}
+    return {str(p.relative_to(folder)) for name in below for p in (folder / name).rglob("*") if p.is_file()}
 
 
 @pytest.fixture

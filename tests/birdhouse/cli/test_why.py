@@ -83,7 +83,7 @@ def test_an_unknown_subject_is_refused(comparison, subject, hint):
 
 def test_repeating_without_each_suspect_says_what_it_cost(comparison):
     repeats = json.loads(why(comparison.runs[0].folder, "--test", "--budget", 0, "--json"))["repeats"]
-    assert [(each["without"], each["on_time"]) for each in repeats] == [
+    assert [(repeat["without"], repeat["on_time"]) for repeat in repeats] == [
         ("nothing", 105),
         ("crash cam1 at 10.0 s", 115),
         ("crash cam2 at 25.0 s", 110),

@@ -52,7 +52,7 @@ def post(wire, requests, device="cam"):
     for token, (path, payload) in enumerate(requests, 1):
         wire.tell(f"{device}/{NAME}", "test", Ask(Post(token, "hub", path, payload)))
         wire.run(1)
-    return [each.code for each in wire.events_of(AnswerSeen)]
+    return [answer.code for answer in wire.events_of(AnswerSeen)]
 
 
 @pytest.mark.parametrize(
@@ -99,7 +99,7 @@ def test_aiocoap_pushes_a_photograph_past_a_refusal_and_the_mirror_serves_it(tmp
             await loopback.until(lambda: loopback.records("test-saw"))
             return loopback.records("test-saw")
 
-    assert [each["payload"] for each in asyncio.run(scenario())] == [picture.payload.hex()]
+    assert [answer["payload"] for answer in asyncio.run(scenario())] == [picture.payload.hex()]
 
 
 def registration(token):
@@ -111,7 +111,7 @@ def test_a_registration_replaces_the_earlier_one_in_the_model():
     for device, message in ("phone", registration(1)), ("phone", registration(2)), ("cam", observed(0)):
         wire.tell(f"{device}/{NAME}", "test", message)
         wire.run(1)
-    assert [each.token for each in wire.events_of(AnswerSeen)] == [1, 2, 2]
+    assert [answer.token for answer in wire.events_of(AnswerSeen)] == [1, 2, 2]
 
 
 def test_a_registration_replaces_the_earlier_one_on_aiocoap(tmp_path):
@@ -124,4 +124,4 @@ def test_a_registration_replaces_the_earlier_one_on_aiocoap(tmp_path):
                 await loopback.until(lambda count=count: len(loopback.records("test-saw")) >= count)
             return loopback.records("test-saw")
 
-    assert [each["token"] for each in asyncio.run(scenario())] == [1, 2, 2]
+    assert [answer["token"] for answer in asyncio.run(scenario())] == [1, 2, 2]

@@ -157,4 +157,4 @@ def test_cached_responses_are_not_tracked_by_the_garbage_collector() -> None:
     gc.collect(0)  # A tuple of plain values is tracked only until its first collection.
     entries = gc.get_referents(cache.responses, list(cache._expiries))
     assert len(entries) >= 200
-    assert [each for each in entries if gc.is_tracked(each)] == []
+    assert [entry for entry in entries if gc.is_tracked(entry)] == []

@@ -64,9 +64,9 @@ def test_an_agenda_agrees_with_a_table_of_times(actions):
     agenda, later, due = Agenda(), {}, set()
     for action, number, t_s in actions:
         if action == "advance":
-            reached = {each for each, due_s in later.items() if due_s <= t_s}
+            reached = {id_ for id_, due_s in later.items() if due_s <= t_s}
             assert {key.number for key in agenda.advance(t_s)} == reached
-            later, due = {each: later[each] for each in later.keys() - reached}, due | reached
+            later, due = {id_: later[id_] for id_ in later.keys() - reached}, due | reached
         else:
             due.discard(number)
             later.pop(number, None)

@@ -95,7 +95,7 @@ def test_an_item_leaves_the_queue_exactly_when_it_is_on_the_neighbours_disk():
         device.exchange(neighbour)
         assert sorted(held_ids(device) + neighbour.on_disk()) == ["cam:1", "cam:2", "cam:3", "cam:9"]
         assert device.node.backlog()[:2] == (3 - progress, progress)
-    assert neighbour.delivered() == [each.observation for each in (*map(reading, (1, 2, 3)), PHOTOGRAPH)]
+    assert neighbour.delivered() == [event.observation for event in (*map(reading, (1, 2, 3)), PHOTOGRAPH)]
 
 
 def test_a_repeated_receipt_confirms_no_later_item_and_repeats_no_request():
@@ -139,7 +139,7 @@ def test_a_batch_goes_unchanged_to_each_neighbour_in_turn(sleeps):
     for peer in "abca":
         for _ in range(TRIES):
             assert device.peer == peer
-            assert [(each.first, each.data) for each in device.take()] == [(first.first, first.data)]
+            assert [(message.first, message.data) for message in device.take()] == [(first.first, first.data)]
             if sleeps:
                 device.sleep()
             else:
@@ -187,13 +187,13 @@ def test_a_batch_fits_its_packet_and_the_numbers_have_no_gaps(room):
 def test_a_transfer_resumes_at_its_neighbour_and_starts_again_at_another():
     device = Device(PHOTOGRAPH)
     device.exchange(Neighbour())
-    assert [(each.chunk, each.serial is None) for each in device.take()] == [(1, True), (2, False)]
+    assert [(sent.chunk, sent.serial is None) for sent in device.take()] == [(1, True), (2, False)]
     assert device.node.backlog().in_flight_bytes > 1500
     device.sleep()
     for _ in range(TRIES_IN_TRANSFER - 1):
-        assert (device.peer, [each.chunk for each in device.take()]) == ("a", [1])
+        assert (device.peer, [message.chunk for message in device.take()]) == ("a", [1])
         device.time_out()
-    assert (device.peer, [each.chunk for each in device.take()]) == ("b", [0])
+    assert (device.peer, [message.chunk for message in device.take()]) == ("b", [0])
 
 
 def test_a_neighbour_that_has_lost_chunks_gets_them_again():

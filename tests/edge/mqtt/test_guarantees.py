@@ -142,7 +142,7 @@ def test_a_queue_without_a_limit_on_messages_keeps_more_than_a_thousand(testbed)
         await testbed.until_heard("cam", Published, 1100)
         subscriber = await remote(testbed, "sink", 2000)  # resumes the session with room for all
         await testbed.until(
-            lambda: sum(not each.duplicate for each in testbed.heard("sink", Received)) == 1100
+            lambda: sum(not received.duplicate for received in testbed.heard("sink", Received)) == 1100
         )
 
     testbed.run(scenario, BrokerConfig(max_queued=0))

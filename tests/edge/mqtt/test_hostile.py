@@ -140,10 +140,10 @@ def test_invalid_or_mislabelled_payloads_become_dead_letters(tmp_path: Path, qos
             async with star(port, MQTT_3_1_1) as world:
                 await until(lambda: any(isinstance(m, Subscribed) for m in world.local.get("sink", ())))
                 sensible = ValidPublisher(world)
-                given = [*UNTRUE.values(), *cut.values()]
-                for n, (topic, payload) in enumerate(given):
+                messages = [*UNTRUE.values(), *cut.values()]
+                for n, (topic, payload) in enumerate(messages):
                     await say(port, hello(), publish(topic, payload, qos, n + 1))
-                await until(lambda: len(world.events_of(GotUnreadable)) == len(given))
+                await until(lambda: len(world.events_of(GotUnreadable)) == len(messages))
                 await sensible.goes_through()
                 await say(port, hello(), publish(b"birdhouse/eve/motion", DATA, qos))
                 await until(lambda: "eve:1" in stored(world))
@@ -252,9 +252,9 @@ def test_invalid_data_from_the_broker_counts_as_a_lost_connection(version: int) 
     async def scenario() -> None:
         async with with_mock_broker(version, cases) as (mock, world):
             for _ in range(2 * len(cases)):
-                said = mock.said
+                replies = mock.said
                 mock.hang_up()  # where the client had no reason to
-                await until(lambda said=said: mock.said > said)  # type: ignore[misc]
+                await until(lambda seen=replies: mock.said > seen)  # type: ignore[misc]
             assert any(isinstance(m, Connected) for m in world.local["sink"])
 
     asyncio.run(scenario())
@@ -294,8 +294,8 @@ def test_no_bytes_from_a_broker_harm_the_client(version: int, seed: int) -> None
     async def scenario() -> None:
         async with with_mock_broker(version, [spoilt() for _ in range(60)]) as (mock, _):
             for _ in range(60):
-                said = mock.said
+                replies = mock.said
                 mock.hang_up()
-                await until(lambda said=said: mock.said > said)  # type: ignore[misc]
+                await until(lambda seen=replies: mock.said > seen)  # type: ignore[misc]
 
     asyncio.run(scenario())

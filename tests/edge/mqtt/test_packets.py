@@ -104,12 +104,12 @@ def modelled(qos: Literal[0, 1, 2], version: int) -> dict[str, Conversation]:
     for sequence in range(len(PAYLOADS)):
         wire.tell("cam/star", "cam/sensors", observed(sequence))
         wire.run(1.0)
-    found: dict[str, Conversation] = {}
+    conversations: dict[str, Conversation] = {}
     for sender, receiver, packet in wire.packets:
         size = packet.wire_size()
         assert size is not None
-        found.setdefault(f"{sender} > {receiver}", []).append((type(packet).__name__, size))
-    return found
+        conversations.setdefault(f"{sender} > {receiver}", []).append((type(packet).__name__, size))
+    return conversations
 
 
 async def recorded(folder: Path, qos: Literal[0, 1, 2], version: int) -> dict[str, Conversation]:
@@ -128,14 +128,14 @@ async def recorded(folder: Path, qos: Literal[0, 1, 2], version: int) -> dict[st
             world.tell("cam/star", "cam/sensors", observed(sequence))
             await until(lambda n=sequence + 1: settled(world, calls, n, qos))  # type: ignore[misc]
         sink, cam = calls
-        found = {
+        conversations = {
             "sink > hub": split(sink.up),
             "hub > sink": split(sink.down),
             "cam > hub": split(cam.up),
             "hub > cam": split(cam.down),
         }
         await world.close()
-    return found
+    return conversations
 
 
 def settled(world: Loopback, calls: list[Call], count: int, qos: int) -> bool:
@@ -149,11 +149,11 @@ def settled(world: Loopback, calls: list[Call], count: int, qos: int) -> bool:
 
 def split(data: bytes | bytearray) -> Conversation:
     """The whole packets in a byte stream."""
-    found = []
+    packets = []
     while (size := packet_size(data)) is not None and size <= len(data):
-        found.append((NAMES[data[0] >> 4], size))
+        packets.append((NAMES[data[0] >> 4], size))
         data = data[size:]
-    return found
+    return packets
 
 
 NAMES = {

@@ -61,13 +61,13 @@ def test_a_sleeper_resumes_its_session_at_mosquitto(tmp_path: Path, qos: Qos) ->
             config = StarConfig(("hub",), PublishConfig(qos=qos), session=PATIENT)
             await world.add("sink", devices(qos)["sink"])
             await world.add("cam", {"star": partial(WakingStar, config)})
-            await until(lambda: any(isinstance(each, Subscribed) for each in world.local.get("sink", ())))
+            await until(lambda: any(isinstance(event, Subscribed) for event in world.local.get("sink", ())))
             for count in (1, 2, 3):
                 world.tell("cam/star", "cam/sensors", observed(count))
                 await until(lambda count=count: len(world.events_of(SessionChanged)) == 1 + 2 * count)
             await until(lambda: len(world.events_of(Stored)) == 3)
             await world.close()
-        return [each.resumed for each in world.events_of(SessionChanged)[1::2]]
+        return [change.resumed for change in world.events_of(SessionChanged)[1::2]]
 
     assert asyncio.run(scenario()) == [False, True, True]
 

@@ -65,15 +65,15 @@ MIXED = sensors(("temperature", 1.0), ("photograph", 7.0), ("motion", 2.0), ("mo
 
 
 def test_observations_of_all_sensors_are_numbered_together_in_the_order_of_time() -> None:
-    made = generated(MIXED)
-    assert {kind for _, kind, _ in made} == set(KINDS)
-    in_time = sorted(made, key=lambda observation: (observation[2], observation[0]))
-    assert [number for number, _, _ in in_time] == list(range(len(made)))
+    readings = generated(MIXED)
+    assert {kind for _, kind, _ in readings} == set(KINDS)
+    in_time = sorted(readings, key=lambda observation: (observation[2], observation[0]))
+    assert [number for number, _, _ in in_time] == list(range(len(readings)))
 
 
 def test_sensors_of_the_same_moment_are_numbered_in_their_order() -> None:
-    made = generated(sensors(("temperature", 1.0), ("humidity", 1.0), stop_s=3.0))
-    assert [(number, kind) for number, kind, _ in made] == [
+    readings = generated(sensors(("temperature", 1.0), ("humidity", 1.0), stop_s=3.0))
+    assert [(number, kind) for number, kind, _ in readings] == [
         (0, "temperature"), (1, "humidity"), (2, "temperature"),
         (3, "humidity"), (4, "temperature"), (5, "humidity"),
     ]  # fmt: skip
@@ -85,22 +85,22 @@ def test_sensors_of_the_same_moment_are_numbered_in_their_order() -> None:
 def test_a_restarted_device_resumes_its_schedule_and_numbers(clock: DeviceClock) -> None:
     whole = generated(MIXED, clock=clock)
     broken = generated(MIXED, [(20.2, Crash("cam1")), (31.7, Restart("cam1"))], clock)
-    assert broken == [made for made in whole if not 20.2 <= made[2] < 31.7]
+    assert broken == [reading for reading in whole if not 20.2 <= reading[2] < 31.7]
     assert len(broken) < len(whole)
 
 
 def test_nothing_is_observed_from_the_stop_on() -> None:
-    made = generated(sensors(("temperature", 1.0), stop_s=10.5))
-    assert [round(t_s, 6) for _, _, t_s in made] == [n + 0.5 for n in range(10)]
+    readings = generated(sensors(("temperature", 1.0), stop_s=10.5))
+    assert [round(t_s, 6) for _, _, t_s in readings] == [n + 0.5 for n in range(10)]
 
 
 @pytest.mark.parametrize("jitter_s", [0.1, 1.0])
 def test_jitter_is_scheduled_and_survives_restarts(jitter_s: float) -> None:
-    configs = tuple(replace(each, jitter_s=jitter_s) for each in sensors(("temperature", 1), ("humidity", 1)))
-    made, due = generated(configs), Sensors(configs).schedule("cam1")
-    assert made == [(n, kind, pytest.approx(due_s, abs=1e-5)) for n, (due_s, kind) in enumerate(due)]
+    configs = tuple(replace(base, jitter_s=jitter_s) for base in sensors(("temperature", 1), ("humidity", 1)))
+    readings, due = generated(configs), Sensors(configs).schedule("cam1")
+    assert readings == [(n, kind, pytest.approx(due_s, abs=1e-5)) for n, (due_s, kind) in enumerate(due)]
     late_s = [due_s - 0.5 - k for k, due_s in enumerate(s for s, kind in due if kind == "humidity")]
     assert 0 <= min(late_s) < 0.1 * jitter_s < 0.9 * jitter_s < max(late_s) < jitter_s
     for up_s in (20.55, 21.0, 21.45):
         resumed = generated(configs, [(10.0, Crash("cam1")), (up_s, Restart("cam1"))])
-        assert [each[:2] for each in resumed] == [each[:2] for each in made if not 10 <= each[2] < up_s]
+        assert [row[:2] for row in resumed] == [row[:2] for row in readings if not 10 <= row[2] < up_s]

@@ -33,7 +33,7 @@ def test_a_photograph_carries_the_time_of_its_event():
     "sensor", [TIMER, MOTION, replace(TIMER, jitter_s=50), replace(TIMER, kind="motion")]
 )
 def test_daylight_on_the_equator_keeps_exactly_what_is_due_from_6_to_18(sensor):
-    expected = [each for each in times_s(sensor) if 6 <= each / 3600 % 24 < 18]
+    expected = [time_s for time_s in times_s(sensor) if 6 <= time_s / 3600 % 24 < 18]
     assert times_s(replace(sensor, daylight=Sun(0))) == expected
 
 

@@ -88,11 +88,11 @@ class Browser:
 
     def value(self, expression: str) -> Any:
         """What a JavaScript expression is in the page; a promise is waited for."""
-        found = self.call(
+        reply = self.call(
             "Runtime.evaluate", expression=expression, awaitPromise=True, returnByValue=True, userGesture=True
         )
-        assert "exceptionDetails" not in found, found["exceptionDetails"]
-        return found["result"].get("value")
+        assert "exceptionDetails" not in reply, reply["exceptionDetails"]
+        return reply["result"].get("value")
 
     def wait(self, condition: str, timeout_s: float = 20) -> None:
         """Until a JavaScript condition holds: looked at whenever the page draws."""

@@ -34,7 +34,8 @@ class Pair(Scene):
         self.world.inject(f"{gateway}/endpoint", ToGateway(Offered(self._offers, "http", observations)))
         self.run(for_s)
         return [
-            each.outcome for each in self.world.node(f"{gateway}/endpoint").decisions.get(self._offers, ())
+            verdict.outcome
+            for verdict in self.world.node(f"{gateway}/endpoint").decisions.get(self._offers, ())
         ]
 
     def destroy(self, gateway):
@@ -49,10 +50,10 @@ class Pair(Scene):
         pages = [self.ask(TimeRange(device, kind, limit=1000), 3.0)]
         while pages[-1].next:
             pages.append(self.ask(TimeRange(device, kind, limit=1000, after=pages[-1].next), 3.0))
-        return [each.payload for page in pages for each in page.observations]
+        return [observation.payload for page in pages for observation in page.observations]
 
     def letters(self):
-        return [msgspec.msgpack.decode(each)["sample"] for each in self.read(DEAD_LETTERS, "dead-letter")]
+        return [msgspec.msgpack.decode(letter)["sample"] for letter in self.read(DEAD_LETTERS, "dead-letter")]
 
     def unreadable(self, name, data):
         self.world.inject(
@@ -131,7 +132,7 @@ def test_all_acknowledged_dead_letters_are_whole_after_the_gateway_loses_its_dis
         scene.run(0.002)
     scene.destroy("sink")
     scene.run(3.0)
-    assert scene.letters() == [*(each.encode() for each in invalid), large]
+    assert scene.letters() == [*(observation.encode() for observation in invalid), large]
     assert not scene.stored
     assert scene.ask(Devices()) == ()
 
@@ -151,7 +152,7 @@ def test_dead_letters_without_room_are_refused_and_leave_room_for_readings(store
     scene = Pair(stored=stored, bounds=Bounds(entries_max=4))
     outcomes = scene.through("sink", *make_observations(-1, -2, -3, -4, 5))
     assert outcomes == ["dead-letter", "dead-letter", "dead-letter", "busy", "kept"]
-    assert scene.letters() == [each.encode() for each in make_observations(-1, -2, -3)]
+    assert scene.letters() == [observation.encode() for observation in make_observations(-1, -2, -3)]
 
 
 def test_a_dead_letter_may_be_larger_than_the_spool():
@@ -177,6 +178,6 @@ def test_ignored_topics_of_all_gateways_are_counted_in_bounded_memory(capsys):
         scene.world.inject("sink/gateway", Ignored(f"porch/\n{number}"))
     scene.world.inject("other/gateway", Ignored("porch/\n0", 5))
     scene.run(0.1)
-    counts = {each.name: each.messages for each in scene.ask(IgnoredTopics())}
+    counts = {topic.name: topic.messages for topic in scene.ask(IgnoredTopics())}
     assert (len(counts), counts["porch/\n0"], counts["porch/\n1"], counts["#"]) == (201, 6, 1, 50)
     assert len(capsys.readouterr().err.splitlines()) == 2

@@ -35,7 +35,7 @@ def spool_by_route(
     store: OrderedMap, spool: Spool, route: str, *observations: Observation, now: float = 0.0
 ) -> list[str]:
     """Spooled by that route; what gave way."""
-    dropped = [spool.add(store, each, each.encode(), now, route) for each in observations]
+    dropped = [spool.add(store, reading, reading.encode(), now, route) for reading in observations]
     return [entry.id for entries in dropped for entry in entries]
 
 

@@ -48,9 +48,9 @@ class Syncs:
         if self.left < 0:
             raise Killed
         inode = os.fstat(fd).st_ino
-        path = next(each for each in (self._root, *self._root.rglob("*")) if each.stat().st_ino == inode)
+        path = next(entry for entry in (self._root, *self._root.rglob("*")) if entry.stat().st_ino == inode)
         if path.is_dir():
-            self._synced[inode] = [(each.name, each.stat().st_ino) for each in path.iterdir()]
+            self._synced[inode] = [(child.name, child.stat().st_ino) for child in path.iterdir()]
         else:
             self._synced[inode] = path.read_bytes()
 

@@ -14,7 +14,7 @@ DURABLE = GatewayConfig(durable_registry=True)
 
 
 def latest(scene):
-    return {(state.name, each.kind): each.id for state in scene.ask(Devices(), 1.0) for each in state.latest}
+    return {(state.name, last.kind): last.id for state in scene.ask(Devices(), 1.0) for last in state.latest}
 
 
 def test_latest_values_survive_a_crash_without_the_help_of_the_tier():
@@ -62,19 +62,19 @@ def test_a_following_gateway_finds_what_others_store_without_reading_all_of_it(m
         some = make_observations(*range(first, first + 100), size_bytes=1)
         scene.world.inject(
             "client/client",
-            Execute((b"MSET", *(part for each in some for part in (each.key(), each.encode())))),
+            Execute((b"MSET", *(part for reading in some for part in (reading.key(), reading.encode())))),
         )
     scene.do(b"SET", b"obs:{cam1}:temperature:note", b"not an observation")
     scene.world.apply(Restart("sink"))
     scene.run(10.0)
     assert latest(scene) == {("cam1", "temperature"): "cam1:3999"}
     assert commands.count(b"BH.KEYS") < 60
-    for each in (
+    for observation in (
         *make_observations(4000),
         make_observation("cam1", 1, "wind"),
         make_observation("north/AA:BB", 2, "m/s"),
     ):
-        scene.do(b"SET", each.key(), each.encode())
+        scene.do(b"SET", observation.key(), observation.encode())
     scene.world.apply(Crash("sink"))
     scene.world.apply(Restart("sink"))
     assert list(latest(scene).values()) == ["cam1:4000", "cam1:1", "north/AA:BB:2"]

@@ -14,7 +14,7 @@ def test_a_full_registry_forgets_the_device_that_it_heard_least_recently(monkeyp
     devices = registry.Registry()
     for now, name in enumerate("abac"):
         devices.repeated(name, now)
-    assert [each.name for each in devices.states(4.0)] == ["a", "c"]
+    assert [state.name for state in devices.states(4.0)] == ["a", "c"]
 
 
 @pytest.mark.parametrize("all_for_tier", [True, False])

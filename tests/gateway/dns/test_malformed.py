@@ -158,7 +158,7 @@ def no_questions() -> dict[str, bytes]:
     """What is certainly none, and has a header that says whose it is."""
     a = b"\0\1\0\1"
     deep = b"".join(b"\xc0" + bytes([12 + 2 * (n + 1)]) for n in range(100)) + b"\xc0\x0c"
-    found = {
+    packets = {
         "points at itself": header() + b"\xc0\x0c" + a,
         "points at another that points back": header() + b"\xc0\x0e\xc0\x0c" + a,
         "points ahead": header() + b"\xc0\x12" + a + QUESTION,
@@ -172,12 +172,12 @@ def no_questions() -> dict[str, bytes]:
     }
     for lie in LIES:
         if lie != 1:
-            found[f"{lie} questions"] = header(qd=lie) + QUESTION + a
+            packets[f"{lie} questions"] = header(qd=lie) + QUESTION + a
         if lie:
-            found[f"{lie} answers"] = header(an=lie) + QUESTION + a
-            found[f"{lie} authorities"] = header(ns=lie) + QUESTION + a
-            found[f"{lie} more"] = header(ar=lie) + QUESTION + a
-    return found
+            packets[f"{lie} answers"] = header(an=lie) + QUESTION + a
+            packets[f"{lie} authorities"] = header(ns=lie) + QUESTION + a
+            packets[f"{lie} more"] = header(ar=lie) + QUESTION + a
+    return packets
 
 
 def is_answer_to(wire: bytes, answer: bytes) -> bool:
@@ -297,7 +297,7 @@ def test_clients_that_trickle_are_closed_and_leave_room_for_others() -> None:
             server.binding.time_s = 0.3
             for _, writer in opened:
                 writer.write(framed(SENSIBLE.to_wire())[:3])
-            await until_async(lambda: sum(len(each._buffer) for each in connections) == 3 * 20)
+            await until_async(lambda: sum(len(connection._buffer) for connection in connections) == 3 * 20)
             server.binding.time_s = 0.5
             await until_async(
                 lambda: all(reader.at_eof() or writer.is_closing() for reader, writer in opened)

@@ -187,8 +187,8 @@ def test_a_plan_without_servers_or_with_unknown_devices_is_refused() -> None:
 def test_the_record_of_name_servers_says_where_they_listen(
     listeners: list[Listener] | None, ports: list[int]
 ) -> None:
-    given = None if listeners is None else {"ns": listeners}
-    plans = names_plan({"ns": "10.77.0.1", "cam": "10.77.0.2"}, ("ns",), listeners=given)
+    listeners_by_host = None if listeners is None else {"ns": listeners}
+    plans = names_plan({"ns": "10.77.0.1", "cam": "10.77.0.2"}, ("ns",), listeners=listeners_by_host)
     announcer = plans["ns"].nodes[-1].make()
     assert isinstance(announcer, Announcer)
     services = announcer.announced.services

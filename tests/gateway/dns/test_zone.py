@@ -33,12 +33,12 @@ def announced(name: str, *services: Service, aliases: tuple[str, ...] = (), gene
 
 def registry() -> Registry:
     """All but `new` announced themselves at 0."""
-    made = Registry()
-    made.announce("ns", announced("ns"), 0.0)
-    made.announce("cam3", announced("cam3"), 0.0)
+    devices = Registry()
+    devices.announce("ns", announced("ns"), 0.0)
+    devices.announce("cam3", announced("cam3"), 0.0)
     for name, weight in (("gw1", 3), ("gw2", 1)):
-        made.announce(name, announced(name, Service("_http._tcp", 80, weight), aliases=("gateway",)), 0.0)
-    return made
+        devices.announce(name, announced(name, Service("_http._tcp", 80, weight), aliases=("gateway",)), 0.0)
+    return devices
 
 
 def zone(of: Registry | None = None) -> Zone:

@@ -27,6 +27,6 @@ def decode(topic, message):
 
 def values(topic, message):
     return {
-        f"{each.id.device} {each.kind}": decode_reading(each.kind, each.payload)
-        for each in decode(topic, message)
+        f"{observation.id.device} {observation.kind}": decode_reading(observation.kind, observation.payload)
+        for observation in decode(topic, message)
     }

@@ -119,8 +119,8 @@ def test_senml(pack, expected):
 
 
 def test_senml_is_recognised_when_it_is_sent_as_plain_json():
-    (found,) = Decoder().by_media_type(JSON, b'[{"n": "a/x", "v": 1}]', 5.0, NOW)
-    assert (found.id.device, found.kind) == ("a", "x")
+    (observation,) = Decoder().by_media_type(JSON, b'[{"n": "a/x", "v": 1}]', 5.0, NOW)
+    assert (observation.id.device, observation.kind) == ("a", "x")
 
 
 @pytest.mark.parametrize(
@@ -137,7 +137,7 @@ def test_senml_is_recognised_when_it_is_sent_as_plain_json():
     ],
 )
 def test_times(topic, message, t_event):
-    assert [each.t_event for each in decode(topic, message)] == [t_event]
+    assert [observation.t_event for observation in decode(topic, message)] == [t_event]
 
 
 def test_equal_values_that_arrive_together_stay_apart_and_in_order():
@@ -183,7 +183,7 @@ VALUES = st.recursive(
 @given(VALUES, st.binary())
 @pytest.mark.slow
 def test_no_message_crashes_the_decoder(value, noise):
-    topics = [OWN, *(each.filter.replace("+", "a").replace("#", "a") for each in SOURCES)]
+    topics = [OWN, *(source.filter.replace("+", "a").replace("#", "a") for source in SOURCES)]
     for topic, message in product(topics, (value, [value], cbor2.dumps([value]), noise, b"\x81\xa1" + noise)):
         with suppress(Malformed):
             decode(topic, message)
@@ -199,14 +199,14 @@ def test_a_wanted_topic_matches_exactly_one_subscription():
     topics = ["/".join(levels) for length in (1, 2, 3) for levels in product("ab", repeat=length)]
     for filters in product(["a", "+", "a/#", "a/+", "+/b", "b/a", "+/a/#", "b/+/a"], repeat=3):
         for topic in topics:
-            if any(topic_matches(each, topic) for each in filters):
-                assert sum(topic_matches(each, topic) for each in disjoint(filters)) == 1
+            if any(topic_matches(topic_filter, topic) for topic_filter in filters):
+                assert sum(topic_matches(topic_filter, topic) for topic_filter in disjoint(filters)) == 1
 
 
 @pytest.mark.parametrize("rest", ["", "/", "/cam1", "/cam1/level/", "/cam1/sensor/level", "/a/b/c/d"])
 def test_a_malformed_topic_under_our_prefix_is_subscribed_and_rejected(rest):
     topic = f"birdhouse{rest}"
-    assert sum(topic_matches(each, topic) for each in subscriptions(SOURCES, MALFORMED_TOPICS)) == 1
+    assert sum(topic_matches(pattern, topic) for pattern in subscriptions(SOURCES, MALFORMED_TOPICS)) == 1
     with pytest.raises(Malformed, match="birdhouse/DEVICE/KIND"):
         decode(topic, 21.5)
 
@@ -246,7 +246,7 @@ def test_bad_sources(source, problem, tmp_path):
 
 def test_a_ready_made_source_does_not_read_what_the_gateway_publishes():
     sources = sources_of(parse_spec(PUBLISHING, file="s.toml"), live=True)
-    assert [each.filter for each in sources] == [
+    assert [source.filter for source in sources] == [
         "tele/+/SENSOR",
         "zigbee2mqtt/#",
         "v3/+/devices/+/up",

@@ -45,9 +45,9 @@ def result_of(read: Callable[[bytes], list[Observation]], body: bytes) -> list[O
 @given(st.binary(max_size=300))
 def test_any_bytes_are_read_or_refused_with_a_sentence(body: bytes) -> None:
     for read in (partial(from_json, now=NOW), from_msgpack):
-        found = result_of(read, body)
-        assert found
-        assert isinstance(found, str) or all(isinstance(each, Observation) for each in found)
+        result = result_of(read, body)
+        assert result
+        assert isinstance(result, str) or all(isinstance(entry, Observation) for entry in result)
 
 
 @given(JSON)
@@ -125,8 +125,8 @@ def test_errors_name_the_bad_field() -> None:
 )
 def test_t_event_is_unix_time_where_the_clock_counts_from_the_start(times, t_event, t_gen):
     body = json.dumps({"device": "a", "sequence": 1, "kind": "k", "payload": 1} | times)
-    (found,) = from_json(body.encode(), NOW, 1.7e9)
-    assert (found.t_event, found.t_gen) == (t_event, t_gen)
+    (observation,) = from_json(body.encode(), NOW, 1.7e9)
+    assert (observation.t_event, observation.t_gen) == (t_event, t_gen)
 
 
 @pytest.mark.parametrize("payload", [21.5, 21, -3, 0, True, None, list(range(20)), {"a": 1}, "aGVsbG8="])

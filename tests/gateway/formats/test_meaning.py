@@ -170,8 +170,8 @@ def test_a_source_finds_the_unit_of_each_field(message, kind):
 
 
 def test_a_nested_history_is_one_series_with_its_own_times():
-    found = map(Record.of, decode("home/a/json", {"log": [{"ts": NOON + n, "t": n} for n in (1, 2)]}))
-    assert [(each.kind, each.t_event - NOON, each.value) for each in found] == [
+    records = map(Record.of, decode("home/a/json", {"log": [{"ts": NOON + n, "t": n} for n in (1, 2)]}))
+    assert [(record.kind, record.t_event - NOON, record.value) for record in records] == [
         ("log.t", 1, 1),
         ("log.t", 2, 2),
     ]
@@ -185,8 +185,8 @@ def test_a_number_of_another_name_is_a_guess_at_a_temperature():
 
 
 def test_a_list_of_timed_objects_is_a_batch():
-    found = map(Record.of, decode(TEMPERATURE, [{"ts": NOON + n, "value": n} for n in (1, 2)]))
-    assert [(each.t_event - NOON, each.value) for each in found] == [(1, 1), (2, 2)]
+    records = map(Record.of, decode(TEMPERATURE, [{"ts": NOON + n, "value": n} for n in (1, 2)]))
+    assert [(record.t_event - NOON, record.value) for record in records] == [(1, 1), (2, 2)]
 
 
 SENSORS = {
@@ -199,9 +199,9 @@ SENSORS = {
 
 @given(st.sets(st.sampled_from(list(SENSORS)), min_size=1))
 def test_a_series_has_one_name_whichever_sensors_report(names):
-    found = values(TASMOTA, {name: SENSORS[name] for name in sorted(names)})
-    assert len(found) == len(names)
-    assert found.items() <= values(TASMOTA, SENSORS).items()
+    readings = values(TASMOTA, {name: SENSORS[name] for name in sorted(names)})
+    assert len(readings) == len(names)
+    assert readings.items() <= values(TASMOTA, SENSORS).items()
 
 
 @pytest.mark.parametrize(
@@ -254,5 +254,5 @@ def test_a_retained_message_needs_its_own_time_or_number(topic, message, kept):
 
 @pytest.mark.parametrize("unit", [{"temperature_unit": "F"}, {"units": {"temperature": "°F"}}, {"unit": "F"}])
 def test_a_stated_unit_also_holds_under_the_topic_of_a_kind(unit):
-    (found,) = decode("birdhouse/a/temperature", {"temperature": 68} | unit)
-    assert Record.of(found).value == 20
+    (observation,) = decode("birdhouse/a/temperature", {"temperature": 68} | unit)
+    assert Record.of(observation).value == 20

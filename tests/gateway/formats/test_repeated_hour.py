@@ -20,4 +20,4 @@ def test_the_arrival_or_the_order_tells_the_passes_apart(clocks, minutes, late_s
     decoder = Decoder([Source("g/+", time="ts", timezone="Europe/Berlin")])
     for clock, minute in zip(clocks, minutes, strict=True):
         body, time_s = f'{{"ts":"2026-10-25 {clock}","t":1}}'.encode(), MIDNIGHT_UTC_S + 60 * minute
-        assert [each.t_event for each in decoder.by_topic("g/a", body, 0, time_s + late_s)] == [time_s]
+        assert [reading.t_event for reading in decoder.by_topic("g/a", body, 0, time_s + late_s)] == [time_s]

@@ -13,7 +13,7 @@ TTN, CHIRPSTACK = "v3/app@ttn/devices/bed/up", "application/1/device/bed/event/u
 
 def stored(topic, messages):
     decoder = Decoder(READY_MADE)
-    return [decoder.by_topic(topic, json.dumps(each).encode(), 5.0, NOW) for each in messages]
+    return [decoder.by_topic(topic, json.dumps(message).encode(), 5.0, NOW) for message in messages]
 
 
 @pytest.mark.parametrize(
@@ -30,9 +30,9 @@ def stored(topic, messages):
 )
 def test_chirpstack_stores_what_the_things_network_stores(payloads):
     doubles = json.loads(json.dumps(payloads), parse_int=float)
-    expected = stored(TTN, [{"uplink_message": {"decoded_payload": each}} for each in payloads])
+    expected = stored(TTN, [{"uplink_message": {"decoded_payload": payload}} for payload in payloads])
     assert all(expected)
-    assert stored(CHIRPSTACK, [{"object": each} for each in doubles]) == expected
+    assert stored(CHIRPSTACK, [{"object": payload} for payload in doubles]) == expected
 
 
 def test_plain_json_has_whole_channels_and_measured_depths():

@@ -41,11 +41,11 @@ class Cluster:
         config: GatewayConfig | None = None,
     ) -> None:
         config = config or GatewayConfig()
-        made = tier(kind, HOSTS)
-        plans = made.nodes()
+        store_tier = tier(kind, HOSTS)
+        plans = store_tier.nodes()
         addresses = own_addresses((*HOSTS, GATEWAY))
         devices = {host: DevicePlan(nodes) for host, nodes in plans.items()}
-        node = NodePlan(NODE, partial(Gateway, partial(_client, made), config), 7000)
+        node = NodePlan(NODE, partial(Gateway, partial(_client, store_tier), config), 7000)
         files = bindings(config.routing.destination, config.bounds)
         devices[GATEWAY] = DevicePlan((node,), (http_binding(http), *files))
         self.hosts = LocalDevices(Site(folder, devices, addresses))

@@ -137,7 +137,7 @@ def test_the_client_skips_dead_and_unverified_gateways(tmp_path):
     token, ca = access.credentials.tokens[Role.READ], access.identity.ca
     with socket.socket() as dead, serving(access_in(tmp_path / "other")) as foreign, serving(access) as port:
         dead.bind((IP, 0))
-        urls = [f"https://{IP}:{each}" for each in (dead.getsockname()[1], foreign, port)]
+        urls = [f"https://{IP}:{number}" for number in (dead.getsockname()[1], foreign, port)]
         assert ApiClient(urls, token, ca, members={"a"}).request("GET", ACCESS) == b'{"role":"read"}'
         with pytest.raises(ApiError, match="needs the admin token"):
             ApiClient(urls, token, ca).request("POST", "/api/v1/jobs", b"{}")

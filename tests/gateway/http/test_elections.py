@@ -63,7 +63,7 @@ def test_only_the_newest_are_listed_but_every_leader_is_known(tmp_path):
         write(tmp_path / "a", float(n), TookOffice("g2" if n else "g1", str(n)))
     with closing(Elections([tmp_path / "a"])) as elections:
         elections.read()
-    assert [each.t for each in elections.listed] == list(range(1, LISTED_MAX + 1))
+    assert [election.t for election in elections.listed] == list(range(1, LISTED_MAX + 1))
     assert elections.leaders == {"g1": "a", "g2": "a"}
 
 

@@ -45,7 +45,7 @@ def filled(client: httpx.Client, first: int = 0) -> tuple[int, httpx.Response]:
 def ready(client: httpx.Client) -> bool:
     """The tier answers, and nothing waits for it."""
     destinations = client.get("/api/v1/destinations").json()
-    return client.get("/readyz").is_success and all(each["waiting"] == 0 for each in destinations)
+    return client.get("/readyz").is_success and all(state["waiting"] == 0 for state in destinations)
 
 
 def stored(client: httpx.Client) -> list[int]:

@@ -32,16 +32,16 @@ PHOTOGRAPH = next((Path(__file__).parents[3] / "edge/data/photographs").glob("*.
 
 @pytest.fixture(scope="module")
 def place(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    with running(Cluster(tmp_path_factory.mktemp("gateway"))) as made:
-        yield made
+    with running(Cluster(tmp_path_factory.mktemp("gateway"))) as cluster:
+        yield cluster
 
 
 @pytest.fixture
 def client(place: Cluster) -> Iterator[httpx.Client]:
     """Checks every answer against the OpenAPI document."""
-    with place.client() as made:
-        Contract(made)
-        yield made
+    with place.client() as http_client:
+        Contract(http_client)
+        yield http_client
 
 
 def outcomes(response: httpx.Response) -> list[str]:
@@ -79,7 +79,7 @@ def test_times_that_are_left_out_are_now(client: httpx.Client) -> None:
     assert before_s <= latest["t_event"] <= time()
     assert outcomes(client.post("/api/v1/observations", json=short)) == ["duplicate"]
     assert outcomes(client.post("/api/v1/observations", json=short | {"payload": 21.5})) == ["kept"]
-    assert [each["payload"] for each in until_stored(client, "now", 2)] == [7, 21.5]
+    assert [reading["payload"] for reading in until_stored(client, "now", 2)] == [7, 21.5]
     assert client.get("/api/v1/devices/now").json()["reused_numbers"] == 1
 
 
@@ -159,7 +159,7 @@ def test_page_tokens_and_time_bounds(client):
         "since=120&until=19700102",
         "since=1970-01-01T01:02:00+01:00&until=1e20",
     ):
-        assert [each["sequence"] for each in get(query).json()["observations"]] == [2, 3], query
+        assert [reading["sequence"] for reading in get(query).json()["observations"]] == [2, 3], query
     for query in (
         "after=é",
         "after=abcd",
@@ -219,13 +219,13 @@ def test_pages_and_exports_hold_the_same(client: httpx.Client) -> None:
     client.post("/api/v1/observations", json=batch)
     assert until_stored(client, "e", 25) == batch
     address = "/api/v1/devices/e/temperature/observations"
-    found: list[dict[str, Any]] = []
+    paged: list[dict[str, Any]] = []
     after: str | None = ""
     while after is not None:
         page = client.get(address, params={"limit": 10, "after": after, "since": 60, "until": 1440}).json()
-        found += page["observations"]
+        paged += page["observations"]
         after = page["next"]
-    assert found == batch[1:24]
+    assert paged == batch[1:24]
     rows = client.get(f"{address}?format=csv").text.splitlines()
     assert rows[0] == "device,sequence,kind,t_event,t_gen,payload"
     assert len(rows) == 26
@@ -271,7 +271,7 @@ def test_metrics_storage_routes_and_the_description(client: httpx.Client) -> Non
     assert (dead["name"], dead["to"]) == ("dead-letter", "table")
     assert (route["name"], route["to"], route["dropped"], route["refused"]) == ("unmatched", "store", 0, 0)
     assert route["matched"] >= 1
-    assert [each["name"] for each in client.get("/api/v1/destinations").json()] == ["store"]
+    assert [destination["name"] for destination in client.get("/api/v1/destinations").json()] == ["store"]
     assert "/api/v1/observations" in client.get("/openapi.json").json()["paths"]
 
 
@@ -307,7 +307,7 @@ def test_bare_numbers_and_senml_are_stored_without_counting_as_reused_numbers(cl
             "/api/v1/observations", json=pack, headers={"Content-Type": "application/senml+json"}
         )
         assert outcomes(sent) == [outcome]
-    assert [each["payload"] for each in until_stored(client, "bare", 3)] == [{"celsius": 3}, 21.5, 21.5]
+    assert [row["payload"] for row in until_stored(client, "bare", 3)] == [{"celsius": 3}, 21.5, 21.5]
     assert client.get("/api/v1/devices/bare").json()["reused_numbers"] == 0
     assert client.post("/api/v1/topics/bare/temperature", json=21.5).status_code == 404
 
@@ -316,8 +316,8 @@ def test_bare_numbers_and_senml_are_stored_without_counting_as_reused_numbers(cl
 def test_the_first_curl_just_works(place: Cluster) -> None:
     body = json.dumps(document(1, "curl"))
     command = ["curl", "-sS", "-f", "-d", body, "-H", "Content-Type: application/json"]
-    ran = subprocess.run([*command, f"{place.url}/api/v1/observations"], capture_output=True, check=True)
-    assert json.loads(ran.stdout)["verdicts"][0]["outcome"] == "kept"
+    process = subprocess.run([*command, f"{place.url}/api/v1/observations"], capture_output=True, check=True)
+    assert json.loads(process.stdout)["verdicts"][0]["outcome"] == "kept"
 
 
 @pytest.mark.timeout(120)
@@ -354,7 +354,7 @@ def test_a_gateway_killed_under_load_loses_nothing_acknowledged_and_stores_nothi
         with place.client() as client:
             for device, count in sent.items():
                 stored = until_stored(client, device, count)
-                assert [each["sequence"] for each in stored] == list(range(count))
+                assert [reading["sequence"] for reading in stored] == list(range(count))
         assert acknowledged == Counter(
             {f"{device}:{n}": 1 for device, count in sent.items() for n in range(count)}
         )

@@ -24,17 +24,17 @@ WAIT_S = 20.0
 def place(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """A server whose request timeout never expires during a test."""
     config = HttpConfig(request_s=3600.0, stall_s=3600.0, connections_max=CONNECTIONS_MAX)
-    with running(Cluster(tmp_path_factory.mktemp("server"), http=config)) as made:
-        yield made
+    with running(Cluster(tmp_path_factory.mktemp("server"), http=config)) as cluster:
+        yield cluster
 
 
 @pytest.fixture(scope="module")
 def short_timeout(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """A server without storage. On a stalled machine, it may time out any client at any point."""
-    made = Cluster(tmp_path_factory.mktemp("timeout"), http=HttpConfig(request_s=0.5, stall_s=0.5))
-    with made.hosts:
-        made.start()
-        yield made
+    cluster = Cluster(tmp_path_factory.mktemp("timeout"), http=HttpConfig(request_s=0.5, stall_s=0.5))
+    with cluster.hosts:
+        cluster.start()
+        yield cluster
 
 
 def wait_until_closed(connection: socket.socket) -> None:

@@ -31,18 +31,18 @@ def test_each_line_is_read_once_across_rotations(tmp_path: Path, seed: int) -> N
     rng = Random(seed)
     path = tmp_path / "trace"
     writing, reading = RotatingFile(path, 400), Tail(path)
-    found: list[bytes] = []
+    lines: list[bytes] = []
     n = 0
     for _ in range(300):
         for _ in range(rng.randrange(40)):  # less than a file: more than one put aside at a time are lost
             writing.write(b"%d\n" % n)
             n += 1
         writing.flush()
-        found += reading.lines()
+        lines += reading.lines()
     writing.close()
-    found += reading.lines()
+    lines += reading.lines()
     reading.close()
-    assert found == [b"%d" % each for each in range(n)]
+    assert lines == [b"%d" % number for number in range(n)]
     assert path.with_name("trace.1").exists()
 
 

@@ -23,8 +23,8 @@ def store(scene, *requests):
         scene.world.inject("sink/endpoint", ToGateway(Import(token, tuple(readings))))
     scene.run(1.0)
     answers = [scene.world.node("sink/endpoint").answers.pop() for _ in requests]
-    assert not any(each.problem for each in answers)
-    return ImportCounts(sum(each.body.new for each in answers), sum(each.body.known for each in answers))
+    assert not any(answer.problem for answer in answers)
+    return ImportCounts(sum(ack.body.new for ack in answers), sum(ack.body.known for ack in answers))
 
 
 def stored(scene, device="box"):
@@ -37,13 +37,13 @@ def test_concurrent_imports_in_any_order_store_each_reading_of_one_key_once():
     for n, order in enumerate(permutations(rows)):
         readings = [Imported(reading(value, at, f"box{n}"), copy) for value, at, copy in order]
         assert store(scene, readings[:1] * 2, readings[::-1], readings[1:3]) == ImportCounts(4, 4)
-        assert stored(scene, f"box{n}") == sorted(each.observation.encode() for each in readings)
+        assert stored(scene, f"box{n}") == sorted(imported.observation.encode() for imported in readings)
 
 
 def test_live_readings_are_recognised_and_kept():
     scene = Scene()
     scene.offer(reading(20), reading(21))
-    assert store(scene, [Imported(reading(each)) for each in (22, 21, {"value": 20.0})]) == ImportCounts(1, 2)
+    assert store(scene, [Imported(reading(raw)) for raw in (22, 21, {"value": 20.0})]) == ImportCounts(1, 2)
     store(scene, [Imported(reading(23, 120.0))])
     scene.offer(reading(23, 120.0), reading(24, 120.0))
     expected = reading(20), reading(21), reading(22), reading(23, 120.0), reading(24, 120.0)

@@ -80,13 +80,13 @@ def test_a_job_sees_the_same_records_in_the_store_as_in_the_files(service, tmp_p
     _, result = run_deployed(JobApiClient(client_of(service.folder, Role.ADMIN)), source)
     assert list(result.rows()) == list(run_local(source, paths).rows())
     assert values(service, "same.1", "wind") == [0.1 + 0.2] * 2
-    assert "same.1" in [each["name"] for each in json.loads(service.request("/api/v1/devices"))]
+    assert "same.1" in [device["name"] for device in json.loads(service.request("/api/v1/devices"))]
 
 
 @pytest.mark.parametrize("job", sorted(set(names()) - {"wordcount", "index", "count", "hourly"}))
 def test_a_ready_made_job_gives_the_same_result_over_the_store(service, tmp_path, job):
     cells = ("1,20,50,2", "2,,51,", "4,21.5,52,3", "4,22,53,1", "5,23,,")
-    text = "".join(f"wide,2010-01-01T0{hour}:00Z,{each}\n" for hour, each in enumerate(cells))
+    text = "".join(f"wide,2010-01-01T0{hour}:00Z,{cell}\n" for hour, cell in enumerate(cells))
     path = write(tmp_path / "a.csv", "device,time,seq,temperature,humidity,motion\n" + text)
     import_files(path, service.folder)
     source = ready_made(job, {"since": "2010-01-01", "until": "2010-01-02"})
@@ -100,8 +100,8 @@ def test_the_time_zone_applies_to_a_job_over_the_store(service, tmp_path, job, r
     import_files(write(tmp_path / "a.csv", HEADER + text), service.folder)
     command = ["job", "run", job, "--dir", str(service.folder), "--format", "csv"]
     command += ["--timezone", "Europe/Paris", "--since", "2005-01-02", "--until", "2005-01-03"]
-    _, found = CliRunner().invoke(app, command).stdout.splitlines()
-    assert row in found
+    _, line = CliRunner().invoke(app, command).stdout.splitlines()
+    assert row in line
     assert "need a file" in CliRunner().invoke(app, [*command, "--decimal", ","]).stderr
 
 
@@ -224,10 +224,10 @@ def test_a_device_that_needs_several_tasks_keeps_its_rows_together(service, tmp_
     numbers = range(8000)
     lines = (f"{1_700_000_000 + n},long,{n % 2},{n},{n % 3 or ''}\n" for n in numbers)
     import_files(write(tmp_path / "a.csv", "time,device,lux,wind,rain\n" + "".join(lines)), service.folder)
-    found = stored_rows(service, "count", device="long", by="lux", sum="wind")
-    assert list(map(tuple, found)) == [(0, 4000, sum(numbers[::2])), (1, 4000, sum(numbers[1::2]))]
-    found = stored_rows(service, "count", device="long", kind="rain", by="lux", until="1700000006")
-    assert list(map(tuple, found)) == [(0, 2), (1, 2)]
+    rows = stored_rows(service, "count", device="long", by="lux", sum="wind")
+    assert list(map(tuple, rows)) == [(0, 4000, sum(numbers[::2])), (1, 4000, sum(numbers[1::2]))]
+    rows = stored_rows(service, "count", device="long", kind="rain", by="lux", until="1700000006")
+    assert list(map(tuple, rows)) == [(0, 2), (1, 2)]
 
 
 def stored_rows(service, job, **parameters):
@@ -256,9 +256,9 @@ def test_names_that_would_become_one_are_refused(tmp_path):
 def test_separate_imports_do_not_mix_units(service, tmp_path, device):
     def load(minute, cells):
         time = f"2015-01-01T00:0{minute}Z"
-        text = "time,kind,value,unit\n" + "".join(f"{time},{each}\n" for each in cells)
+        text = "time,kind,value,unit\n" + "".join(f"{time},{cell}\n" for cell in cells)
         if device == "roof":
-            kinds, numbers, units = zip(*(each.split(",") for each in cells), strict=True)
+            kinds, numbers, units = zip(*(cell.split(",") for cell in cells), strict=True)
             text = f"time,{','.join(map('{} ({})'.format, kinds, units))}\n{time},{','.join(numbers)}\n"
         import_files(write(tmp_path / f"{device}.csv", text), service.folder)
 
@@ -344,7 +344,7 @@ def test_overlapping_reordered_and_exported_files_add_no_duplicates(service, tmp
 def test_a_csv_export_keeps_every_form_of_payload(service, tmp_path):
     payloads = [21.5, -3, 1013, 1e-9, True, None, {"value": 1}, [1, 2], "1013", "true", "/9j/"]
     series = {"device": "forms", "kind": "temperature"}
-    lines = (series | {"sequence": n, "t_event": n, "payload": each} for n, each in enumerate(payloads))
+    lines = (series | {"sequence": n, "t_event": n, "payload": payload} for n, payload in enumerate(payloads))
     import_files(write(tmp_path / "a.jsonl", "\n".join(map(json.dumps, lines))), service.folder)
     exported = export(service, "forms", form="csv").replace("forms", "copied")
     import_files(write(tmp_path / "b.csv", exported), service.folder)
@@ -458,7 +458,7 @@ def test_a_job_over_the_store_gives_each_kind_one_unit(service):
 
     def means(device):
         outcome = run(ready_made("hourly", {"kind": "load", "device": device}), "birdhouse", at=client)
-        return [row["mean"] for _, row in outcome.result.rows()], [each.code for each in outcome.diagnostics]
+        return [row["mean"] for _, row in outcome.result.rows()], [note.code for note in outcome.diagnostics]
 
     assert means("m1") == ([1000], ["units-converted"])
     assert means("m[23]") == ([2000, 4], ["units-converted"])

@@ -266,4 +266,4 @@ def test_a_state_is_not_suggested_as_a_device(tmp_path):
     path = tmp_path / "pump.csv"
     rows = (f"2025-05-01 10:{n:02},pump,{n % 2},{n % 2 * 800 + n}.5\n" for n in range(20))
     path.write_text("time,device,prev_state,power\n" + "".join(rows))
-    assert not [each for each in layout_of(path, TableOptions()).diagnostics if each.code == "mixed-series"]
+    assert not [note for note in layout_of(path, TableOptions()).diagnostics if note.code == "mixed-series"]

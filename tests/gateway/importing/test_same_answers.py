@@ -133,7 +133,7 @@ def test_the_numbers_of_a_log_can_be_read_as_kinds(store):
     assert answer("select kind, Species from readings")[1] == [("event", "Robin"), ("event", "Wren")]
     source = with_imported(ready_made("hourly", {"kind": "calls"}), store.tables)
     view = StoredView(wanted_of(source, load(source)), imported=load(source).imported)
-    assert [each.value for each in map(view.record, store.records) if not view.is_foreign(each)] == [3]
+    assert [record.value for record in map(view.record, store.records) if not view.is_foreign(record)] == [3]
 
 
 def test_parquet_keeps_its_types(store):
@@ -150,7 +150,7 @@ def test_overlapping_exports_have_each_row_once_whatever_its_number(store):
         written("#,time,device,temp,rh\n" + "".join(rows), name)
     store.add("a.csv", "b.csv")
     assert answer("select count(*), sum(temp) from source")[1] == [(4, 12)]
-    store.records = [each for each in store.records if each.kind == REMAINDER_KIND]  # as retention may do
+    store.records = [row for row in store.records if row.kind == REMAINDER_KIND]  # as retention may do
     assert answer("from source")[1] == []
 
 
@@ -174,7 +174,7 @@ def test_a_job_selects_a_kind_as_in_the_file(store, name, kind, values):
     source = with_imported(ready_made("hourly", {"kind": name}), store.tables)
     job = load(source)
     view = StoredView(wanted_of(source, job), imported=job.imported)
-    assert [each.value for each in map(view.record, store.records) if each.kind == name] == values
+    assert [record.value for record in map(view.record, store.records) if record.kind == name] == values
     assert f"obs:{{*}}:{kind}:*".encode() in job.key_ranges.patterns
 
 
@@ -366,5 +366,5 @@ def test_a_heading_selects_the_tables_and_records_that_have_it(store):
 def test_only_a_query_that_may_read_a_series_is_warned_of_its_units(store, query, warns):
     store.add(written(GARDEN))
     store.records.append(live("Site_1", store.records[-1].kind, 20))
-    found = job_sql.run_sql(query, (), TableOptions(), at="store").diagnostics
-    assert any("mixes the units" in warning.message for warning in found) == warns
+    diagnostics = job_sql.run_sql(query, (), TableOptions(), at="store").diagnostics
+    assert any("mixes the units" in warning.message for warning in diagnostics) == warns

@@ -118,10 +118,10 @@ def ids(outcome: Outcome, event: str, *devices: str) -> list[str]:
 
 def assert_others_have_their_share(outcome: Outcome) -> None:
     """Everything of the sensible ones arrives in time and is stored; what the flood loses is said."""
-    made = ids(outcome, "generated", *SENSIBLE)
-    late = [id_ for id_ in made if outcome.arrived_s.get(id_, inf) > outcome.made_s[id_] + DEADLINE_S]
+    generated = ids(outcome, "generated", *SENSIBLE)
+    late = [id_ for id_ in generated if outcome.arrived_s.get(id_, inf) > outcome.made_s[id_] + DEADLINE_S]
     assert late == []
-    assert set(ids(outcome, "stored", *SENSIBLE)) == set(made)
+    assert set(ids(outcome, "stored", *SENSIBLE)) == set(generated)
     lost = ids(outcome, "dead-lettered", FLOOD)
     assert lost
     stored = ids(outcome, "stored", FLOOD)

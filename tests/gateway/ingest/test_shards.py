@@ -125,26 +125,26 @@ def records_of(records: list[Record], event: str) -> list[Record]:
 
 def kept_by_device(records: list[Record]) -> dict[str, list[int]]:
     """What was kept of each device, in the order in which it first was, at whichever gateway."""
-    found: dict[str, dict[int, None]] = {}
+    by_device: dict[str, dict[int, None]] = {}
     for record in sorted(records_of(records, "stored"), key=lambda record: float(record["t"])):
         id_ = ObservationId.parse(record["id"])
-        found.setdefault(id_.device, {})[id_.sequence] = None
-    return {device: list(sequences) for device, sequences in found.items()}
+        by_device.setdefault(id_.device, {})[id_.sequence] = None
+    return {device: list(sequences) for device, sequences in by_device.items()}
 
 
 def holders(records: list[Record], from_s: float, to_s: float) -> dict[str, set[str]]:
     """Gateways that kept something of each device meanwhile."""
-    found: dict[str, set[str]] = {}
+    gateways: dict[str, set[str]] = {}
     for record in records_of(records, "stored"):
         if from_s <= float(record["t"]) < to_s:
-            found.setdefault(ObservationId.parse(record["id"]).device, set()).add(record["device"])
-    return found
+            gateways.setdefault(ObservationId.parse(record["id"]).device, set()).add(record["device"])
+    return gateways
 
 
 def assert_all_in_order(records: list[Record]) -> None:
-    made = Counter(ObservationId.parse(record["id"]).device for record in records_of(records, "generated"))
+    counts = Counter(ObservationId.parse(record["id"]).device for record in records_of(records, "generated"))
     kept = kept_by_device(records)
-    assert {device: len(sequences) for device, sequences in kept.items()} == made
+    assert {device: len(sequences) for device, sequences in kept.items()} == counts
     for device, sequences in kept.items():
         assert sequences == sorted(sequences), device
 
@@ -219,10 +219,10 @@ def test_what_waited_for_a_broker_that_forgot_its_sessions_is_not_swallowed(
     records = simulated(
         (CRASH_S, Crash("hub")), (RESTART_S, Restart("hub")), listed=listed, seed=seed
     ).records()
-    made = Counter(ObservationId.parse(record["id"]).device for record in records_of(records, "generated"))
+    counts = Counter(ObservationId.parse(record["id"]).device for record in records_of(records, "generated"))
     kept = kept_by_device(records)
     for cam in CAMS:
-        assert made[cam] - len(kept[cam]) <= PublishConfig().in_flight_max, cam
+        assert counts[cam] - len(kept[cam]) <= PublishConfig().in_flight_max, cam
 
 
 def test_unacknowledged_messages_are_limited_by_the_receive_maximum() -> None:
@@ -322,10 +322,10 @@ class LoopbackNetwork:
 
     def kept(self, *gateways: str) -> list[ObservationId]:
         """What these keep, all of them where none is named; in the order in which it first was."""
-        found = (
+        entries = (
             item for gateway in gateways or REAL_GATEWAYS for item in kept_on_disk(self._folder, gateway)
         )
-        return list(dict.fromkeys(id_ for _, id_ in sorted(found)))
+        return list(dict.fromkeys(id_ for _, id_ in sorted(entries)))
 
     def busiest(self) -> str:
         """The gateway that has kept most."""
@@ -396,5 +396,5 @@ def test_a_broker_that_is_killed_under_load_loses_only_what_it_had_acknowledged(
 def kept_on_disk(folder: Path, gateway: str) -> list[tuple[float, ObservationId]]:
     """When it was kept and what, in that order."""
     items = on_disk(folder, gateway, "sink")
-    found = ((float(value), ObservationId.parse(key.decode())) for key, value in items)
-    return sorted(found, key=lambda item: item[0])
+    entries = ((float(value), ObservationId.parse(key.decode())) for key, value in items)
+    return sorted(entries, key=lambda item: item[0])

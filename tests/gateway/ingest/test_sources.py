@@ -67,7 +67,7 @@ def subscriber():
 
 def test_the_acknowledgement_waits_for_the_last_reading(subscriber, ctx):
     subscriber.on_message(ctx, received(7, "zigbee2mqtt/a", b'{"x": 1, "y": 2}'))
-    first, second = (each.receipt for each in sent(ctx, Arrived))
+    first, second = (arrival.receipt for arrival in sent(ctx, Arrived))
     for reply in (Kept(first), Kept(first), Busy(second, 1.0)):
         subscriber.on_message(ctx, reply)
     assert not sent(ctx, Acknowledge)
@@ -105,7 +105,7 @@ class LiveSink:
         self._subscriptions = sent(self._deliver(Connected("hub", True, 20)), Subscribe)
 
     def queued(self, topic):
-        (identifier,) = (each.identifier for each in self._subscriptions if topic_matches(each.filter, topic))
+        (identifier,) = (sub.identifier for sub in self._subscriptions if topic_matches(sub.filter, topic))
         return replace(received(7, topic, b"21.5"), subscriptions=(identifier,))
 
     def dead_letters(self, message):
@@ -156,7 +156,7 @@ def test_no_reading_is_lost_when_a_gateway_crashes_with_unsynced_writes(gateways
     plan = build_plan(build_experiment(parse_spec(SPEC.format(gateways=gateways), file="s.toml"), "star"))
     bridge = replace(plan.devices["cam1"], nodes=(NodePlan("bridge", Bridge, 7999),))
     World(replace(plan, devices={**plan.devices, "cam1": bridge})).run_until(60)
-    found = [Observation.decode(call.args[2]) for call in stored.call_args_list]
-    assert {(each.kind, decode_reading("", each.payload)) for each in found if each.id.device == "shed"} == {
-        (kind, n) for kind in "xyz" for n in range(MESSAGES)
-    }
+    stored_rows = [Observation.decode(call.args[2]) for call in stored.call_args_list]
+    assert {
+        (row.kind, decode_reading("", row.payload)) for row in stored_rows if row.id.device == "shed"
+    } == {(kind, n) for kind in "xyz" for n in range(MESSAGES)}

@@ -20,7 +20,7 @@ def test_the_largest_sender_loses_its_oldest_letter() -> None:
     dead = DeadLetterTable()
     dead.load(store)
     add("cam3:1")
-    found = dead.newest(store, KEPT_MAX + 10)
-    assert len(found) == len(list(store.scan())) == KEPT_MAX
-    assert [letter.id for letter in found[:2]] == ["cam3:1", f"cam1:{KEPT_MAX - 1}"]
-    assert [letter.id or letter.sender for letter in found[-3:]] == ["cam1:3", "10.0.0.1", "cam2:1"]
+    letters = dead.newest(store, KEPT_MAX + 10)
+    assert len(letters) == len(list(store.scan())) == KEPT_MAX
+    assert [letter.id for letter in letters[:2]] == ["cam3:1", f"cam1:{KEPT_MAX - 1}"]
+    assert [letter.id or letter.sender for letter in letters[-3:]] == ["cam1:3", "10.0.0.1", "cam2:1"]

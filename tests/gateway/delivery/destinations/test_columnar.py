@@ -75,13 +75,13 @@ def test_a_crash_at_any_point_leaves_no_partial_or_duplicate_rows(calls: int, si
             for batch in batches:
                 folder.write(batch)
                 done += 1
-        written = [each.id.sequence for batch in batches[:done] for each in batch]
+        written = [observation.id.sequence for batch in batches[:done] for observation in batch]
         assert set(written) <= set(read(Path(name)))
         again = ColumnarFolder(Path(name))
         assert not list(Path(name).rglob("*.new"))
         for batch in batches[done:]:
             again.write(batch)
-        assert read(Path(name)) == [each.id.sequence for batch in batches for each in batch]
+        assert read(Path(name)) == [observation.id.sequence for batch in batches for observation in batch]
 
 
 def test_a_full_disk_is_an_error_and_leaves_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

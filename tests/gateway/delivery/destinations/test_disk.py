@@ -194,7 +194,7 @@ def test_an_image_is_kept_once_under_its_contents_hash(tmp_path: Path) -> None:
     picture = b"\xff\xd8" + b"picture" * 1000
     name = sha256(picture).hexdigest()
     some = [
-        msgspec.structs.replace(each, kind="photograph", payload=picture) for each in make_observations(1, 2)
+        msgspec.structs.replace(base, kind="photograph", payload=picture) for base in make_observations(1, 2)
     ]
     for _ in range(2):
         ImagesFolder(tmp_path).write(some)

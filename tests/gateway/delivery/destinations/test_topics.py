@@ -57,8 +57,8 @@ class Listener(Node):
             case Disconnected():
                 ctx.set_timer("again", 0.5)
             case Received(_, token, topic, payload) if token is not None:
-                said = json.loads(payload)
-                self.got.append((topic, f"{said['device']}:{said['sequence']}"))
+                document = json.loads(payload)
+                self.got.append((topic, f"{document['device']}:{document['sequence']}"))
                 ctx.send(CLIENT, Acknowledge("hub", token))
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
@@ -111,13 +111,13 @@ def test_a_broker_outage_is_reported_and_retried() -> None:
     scene.world.apply(Crash("hub"))
     some = make_observations(1, 2, 3)
     assert scene.offer(*some, for_s=60.0) == ["kept"] * 3
-    (state,) = [each for each in scene.ask(DestinationStates()) if each.name == "garden"]
+    (state,) = [entry for entry in scene.ask(DestinationStates()) if entry.name == "garden"]
     assert (state.type, state.waiting) == ("mqtt", 3)
     assert "no connection to the broker on hub" in state.trouble
     scene.world.apply(Restart("hub"))
     scene.run(40.0)
     assert [id_ for _, id_ in scene.got] == ids(some)
-    (state,) = [each for each in scene.ask(DestinationStates()) if each.name == "garden"]
+    (state,) = [entry for entry in scene.ask(DestinationStates()) if entry.name == "garden"]
     assert (state.delivered, state.trouble) == (3, "")
 
 
@@ -191,8 +191,8 @@ def test_mosquittos_client_gets_everything_in_order_though_gateway_and_broker_ar
 
 def read(heard: Path) -> dict[tuple[str, int], None]:
     """By device and number, in the order in which each first came; the last line may be half written."""
-    found: dict[tuple[str, int], None] = {}
+    ids: dict[tuple[str, int], None] = {}
     for line in heard.read_text().rpartition("\n")[0].splitlines():
-        said = json.loads(line)
-        found.setdefault((said["device"], said["sequence"]))
-    return found
+        document = json.loads(line)
+        ids.setdefault((document["device"], document["sequence"]))
+    return ids

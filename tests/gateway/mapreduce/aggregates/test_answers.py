@@ -53,17 +53,17 @@ def test_a_deviation_is_the_variances_root() -> None:
 def test_a_quantile_is_within_its_relative_error(values: list[float], q: float) -> None:
     assume(all(value == 0 or abs(value) > 1e-200 for value in values))
     right = sorted(values)[int(q * (len(values) - 1))]
-    found = answer(Quantile(q, 0.01), values)
-    assert isinstance(found, float)
-    assert isclose(found, right, rel_tol=0.0101), (found, right)
+    estimate = answer(Quantile(q, 0.01), values)
+    assert isinstance(estimate, float)
+    assert isclose(estimate, right, rel_tol=0.0101), (estimate, right)
 
 
 @pytest.mark.parametrize("count", [0, 1, 100, 3000, 100_000])
 def test_distinct_is_within_four_standard_errors(count: int) -> None:
     distinct = Distinct()
-    found = answer(distinct, [f"device {n}" for n in range(count)])
-    assert isinstance(found, int)
-    assert abs(found - count) <= 4 * distinct.standard_error * count
+    estimate = answer(distinct, [f"device {n}" for n in range(count)])
+    assert isinstance(estimate, int)
+    assert abs(estimate - count) <= 4 * distinct.standard_error * count
 
 
 @pytest.mark.parametrize(

@@ -142,8 +142,8 @@ def _rows(rng, layout, notation):
         return rng.choice(unusual) if rng.random() < odd else usual
 
     def number():
-        found = round(rng.uniform(-9, 9), rng.choice([None, 0, 1, 2, 16]))
-        return cell(found if layout.decimal == "." else str(found).replace(".", ","), NUMBERS)
+        value = round(rng.uniform(-9, 9), rng.choice([None, 0, 1, 2, 16]))
+        return cell(value if layout.decimal == "." else str(value).replace(".", ","), NUMBERS)
 
     rows = []
     for n in range(ROWS):

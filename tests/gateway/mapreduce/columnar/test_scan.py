@@ -72,7 +72,7 @@ def described_batch(batch):
         ]
 
     columns = [batch.file.tolist(), texts(batch.device), texts(batch.kind)]
-    columns += [each.tolist() for each in (batch.t_event, batch.t_gen, batch.sequence)]
+    columns += [array.tolist() for array in (batch.t_event, batch.t_gen, batch.sequence)]
     return map(repr, zip(*columns, *map(values, (batch.value, *batch.fields.values())), strict=True))
 
 
@@ -110,17 +110,17 @@ def outcome(query, splits, folder):
     text = f"import dataclasses\n{IMPORT}job = dataclasses.replace({query}, reduces=1), bad_records_max=1000)"
     source, scratch = JobSource("j", "j.py", text), DiskScratch(folder, isolated=False)
     maps = [
-        tasks.map_with_retries(tasks.MapRequest(source, each, f"m{n}"), scratch)
-        for n, each in enumerate(splits)
+        tasks.map_with_retries(tasks.MapRequest(source, split, f"m{n}"), scratch)
+        for n, split in enumerate(splits)
     ]
-    assert [each.failure for each in maps if each.failure] == []
-    watermark_s = max(each.watermark_s for each in maps)
+    assert [task.failure for task in maps if task.failure] == []
+    watermark_s = max(task.watermark_s for task in maps)
     runs = tuple(f"m{n}.0" for n in range(len(maps)))
     reduced = tasks.reduce_task(tasks.ReduceRequest(source, runs, "r", watermark_s), scratch)
     assert not reduced.failure
-    bad = [bad.error for each in maps for bad in each.bad]
-    assert len(bad) == sum(each.bad_count for each in maps)
-    return (folder / "r").read_bytes(), sum(each.records for each in maps), watermark_s, bad
+    bad = [bad.error for task in maps for bad in task.bad]
+    assert len(bad) == sum(task.bad_count for task in maps)
+    return (folder / "r").read_bytes(), sum(task.records for task in maps), watermark_s, bad
 
 
 @pytest.mark.sweep(2)
@@ -210,8 +210,8 @@ def test_a_cell_of_json_lines_keeps_its_text_and_its_line(cell, tmp_path):
     layout = Layout(
         "jsonl", names=("t", "v"), time=(0,), fields=(Field("value", 1, numeric=False, text=True),)
     )
-    found = [(each.sequence, each.value) for each in records_of_file(whole(path, layout), Selection())]
-    assert found == [(0, cell and str(cell)), (1, None)]
+    rows = [(row.sequence, row.value) for row in records_of_file(whole(path, layout), Selection())]
+    assert rows == [(0, cell and str(cell)), (1, None)]
 
 
 @pytest.mark.parametrize(
@@ -229,7 +229,7 @@ def test_the_budget_bounds_a_batch(database, tmp_path):
     path = tmp_path / "a.csv"
     path.write_text("1729990000;21.5\n" * 100_000)
     sizes = [
-        len(each.batch) for each in scan(database, [whole(path, TIME_AND_VALUE)], Wanted(), print, 1 << 20)
+        len(chunk.batch) for chunk in scan(database, [whole(path, TIME_AND_VALUE)], Wanted(), print, 1 << 20)
     ]
     assert sum(sizes) == 100_000
     assert max(sizes) < 40_000

@@ -85,12 +85,12 @@ def mapped(job, split, name, scratch, **options):
 
 
 def reduced(job, maps, scratch):
-    watermark_s, parts = max(each.watermark_s for each in maps), []
+    watermark_s, parts = max(task.watermark_s for task in maps), []
     for part in range(load(job).reduces):
-        inputs = tuple(f"{each.key}.{part}" for each in maps)
+        inputs = tuple(f"{task.key}.{part}" for task in maps)
         assert not tasks.reduce_task(tasks.ReduceRequest(job, inputs, "r", watermark_s), scratch).failure
         parts.append(scratch.piece("r", 0, 1 << 24)[0])
-    return parts, watermark_s, sum(each.records for each in maps), sum(each.bad_count for each in maps)
+    return parts, watermark_s, sum(task.records for task in maps), sum(task.bad_count for task in maps)
 
 
 @pytest.mark.sweep(4, fresh=1)
@@ -118,12 +118,12 @@ def test_any_mix_of_paths_and_splits_gives_the_bytes_of_the_row_path(case, seed,
     monkeypatch.setattr(map_output, "FAN_IN_MAX", rng.choice([2, 64]))
     scratch = DiskScratch(tmp_path / "scratch", isolated=False)
     cuts = [0, *sorted(rng.sample(range(1, len(lines)), 2)), len(lines)]
-    shortest, *others = sorted((split(*each) for each in pairwise(cuts)), key=lambda each: each.size)
+    shortest, *others = sorted((split(*span) for span in pairwise(cuts)), key=lambda part: part.size)
     with monkeypatch.context() as without_rows:
         without_rows.delattr(map_attempt.MapAttempt, "_by_records")
         budget_bytes = rng.choice([5000, 1 << 20])
         maps = [
-            mapped(job, each, f"m{n}", scratch, budget_bytes=budget_bytes) for n, each in enumerate(others)
+            mapped(job, other, f"m{n}", scratch, budget_bytes=budget_bytes) for n, other in enumerate(others)
         ]
     monkeypatch.setitem(sys.modules, "duckdb", None)  # as on a worker where it is not installed
     maps.append(mapped(job, shortest, "rows", scratch))
@@ -143,10 +143,10 @@ def test_a_whole_sum_beyond_64_bits_is_a_double(tmp_path):
 def test_keys_are_packed_and_unpacked_together_as_one_by_one():
     rng = Random(1)
     parts = ["", "a", "庭", "a\0", "\1", 1, 2, 2.5, 1 << 60, None, (1,), ("a", 2)]
-    made = [tuple(rng.choices(parts, k=rng.randrange(4))) for _ in range(3000)]
-    assert keys.unpack_all(map(keys.pack, made)) == made
-    for each in made:
-        assert keys.pack_all(list(each)) == list(map(keys.pack, each))
+    tuples = [tuple(rng.choices(parts, k=rng.randrange(4))) for _ in range(3000)]
+    assert keys.unpack_all(map(keys.pack, tuples)) == tuples
+    for key in tuples:
+        assert keys.pack_all(list(key)) == list(map(keys.pack, key))
 
 
 def table(tmp_path, rows):

@@ -76,11 +76,11 @@ job = replace(job, bad_records_max=1000)
         for n, split in enumerate(splits)
     ]
     maps = [tasks.map_with_retries(order, scratch) for order in orders]
-    assert [each.failure for each in maps if each.failure] == []
+    assert [task.failure for task in maps if task.failure] == []
     runs = tuple(f"m{n}.0" for n in range(len(maps)))
     assert not tasks.reduce_task(tasks.ReduceRequest(source, runs, "r", inf), scratch).failure
     reports = [
-        (each.records, each.watermark_s, each.bad_count, [bad.error for bad in each.bad]) for each in maps
+        (task.records, task.watermark_s, task.bad_count, [bad.error for bad in task.bad]) for task in maps
     ]
     return (folder / "r").read_bytes(), reports, examination.findings_in(folder, splits, source)
 
@@ -143,7 +143,9 @@ def test_an_odd_row_affects_only_its_group(row, stayed, compare, tmp_path):
 )
 def test_only_splits_that_may_hide_a_copy_are_read_again(rows, read_again, compare, tmp_path):
     tables = [hours(0, 1, 50), hours(2, 30, 31), rows]
-    assert compare([table(tmp_path / f"{n}.csv", each) for n, each in enumerate(tables)])[1] == read_again
+    assert (
+        compare([table(tmp_path / f"{n}.csv", content) for n, content in enumerate(tables)])[1] == read_again
+    )
 
 
 @pytest.mark.usefixtures("_any_groups_pay")

@@ -67,7 +67,7 @@ def test_a_mixed_series_is_named(kind, messages, problem):
     ],
 )
 def test_one_sensor_gives_no_warning(messages):
-    assert [each for each in warnings("temperature", messages) if "have no value" not in each] == []
+    assert [warning for warning in warnings("temperature", messages) if "have no value" not in warning] == []
 
 
 @pytest.mark.parametrize("query", [MEAN.replace('"kind"', '"sensor"'), MEAN.replace("Mean", "Count")])
@@ -78,25 +78,25 @@ def test_a_job_that_separates_the_sensors_or_uses_no_value_gets_no_warning(query
 @pytest.mark.parametrize(
     ("sent", "problem"),
     [
-        ([("home/a/x", each) for each in TWO_SENSORS], "'sensor' = 'outside', '(not stored)'"),
+        ([("home/a/x", body) for body in TWO_SENSORS], "'sensor' = 'outside', '(not stored)'"),
         ([(f"home/a/{n}", {"temperature": 2}) for n in "xyx"], "'topic' = 'home/a/y', 'home/a/x', '(not"),
         (
-            [("home/a/x", {"temperature": 2, "probe_units": each}) for each in "FC"],
+            [("home/a/x", {"temperature": 2, "probe_units": unit}) for unit in "FC"],
             "'probe_units' = 'C', '(not",
         ),
-        ([("home/a/x", each) for each in ({"temperature": 2}, TWO_SENSORS[0])], "'sensor' = 'inside'"),
-        ([("home/a/x", each) for each in (TWO_SENSORS[0], {"temperature": 2})], "'sensor' = '(absent)'"),
+        ([("home/a/x", body) for body in ({"temperature": 2}, TWO_SENSORS[0])], "'sensor' = 'inside'"),
+        ([("home/a/x", body) for body in (TWO_SENSORS[0], {"temperature": 2})], "'sensor' = '(absent)'"),
         ([("home/a/x", TWO_SENSORS[0])] * 3, None),
     ],
 )
 def test_a_source_keeps_what_tells_sensors_apart(sent, problem):
-    found = warnings_about(sent, MEAN.replace("Observations()", 'Observations("temperature")'))
-    assert [problem in warning for warning in found] == [True] * bool(problem)
+    reported = warnings_about(sent, MEAN.replace("Observations()", 'Observations("temperature")'))
+    assert [problem in warning for warning in reported] == [True] * bool(problem)
 
 
 def test_many_mixed_series_are_counted_instead_of_named():
-    found = warnings("temperature", TWO_SENSORS, devices=100)
-    assert (len(found), sum(found.values())) == (6, 200)
+    counts = warnings("temperature", TWO_SENSORS, devices=100)
+    assert (len(counts), sum(counts.values())) == (6, 200)
 
 
 def test_records_without_a_value_are_counted():
@@ -104,5 +104,5 @@ def test_records_without_a_value_are_counted():
 
 
 def test_a_number_in_quotes_that_was_taken_for_base64_is_named():
-    found = warnings("hpa", [{"sequence": 1, "payload": "1013"}, {"sequence": 2, "payload": 1000}])
-    assert "payloads of plain bytes, which" in " ".join(found)
+    reported = warnings("hpa", [{"sequence": 1, "payload": "1013"}, {"sequence": 2, "payload": 1000}])
+    assert "payloads of plain bytes, which" in " ".join(reported)

@@ -40,11 +40,11 @@ def check(scene: Scene, job: str, source: JobSource, folder: Path, given: list[O
 @pytest.mark.parametrize("kind", ["sharded", "paxos", "primary-backup"])
 def test_a_job_gives_the_sequential_answer(kind: str, tmp_path: Path) -> None:
     scene = Scene(kind)  # type: ignore[arg-type]
-    given = observations(1)
-    scene.store(given)
+    stored = observations(1)
+    scene.store(stored)
     for source, records, counters in ((HOURLY, 312, {}), (BY_KIND, 480, {"seen": 480})):
         job = scene.submit(source)
-        check(scene, job, source, tmp_path, given)
+        check(scene, job, source, tmp_path, stored)
         state = scene.state(job)
         assert (state.records, state.counters) == (records, counters)
         assert state.local_maps == state.maps > 1
@@ -72,33 +72,33 @@ def test_an_empty_store_gives_no_rows(tmp_path: Path) -> None:
 @pytest.mark.parametrize("at_s", [0.3, 1.5, 3.0])
 def test_a_storage_host_dies_with_its_replica_and_its_worker(at_s: float, tmp_path: Path) -> None:
     scene = Scene(worker=SLOW)
-    given = observations(2)
-    scene.store(given)
+    stored = observations(2)
+    scene.store(stored)
     job = scene.submit(BY_KIND)
     scene.run(at_s)
     scene.world.apply(Crash("store2"))
-    check(scene, job, BY_KIND, tmp_path, given)
+    check(scene, job, BY_KIND, tmp_path, stored)
     assert scene.state(job).counters == {"seen": 480}
 
 
 @pytest.mark.parametrize("at_s", [0.05, 0.5, 1.5, 3.0, 4.5])
 def test_the_coordinator_restarts(at_s: float, tmp_path: Path) -> None:
     scene = Scene(worker=SLOW)
-    given = observations(3)
-    scene.store(given)
+    stored = observations(3)
+    scene.store(stored)
     job = scene.submit(BY_KIND)
     scene.run(at_s)
     scene.world.apply(Crash("gw"))
     scene.run(6.0)
     scene.world.apply(Restart("gw"))
-    check(scene, job, BY_KIND, tmp_path, given)
+    check(scene, job, BY_KIND, tmp_path, stored)
     assert scene.state(job).counters == {"seen": 480}
 
 
 def test_maps_that_are_done_are_not_done_again_for_a_new_coordinator(tmp_path: Path) -> None:
     scene = Scene(worker=SLOW)
-    given = observations(3)
-    scene.store(given)
+    stored = observations(3)
+    scene.store(stored)
     job = scene.submit(BY_KIND)
     scene.until(lambda: scene.state(job).maps_done >= 4, 60.0, "the first maps")
     scene.world.apply(Crash("gw"))
@@ -106,26 +106,26 @@ def test_maps_that_are_done_are_not_done_again_for_a_new_coordinator(tmp_path: P
     scene.world.apply(Restart("gw"))
     scene.run(2.0)
     assert scene.state(job).maps_done >= 4
-    check(scene, job, BY_KIND, tmp_path, given)
+    check(scene, job, BY_KIND, tmp_path, stored)
 
 
 def test_workers_that_cannot_reach_each_other(tmp_path: Path) -> None:
     """store1 and store2 both reach the coordinator, and not each other: what one has mapped is mapped again
     where the other can fetch it."""
     scene = Scene(worker=SLOW)
-    given = observations(4)
-    scene.store(given)
+    stored = observations(4)
+    scene.store(stored)
     job = scene.submit(BY_KIND)
     scene.world.carrier.cut([("store1", "store2"), ("store2", "store1")])
-    check(scene, job, BY_KIND, tmp_path, given)
+    check(scene, job, BY_KIND, tmp_path, stored)
 
 
 def test_a_slow_worker_is_overtaken(tmp_path: Path) -> None:
     scene = Scene(worker=SLOW, cpu={"store3": 0.1})
-    given = observations(5)
-    scene.store(given)
+    stored = observations(5)
+    scene.store(stored)
     job = scene.submit(BY_KIND)
-    check(scene, job, BY_KIND, tmp_path, given)
+    check(scene, job, BY_KIND, tmp_path, stored)
     state = scene.state(job)
     assert state.backups >= 1
     assert state.counters == {"seen": 480}
@@ -133,23 +133,23 @@ def test_a_slow_worker_is_overtaken(tmp_path: Path) -> None:
 
 def test_a_worker_that_stands_still_is_taken_for_dead_and_comes_back(tmp_path: Path) -> None:
     scene = Scene(worker=SLOW)
-    given = observations(6)
-    scene.store(given)
+    stored = observations(6)
+    scene.store(stored)
     job = scene.submit(BY_KIND)
     scene.run(1.0)
     scene.world.apply(Pause("store1"))
     scene.run(8.0)
     scene.world.apply(Resume("store1"))
-    check(scene, job, BY_KIND, tmp_path, given)
+    check(scene, job, BY_KIND, tmp_path, stored)
 
 
 def test_slots_move_in_the_middle_of_a_job(tmp_path: Path) -> None:
     scene = Scene(worker=SLOW)
-    given = observations(7)
-    scene.store(given)
+    stored = observations(7)
+    scene.store(stored)
     job = scene.submit(BY_KIND)
     scene.do((b"BH.MOVE", b"0-16383", b"g2"))
-    check(scene, job, BY_KIND, tmp_path, given)
+    check(scene, job, BY_KIND, tmp_path, stored)
 
 
 FAILING = JobSource(
@@ -173,10 +173,10 @@ job = Job(mapper, reducer, reducer, bad_records_max=12)
 
 def test_bad_records_are_skipped_and_reported(tmp_path: Path) -> None:
     scene = Scene()
-    given = observations(8)
-    scene.store(given)
+    stored = observations(8)
+    scene.store(stored)
     job = scene.submit(FAILING)
-    check(scene, job, FAILING, tmp_path, given)
+    check(scene, job, FAILING, tmp_path, stored)
     state = scene.state(job)
     assert state.bad_records == 12
     assert state.counters == {"called": 480 - 12}
@@ -186,9 +186,9 @@ def test_bad_records_are_skipped_and_reported(tmp_path: Path) -> None:
 
 def test_aggregates_larger_than_a_message_reach_their_reducer(tmp_path: Path) -> None:
     text = 'job = Observations().key("kind").value(lambda r: f"{r.sequence:09999}").aggregate(k=TopK(1))'
-    source, given, scene = JobSource("wide", "wide.py", IMPORT + text), observations(9, devices=2), Scene()
-    scene.store(given)
-    check(scene, scene.submit(source), source, tmp_path, given)
+    source, stored, scene = JobSource("wide", "wide.py", IMPORT + text), observations(9, devices=2), Scene()
+    scene.store(stored)
+    check(scene, scene.submit(source), source, tmp_path, stored)
 
 
 def test_one_bad_record_too_many_fails_the_job() -> None:
@@ -301,23 +301,23 @@ def test_a_job_that_fails_says_where_and_leaves_nothing(text: str, problem: str,
 
 def test_a_job_is_cancelled_and_the_next_one_runs(tmp_path: Path) -> None:
     scene = Scene(worker=SLOW)
-    given = observations(10)
-    scene.store(given)
+    stored = observations(10)
+    scene.store(stored)
     first = scene.submit(BY_KIND)
     scene.run(1.0)
     told = scene.ask(Stop(0, first))
     assert isinstance(told, JobTold)
     assert told.state is not None
     assert told.state.state == "cancelled"
-    check(scene, scene.submit(HOURLY), HOURLY, tmp_path, given)
+    check(scene, scene.submit(HOURLY), HOURLY, tmp_path, stored)
 
 
 @pytest.mark.slow
 def test_a_short_job_does_not_wait_for_a_long_one(tmp_path: Path) -> None:
     """Fair share: what was submitted last, and is short, is done first."""
     scene = Scene(worker=SLOW)
-    given = observations(11, each=400)
-    scene.store(given)
+    stored = observations(11, each=400)
+    scene.store(stored)
     long = scene.submit(BY_KIND)
     scene.run(1.0)
     short = scene.submit(
@@ -329,7 +329,7 @@ def test_a_short_job_does_not_wait_for_a_long_one(tmp_path: Path) -> None:
     )
     assert scene.finished(short).state == "done"
     assert scene.state(long).state == "running"
-    check(scene, long, BY_KIND, tmp_path, given)
+    check(scene, long, BY_KIND, tmp_path, stored)
     told = scene.ask(AskJobs(0))
     assert isinstance(told, JobsTold)
     assert [state.id for state in told.jobs] == [short, long]
@@ -337,10 +337,10 @@ def test_a_short_job_does_not_wait_for_a_long_one(tmp_path: Path) -> None:
 
 def test_more_than_the_memory_budget_is_spilled(tmp_path: Path) -> None:
     scene = Scene(worker=WorkerConfig("", budget_bytes=2000))
-    given = observations(12)
-    scene.store(given)
+    stored = observations(12)
+    scene.store(stored)
     for source in (HOURLY, BY_KIND):
-        check(scene, scene.submit(source), source, tmp_path, given)
+        check(scene, scene.submit(source), source, tmp_path, stored)
 
 
 def test_files_are_read_where_they_are(tmp_path: Path) -> None:
@@ -380,8 +380,8 @@ def test_any_schedule_of_failures_gives_the_sequential_answer(seed: int, tmp_pat
         config=CoordinatorConfig((), policy=Policy(map_slots=rng.choice([1, 2]), backup_min_s=0.5)),
         cpu={"store5": rng.choice([0.1, 1.0])},
     )
-    given = observations(seed)
-    scene.store(given)
+    stored = observations(seed)
+    scene.store(stored)
     sources = [rng.choice([HOURLY, BY_KIND]) for _ in range(2)]
     jobs = [scene.submit(source) for source in sources]
     down: str | None = None
@@ -407,6 +407,6 @@ def test_any_schedule_of_failures_gives_the_sequential_answer(seed: int, tmp_pat
         scene.world.apply(Restart(down))
     scene.run(1.0)
     for source, job in zip(sources, jobs, strict=True):
-        check(scene, job, source, tmp_path, given)
+        check(scene, job, source, tmp_path, stored)
         if source is BY_KIND:
             assert scene.state(job).counters == {"seen": 480}

@@ -37,7 +37,7 @@ def readings(device, kind, times_s):
 
 
 def packing(observations):
-    blocks = encode_blocks(Block.of({each.key(): each for each in observations}, 0))
+    blocks = encode_blocks(Block.of({observation.key(): observation for observation in observations}, 0))
     return [*((b"SET", *item) for item in blocks.items()), (b"DEL", *map(Observation.key, observations))]
 
 
@@ -76,9 +76,9 @@ def test_packing_between_any_two_commands_neither_hides_nor_repeats_a_reading(se
         for kind in ("other", "t", "t2")
         for first_s in range(0, rng.choice((12, 60)), 12)
     ]
-    stored = [each for run in runs for each in run]
-    for each in stored:
-        tier.do(b"SET", each.key(), each.encode())
+    stored = [observation for run in runs for observation in run]
+    for reading in stored:
+        tier.do(b"SET", reading.key(), reading.encode())
     for foreign in (b"packed:obs:{cam1}:t:0000000000030.000", b"a{z}", b"untagged"):
         tier.do(b"SET", foreign, b"v")
     rng.shuffle(runs)
@@ -103,9 +103,9 @@ def test_packing_between_any_two_commands_neither_hides_nor_repeats_a_reading(se
     since_s, until_s = rng.choice((0, 5, 11, 12)), rng.choice((12, 28, 47, inf))
     ranges = replace(KeyRanges.of([b"*:t*"], since_s, until_s), whole_rows=seed % 3 == 0)
     splits = plan(tier, ranges, monkeypatch, pack)
-    found = [each for split in splits for each in read(tier, split, step)[0]]
-    expected = [each for each in stored if each.kind != "other" and since_s <= each.t_event <= until_s]
-    assert sorted(found, key=Observation.key) == sorted(expected, key=Observation.key)
+    read_back = [observation for split in splits for observation in read(tier, split, step)[0]]
+    expected = [row for row in stored if row.kind != "other" and since_s <= row.t_event <= until_s]
+    assert sorted(read_back, key=Observation.key) == sorted(expected, key=Observation.key)
 
 
 def test_a_piece_within_a_block_is_in_key_order_and_sees_one_following_reading():
@@ -163,13 +163,13 @@ def test_readings_are_packed_and_moved_after_planning(is_released_log, tmp_path,
         monkeypatch.setattr(Job, "key_ranges", b"obs:{*}:*:*")
     scene = Scene(worker=WorkerConfig("", record_cost_s=0.5), ship=True)
     runs = [readings(f"cam{n}", "t", range(30)) for n in range(6)]
-    scene.store(given := [each for run in runs for each in run])
+    scene.store(stored := [observation for run in runs for observation in run])
     job = scene.submit(BY_KIND)
     scene.run(1.0)
     scene.do(*(command for run in runs for command in packing(run[:25])))
     scene.do((b"BH.MOVE", b"0-16383", b"g2"))
-    assert scene.finished(job).records == len(given)
-    assert scene.result(job).data == sequential(BY_KIND, given, tmp_path).data
+    assert scene.finished(job).records == len(stored)
+    assert scene.result(job).data == sequential(BY_KIND, stored, tmp_path).data
 
 
 def test_a_damaged_block_fails_the_job_and_is_named():

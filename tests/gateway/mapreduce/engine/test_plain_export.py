@@ -49,14 +49,14 @@ def views(source, observations, tables):
     with open_database() as (database, folder):
         readings_of_export(database, folder, result)
         source_of_store(database, folder, result, tables, QueryUsage("from source"), "")
-        found = [result.records, result.counters, result.facts]
+        contents = [result.records, result.counters, result.facts]
         for view in map(database.view, ("readings", "source")):
-            found += [
+            contents += [
                 view.columns,
                 list(map(str, view.types)),
                 view.project("columns(*)::VARCHAR").fetchall(),
             ]
-        return found, len(database.table("exported_lines"))
+        return contents, len(database.table("exported_lines"))
 
 
 @pytest.mark.parametrize(("text", "irregular"), TABLES.values(), ids=TABLES)
@@ -65,9 +65,9 @@ def test_columns_give_the_views_of_lines(text, irregular, tmp_path, monkeypatch)
     reader, readings = read_and_sort(InputFiles([path], TableOptions(), keep_conflicts=True), tmp_path)
     observations = [row for part in readings.ordered(distinct=True) for row in part.observations()] + LIVE
     source = export.export_source(Selection(), remainders=True)
-    found, lines = views(source, observations, reader.imported_tables())
+    contents, lines = views(source, observations, reader.imported_tables())
 
     monkeypatch.delattr(export, "job_with_columns")
     released = replace(source, name="not cached")
-    assert views(released, observations, reader.imported_tables()) == (found, len(observations))
+    assert views(released, observations, reader.imported_tables()) == (contents, len(observations))
     assert lines == irregular + 1  # the event

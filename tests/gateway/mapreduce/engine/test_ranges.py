@@ -45,14 +45,14 @@ def small_splits(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def random_readings(rng: Random, devices: list[str]) -> dict[bytes, Observation]:
-    found = {}
+    by_key = {}
     for n, device in enumerate(devices):
         kind, t_event, payload = rng.choice(KINDS), rng.choice(TIMES_S), Measurement(n, "Cel").encode()
-        each = Observation(
+        reading = Observation(
             ObservationId(device_name(device), n % 2), kind_name(kind), t_event, rng.choice(TIMES_S), payload
         )
-        found[each.alternate_key() if each.key() in found else each.key()] = each
-    return found
+        by_key[reading.alternate_key() if reading.key() in by_key else reading.key()] = reading
+    return by_key
 
 
 @pytest.mark.sweep(3)
@@ -77,7 +77,9 @@ def test_ranges_hold_every_selected_key_once(seed: int, monkeypatch: pytest.Monk
             read += keys
         takes = selection.takes()
         assert len(set(read)) == len(read)
-        assert set(read) >= {key for key, each in stored.items() if takes(Record.of(each))}, selection
+        assert set(read) >= {key for key, observation in stored.items() if takes(Record.of(observation))}, (
+            selection
+        )
         assert all(since_s - 0.001 <= stored[key].t_event <= max(0, until_s) + 0.001 for key in read)
 
 
@@ -87,7 +89,7 @@ def test_ranges_hold_every_selected_key_once(seed: int, monkeypatch: pytest.Monk
 def test_the_result_is_a_full_scans_despite_moves_and_restarts(seed: int, victim: str) -> None:
     rng, scene = Random(seed), Scene(seed=seed, worker=WorkerConfig("", record_cost_s=0.1))
     stored = random_readings(rng, ["cam1"] * 500 + [*DEVICES, *(f"d{n}" for n in range(40))] * 6)
-    scene.do(*((b"SET", key, each.encode()) for key, each in stored.items()))
+    scene.do(*((b"SET", key, observation.encode()) for key, observation in stored.items()))
     bounds = {"since": rng.choice(TIMES_S[:4]), "until": rng.choice(TIMES_S[7:-1])}
     text = "job = Observations().key('device', 'kind', 'value').aggregate(n=Count())"
     source = JobSource("j", "j.py", IMPORT + text, bounds)
@@ -105,7 +107,7 @@ def test_the_result_is_a_full_scans_despite_moves_and_restarts(seed: int, victim
     state = scene.finished(job)
 
     assert scene.result(job).data == scene.result(full_scan).data
-    assert state.records == sum(bounds["since"] <= each.t_event < bounds["until"] for each in stored.values())
+    assert state.records == sum(bounds["since"] <= row.t_event < bounds["until"] for row in stored.values())
     assert state.read_bytes < scene.state(full_scan).read_bytes
 
 
@@ -121,8 +123,8 @@ def test_the_cost_of_an_hour_does_not_grow_with_the_history(monkeypatch: pytest.
     costs = []
     for hours in (6, 60):
         scene = Scene()
-        scene.store(given := observations(1, devices=3, each=4 * hours))
-        scene.store([msgspec.structs.replace(each, t_event=each.t_event - 1e6) for each in given])
+        scene.store(stored := observations(1, devices=3, each=4 * hours))
+        scene.store([msgspec.structs.replace(reading, t_event=reading.t_event - 1e6) for reading in stored])
         visited.clear()
         state = scene.finished(scene.submit(ready_made("hourly", HOUR)))
         costs.append((state.records, sum(key.startswith(b"obs:") for key in visited)))
@@ -136,7 +138,7 @@ def test_one_device_gives_several_tasks_that_notice_a_new_unit_at_their_cut() ->
     scene = Scene()
     fields = [{"value": 1, "unit": unit} for unit in ["m"] * 100 + ["l"] * 100]
     payloads = enumerate(map(msgspec.msgpack.encode, fields))
-    scene.store([Observation(ObservationId("well", n), "level", n, n, each) for n, each in payloads])
+    scene.store([Observation(ObservationId("well", n), "level", n, n, payload) for n, payload in payloads])
     source = ready_made("hourly", {"kind": "level"})
     plan = scene.ask(AskPlan(0, (ALL_SLOTS,), load(source).key_ranges))
     assert [split.keys for split in plan.splits] == [50] * 4
@@ -148,8 +150,8 @@ def test_one_device_gives_several_tasks_that_notice_a_new_unit_at_their_cut() ->
 @pytest.mark.usefixtures("small_splits")
 def test_a_split_whose_slots_scatter_stays_one_task(tmp_path: Path) -> None:
     scene = Scene(worker=WorkerConfig("", record_cost_s=0.2), ship=True)
-    given = observations(1, devices=1, each=150) + observations(2, devices=40, each=5)[5:]
-    scene.store(given)
+    stored = observations(1, devices=1, each=150) + observations(2, devices=40, each=5)[5:]
+    scene.store(stored)
     scene.do((b"BH.MOVE", b"0-16383", b"g1"))
     scene.run(10.0)
     job = scene.submit(BY_KIND)
@@ -160,13 +162,13 @@ def test_a_split_whose_slots_scatter_stays_one_task(tmp_path: Path) -> None:
     state = scene.finished(job)
     assert state.maps == planned
     assert sum(task.kind == "map" and "of g1" not in task.split for task in state.tasks) >= planned - 2
-    assert scene.result(job).data == sequential(BY_KIND, given, tmp_path).data
+    assert scene.result(job).data == sequential(BY_KIND, stored, tmp_path).data
 
 
 def test_whole_slots_that_move_after_their_map_are_counted_once(tmp_path: Path) -> None:
     """Reducers hold the first output of a map, which is repeated because its worker died."""
     scene = Scene(worker=WorkerConfig("", record_cost_s=0.2))
-    scene.store(given := observations(1, devices=60, each=10))
+    scene.store(stored := observations(1, devices=60, each=10))
     job = scene.ask(Submit(0, BY_KIND, trace=True)).state.id
     while sum(task.state == "completed" for task in scene.state(job).tasks) < 9:
         scene.run(1.0)
@@ -174,17 +176,17 @@ def test_whole_slots_that_move_after_their_map_are_counted_once(tmp_path: Path) 
     scene.world.apply(Crash("store1"))
     for first in range(0, 16_384, 2048):
         scene.do((b"BH.MOVE", b"%d-%d" % (first, first + 1023), b"g%d" % (1 + first % 3)))
-    assert scene.finished(job).records == len(given)
-    assert scene.result(job).data == sequential(BY_KIND, given, tmp_path).data
+    assert scene.finished(job).records == len(stored)
+    assert scene.result(job).data == sequential(BY_KIND, stored, tmp_path).data
 
 
 def test_a_join_reads_only_its_two_kinds(tmp_path: Path) -> None:
-    scene, given, source = Scene(), observations(1, devices=2), ready_made("nearest", HOUR)
-    given += [msgspec.structs.replace(each, kind="wind") for each in given]
-    scene.store(given)
+    scene, stored, source = Scene(), observations(1, devices=2), ready_made("nearest", HOUR)
+    stored += [msgspec.structs.replace(observation, kind="wind") for observation in stored]
+    scene.store(stored)
     job = scene.submit(source)
     assert scene.finished(job).records == 2 * 4
-    assert scene.result(job).data == sequential(source, given, tmp_path).data
+    assert scene.result(job).data == sequential(source, stored, tmp_path).data
 
 
 def test_a_plan_without_time_to_count_covers_all_keys(monkeypatch: pytest.MonkeyPatch) -> None:

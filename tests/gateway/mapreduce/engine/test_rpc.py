@@ -93,8 +93,8 @@ def submit(number: int, text: str) -> Submit:
 
 @pytest.mark.parametrize("text", ["x" + "y" * n for n in (0, 100, LARGE)], ids=["little", "some", "large"])
 def test_a_reply_carries_the_number_of_its_request(text: str) -> None:
-    found = replies_to({1.0: submit(7, text), 1.1: AskJobs(9), 1.2: AskRows(11, "j", LARGE, 0)})
-    assert sorted(found, key=lambda message: message.number) == [
+    replies = replies_to({1.0: submit(7, text), 1.1: AskJobs(9), 1.2: AskRows(11, "j", LARGE, 0)})
+    assert sorted(replies, key=lambda message: message.number) == [
         JobTold(7, None, text[::-1]),
         JobsTold(9, (), {"store1/work": "idle"}),
         RowsTold(11, bytes(LARGE)),
@@ -103,10 +103,10 @@ def test_a_reply_carries_the_number_of_its_request(text: str) -> None:
 
 def test_requests_fail_while_the_coordinator_is_down() -> None:
     asks = {1.0: AskJobs(1), 5.0: AskJobs(2), 6.0: submit(3, "z" * LARGE), 60.0: AskJobs(4)}
-    found = replies_to(asks, (3.0, Crash("sink")), (40.0, Restart("sink")))
-    assert [type(message) for message in found] == [JobsTold, NotThere, NotThere, JobsTold]
-    assert [message.number for message in found] == [1, 2, 3, 4]
-    assert "coordinator on sink does not answer" in found[1].problem
+    replies = replies_to(asks, (3.0, Crash("sink")), (40.0, Restart("sink")))
+    assert [type(message) for message in replies] == [JobsTold, NotThere, NotThere, JobsTold]
+    assert [message.number for message in replies] == [1, 2, 3, 4]
+    assert "coordinator on sink does not answer" in replies[1].problem
 
 
 def test_only_gateways_may_submit_jobs() -> None:

@@ -29,7 +29,7 @@ from tests.gateway.mapreduce.scene import IMPORT
 from underlay.data.tables import views
 
 PLAIN = {
-    "numbers": [encode(each) for each in (1, 1.0, -0.0, 0.1, -9999, 0.1)],
+    "numbers": [encode(number) for number in (1, 1.0, -0.0, 0.1, -9999, 0.1)],
     "with-a-unit": [encode({"value": n, "unit": "mm"}) for n in (1, 2)],
     "built-in": [Measurement(n, "Cel").encode() for n in (390, 391, 390)],
     "converted": [encode({"value": n, "unit": "°F"}) for n in (-40, 70.7, 71.3)],
@@ -38,7 +38,7 @@ PLAIN = {
     ],
 }
 UNUSUAL = {
-    "odd-values": [encode(each) for each in (1, True, 2**60, None, {"value": "ERR"}, {"value": nan}, [1])],
+    "odd-values": [encode(raw) for raw in (1, True, 2**60, None, {"value": "ERR"}, {"value": nan}, [1])],
     "two-units": [encode({"celsius": 1}), encode({"fahrenheit": 50})],
     "too-large": [encode(n) for n in (1, 2**53)],
     "guessed": [encode({"battery": 3})],
@@ -142,7 +142,7 @@ def test_a_heading_also_finds_the_live_readings_of_its_kind(over_store):
 def test_a_series_that_a_heading_selects_is_checked(over_store):
     result = over_store("hourly", {"value": "Light"}, light=map(encode, [5, -9999]), co2=[encode(-999)])
     assert ["-9999" in name for name in result.facts.suspect_series] == [True]
-    assert "readings)" not in " ".join(each.message for each in task_diagnostics(result))
+    assert "readings)" not in " ".join(diagnostic.message for diagnostic in task_diagnostics(result))
 
 
 def test_a_count_by_a_column_leaves_out_other_tables(over_store):

@@ -36,31 +36,31 @@ def in_a_handler(frame: FrameType | None) -> bool:
 
 def watch(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
     """Of each run of a job's file from now on, whether it was in a handler."""
-    ran: list[bool] = []
+    in_handler: list[bool] = []
     executed = job._execute
 
     def watched(source: JobSource) -> Any:
-        ran.append(in_a_handler(sys._getframe()))
+        in_handler.append(in_a_handler(sys._getframe()))
         return executed(source)
 
     monkeypatch.setattr(job, "_execute", watched)
     monkeypatch.setattr(job, "_loaded", BoundedMap(0))  # no cache
-    return ran
+    return in_handler
 
 
 def test_no_line_of_a_job_file_runs_in_a_nodes_handler(monkeypatch: pytest.MonkeyPatch) -> None:
     """Files run in processes of their own: `ctx.run`, on Mininet with the rights of the invoker."""
-    ran = watch(monkeypatch)
+    in_handler = watch(monkeypatch)
     scene = Scene()
     scene.store(observations(1))
     state = scene.finished(scene.submit(HOURLY))
     assert state.state == "done"
-    assert len(ran) == 1 + state.maps + state.reduces  # what it is, and each task
-    assert not any(ran)
+    assert len(in_handler) == 1 + state.maps + state.reduces  # what it is, and each task
+    assert not any(in_handler)
 
 
 def test_a_worker_ignores_tasks_from_unknown_senders(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    ran = watch(monkeypatch)
+    executions = watch(monkeypatch)
     scene = Scene()
     scene.run(2.0)
     text = tmp_path / "text"
@@ -70,13 +70,13 @@ def test_a_worker_ignores_tasks_from_unknown_senders(monkeypatch: pytest.MonkeyP
         scene.world.inject("store1/work", order, stranger)
         scene.world.inject("store1/work", JobIs("j0", BY_KIND, b"*"), stranger)
     scene.run(2.0)
-    assert ran == []
+    assert executions == []
 
 
 def test_a_worker_deletes_nothing_for_unknown_senders(tmp_path: Path) -> None:
     scene = Scene(worker=SLOW)
-    given = observations(2)
-    scene.store(given)
+    stored = observations(2)
+    scene.store(stored)
     id_ = scene.submit(BY_KIND)
     while (state := scene.state(id_)).state in ("planning", "running"):
         for host in scene.hosts:
@@ -84,7 +84,7 @@ def test_a_worker_deletes_nothing_for_unknown_senders(tmp_path: Path) -> None:
                 scene.world.inject(f"{host}/work", Forget(id_), stranger)
         scene.run(0.1)
     assert (state.state, state.lost_attempts, state.counters) == ("done", 0, {"seen": 480})
-    assert scene.result(id_).data == sequential(BY_KIND, given, tmp_path).data
+    assert scene.result(id_).data == sequential(BY_KIND, stored, tmp_path).data
 
 
 def test_only_workers_may_fetch_map_output() -> None:
@@ -159,8 +159,8 @@ def test_the_coordinator_believes_its_workers_alone(
     report: Callable[[str, int], Message], tmp_path: Path
 ) -> None:
     scene = Scene(worker=SLOW)
-    given = observations(3)
-    scene.store(given)
+    stored = observations(3)
+    scene.store(stored)
     id_ = scene.submit(BY_KIND)
     scene.until(lambda: scene.state(id_).state == "running", 20.0, "planning")
     for stranger in STRANGERS:
@@ -168,4 +168,4 @@ def test_the_coordinator_believes_its_workers_alone(
             scene.world.inject("gw/jobs", report(id_, task), stranger)
     state = scene.finished(id_)
     assert (state.state, state.records) == ("done", 480)
-    assert scene.result(id_).data == sequential(BY_KIND, given, tmp_path).data
+    assert scene.result(id_).data == sequential(BY_KIND, stored, tmp_path).data

@@ -42,6 +42,6 @@ NAMES = st.text("ab0-.", min_size=1, max_size=3)
 @given(GLOBS, NAMES, st.booleans())
 def test_the_key_pattern_matches_every_selected_record(glob: str, name: str, of_kind: bool) -> None:
     selection = Selection(kind=glob) if of_kind else Selection(device=glob)
-    made = observation("cam", name) if of_kind else observation(name)
-    if selection.takes()(Record.of(made)):
-        assert Pattern(selection.pattern).matches(made.key())
+    reading = observation("cam", name) if of_kind else observation(name)
+    if selection.takes()(Record.of(reading)):
+        assert Pattern(selection.pattern).matches(reading.key())

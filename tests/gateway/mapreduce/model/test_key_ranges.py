@@ -61,7 +61,7 @@ def read(tier, ranges, **options):
 def test_a_range_covers_its_times_to_the_millisecond(since_s, until_s, inside_s, outside_s):
     def keys(times_s):
         observations = [observed(t_s, kind=kind) for t_s in times_s for kind in ("t", "t2")]
-        return sorted(key for each in observations for key in (each.key(), each.alternate_key()))
+        return sorted(key for reading in observations for key in (reading.key(), reading.alternate_key()))
 
     assert read(tier_with(keys(inside_s + outside_s)), KeyRanges.of([b"*"], since_s, until_s)) == keys(
         inside_s

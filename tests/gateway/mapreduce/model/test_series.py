@@ -97,7 +97,7 @@ def test_a_filled_local_day_has_25_hours_with_distinct_names(tmp_path):
 def test_resampling_agrees_with_numpy(tmp_path, fill):
     readings = scattered(400, 9 * 86_400)
     source = ready_made("resample", {"fill": fill, "gap_max": "3h"})
-    found = dict(run_local(source, [written(tmp_path, readings)], split_bytes=4000).rows())
+    rows = dict(run_local(source, [written(tmp_path, readings)], split_bytes=4000).rows())
     for name in NAMES:
         hours, values = np.array([(t // 3600, v) for device, _, t, v in readings if device == name]).T
         known = np.unique(hours)
@@ -110,10 +110,10 @@ def test_resampling_agrees_with_numpy(tmp_path, fill):
                 value = means[at]
             elif known[at] - known[at - 1] > 4:
                 value = None
-            assert found.pop((name, "t", hour * 3600)) == pytest.approx(
+            assert rows.pop((name, "t", hour * 3600)) == pytest.approx(
                 {"n": sum(hours == hour), "value": value}
             )
-    assert not found
+    assert not rows
 
 
 def test_hourly_counts_photographs_but_not_missing_values(tmp_path):
@@ -136,9 +136,9 @@ def test_a_join_agrees_with_a_search_of_all_pairs(tmp_path, direction):
     readings = [(rng.choice(NAMES), rng.choice("lr"), rng.randrange(-150, 150) / 2, n) for n in range(900)]
     low, high = {"nearest": (-1, 1), "backward": (-1, 0), "forward": (0, 1)}[direction]
     expected = []
-    for device, _, t_s, value in sorted(each for each in readings if each[1] == "l"):
+    for device, _, t_s, value in sorted(reading for reading in readings if reading[1] == "l"):
         near = [(v, t - t_s) for d, k, t, v in readings if (d, k) == (device, "r") and low <= t - t_s <= high]
-        best = min(near, key=lambda each: (abs(each[1]), each[1], -each[0]), default=(None, None))
+        best = min(near, key=lambda pair: (abs(pair[1]), pair[1], -pair[0]), default=(None, None))
         expected.append((device, datetime.fromtimestamp(t_s, UTC), value, *best))
     source = ready_made("nearest", {"left": "l", "right": "r", "direction": direction, "within": "1s"})
     result = run_local(source, [written(tmp_path, readings)], split_bytes=6000)
@@ -147,15 +147,15 @@ def test_a_join_agrees_with_a_search_of_all_pairs(tmp_path, direction):
 
 
 def test_the_engine_gives_the_same_bytes(tmp_path):
-    given = observations(1, devices=3)
+    stored = observations(1, devices=3)
     scene = Scene()
-    scene.store(given)
+    scene.store(stored)
     filled = ready_made(
         "resample", {"window": "5min", "how": "last", "fill": "linear", "timezone": "Asia/Tokyo"}
     )
     for source in (ready_made("nearest", {"right": "*"}), filled):
         state = scene.finished(scene.submit(source))
-        expected = sequential(source, given, tmp_path)
+        expected = sequential(source, stored, tmp_path)
         assert scene.result(state.id).digest == expected.digest
         assert state.rows == len(expected.table().rows) > 0
     assert (state.timezone, state.column_types) == ("Asia/Tokyo", {"n": "BIGINT", "value": "DOUBLE"})

@@ -27,7 +27,7 @@ def test_a_job_reports_only_on_the_column_that_it_reads(path, parameter, column,
     rows = [f"{T + n},{n or -999},{n % 2 * 400 + n},{500 + n},{n % 2}" for n in range(30)]
     outcome = hourly(path, "time,wind,light,co2,occupancy", rows, **{parameter: column})
     assert f"value from {column!r};" in outcome.columns
-    assert [each.code for each in outcome.diagnostics if each.severity == "warning"] == codes
+    assert [entry.code for entry in outcome.diagnostics if entry.severity == "warning"] == codes
 
 
 def test_names_that_separate_most_rows_are_proposed_without_measurements(path):
@@ -44,5 +44,5 @@ def test_a_link_is_proposed_with_both_ends(path):
 
 def test_a_field_that_the_store_lacks_gives_one_warning_with_a_remedy(path):
     outcome = hourly(path, "time,temperature", [f"{T},1"], value="depth")
-    (found,) = diagnose(outcome.source, (), outcome.result)
-    assert "--set kind=" in found.hint
+    (diagnostic,) = diagnose(outcome.source, (), outcome.result)
+    assert "--set kind=" in diagnostic.hint
