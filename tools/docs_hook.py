@@ -83,6 +83,6 @@ def _as_markdown(path: Path) -> str:
         return path.read_text(encoding="utf-8")
     title = f"# `{path.relative_to(ROOT).as_posix()}`\n\n"
     if path.is_dir():
-        names = sorted(each.name for each in path.iterdir() if not each.name.startswith((".", "__pycache__")))
+        names = sorted(file.name for file in path.iterdir() if not file.name.startswith((".", "__pycache__")))
         return title + "".join(f"- [`{name}`]({path.name}/{name})\n" for name in names)
     return f"{title}```text\n{path.read_text(encoding='utf-8').rstrip()}\n```\n"

@@ -106,8 +106,8 @@ def found_programs() -> set[str]:
 
 def fetch_kernel() -> Path:
     """Download and unpack the distribution's kernel package, unless that is done already."""
-    for found in BUILD.glob("linux-image-*/boot"):
-        return found.parent
+    for boot in BUILD.glob("linux-image-*/boot"):
+        return boot.parent
     depends = run("apt-cache", "depends", "linux-image-amd64")
     match = re.search(r"Depends: (linux-image-\S+)", depends)
     if match is None:
@@ -138,7 +138,7 @@ def pack_initramfs(kernel: Path, out: Path, command: list[str]) -> Path:
     init.chmod(0o755)
     path = f"{CHECKOUT}/.venv/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
     (root / "command").write_text(COMMAND.format(checkout=checkout, path=path, command=shlex.join(command)))
-    names = "\n".join(str(each.relative_to(root)) for each in sorted(root.rglob("*")))
+    names = "\n".join(str(entry.relative_to(root)) for entry in sorted(root.rglob("*")))
     archive = BUILD / "initramfs.cpio"
     with archive.open("wb") as file:
         subprocess.run(

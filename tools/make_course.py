@@ -23,8 +23,8 @@ def with_answer(page: str, name: str, answer: birdhouse.Answer) -> str:
     """The page with this answer in the text block that follows the question's command."""
     block = re.compile(rf"(^`birdhouse question {name}`\n\n```text\n).*?(^```$)", re.DOTALL | re.MULTILINE)
     text = answer.text(width=110)
-    page, found = block.subn(lambda match: f"{match[1]}{text}\n{match[2]}", page)
-    if found != 1:
+    page, replacements = block.subn(lambda match: f"{match[1]}{text}\n{match[2]}", page)
+    if replacements != 1:
         raise ValueError(f"{PAGE} needs one section for the question {name}")
     return page
 

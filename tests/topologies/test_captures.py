@@ -67,11 +67,11 @@ def test_control_packets_are_counted_by_type_though_segments_cut_them_anywhere(t
     for data in cuts:
         packets.append((segment(sequence, data), None))
         sequence += len(data)
-    found = analysed(tmp_path, packets, usage())
-    assert found.messages == {"mqtt PUBLISH": 2, "mqtt PUBACK": 1}
-    assert found.by_protocol["mqtt PUBLISH"] == 2 * len(PUBLISH)
-    assert found.by_protocol["mqtt PUBACK"] == len(PUBACK)
-    assert found.by_protocol["tcp overhead"] == 5 * HEADERS
+    analysis = analysed(tmp_path, packets, usage())
+    assert analysis.messages == {"mqtt PUBLISH": 2, "mqtt PUBACK": 1}
+    assert analysis.by_protocol["mqtt PUBLISH"] == 2 * len(PUBLISH)
+    assert analysis.by_protocol["mqtt PUBACK"] == len(PUBACK)
+    assert analysis.by_protocol["tcp overhead"] == 5 * HEADERS
 
 
 def test_lost_frames_count_and_their_retransmission_is_told_apart(tmp_path: Path) -> None:
@@ -80,9 +80,9 @@ def test_lost_frames_count_and_their_retransmission_is_told_apart(tmp_path: Path
         (segment(100, PUBLISH), "lost on the air"),
         (segment(100, PUBLISH), None),
     ]
-    found = analysed(tmp_path, packets, usage())
-    assert found.messages == {"mqtt PUBLISH": 1}
-    assert found.by_protocol["tcp retransmission"] == len(PUBLISH)
+    analysis = analysed(tmp_path, packets, usage())
+    assert analysis.messages == {"mqtt PUBLISH": 1}
+    assert analysis.by_protocol["tcp retransmission"] == len(PUBLISH)
 
 
 def test_segments_out_of_order_are_put_in_order_across_the_wrap_of_sequence_numbers(tmp_path: Path) -> None:
@@ -92,9 +92,9 @@ def test_segments_out_of_order_are_put_in_order_across_the_wrap_of_sequence_numb
         (segment((start + len(PUBLISH)) % 2**32, PUBACK), None),
         (segment(start, PUBLISH), None),
     ]
-    found = analysed(tmp_path, packets, usage())
-    assert found.messages == {"mqtt PUBLISH": 1, "mqtt PUBACK": 1}
-    assert "tcp retransmission" not in {name for name, size in found.by_protocol.items() if size}
+    analysis = analysed(tmp_path, packets, usage())
+    assert analysis.messages == {"mqtt PUBLISH": 1, "mqtt PUBACK": 1}
+    assert "tcp retransmission" not in {name for name, size in analysis.by_protocol.items() if size}
 
 
 def test_datagrams_are_told_apart_by_port_and_frames_that_never_left_do_not_count(tmp_path: Path) -> None:
@@ -103,17 +103,17 @@ def test_datagrams_are_told_apart_by_port_and_frames_that_never_left_do_not_coun
     arp = Ether() / ARP()
     packets = [(gossip, None), (gossip, "queue full"), (gossip, "cut by a fault"), (coap, None), (arp, None)]
     on_air = (178 + 2 * FRAMING) + (32 + FRAMING) + (28 + FRAMING)
-    found = analysed(tmp_path, packets, usage(frames=3, bytes_on_air=on_air))
-    assert found.by_protocol == {
+    analysis = analysed(tmp_path, packets, usage(frames=3, bytes_on_air=on_air))
+    assert analysis.by_protocol == {
         "gossip": 150, "udp overhead": 56, "link framing": 4 * FRAMING, "arp": 28, "coap response": 4,
     }  # fmt: skip
-    assert found.agrees
+    assert analysis.agrees
 
 
 def test_a_counter_that_differs_by_one_frame_is_no_agreement(tmp_path: Path) -> None:
-    found = analysed(tmp_path, [(segment(1), None)], usage(frames=2, bytes_on_air=2 * (HEADERS + FRAMING)))
-    assert not found.agrees
-    assert [(d.frames_captured, d.frames_counted) for d in found.directions] == [(1, 2)]
+    analysis = analysed(tmp_path, [(segment(1), None)], usage(frames=2, bytes_on_air=2 * (HEADERS + FRAMING)))
+    assert not analysis.agrees
+    assert [(d.frames_captured, d.frames_counted) for d in analysis.directions] == [(1, 2)]
 
 
 def test_a_run_without_captures_says_how_to_get_them(tmp_path: Path) -> None:

@@ -73,10 +73,10 @@ def test_a_new_architecture_delivers_and_obeys_its_options(checkout):
 
 def test_a_new_profile_limits_its_links(checkout):
     follow("Add a profile", checkout)
-    found = json.loads(
+    diagnostics = json.loads(
         birdhouse(checkout, "check", "my.toml", "--set", "links.radio.profile=serial", "--json")
     )["diagnostics"]
-    (overload,) = (each for each in found if each["code"] == "link-overloaded")
+    (overload,) = (diagnostic for diagnostic in diagnostics if diagnostic["code"] == "link-overloaded")
     assert overload["message"].endswith("7.68")
 
 
@@ -87,7 +87,7 @@ def test_a_new_link_key_holds_packets_back_on_both_fabrics(checkout):
     run = topologies.Run(checkout / "runs/my-1")
     quarters = [4 * record["t"] for record in run.trace() if record["event"] == "delivered"]
     assert quarters
-    assert all(each % 1 < 0.01 or each % 1 > 0.99 for each in quarters)
+    assert all(quarter % 1 < 0.01 or quarter % 1 > 0.99 for quarter in quarters)
     assert ("wake_ms", 250) in [key for link in run.manifest.links for key in link.other_keys]
 
     ether = """
@@ -108,7 +108,7 @@ def test_a_new_aggregate_works_in_a_job(checkout):
     for row in csv.DictReader((ROOT / "tests/compat/inputs/readings.csv").read_text().splitlines()):
         if row["kind"] == "temperature":
             values.setdefault(row["device"], []).append(float(row["value"]))
-    expected = {device: max(each) - min(each) for device, each in values.items()}
+    expected = {device: max(series) - min(series) for device, series in values.items()}
     assert {row["device"]: float(row["spread"]) for row in rows} == expected
 
 
@@ -146,7 +146,9 @@ def test_a_new_figure_obeys_its_threshold_and_is_known_everywhere(checkout):
     (row,) = csv.DictReader((run.folder / "summary.csv").read_text().splitlines())
     assert int(row["far_deliveries"]) == far > 0
     assert re.search(rf"deliveries over more than 3 hops +{far}\b", table)
-    assert [(each.figure, each.met) for each in run.summary.expectations] == [("far_deliveries", True)]
+    assert [(expectation.figure, expectation.met) for expectation in run.summary.expectations] == [
+        ("far_deliveries", True)
+    ]
 
 
 def after_set_up(run):

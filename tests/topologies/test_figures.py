@@ -29,8 +29,8 @@ def test_every_path_leads_to_a_single_value(tmp_path):
     summary = summarize(caricature(tmp_path, "caching"))
     for figure in ALL:
         figures.follow(figure.when, summary)  # raises if the path is mistyped
-        for each in figure.for_kinds([summary]) if figure.by_kind else [figure]:
-            assert isinstance(each.of(summary), float | int | str | None), each.name
+        for variant in figure.for_kinds([summary]) if figure.by_kind else [figure]:
+            assert isinstance(variant.of(summary), float | int | str | None), variant.name
 
 
 def test_every_column_that_measures_something_can_be_expected(tmp_path):

@@ -9,13 +9,13 @@ GUESS = Rule("guess", "assumption", "A value was assumed.")
 
 
 def test_the_text_has_location_message_subjects_and_hint():
-    found = SLOW(
+    slow = SLOW(
         "too slow", "Send less.", file="a.toml", key="link[0]", subjects="abcde", architectures=["star"]
     )
     assert (
-        found.labelled() == "warning[slow]: a.toml: link[0]: too slow (a, b, c and 2 more; star). Send less."
+        slow.labelled() == "warning[slow]: a.toml: link[0]: too slow (a, b, c and 2 more; star). Send less."
     )
-    assert msgspec.json.decode(msgspec.json.encode(found), type=Diagnostic) == found
+    assert msgspec.json.decode(msgspec.json.encode(slow), type=Diagnostic) == slow
 
 
 def test_cases_of_one_problem_are_shown_by_the_worst():
@@ -27,8 +27,8 @@ def test_cases_of_one_problem_are_shown_by_the_worst():
 
 
 def test_distinct_findings_stay_apart():
-    found = (SLOW("x"), SLOW("y"), SLOW("x", key="k"), SLOW("x", file="f"), GUESS("x"))
-    assert grouped(found * 2) == found
+    diagnostics = (SLOW("x"), SLOW("y"), SLOW("x", key="k"), SLOW("x", file="f"), GUESS("x"))
+    assert grouped(diagnostics * 2) == diagnostics
 
 
 def test_a_case_that_affects_all_architectures_is_not_narrowed_by_another():

@@ -7,7 +7,7 @@ from underlay.event_queue import EventQueue
 
 
 def test_events_that_are_due_at_once_keep_their_place_among_the_others():
-    events, rng, scheduled, ran = EventQueue(), Random(1), [], []
+    events, rng, scheduled, fired = EventQueue(), Random(1), [], []
 
     def schedule():
         delay_s = rng.choice((None, 0.0, 1.0))
@@ -19,21 +19,21 @@ def test_events_that_are_due_at_once_keep_their_place_among_the_others():
 
     def run(event, _):
         assert events.now == event[0]
-        ran.append(event)
+        fired.append(event)
         if len(scheduled) < 500:
             schedule()
 
     for _ in range(20):
         schedule()
     events.run_until(1000.0)
-    assert ran == sorted(scheduled)
+    assert fired == sorted(scheduled)
 
 
 def test_an_event_that_is_due_at_once_waits_for_the_present():
-    events, ran = EventQueue(), []
+    events, fired = EventQueue(), []
     events.run_until(2.0)
-    events.soon(lambda a, _: ran.append(a), "now")
+    events.soon(lambda a, _: fired.append(a), "now")
     events.run_until(1.0)
-    assert (ran, events.next_s) == ([], 2.0)
+    assert (fired, events.next_s) == ([], 2.0)
     events.run_until(2.0)
-    assert (ran, events.next_s) == (["now"], inf)
+    assert (fired, events.next_s) == (["now"], inf)

@@ -8,7 +8,7 @@ from underlay.support import files
 def test_the_content_is_synced_before_the_rename_and_the_folder_after_it(tmp_path, monkeypatch):
     path, synced = tmp_path / "state", []
     path.write_text("old")
-    monkeypatch.setattr(files, "sync_path", lambda each: synced.append((each, path.read_text())))
+    monkeypatch.setattr(files, "sync_path", lambda target: synced.append((target, path.read_text())))
     with files.replacing(path) as partial:
         partial.write_text("new")
     assert synced == [(partial, "old"), (tmp_path, "new")]
@@ -24,4 +24,4 @@ def test_an_interrupted_write_leaves_only_the_old_file(tmp_path):
     path.write_text("old")
     with pytest.raises(KeyboardInterrupt):
         write()
-    assert {each.name: each.read_text() for each in tmp_path.iterdir()} == {"state": "old"}
+    assert {file.name: file.read_text() for file in tmp_path.iterdir()} == {"state": "old"}

@@ -99,7 +99,7 @@ def test_the_limited_links_of_a_device_share_one_duty_cycle():
         LinkModel(LinkSpec(80, duty_cycle_ratio=ratio, duty_cycle_period_s=0), Random(0), duty)
         for ratio in (0.01, 0.01, 1.0)
     ]
-    assert [each.arrival_of(0.0, 100) for each in links] == pytest.approx([0.01, 1.01, 0.01])
+    assert [link.arrival_of(0.0, 100) for link in links] == pytest.approx([0.01, 1.01, 0.01])
 
 
 def test_packets_that_still_wait_for_the_duty_cycle_are_not_counted():

@@ -28,10 +28,10 @@ print(*struct.unpack_from("8xI", client.getsockopt(socket.IPPROTO_TCP, socket.TC
 @pytest.fixture
 def group():
     top = ROOT if (ROOT / "cgroup.controllers").exists() else ROOT / "unified"
-    made = top / f"syn-timeout-test-{os.getpid()}"
-    made.mkdir()
-    yield made
-    made.rmdir()
+    cgroup = top / f"syn-timeout-test-{os.getpid()}"
+    cgroup.mkdir()
+    yield cgroup
+    cgroup.rmdir()
 
 
 @pytest.mark.netem

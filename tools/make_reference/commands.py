@@ -29,16 +29,16 @@ def page() -> Iterator[str]:
         yield f"{'###' if name.count(' ') > 1 else '##'} `{name}`"
         yield from paragraphs(cleandoc(required(command.help, name)))
         yield fence(re.sub("[{}]", "", " ".join([name, *command.collect_usage_pieces(context)])))
-        rows_of_parameters = [_row(each, context) for each in command.params if not each.hidden]
+        rows_of_parameters = [_row(param, context) for param in command.params if not param.hidden]
         yield table(("Argument or option", "Meaning"), rows_of_parameters)
         yield from paragraphs(command.epilog or "")
 
 
 def _commands(name: str, command: Any) -> Iterator[tuple[str, Any]]:
     yield name, command
-    for word, each in getattr(command, "commands", {}).items():
-        if not each.hidden:
-            yield from _commands(f"{name} {word}", each)
+    for word, subcommand in getattr(command, "commands", {}).items():
+        if not subcommand.hidden:
+            yield from _commands(f"{name} {word}", subcommand)
 
 
 def _row(parameter: Any, context: Any) -> tuple[str, str]:

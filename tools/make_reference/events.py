@@ -89,8 +89,8 @@ def _section(event: type[Event], names: dict[str, str]) -> Iterator[str]:
     struct = inspect.type_info(event)
     assert isinstance(struct, inspect.StructType)
     rows = [
-        (f"`{each.name}`", _type(each.type), _default(each), unit(each.name), words(meanings[each.name]))
-        for each in struct.fields
+        (f"`{field.name}`", _type(field.type), _default(field), unit(field.name), words(meanings[field.name]))
+        for field in struct.fields
     ]
     yield table(("Field", "Type", "Default", "Unit", "Meaning"), rows)
 
@@ -102,15 +102,15 @@ def _default(field: inspect.Field) -> str:
 def _type(kind: inspect.Type) -> str:
     match kind:
         case inspect.UnionType(types=types):
-            return either([_type(each) for each in types])
+            return either([_type(member) for member in types])
         case inspect.LiteralType(values=values):
-            return either([f"`{json.dumps(each)}`" for each in values])
+            return either([f"`{json.dumps(value)}`" for value in values])
         case inspect.VarTupleType(item_type=item) | inspect.ListType(item_type=item):
             return f"list of {_type(item)}"
         case inspect.TupleType(item_types=items):
             return f"\\[{', '.join(map(_type, items))}\\]"
         case inspect.NamedTupleType(fields=fields) | inspect.StructType(fields=fields, array_like=True):
-            return f"`[{', '.join(each.name for each in fields)}]`"
+            return f"`[{', '.join(field.name for field in fields)}]`"
         case inspect.StructType(fields=fields):
-            return f"`{{{', '.join(each.name for each in fields)}}}`"
+            return f"`{{{', '.join(field.name for field in fields)}}}`"
     return _WORDS[type(kind)]

@@ -96,12 +96,12 @@ def _entry(name: _Name, public: list[object]) -> Iterator[str]:
 
 def _class(name: _Name, kind: type, public: list[object]) -> Iterator[str]:
     parent = next((base for base in kind.__mro__[1:] if base in public or _is_builtin_error(base)), object)
-    found: dict[str, tuple[ast.stmt, str]] = {}
+    by_name: dict[str, tuple[ast.stmt, str]] = {}
     for base in reversed(kind.__mro__):
         if is_ours(base) and base not in parent.__mro__ and kind is not birdhouse.Spec:
             for member, statement, docstring in members(base):
-                found[member] = statement, docstring or found.get(member, (None, ""))[1]
-    constructor, about = found.get("__init__", (None, ""))
+                by_name[member] = statement, docstring or by_name.get(member, (None, ""))[1]
+    constructor, about = by_name.get("__init__", (None, ""))
     if isinstance(constructor, Function):
         yield fence(_signature(name.written, constructor).removesuffix(" -> None"))
     yield from paragraphs(name.docstring) + paragraphs(about)
@@ -110,7 +110,7 @@ def _class(name: _Name, kind: type, public: list[object]) -> Iterator[str]:
     if kind is birdhouse.Spec:
         yield "Its fields are [the keys of a spec](spec.md#top-level)."
     fields, methods = [], []
-    for member, (statement, docstring) in found.items():
+    for member, (statement, docstring) in by_name.items():
         if member.startswith("_") or (hasattr(parent, member) and not docstring):
             continue
         if isinstance(statement, Function) and not _is_property(statement):
@@ -127,7 +127,9 @@ def _is_builtin_error(kind: type) -> bool:
 
 
 def _is_property(function: Function) -> bool:
-    return any(ast.unparse(each).endswith(("property", ".setter")) for each in function.decorator_list)
+    return any(
+        ast.unparse(decorator).endswith(("property", ".setter")) for decorator in function.decorator_list
+    )
 
 
 def _field(name: str, statement: ast.AnnAssign, docstring: str, kind: type) -> Iterator[str]:
@@ -152,13 +154,13 @@ def _signature(name: str, function: Function) -> str:
     first = arguments.posonlyargs or arguments.args
     if first and first[0].arg in ("self", "cls"):
         del first[0]
-    parameters = [re.sub(r"^(\w+: [^=]+)=", r"\1 = ", each) for each in _split(ast.unparse(arguments))]
+    parameters = [re.sub(r"^(\w+: [^=]+)=", r"\1 = ", part) for part in _split(ast.unparse(arguments))]
     start = f"{'async ' * isinstance(function, ast.AsyncFunctionDef)}{name}("
     end = f") -> {ast.unparse(function.returns)}" if function.returns else ")"
     line = start + ", ".join(parameters) + end
     if len(line) <= _LINE_LENGTH:
         return line
-    return "\n".join([start, *(f"    {each}," for each in parameters), end])
+    return "\n".join([start, *(f"    {parameter}," for parameter in parameters), end])
 
 
 def _split(parameters: str) -> Iterator[str]:

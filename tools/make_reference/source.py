@@ -56,9 +56,9 @@ def definitions(scope: ast.Module | ast.ClassDef) -> Iterator[tuple[str, ast.stm
 
 def definition(module: str, name: str) -> tuple[ast.stmt, str]:
     """The statement that defines a name of a module, and its docstring. Imports are followed."""
-    found = {each: (statement, text) for each, statement, text in definitions(module_tree(module))}
-    if name in found:
-        return found[name]
+    by_name = {defined: (statement, text) for defined, statement, text in definitions(module_tree(module))}
+    if name in by_name:
+        return by_name[name]
     for statement in module_tree(module).body:
         if isinstance(statement, ast.ImportFrom) and name in [alias.name for alias in statement.names]:
             return definition(str(statement.module), name)

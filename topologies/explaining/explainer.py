@@ -349,12 +349,12 @@ def _generation(trace: TraceData, observation_id: str) -> Iterator[tuple[float, 
     if trace.counted.schedule_known:
         due_s, kind = trace.schedule.due[source][int(number)]
         yield due_s, f"{kind} due on {source}"
-    made = trace.made.get(observation_id)
-    if made:
-        generated_s = made.t_s
+    observation = trace.made.get(observation_id)
+    if observation:
+        generated_s = observation.t_s
         if 0 < due_s - generated_s < 1e-3:  # rounding must not put it before it was due
             generated_s = due_s
-        yield generated_s, f"generated, {made.size_bytes:,} bytes"
+        yield generated_s, f"generated, {observation.size_bytes:,} bytes"
 
 
 def _copies(trace: TraceData, observation_id: str) -> Iterator[tuple[float, str]]:
@@ -397,20 +397,23 @@ def _endings(trace: TraceData, observation_id: str) -> Iterator[tuple[float, str
 
 def _connections(trace: TraceData, observation_id: str) -> Iterator[tuple[float, str]]:
     """The attempts of a sleeping source to send an observation."""
-    made = trace.made.get(observation_id)
-    if made is None:
+    observation = trace.made.get(observation_id)
+    if observation is None:
         return
     arrived_s = trace.arrived.get(observation_id, {}).get(trace.manifest.sink, inf)
-    for connection in trace.sleep.connections.get(made.source, ()):
+    for connection in trace.sleep.connections.get(observation.source, ()):
         # This attempt and its back-off were over before the observation existed.
-        if connection.slept_s + connection.backoff_s < made.t_s:
+        if connection.slept_s + connection.backoff_s < observation.t_s:
             continue
-        if made.t_s <= connection.woke_s < arrived_s:
-            yield connection.woke_s, f"{made.source} woke ({connection.cause})"
+        if observation.t_s <= connection.woke_s < arrived_s:
+            yield connection.woke_s, f"{observation.source} woke ({connection.cause})"
         # Later attempts matter only if this one failed before the observation arrived.
         if not connection.backoff_s or connection.slept_s > arrived_s:
             return
-        yield connection.slept_s, f"{made.source} gave up, and slept for {seconds(connection.backoff_s)}"
+        yield (
+            connection.slept_s,
+            f"{observation.source} gave up, and slept for {seconds(connection.backoff_s)}",
+        )
 
 
 def _number_of(analysis: DeliveryAnalysis, device: str, subject: str) -> int:

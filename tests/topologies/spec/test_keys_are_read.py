@@ -72,19 +72,19 @@ SPECS = [
 
 def keys_of(kind):
     """The keys of all tables below a type, each with the class that declares it."""
-    found, pending = {}, [msgspec.inspect.type_info(kind)]
+    keys, pending = {}, [msgspec.inspect.type_info(kind)]
     while pending:
         info = pending.pop()
         for field in getattr(info, "fields", ()):
             owner = next(base for base in info.cls.__mro__ if field.name in vars(base))
-            if (owner, field.name) not in found:
+            if (owner, field.name) not in keys:
                 pending.append(field.type)
-            found[owner, field.name] = None
+            keys[owner, field.name] = None
         pending += getattr(info, "types", ())
         pending += [
             getattr(info, part) for part in ("type", "item_type", "value_type") if hasattr(info, part)
         ]
-    return list(found)
+    return list(keys)
 
 
 def recorded_reads(keys, work, monkeypatch):
@@ -114,13 +114,13 @@ def attributes_in_source():
 def unread(kind, work, monkeypatch):
     keys = keys_of(kind)
     reads = recorded_reads(keys, work, monkeypatch)
-    found = []
+    unread_keys = []
     for owner, name in keys:
         key = f"{owner.__name__}.{name}"
         by_name = owner.__module__ not in RECORDED_MODULES or owner in PASSED_ON or key in READ_LATER
         if (owner, name) not in reads and not (by_name and name in attributes_in_source()):
-            found.append(key)
-    return sorted(found)
+            unread_keys.append(key)
+    return sorted(unread_keys)
 
 
 def test_every_key_is_read(tmp_path, monkeypatch):

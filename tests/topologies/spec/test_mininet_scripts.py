@@ -70,7 +70,7 @@ def shaped_by(commands):
     last = " ".join(commands).rpartition("qdisc del")[2]
 
     def number(pattern, default):
-        return float(found[1]) if (found := re.search(pattern, last)) else default
+        return float(match[1]) if (match := re.search(pattern, last)) else default
 
     return (
         number(r"rate (\S+)Mbit", inf) * 1000,
@@ -137,8 +137,8 @@ def test_each_direction_has_what_mininets_tcintf_gives_to_tc(load, tmp_path, mon
     topology = load(STYLES[style])
     expected = read_file("t.py", tmp_path, seed=1).expected
     assert len(expected) == 2 * sum("sink" not in (link.a, link.b) for link in topology.network.links)
-    for start, end, given in expected:
-        assert sent(topology, start, end) == shaped_by(given)
+    for start, end, shaping in expected:
+        assert sent(topology, start, end) == shaped_by(shaping)
 
 
 def test_tbfs_latency_is_its_queue(load):
@@ -190,9 +190,9 @@ for host in (r1, h1): host.cmd("sysctl -w net.ipv4.ip_forward=1")
 def test_what_has_no_effect_is_a_warning(load, script, warning):
     topology = load(PAIR + script)
     assert sent(topology, "h1", "s1")[:2] == (3000, 2)
-    warnings = [each for each in topology.diagnostics if each.severity == "warning"]
-    assert [each.code for each in warnings] == (["script-differs"] if warning else [])
-    assert all(warning in str(each) for each in warnings)
+    warnings = [diagnostic for diagnostic in topology.diagnostics if diagnostic.severity == "warning"]
+    assert [diagnostic.code for diagnostic in warnings] == (["script-differs"] if warning else [])
+    assert all(warning in str(diagnostic) for diagnostic in warnings)
 
 
 def test_an_endless_script_is_stopped(load, monkeypatch):
@@ -243,11 +243,11 @@ finally:
     (tmp_path / "kept").mkdir()
     (tmp_path / "kept" / "results").write_text("1")
     monkeypatch.setattr("atexit.register", pytest.fail)
-    before = [dict(vars(each)) for each in (upstream.Mininet, upstream.Node, upstream.TCIntf, os)]
+    before = [dict(vars(owner)) for owner in (upstream.Mininet, upstream.Node, upstream.TCIntf, os)]
     assert len(load(PAIR + script).birdhouses) == 2
     assert sorted(path.name for path in tmp_path.rglob("*")) == ["kept", "results", "t.py"]
     assert (tmp_path / "kept" / "results").read_text() == "1"
-    assert before == [dict(vars(each)) for each in (upstream.Mininet, upstream.Node, upstream.TCIntf, os)]
+    assert before == [dict(vars(owner)) for owner in (upstream.Mininet, upstream.Node, upstream.TCIntf, os)]
     assert capfd.readouterr() == ("", "")
 
 

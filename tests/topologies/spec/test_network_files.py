@@ -34,7 +34,7 @@ def load(tmp_path):
 
 
 def warnings_of(topology):
-    return [each.code for each in topology.diagnostics if each.severity == "warning"]
+    return [diagnostic.code for diagnostic in topology.diagnostics if diagnostic.severity == "warning"]
 
 
 def data(attributes):
@@ -213,7 +213,10 @@ def test_a_packet_must_survive_the_edge_and_both_nodes(load):
     ids=lambda text: text[-20:],
 )
 def test_unused_and_missing_link_values_are_reported(load, content, more, code, detail):
-    assert any(each.code == code and detail in str(each) for each in load(content, more).diagnostics)
+    assert any(
+        diagnostic.code == code and detail in str(diagnostic)
+        for diagnostic in load(content, more).diagnostics
+    )
 
 
 @pytest.mark.parametrize(
@@ -222,7 +225,10 @@ def test_unused_and_missing_link_values_are_reported(load, content, more, code, 
     ids=["complete", "no values", "a named profile"],
 )
 def test_nothing_is_said_where_no_value_is_in_doubt(load, content, more):
-    assert all(each.severity == "note" for each in load(content, f'sink_at = ["hub"]\n{more}').diagnostics)
+    assert all(
+        diagnostic.severity == "note"
+        for diagnostic in load(content, f'sink_at = ["hub"]\n{more}').diagnostics
+    )
 
 
 GML = """Creator "a test" # graph [

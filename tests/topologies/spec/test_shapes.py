@@ -86,7 +86,11 @@ def test_a_note_names_a_device_on_all_paths_to_the_sink(shape: Shape, seed: int)
         others = set(topology.birdhouses) - {device}
         if others and others.isdisjoint(nx.node_connected_component(rest, topology.sink)):
             fatal.append(device)
-    named = [each.subjects[0] for each in topology.diagnostics if each.code == "single-point-of-failure"]
+    named = [
+        diagnostic.subjects[0]
+        for diagnostic in topology.diagnostics
+        if diagnostic.code == "single-point-of-failure"
+    ]
     assert len(named) == bool(fatal)
     assert set(named) <= set(fatal)
 
@@ -168,8 +172,8 @@ def test_the_same_seed_places_birdhouses_alike() -> None:
 )
 def test_small_shapes_are_these_edges(shape: Shape, edges: str) -> None:
     """Written out, so that a change of a shape is seen."""
-    found = {frozenset((edge.a, edge.b)) for edge in shape.layout(1).edges}
-    assert found == {frozenset(edge.split("-")) for edge in edges.split()}
+    pairs = {frozenset((edge.a, edge.b)) for edge in shape.layout(1).edges}
+    assert pairs == {frozenset(edge.split("-")) for edge in edges.split()}
 
 
 BAD_NETWORKS = {

@@ -72,11 +72,11 @@ def pairs(topology):
 
 
 def device(topology, name):
-    return next(each for each in topology.network.devices if each.name == name)
+    return next(device for device in topology.network.devices if device.name == name)
 
 
 def warnings(topology):
-    return [each.code for each in topology.diagnostics if each.severity == "warning"]
+    return [diagnostic.code for diagnostic in topology.diagnostics if diagnostic.severity == "warning"]
 
 
 MAPS = {"a.geojson": geojson(), "a.json": geojson().encode("utf-16"), "a.kml": kml(), "a.kmz": kmz()}
@@ -130,7 +130,7 @@ def test_only_lorawan_relays_are_wired(load, profile, wired):
 def test_a_channel_of_the_spec_replaces_the_default_one(load):
     rest = 'channel = [{ name = "air", profile = "ble", members = ["hub", "cam*"] }]'
     topology = load("a", geojson(), rest)
-    assert [each.name for each in topology.network.channels] == ["air"]
+    assert [channel.name for channel in topology.network.channels] == ["air"]
     assert not warnings(topology)
 
 
@@ -181,7 +181,9 @@ LOSSY = "<success_ratio_tx>0.5</success_ratio_tx><success_ratio_rx>0.5</success_
     ],
 )
 def test_cooja_gives_delivery_for_each_direction(load, medium, up, down):
-    ratios = {(a, b): each.delivery_ratio(0) for a, b, each in load("a.csc", cooja(medium)).network.measured}
+    ratios = {
+        (a, b): measured.delivery_ratio(0) for a, b, measured in load("a.csc", cooja(medium)).network.measured
+    }
     assert (ratios["mote2", "mote1"], ratios["mote1", "mote2"]) == pytest.approx((up, down))
 
 
@@ -251,7 +253,7 @@ class Fan(Topo):
 
 def test_a_topo_takes_lists_and_dicts(load):
     links = load("a.py:Fan,[1, 2.5], delays={'a': '3ms', 'b': '4ms'}", FAN).network.links
-    assert [(each.forward.rate_kbps, each.forward.delay_ms) for each in links[:2]] == [(1000, 3), (2500, 4)]
+    assert [(link.forward.rate_kbps, link.forward.delay_ms) for link in links[:2]] == [(1000, 3), (2500, 4)]
 
 
 BAD = {

@@ -120,7 +120,7 @@ def test_caching_on_a_tree_is_the_same_without_the_full_survey(monkeypatch):
         devices = pickle.loads(pickle.dumps(caching.deploy(experiment).devices))
         proxies = [plan.nodes[0].make.args[0].proxy for plan in devices.values()]
         return [
-            {each: (row, own.timings.of_source(each)) for each, row in own.parents.items()} for own in proxies
+            {name: (row, own.timings.of_source(name)) for name, row in own.parents.items()} for own in proxies
         ]
 
     surveyed = configs()

@@ -49,7 +49,7 @@ def reordered(value, rng):
     if not isinstance(value, list):
         return value
     others = rng.sample(value[1:], len(value) - 1)
-    return [reordered(each, rng) for each in (*others, value[0])]
+    return [reordered(entry, rng) for entry in (*others, value[0])]
 
 
 def results(summary):
@@ -62,8 +62,8 @@ def test_the_order_of_tables_changes_nothing(architecture, tmp_path):
     rng = Random(architecture)
     spec = random_spec(rng)
     first, second = (
-        birdhouse.run(each, architecture, fabric="simulation", out=tmp_path / str(n), report=False).summary
-        for n, each in enumerate((spec, reordered(spec, rng)))
+        birdhouse.run(variant, architecture, fabric="simulation", out=tmp_path / str(n), report=False).summary
+        for n, variant in enumerate((spec, reordered(spec, rng)))
     )
     assert results(second) == results(first)
 
@@ -72,11 +72,11 @@ def test_the_order_of_tables_changes_nothing(architecture, tmp_path):
 def test_only_a_stored_old_spec_keeps_its_written_order(table):
     def planned(spec):
         topology = build_topology(spec)
-        faults = [(each.at_s, each.fault) for each in timeline(spec, topology)]
+        faults = [(event.at_s, event.fault) for event in timeline(spec, topology)]
         return topology.network, sensors_of(spec, topology, {}, {}), faults
 
     raw = random_spec(Random(0))
-    first, second = (parse_spec(tomli_w.dumps(each)) for each in (raw, raw | {table: raw[table][::-1]}))
+    first, second = (parse_spec(tomli_w.dumps(variant)) for variant in (raw, raw | {table: raw[table][::-1]}))
     assert planned(first) == planned(second)
     assert planned(with_old_defaults(first)) != planned(with_old_defaults(second))
 

@@ -37,7 +37,7 @@ LAWS = {  # a draw, its mean, whether it is a share, and the least coverage
 
 def coverage(found, truth):
     """Among the samples that state an interval."""
-    return fmean(each.low <= truth <= each.high for each in found if each.basis == "sample")
+    return fmean(estimate.low <= truth <= estimate.high for estimate in found if estimate.basis == "sample")
 
 
 @pytest.mark.parametrize("runs", [5, 12, 60])
@@ -61,8 +61,8 @@ def test_an_interval_covers_the_true_mean(law, runs):
 )
 def test_an_interval_covers_the_true_difference(draw, truth, runs):
     rng = np.random.default_rng(runs)
-    found = [difference(draw(rng, runs).tolist(), [0] * runs, negligible=0) for _ in range(SAMPLES)]
-    assert coverage(found, truth) >= 0.93
+    estimates = [difference(draw(rng, runs).tolist(), [0] * runs, negligible=0) for _ in range(SAMPLES)]
+    assert coverage(estimates, truth) >= 0.93
 
 
 @pytest.mark.parametrize("runs", [5, 12, 60])
@@ -73,20 +73,22 @@ def test_an_interval_covers_the_mean_over_all_victims_from_a_stratified_sample(r
         return 0.1 if "hub" in victims else 0.95 - 0.3 * ("cam3" in victims) - 0.05 * ("cam7" in victims)
 
     truth = fmean(delivered(victims) for victims, _ in failure_sets(GARDEN, 2, 78, 0))
-    found = []
+    estimates = []
     for seed in range(200):
         sets, weights = zip(*failure_sets(GARDEN, 2, runs, seed), strict=True)
-        found.append(mean_of([delivered(each) + rng.normal(0, 0.01) for each in sets], weights, share=True))
-    assert fmean(each.mean for each in found) == pytest.approx(truth, abs=0.01)
-    assert coverage(found, truth) >= 0.93
+        estimates.append(
+            mean_of([delivered(killed) + rng.normal(0, 0.01) for killed in sets], weights, share=True)
+        )
+    assert fmean(estimate.mean for estimate in estimates) == pytest.approx(truth, abs=0.01)
+    assert coverage(estimates, truth) >= 0.93
 
 
 def test_an_enumeration_with_repeats_has_only_the_error_of_the_seeds():
     rng, victims = np.random.default_rng(1), [0, 1, 2] * 4
     draws = (np.array(victims) * 0.4 + 0.1 + rng.normal(0, 0.01, 12) for _ in range(SAMPLES))
-    found = [mean_of(each.tolist(), share=True, exact=True, victims=victims) for each in draws]
-    assert coverage(found, 0.5) == pytest.approx(0.95, abs=0.025)
-    assert max(each.high - each.low for each in found) < 0.03
+    estimates = [mean_of(sample.tolist(), share=True, exact=True, victims=victims) for sample in draws]
+    assert coverage(estimates, 0.5) == pytest.approx(0.95, abs=0.025)
+    assert max(estimate.high - estimate.low for estimate in estimates) < 0.03
 
 
 @pytest.mark.parametrize(
@@ -124,12 +126,12 @@ SLEEP = (
 
 def test_the_short_side_is_that_of_the_paired_t_test_and_swapping_mirrors_the_result():
     """Student's data of 1908 give -2.46 to -0.70."""
-    found, swapped = difference(*SLEEP, negligible=0.1), difference(*SLEEP[::-1], negligible=0.1)
-    assert (found.mean, found.high) == pytest.approx((-1.58, -0.70), abs=0.005)
-    assert found.low < -2.46
-    assert (swapped.low, swapped.high) == pytest.approx((-found.high, -found.low))
-    assert (found.conclusion, swapped.conclusion) == ("worse", "better")
-    assert in_words(found, "a", "b") == in_words(swapped, "b", "a")
+    estimate, swapped = difference(*SLEEP, negligible=0.1), difference(*SLEEP[::-1], negligible=0.1)
+    assert (estimate.mean, estimate.high) == pytest.approx((-1.58, -0.70), abs=0.005)
+    assert estimate.low < -2.46
+    assert (swapped.low, swapped.high) == pytest.approx((-estimate.high, -estimate.low))
+    assert (estimate.conclusion, swapped.conclusion) == ("worse", "better")
+    assert in_words(estimate, "a", "b") == in_words(swapped, "b", "a")
     assert difference(*SLEEP, negligible=0.1, lower_is_better=True).conclusion == "better"
 
 
@@ -158,5 +160,5 @@ def test_the_suggested_number_of_seeds_decides_and_half_as_many_do_not():
 def test_a_sum_of_independent_means_is_covered():
     rng = np.random.default_rng(1)
     parts = [[(rng.normal(1, 1, n).tolist(), [0] * n) for n in (10, 20)] for _ in range(SAMPLES)]
-    found = [difference_of_sums(*each, negligible=0) for each in parts]
-    assert coverage(found, 2) == pytest.approx(0.96, abs=0.02)
+    estimates = [difference_of_sums(*terms, negligible=0) for terms in parts]
+    assert coverage(estimates, 2) == pytest.approx(0.96, abs=0.02)

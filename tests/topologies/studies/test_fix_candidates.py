@@ -52,7 +52,7 @@ def network(text, change):
 def test_the_range_of_another_radio_follows_its_link_budget(old, signal, new, gain_db, db_per_decade):
     text = field(old, signal)
     (change,) = [change for change in changes(text) if change.get(PROFILE) == new]
-    before_m, after_m = (network(text, each).channels[0].signal.range_m for each in ({}, change))
+    before_m, after_m = (network(text, overrides).channels[0].signal.range_m for overrides in ({}, change))
     assert after_m / before_m == pytest.approx(10 ** (gain_db / db_per_decade), rel=1e-3)
 
 
@@ -81,7 +81,9 @@ def test_a_spreading_factor_leaves_room_for_replies(architecture, factor):
 @pytest.mark.parametrize(("region", "powers_dbm"), [("EU868", []), ("US915", [20])])
 def test_lora_gets_more_power_only_where_the_region_allows_it(region, powers_dbm):
     tried = changes(field("lorawan-sf7", "", f', frequencies = "{region}"'))
-    assert [each["device"][-1]["tx_power_dbm"] for each in tried if list(each) == ["device"]] == powers_dbm
+    assert [
+        change["device"][-1]["tx_power_dbm"] for change in tried if list(change) == ["device"]
+    ] == powers_dbm
 
 
 @pytest.mark.parametrize(

@@ -60,8 +60,8 @@ YARD = {
     ],
 )
 def test_only_open_assumptions_with_an_effect_are_varied(spec, variants, keys):
-    found = open_assumptions(source_of(spec), variants)
-    assert {key for each in found for case in each.cases for key in case.overrides} == keys
+    assumptions = open_assumptions(source_of(spec), variants)
+    assert {key for assumption in assumptions for case in assumption.cases for key in case.overrides} == keys
 
 
 @pytest.mark.parametrize(
@@ -77,8 +77,10 @@ def test_only_open_assumptions_with_an_effect_are_varied(spec, variants, keys):
 )
 def test_the_assumed_attempt_loss_is_varied_where_frames_are_sent_once(architecture, keys, ratios):
     radio = {"profile": "wifi-good", "shared": True, **keys}
-    found = dict(open_assumptions(source_of(YARD), [{"links.radio": radio}], architectures=[architecture]))
-    cases = found.get("loss without retries", [])
+    assumptions = dict(
+        open_assumptions(source_of(YARD), [{"links.radio": radio}], architectures=[architecture])
+    )
+    cases = assumptions.get("loss without retries", [])
     assert [case.overrides["links.radio.attempt_loss_ratio"] for case in cases] == ratios
 
 
@@ -145,15 +147,19 @@ def compare(out, settings, **options):
 def test_a_change_is_named_stored_and_repeatable(tmp_path):
     fixed = {"links.radio.loss_ratio": 0.002, FADE: 0, SHARED: False}
     compare(tmp_path / "a", fixed, seeds=3, robust=True)
-    found = birdhouse.load(tmp_path / "a").robustness
-    (check,) = found.checks
-    (trial,) = (each for each in check.trials if each.effect == "changes")
-    assert (found.holds, check.baseline.winners, trial.outcome.winners) == (False, ("gossip",), ("caching",))
+    robustness = birdhouse.load(tmp_path / "a").robustness
+    (check,) = robustness.checks
+    (trial,) = (tried for tried in check.trials if tried.effect == "changes")
+    assert (robustness.holds, check.baseline.winners, trial.outcome.winners) == (
+        False,
+        ("gossip",),
+        ("caching",),
+    )
     assert trial.arguments in (tmp_path / "a" / "report.html").read_text()
     again = compare(
         tmp_path / "b", fixed | parse_settings(trial.arguments.split()[1::2]), seeds=3, report=False
     )
-    assert outcome([each.row for each in shown_runs([run.folder for run in again.runs])]) == trial.outcome
+    assert outcome([shown.row for shown in shown_runs([run.folder for run in again.runs])]) == trial.outcome
 
 
 def test_each_profile_gets_less_and_more_of_its_own_loss(tmp_path):
@@ -169,9 +175,12 @@ def test_each_profile_gets_less_and_more_of_its_own_loss(tmp_path):
 
 def test_a_swept_assumption_leaves_nothing_to_vary(tmp_path):
     settings = {"links.radio.profile": "ideal", REPAIR: [1, 5]}
-    found = compare(tmp_path / "a", settings, seeds=2, robust=True, report=False).robustness
-    assert found.holds is None
-    assert [(each.settings, each.trials) for each in found.checks] == [({REPAIR: 1}, ()), ({REPAIR: 5}, ())]
+    robustness = compare(tmp_path / "a", settings, seeds=2, robust=True, report=False).robustness
+    assert robustness.holds is None
+    assert [(check.settings, check.trials) for check in robustness.checks] == [
+        ({REPAIR: 1}, ()),
+        ({REPAIR: 5}, ()),
+    ]
 
 
 def test_a_single_contender_is_refused_before_it_runs(tmp_path):

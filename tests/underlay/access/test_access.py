@@ -33,7 +33,7 @@ def survivors(cell, *starts_s):
 
 
 def usage(cell):
-    return {each.source: each for each in cell.channel.take_usage()}
+    return {counts.source: counts for counts in cell.channel.take_usage()}
 
 
 @pytest.mark.parametrize(
@@ -43,7 +43,7 @@ def usage(cell):
 def test_frames_that_overlap_are_lost(starts_s, left):
     cell = Cell(len(starts_s), SLOW, Access())
     assert survivors(cell, *starts_s) == left
-    assert sum(each.collisions for each in usage(cell).values()) == len(starts_s) - len(left)
+    assert sum(counts.collisions for counts in usage(cell).values()) == len(starts_s) - len(left)
 
 
 @pytest.mark.parametrize(
@@ -163,7 +163,7 @@ def test_every_packet_has_one_fate_under_cuts_and_leaves_no_cycles(csma):
     try:
         assert 0 < cell.poisson(0.04, 400, 150) < 1
         assert len(cell.fates) == 400
-        assert sum(type(each) is Transmission for each in gc.get_objects(generation=0)) < 5
+        assert sum(type(tracked) is Transmission for tracked in gc.get_objects(generation=0)) < 5
     finally:
         gc.enable()
 

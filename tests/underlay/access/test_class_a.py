@@ -11,17 +11,17 @@ from underlay.radio.access_rules import Access
 
 def cell(**keys):
     spec = LinkSpec(rate_kbps=8, mtu_bytes=100, **keys)
-    made = Cell(2, spec, Access(spreading_factor=7, class_a=("0", "1")), hidden=True)
-    for device in made.senders:
-        made.channel.add_hearer(HUB, device, Random(0))
-    return made
+    cell = Cell(2, spec, Access(spreading_factor=7, class_a=("0", "1")), hidden=True)
+    for device in cell.senders:
+        cell.channel.add_hearer(HUB, device, Random(0))
+    return cell
 
 
 def downlinks(air, targets, uplinks, size_bytes=100):
     """The fates of packets that the hub has from the start, in the order in which they are decided."""
     fates = []
     for target in targets:
-        air.channel.send(HUB, target, size_bytes, False, lambda each: fates.extend(each.values()))
+        air.channel.send(HUB, target, size_bytes, False, lambda by_target: fates.extend(by_target.values()))
     air.play(uplinks, 100)
     return fates
 

@@ -30,12 +30,12 @@ def start(run):
 
 
 def totals(records):
-    found = Counter()
+    counts = Counter()
     for record in records:
         if record["event"] == "access-usage":
             for key in ("transmissions", "collisions", "retries", "abandoned", "airtime_s"):
-                found[record["source"], key] += record[key]
-    return found
+                counts[record["source"], key] += record[key]
+    return counts
 
 
 @pytest.mark.emulation
@@ -53,19 +53,21 @@ def test_the_same_send_times_give_the_same_arrivals(standard, tmp_path):
         log = run.ether.probe_log()
     world, arrived = World(planned), {}
     machines = world.carrier.machines
-    for each in sorted(log, key=lambda each: each.offered_s):
-        world.run_until(each.offered_s - t0_s)
-        machines[each.source].send_packet(
+    for probe in sorted(log, key=lambda entry: entry.offered_s):
+        world.run_until(probe.offered_s - t0_s)
+        machines[probe.source].send_packet(
             machines["b"],
-            each.size_bytes,
+            probe.size_bytes,
             False,
             lambda size, _: arrived.update({size: world.now}),
-            each.size_bytes,
+            probe.size_bytes,
             None,
         )
     world.run_until(world.now + 60)
     assert sorted(arrived) == sorted(received)
-    assert arrived == pytest.approx({each.size_bytes: each.due_s - t0_s for each in log if each.due_s >= 0})
+    assert arrived == pytest.approx(
+        {entry.size_bytes: entry.due_s - t0_s for entry in log if entry.due_s >= 0}
+    )
     assert totals(world.records())["a", "collisions"]
 
 

@@ -16,21 +16,21 @@ def checked_layouts(paths, options, kind="", missed="add-or-stop"):
         return layouts
     schemas = schemas_of(dict(zip(paths, layouts, strict=True)), options)
     changes_columns = any(
-        -1 in places or width != len(places) for each in layouts for _, width, places in each.sections
+        -1 in places or width != len(places) for layout in layouts for _, width, places in layout.sections
     )
     if len(schemas) == 1 and not changes_columns:
         try:
             pinned = layouts_for(paths, TableOptions(schema=schemas[0][0].toml()), kind, missed)
         except InputError as error:  # it must not pass for the error that a case expects
             raise AssertionError(error) from error
-        expected, found = (list(map(_records, paths, each)) for each in (layouts, pinned))
-        assert found == expected, f"{found!s:.400} != {expected!s:.400}"
+        expected, actual = (list(map(_records, paths, version)) for version in (layouts, pinned))
+        assert actual == expected, f"{actual!s:.400} != {expected!s:.400}"
     return layouts
 
 
 def _records(path, layout):
-    found, bad = [], []
+    records, bad = [], []
     for view in [layout, as_rows(layout)] if layout.shape == "events" else [layout]:
         rows = readings(view, blocks(path, view), Reading, lambda line, _: bad.append(line))
-        found += [repr((*row[:-1], row.value, sorted(row.fields.items()))) for row in rows]
-    return found + bad
+        records += [repr((*row[:-1], row.value, sorted(row.fields.items()))) for row in rows]
+    return records + bad

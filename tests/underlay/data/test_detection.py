@@ -30,12 +30,12 @@ def in_a_folder(tmp_path, monkeypatch):
 
 
 def read(files, **options):
-    paths, found = [Path(f"{n}.csv") for n in range(len(files))], []
+    paths, records = [Path(f"{n}.csv") for n in range(len(files))], []
     for path, data in zip(paths, files, strict=True):
         path.write_bytes(data if isinstance(data, bytes) else data.encode())
     for path, layout in zip(paths, layouts_of(paths, TableOptions(**options)), strict=True):
-        found += readings(layout, blocks(path, layout), Reading, lambda _, why: pytest.fail(why))
-    return found
+        records += readings(layout, blocks(path, layout), Reading, lambda _, why: pytest.fail(why))
+    return records
 
 
 def detected(name="0.csv", **options):
@@ -48,9 +48,9 @@ def log(time=T, value=1):
 
 def test_few_of_many_daily_files_are_examined(monkeypatch):
     monkeypatch.setattr(detection, "first_rows", examined := Mock(wraps=detection.first_rows))
-    found = read([f"Export {day}\n" + log(f"6/{day}/2024 13:30", f"{day},5") for day in range(1, 31)])
+    rows = read([f"Export {day}\n" + log(f"6/{day}/2024 13:30", f"{day},5") for day in range(1, 31)])
     expected = [(str(n), T + (n - 14) * DAY_S, n + 1.5) for n in range(30)]
-    assert [(row.device, row.t_event, row.value) for row in found] == expected
+    assert [(row.device, row.t_event, row.value) for row in rows] == expected
     assert examined.call_count == 3  # ambiguous dates, 6/6, and clear dates
 
 
@@ -88,21 +88,21 @@ def test_an_ambiguous_file_is_an_error_unless_the_others_settle_it(files):
 
 def test_a_name_is_the_same_in_all_files_and_encodings():
     files = [("Plzeň", "cp1250"), ("Plzeň Łódź", "cp1250"), ("Plzeň", "utf-8"), ("Plzeň", "utf-16")]
-    found = read(
+    rows = read(
         [
             ("device,time,t\n" + "".join(f"{name},{T},1\n" for name in names.split())).encode(code)
             for names, code in files
         ]
     )
-    assert {row.device for row in found} == {"Plzeň", "Łódź"}
+    assert {row.device for row in rows} == {"Plzeň", "Łódź"}
 
 
 def test_later_headers_and_repeated_hours_belong_to_one_file():
     usual = "time,a,b\n2024-10-20 02:30,1,2\n2024-10-20 02:31,1,2\n"
     odd = "time,a,b\n2024-10-27 02:30,1,2\ntime,b,a\n2024-10-27 02:30,2,1\n"
-    found = read([usual, odd, "time,a,b\n", "BOX7\n"], timezone="Europe/Berlin")
-    assert {(row.kind, row.value) for row in found} == {("a", 1), ("b", 2)}
-    assert found[-1].t_event - found[-3].t_event == 3600
+    rows = read([usual, odd, "time,a,b\n", "BOX7\n"], timezone="Europe/Berlin")
+    assert {(row.kind, row.value) for row in rows} == {("a", 1), ("b", 2)}
+    assert rows[-1].t_event - rows[-3].t_event == 3600
 
 
 @pytest.mark.parametrize(
@@ -123,24 +123,25 @@ def test_a_line_of_json_above_the_header_is_a_title(options):
 def test_a_fraction_keeps_its_meaning_beside_files_with_another_decimal_sign():
     assert [row.value for row in read([log(value="1.5"), log(value="1,234")])] == [1.5, 1.234]
     assert [
-        each.code for each in layouts_of([Path("0.csv"), Path("1.csv")], TableOptions())[1].diagnostics
+        diagnostic.code
+        for diagnostic in layouts_of([Path("0.csv"), Path("1.csv")], TableOptions())[1].diagnostics
     ] == ["ambiguous-number"]
 
 
 def test_a_buoy_has_its_time_in_five_columns_above_a_line_of_units():
     text = "#YY MM DD hh mm WVHT VIS TIDE\n#yr mo dy hr mn m nmi ft\n" + "2024 06 15 13 30 1.5 MM MM\n" * 2
     assert [(row.kind, row.t_event, row.value) for row in read([text])] == [("wvht", T, 1.5)] * 2
-    assert [each.code for each in detected().diagnostics] == ["utc-assumed"]
+    assert [diagnostic.code for diagnostic in detected().diagnostics] == ["utc-assumed"]
 
 
 def test_a_minimum_is_no_minute():
-    found = read(["year,month,day,hour,min,max\n2024,6,15,13,3,9\n"])
-    assert [(row.kind, row.t_event) for row in found] == [("min", T - 1800), ("max", T - 1800)]
+    rows = read(["year,month,day,hour,min,max\n2024,6,15,13,3,9\n"])
+    assert [(row.kind, row.t_event) for row in rows] == [("min", T - 1800), ("max", T - 1800)]
 
 
 def test_row_names_need_no_heading():
-    found = read(['"date","t"\n"1","2024-06-15 13:30",5\n', '"date","t"\n"2024-06-15 13:30",6\n'])
-    assert [(row.kind, row.t_event, row.value) for row in found] == [("t", T, 5), ("t", T, 6)]
+    rows = read(['"date","t"\n"1","2024-06-15 13:30",5\n', '"date","t"\n"2024-06-15 13:30",6\n'])
+    assert [(row.kind, row.t_event, row.value) for row in rows] == [("t", T, 5), ("t", T, 6)]
 
 
 def test_a_decimal_comma_is_not_taken_for_row_names():
@@ -168,7 +169,7 @@ def test_headings_show_the_shape(header, shape):
 
 def test_a_stated_time_is_not_ambiguous():
     Path("0.csv").write_text(f"time,a,since,b\n{T},1,2020-01-01,2\n")
-    assert [each.code for each in detected().diagnostics] == ["ambiguous-time"]
+    assert [diagnostic.code for diagnostic in detected().diagnostics] == ["ambiguous-time"]
     assert not detected(columns="t_event=time").diagnostics
 
 
@@ -178,7 +179,7 @@ time = pl.Series([1_718_000_000_000], dtype=pl.Datetime("ms", "Asia/Tokyo"))
 pl.DataFrame({"time": time, "plot": ["1"], "Poland": [1], "t": ["1.5"]}).write_parquet("0.parquet")"""
     subprocess.run([sys.executable, "-c", script], check=True)  # Polars starts threads, and other tests fork
     layout = detected("0.parquet")
-    assert (layout.timezone, [each.text for each in layout.columns[1:]]) == (
+    assert (layout.timezone, [column.text for column in layout.columns[1:]]) == (
         "Asia/Tokyo",
         [True, False, False],
     )
@@ -203,8 +204,8 @@ def dated(cells):
 def test_the_rows_of_all_files_show_where_a_short_year_is(date, rows_per_file):
     times_s = [T + n * DAY_S // 2 for n in range(-13, 7)]
     cells = [
-        datetime.fromtimestamp(each, UTC).strftime(f"{date} %H:%M" if date else "%y%m%d%H%M")
-        for each in times_s
+        datetime.fromtimestamp(time_s, UTC).strftime(f"{date} %H:%M" if date else "%y%m%d%H%M")
+        for time_s in times_s
     ]
     files = [dated(cells[n : n + rows_per_file]) for n in range(0, len(cells), rows_per_file)]
     assert [row.t_event for row in read(files)] == times_s
@@ -275,12 +276,12 @@ def test_a_comment_does_not_choose_the_separator():
 
 def test_hobo_headings_give_kinds_and_units_and_keep_their_former_spelling():
     sensors = [
-        f'"{each} (LGR S/N: {n}, LBL: Plot (7) a)"'
-        for n, each in enumerate(["RH, %", "Temp, °C", "Temp, °C", "Rain, mm"])
+        f'"{label} (LGR S/N: {n}, LBL: Plot (7) a)"'
+        for n, label in enumerate(["RH, %", "Temp, °C", "Temp, °C", "Rain, mm"])
     ]
     Path("0.csv").write_text(f"Plot Title: 7,,,,,\n#,Date Time,{','.join(sensors)}\n1,{T},1,2,3,4\n")
     layout = detected()
-    assert {each.name: each.unit for each in layout.fields} == {
+    assert {field.name: field.unit for field in layout.fields} == {
         "rh": "%",
         "temp": "°C",
         "temp_2": "°C",

@@ -44,10 +44,10 @@ def read(data, part_bytes=1 << 20, **options):
     path, bad = Path("garden.CSV"), []
     path.write_bytes(data if isinstance(data, bytes) else data.encode())
     (layout,) = checked_layouts([path], TableOptions(**options), missed="leave")
-    found = (
+    all_blocks = (
         block for part in parts(path, layout, part_bytes) for block in blocks(path, layout, *part, part_bytes)
     )
-    rows = readings(layout, found, Reading, lambda *why: bad.append(why))
+    rows = readings(layout, all_blocks, Reading, lambda *why: bad.append(why))
     return [(row.device, row.kind, row.t_event, row.value) for row in rows] + bad
 
 
@@ -160,8 +160,8 @@ def test_the_repeated_hour_of_local_time_is_resolved_by_row_order(step_s):
 
 
 def test_a_late_row_settles_the_order_of_day_and_month():
-    found = read("time,t\n" + "06/01/2024 13:30,1\n" * 1500 + "06/15/2024 13:30,1\n")
-    assert found[0][2] == T - 14 * 86_400
+    rows = read("time,t\n" + "06/01/2024 13:30,1\n" * 1500 + "06/15/2024 13:30,1\n")
+    assert rows[0][2] == T - 14 * 86_400
 
 
 def test_a_late_decimal_comma_is_no_thousands_separator():

@@ -96,10 +96,10 @@ def written(text, name=FILE):
 
 
 def records(*paths, **options):
-    found = []
+    rows = []
     for path, layout in zip(paths, checked_layouts(paths, TableOptions(**options)), strict=True):
-        found += readings(layout, blocks(path, layout), Reading, lambda _, why: pytest.fail(why))
-    return found
+        rows += readings(layout, blocks(path, layout), Reading, lambda _, why: pytest.fail(why))
+    return rows
 
 
 def read(*paths, **options):
@@ -114,7 +114,7 @@ def remembered(text, **options):
     return for_later_files(common_schema({path: layouts_of([path], table)[0]}, table)).toml()
 
 
-@pytest.mark.parametrize(("name", "text", "meaning"), EXPORTS, ids=[each[0] for each in EXPORTS])
+@pytest.mark.parametrize(("name", "text", "meaning"), EXPORTS, ids=[export[0] for export in EXPORTS])
 def test_an_export_is_recognised_and_remembered(name, text, meaning):
     device, kind, unit, bookkeeping = meaning
     path, schema = written(text), remembered(text)
@@ -176,16 +176,16 @@ def test_a_tag_that_varies_within_a_device_is_a_question():
     for options in ({}, {"schema": schema}):
         with pytest.raises(Ambiguous) as raised:
             read(path, **options)
-        found = records(path, columns=raised.value.choices[0].options.columns, **options)
-        assert [row.device for row in found] == ["tank/a", "tank/a", "tank/b", "tank/b"]
+        parsed = records(path, columns=raised.value.choices[0].options.columns, **options)
+        assert [row.device for row in parsed] == ["tank/a", "tank/a", "tank/b", "tank/b"]
 
 
 def test_each_file_starts_at_the_time_in_its_name_and_runs_through_a_clock_change():
     paths = [
         written(f"{SONGS}\n3600,3603,Wren,1", name) for name in ("20250330_013000", "2025-03-31T01-30-00")
     ]
-    found = read(*paths, timezone="Europe/Berlin")
-    assert [time for _, _, time, _ in found] == ["2025-03-30 01:30:00", "2025-03-31 00:30:00"]
+    rows = read(*paths, timezone="Europe/Berlin")
+    assert [time for _, _, time, _ in rows] == ["2025-03-30 01:30:00", "2025-03-31 00:30:00"]
 
 
 def test_any_table_can_take_its_time_from_its_name():
@@ -252,7 +252,7 @@ def test_one_date_with_the_year_at_either_end_is_a_question(sign):
     path = written("time,t\n22/08/04 10:00,1\n22/08/04 11:00,1".replace("/", sign))
     with pytest.raises(Ambiguous) as raised:
         read(path)
-    times = [read(path, time_format=each.options.time_format)[0][2] for each in raised.value.choices]
+    times = [read(path, time_format=choice.options.time_format)[0][2] for choice in raised.value.choices]
     assert times == ["2004-08-22 10:00:00", "2022-08-04 10:00:00"]
 
 

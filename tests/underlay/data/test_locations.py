@@ -14,9 +14,9 @@ from underlay.errors import InputError, RunFailed
 @pytest.fixture(autouse=True)
 def warnings(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    found = []
-    monkeypatch.setattr(locations, "report", found.extend)
-    return found
+    reported = []
+    monkeypatch.setattr(locations, "report", reported.extend)
+    return reported
 
 
 def create(*names):
@@ -41,7 +41,7 @@ def test_a_doubtful_file_is_reported_unless_it_is_named(name, warnings):
     create("d/a.csv", name)
     assert (files("d", name), warnings) == (["d/a.csv", name], [])
     assert files("d") == ["d/a.csv"]
-    assert [each.code for each in warnings] == ["data-skipped"]
+    assert [warning.code for warning in warnings] == ["data-skipped"]
 
 
 def test_what_the_user_spells_out_is_not_judged():

@@ -20,14 +20,18 @@ def test_a_column_that_starts_late_gets_the_type_of_its_values(tmp_path, units):
     rows = ["1,NAN,,,NAN"] * 1100 + ["1,29.8,open,41000012E3,NAN"]
     path = table(tmp_path / "a.csv", "time,battery,level,door,seen,spare" + units, rows)
     schema = common_schema({path: layout_of(path, OPTIONS)}, OPTIONS)
-    assert [each.type for each in schema.columns[2:]] == ["number", "text", "text", "number"]
-    assert [each.name for each in schema.columns if each.role == "reading"] == ["battery", "level", "spare"]
+    assert [column.type for column in schema.columns[2:]] == ["number", "text", "text", "number"]
+    assert [column.name for column in schema.columns if column.role == "reading"] == [
+        "battery",
+        "level",
+        "spare",
+    ]
 
 
 def test_a_column_gets_its_type_from_the_middle_of_another_file(tmp_path):
     one = table(tmp_path / "a.csv", "time,level,door", ["1,"] * 3)
     other = table(tmp_path / "b.csv", "time,level,door", ["1,", "1,open", "1,"], 1_700_000_100)
-    assert all(each.columns[2].text for each in layouts_of([one, other], OPTIONS))
+    assert all(layout.columns[2].text for layout in layouts_of([one, other], OPTIONS))
 
 
 def test_exif_times_are_detected(tmp_path):
@@ -49,5 +53,5 @@ def test_a_lasting_state_does_not_mix_series(tmp_path):
 def test_a_schema_settles_the_lines_above_the_header(tmp_path):
     path = table(tmp_path / "a.csv", "Alarm at 85 Celsius\ntime,value", [1, 2, 3])
     layout = layout_of(path, OPTIONS)
-    assert [each.code for each in layout.diagnostics] == ["data-skipped"]
+    assert [diagnostic.code for diagnostic in layout.diagnostics] == ["data-skipped"]
     assert not layout_of(path, TableOptions(schema=common_schema({path: layout}, OPTIONS).toml())).diagnostics

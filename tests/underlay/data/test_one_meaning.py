@@ -60,16 +60,16 @@ def test_every_job_gets_the_same_roles_and_types_or_asks(tmp_path, headings):
         return layout.time, layout.device, layout.tags, layout.device_name, layout.columns
 
     path = growing_log(tmp_path / "a.csv", headings)
-    alone, found = layout_of(path, TableOptions()), []
+    alone, meanings = layout_of(path, TableOptions()), []
     for job, parameters in JOBS:
         with suppress(Ambiguous):
             expected = expected_input(source_of(job, parameters, TableOptions()))
             if expected.missed_keys == "add-or-stop":  # `compatibility` would answer a clear question
                 expected = replace(expected, missed_keys="stop")
             plan = plan_inputs([path], expected)
-            found.append(meaning(plan.files[0].layout))
-    assert set(found) == {meaning(alone)}
-    assert alone.questions or len(found) == len(JOBS)
+            meanings.append(meaning(plan.files[0].layout))
+    assert set(meanings) == {meaning(alone)}
+    assert alone.questions or len(meanings) == len(JOBS)
 
 
 @pytest.mark.parametrize(

@@ -33,10 +33,10 @@ def test_a_profile_does_not_depend_on_the_splits_or_their_order(seed):
     size = rng.choice([1, 7, 50, 120])
     splits = [rows[at : at + size] for at in range(0, len(rows), size)]
     for order in (splits, rng.sample(splits, len(splits))):
-        found = merged(order)
-        assert found.keys() == {row[0] for row in rows}
-        for series, row in found.items():
-            _, times_s, values = zip(*(each for each in rows if each[0] == series), strict=True)
+        profiles = merged(order)
+        assert profiles.keys() == {row[0] for row in rows}
+        for series, row in profiles.items():
+            _, times_s, values = zip(*(reading for reading in rows if reading[0] == series), strict=True)
             numbers = set(values) - {None, -999}
             assert (row["readings"], row["first_s"], row["last_s"]) == (
                 len(times_s),
@@ -91,12 +91,12 @@ def test_of_many_files_only_those_that_overlap_are_compared(tmp_path):
     paths = days(tmp_path / "x", "device,temperature", lambda day, n: f"d,{n}")
     assert file_rules._first_readings(paths, layouts_of(paths, TableOptions())) == {}
     paths += days(tmp_path / "y", "device,temperature", lambda day, n: f"d,{n}.5", count=1)
-    assert [each.device_prefix for each in layouts_of(paths, TableOptions())] == ["x/"] * 40 + ["y/"]
+    assert [layout.device_prefix for layout in layouts_of(paths, TableOptions())] == ["x/"] * 40 + ["y/"]
 
 
 def test_a_channel_in_one_of_many_files_is_a_series(tmp_path):
     paths = days(tmp_path, "device,channel,temperature", lambda *at: f"d,{'AB'[at == (17, 5)]},20")
-    assert {each.tags for each in layouts_of(paths, TableOptions())} == {(2,)}
+    assert {layout.tags for layout in layouts_of(paths, TableOptions())} == {(2,)}
 
 
 def test_a_rare_channel_does_not_make_a_message_id_part_of_the_device(tmp_path, monkeypatch):
@@ -113,4 +113,4 @@ def test_a_sensor_that_is_added_in_a_later_file_is_a_question(tmp_path):
     for day, path in enumerate(paths, 1):
         rows = (f"d,{T + 100 * day + n // day},{('air', 'soil')[n % day]},{n}\n" for n in range(8))
         path.write_text("device,time,lage,temperature\n" + "".join(rows))
-    assert {each.questions[0].likely for each in layouts_of(paths, TableOptions())} == {(2,)}
+    assert {layout.questions[0].likely for layout in layouts_of(paths, TableOptions())} == {(2,)}

@@ -30,7 +30,7 @@ def written(folder, files):
 
 def read(files, part_bytes=1 << 20, **options):
     """Device, kind, seconds after `T` and value of each reading, followed by the lines that were left out."""
-    found, bad = [], []
+    records, bad = [], []
     with TemporaryDirectory() as folder:
         paths = written(folder, files if isinstance(files, dict) else {"a.csv": files})
         for path, layout in zip(
@@ -39,8 +39,8 @@ def read(files, part_bytes=1 << 20, **options):
             data = (
                 block for part in parts(path, layout, part_bytes) for block in blocks(path, layout, *part)
             )
-            found += readings(layout, data, Reading, lambda line, _: bad.append(line))
-    return [(row.device, row.kind, row.t_event - T, row.value) for row in found] + bad
+            records += readings(layout, data, Reading, lambda line, _: bad.append(line))
+    return [(row.device, row.kind, row.t_event - T, row.value) for row in records] + bad
 
 
 def csv(header, rows):
@@ -97,13 +97,13 @@ def test_known_series_come_back(layout, steps, part_bytes, data):
     keys = [(s, p, T + 60 * n) for s in ("north", "south") for p in ("air", "soil") for n in range(steps)]
     tenths = st.lists(st.integers(-400, 900), min_size=len(keys), max_size=len(keys), unique=True)
     rows = [(*key, value / 10) for key, value in zip(keys, data.draw(tenths), strict=True)]
-    expected, found = {}, {}
+    expected, actual = {}, {}
     for site, probe, time_s, value in rows:
         expected.setdefault((site, probe), []).append((time_s - T, value))
     for device, kind, time_s, value in read(LAYOUTS[layout](data.draw(st.permutations(rows))), part_bytes):
         if kind == "temperature":
-            found.setdefault(device, []).append((time_s, value))
-    assert sorted(map(sorted, found.values())) == sorted(expected.values())
+            actual.setdefault(device, []).append((time_s, value))
+    assert sorted(map(sorted, actual.values())) == sorted(expected.values())
 
 
 @pytest.mark.parametrize(

@@ -65,10 +65,10 @@ class Watch(Echo):
 
 @both_fabrics
 def test_an_empty_battery_outlasts_a_restart(fabric, tmp_path):
-    given = plan(
+    run_plan = plan(
         line("abc"), {"a": lambda: Caller("c/echo")}, inf, usage_interval_s=0.1, route_convergence_s=None
     )
-    with fabric(given, tmp_path) as live:
+    with fabric(run_plan, tmp_path) as live:
         live.wait(device="b", incarnation=1)
         live.apply(EmptyBattery("b"))
         assert "use recharge" in live.apply(Restart("b")).warning
@@ -138,10 +138,10 @@ def test_a_card_wears_out_after_its_pages_and_stays_so_until_it_is_replaced(fabr
             ctx.store.put(b"heard", b"%d" % (message.n + 1))
             ctx.when_durable(Datagram(message.n + 1))
 
-    given = equipped(
+    run_plan = equipped(
         plan(line("ab"), {"b": OneByOne}, inf), "b", drive=Drive("sd-card", 20.0, 5 * PAGE_BYTES)
     )
-    with fabric(given, tmp_path) as live:
+    with fabric(run_plan, tmp_path) as live:
         assert live.wait(cause="disk-worn-out")[0]["t"] >= 5 * 0.02
         for count, verb in enumerate((Crash, Crash, LoseDisk, Crash), 2):
             live.apply(verb("b"))

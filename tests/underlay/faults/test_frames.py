@@ -58,7 +58,7 @@ def test_each_kind_happens_on_a_link_and_a_channel_and_is_undone(fabric, tmp_pat
 
 @pytest.mark.emulation
 def test_a_seed_hits_the_same_frames_on_both_fabrics(tmp_path):
-    found = []
+    arrivals = []
     for fabric in (simulated, emulated):
         with fabric(plan(line("ab"), {"a": SecondStart}, inf), tmp_path) as live:
             live.wait(what="Answer", device="a")
@@ -70,9 +70,9 @@ def test_a_seed_hits_the_same_frames_on_both_fabrics(tmp_path):
             ):
                 live.apply(verb)
             live.until(lambda: max(live.numbers("Datagram", "b"), default=0) > 30)
-            found.append([n for n in live.numbers("Datagram", "b") if n <= 30])
-    assert found[0] == found[1]
-    assert {found[0].count(n) for n in range(1, 31)} == {0, 1, 2}
+            arrivals.append([n for n in live.numbers("Datagram", "b") if n <= 30])
+    assert arrivals[0] == arrivals[1]
+    assert {arrivals[0].count(n) for n in range(1, 31)} == {0, 1, 2}
 
 
 def routed(script, *faults):

@@ -47,15 +47,15 @@ class Model:
         self.history = []
 
     def holding(self, causes, cleared_by):
-        found = {}
+        active = {}
         for number, (fault, ends) in enumerate(self.history, 1):
             if ends:
-                found.pop(ends, None)
+                active.pop(ends, None)
             elif fault in cleared_by:
-                found = {}
+                active = {}
             elif causes(fault):
-                found[number] = fault
-        return list(found.values())
+                active[number] = fault
+        return list(active.values())
 
     def device(self, name):
         slow = self.holding(lambda f: isinstance(f, SlowDisk) and f.device == name, [SlowDisk(name)])

@@ -76,8 +76,8 @@ class Bench:
     def __init__(self, folder: Path, nodes: dict[str, Node], **changes: Any) -> None:
         self.loop = asyncio.new_event_loop()
         self.ports = {name: free_port() for name in [*nodes, "peer"]}
-        made = tuple(NodePlan(name, partial(_same, node), self.ports[name]) for name, node in nodes.items())
-        plan = DevicePlan(nodes=made, bindings=changes.pop("bindings", ()))
+        plans = tuple(NodePlan(name, partial(_same, node), self.ports[name]) for name, node in nodes.items())
+        plan = DevicePlan(nodes=plans, bindings=changes.pop("bindings", ()))
         self.trace = folder / "trace.jsonl"
         incarnation = Incarnation(
             device="here",
@@ -118,11 +118,11 @@ class Bench:
 
     def heard(self) -> list[bytes]:
         """Datagrams that arrived at `far`."""
-        found = []
+        datagrams = []
         with suppress(BlockingIOError):
             while True:
-                found.append(self.far.recv(65_536))
-        return found
+                datagrams.append(self.far.recv(65_536))
+        return datagrams
 
     def records(self) -> list[dict[str, Any]]:
         """The trace so far."""

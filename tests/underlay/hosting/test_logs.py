@@ -24,15 +24,15 @@ def test_a_full_log_is_truncated_while_it_is_open(tmp_path: Path) -> None:
         for n in range(10_000, 11_000):
             writing.write(b"%d\n" % n)
             trim(log, 300)
-            assert all(each.stat().st_size <= 300 for each in tmp_path.iterdir())
+            assert all(file.stat().st_size <= 300 for file in tmp_path.iterdir())
             assert last_lines(log) == tuple(str(k) for k in range(max(10_000, n - LAST_LINES + 1), n + 1))
-    text = "".join(each.read_text() for each in files_of(log))
+    text = "".join(file.read_text() for file in files_of(log))
     assert text.endswith("".join(f"{n}\n" for n in range(11_000 - 300 // 6, 11_000)))
 
 
 @pytest.mark.emulation
 def test_a_program_that_prints_without_end_does_not_fill_the_disk(tmp_path: Path) -> None:
-    given = plan(line("ab"), {}, inf, programs={"b": (COUNTER,)}, trace_bytes_max=24_000)
+    run_plan = plan(line("ab"), {}, inf, programs={"b": (COUNTER,)}, trace_bytes_max=24_000)
 
     def while_it_is_up() -> None:
         (run,) = (run for run in control.runs() if run.startswith(f"{os.getpid()}-"))
@@ -50,4 +50,4 @@ def test_a_program_that_prints_without_end_does_not_fill_the_disk(tmp_path: Path
         finally:
             control.stop(run)
 
-    Emulation().run(given, tmp_path / "run", verify=False, on_start=while_it_is_up)
+    Emulation().run(run_plan, tmp_path / "run", verify=False, on_start=while_it_is_up)

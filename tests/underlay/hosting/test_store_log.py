@@ -50,9 +50,9 @@ def write_commits(path: Path, count: int) -> None:
 
 def last(disk: Disk) -> int:
     """The last commit that the stores hold. Fails if they hold part of one."""
-    found = {int(disk.store(node).get(b"last") or b"0") for node in NODES}
-    assert len(found) == 1
-    (n,) = found
+    last_numbers = {int(disk.store(node).get(b"last") or b"0") for node in NODES}
+    assert len(last_numbers) == 1
+    (n,) = last_numbers
     for node in NODES:
         whole = {b"%04d" % k: bytes(k) for k in range(1, n + 1)}
         assert content(disk.store(node)) == ({b"last": b"%d" % n, **whole} if n else {})

@@ -27,8 +27,8 @@ def written(path: Path, first: int, last: int, bytes_max: int | None) -> None:
 
 
 def kept(path: Path) -> list[int]:
-    files = [each for each in (rotated_path(path), path) if each.exists()]
-    return [int(number) for each in files for number in each.read_bytes().split()]
+    files = [file for file in (rotated_path(path), path) if file.exists()]
+    return [int(number) for file in files for number in file.read_bytes().split()]
 
 
 @pytest.mark.parametrize("pause", [1, 10, 333, 999])
@@ -36,7 +36,7 @@ def test_the_newest_lines_are_kept_however_often_it_is_opened_anew(tmp_path: Pat
     path = tmp_path / "trace"
     for first in range(0, 999, pause):
         written(path, first, min(first + pause, 999), 300)
-        assert all(each.stat().st_size <= 300 for each in tmp_path.iterdir())
+        assert all(file.stat().st_size <= 300 for file in tmp_path.iterdir())
     numbers = kept(path)
     assert numbers == list(range(numbers[0], 999))
     assert len(numbers) > 300 / 4, "one file was full"
@@ -47,7 +47,7 @@ def test_without_a_bound_everything_is_kept(tmp_path: Path) -> None:
     written(path, 0, 500, None)
     written(path, 500, 999, None)
     assert kept(path) == list(range(999))
-    assert [each.name for each in tmp_path.iterdir()] == ["trace"]
+    assert [file.name for file in tmp_path.iterdir()] == ["trace"]
 
 
 @pytest.mark.parametrize(("there", "whole"), [("1\n2\n3", [1, 2]), ("1", []), ("1\n2\n", [1, 2])])
@@ -72,16 +72,16 @@ def test_a_torn_line_does_not_count_towards_the_limit(tmp_path: Path) -> None:
 @pytest.mark.emulation
 def test_a_network_that_stays_up_keeps_to_its_bound_through_crashes(tmp_path: Path) -> None:
     """The ether, the run itself and devices; each life of a device goes on where the last one ended."""
-    given = plan(
+    run_plan = plan(
         line("ab"), {"a": lambda: Caller("b/echo", period_s=0.003)}, inf, trace_bytes_max=BOUND_BYTES
     )
-    given = msgspec.structs.replace(given, usage_interval_s=0.02)
+    run_plan = msgspec.structs.replace(run_plan, usage_interval_s=0.02)
     shards = tmp_path / "run" / "shards"
     seen: list[str] = []
 
     def lives() -> list[int]:
-        files = [each for each in (rotated_path(shards / "2-a.jsonl"), shards / "2-a.jsonl") if each.exists()]
-        records = [record for each in files for record in read_trace(each)]
+        files = [file for file in (rotated_path(shards / "2-a.jsonl"), shards / "2-a.jsonl") if file.exists()]
+        records = [record for file in files for record in read_trace(file)]
         return [record["incarnation"] for record in records if record["event"] == "node-started"]
 
     def while_it_is_up() -> None:
@@ -93,13 +93,13 @@ def test_a_network_that_stays_up_keeps_to_its_bound_through_crashes(tmp_path: Pa
                 until(lambda n=n: n in lives())  # type: ignore[misc]
             for name in ("2-a.jsonl", "2-b.jsonl", "1-ether.jsonl"):
                 until(rotated_path(shards / name).exists)
-            seen.extend(each.name for each in shards.iterdir())
-            assert sum(each.stat().st_size for each in shards.glob("2-a.*")) <= BOUND_BYTES
-            assert sum(each.stat().st_size for each in shards.glob("1-*")) <= BOUND_BYTES
+            seen.extend(shard.name for shard in shards.iterdir())
+            assert sum(shard.stat().st_size for shard in shards.glob("2-a.*")) <= BOUND_BYTES
+            assert sum(shard.stat().st_size for shard in shards.glob("1-*")) <= BOUND_BYTES
         finally:
             control.stop(run)
 
-    Emulation().run(given, tmp_path / "run", verify=False, on_start=while_it_is_up)
+    Emulation().run(run_plan, tmp_path / "run", verify=False, on_start=while_it_is_up)
     devices = sorted(name for name in seen if name.startswith("2-"))
     assert devices == ["2-a.jsonl", "2-a.jsonl.1", "2-b.jsonl", "2-b.jsonl.1"]
     assert not (tmp_path / "run" / "trace.jsonl").exists()

@@ -56,7 +56,9 @@ def test_a_fade_ends_on_an_idle_link():
 
 def test_outages_have_a_heavy_tail():
     spec = LinkSpec(loss_ratio=0.1, outage_ratio=1, outage_s=5)
-    heavy, light = (gaps(fates(spec.changed({"outage_shape": each}), every(1, 200_000))) for each in (2, 100))
+    heavy, light = (
+        gaps(fates(spec.changed({"outage_shape": shape}), every(1, 200_000))) for shape in (2, 100)
+    )
     assert light[-1] < 15 * 5 < 40 * 5 < heavy[-1]
 
 

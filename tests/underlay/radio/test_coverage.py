@@ -39,7 +39,7 @@ def test_a_position_is_a_function_of_time(time_s, once, repeated):
 def test_a_pass_at_60_m_is_in_range_for_160_m_on_every_lap():
     track = Track.through([(0, -200, 60), (20, 0, 60), (40, 200, 60), (80, -200, 60)], repeat=True)
     contacts = Coverage(MODEL, {"a": ORIGIN, "b": track}, 1).contacts("a", "b", 100)
-    assert list(contacts) == [pytest.approx(each) for each in ((12, 20), (20, 28), (52, 68), (92, 100))]
+    assert list(contacts) == [pytest.approx(span) for span in ((12, 20), (20, 28), (52, 68), (92, 100))]
 
 
 @pytest.mark.parametrize("seed", range(5))
@@ -90,8 +90,8 @@ def test_a_broadcast_reaches_those_who_are_in_range_at_its_time(fabric, tmp_path
     """b comes and c goes every two seconds, and they are never in range together."""
     visit = [(0, 5, 0), (0.8, 5, 0), (0.9, 900, 0), (1.9, 900, 0), (2, 5, 0)]
     b, c = (Track.through([(t - shift_s, x, y) for t, x, y in visit], repeat=True) for shift_s in (1, 0))
-    given = plan(around_a(LinkSpec(), b=b, c=c), {"a": lambda: Caller(EVERYBODY, period_s=0.05)}, inf)
-    with fabric(given, tmp_path) as live:
+    run_plan = plan(around_a(LinkSpec(), b=b, c=c), {"a": lambda: Caller(EVERYBODY, period_s=0.05)}, inf)
+    with fabric(run_plan, tmp_path) as live:
         at_b, at_c = (live.wait(20, what="Datagram", device=name) for name in "bc")
     assert at_b[0]["t"] > 0.9
     assert not {record["n"] for record in at_b} & {record["n"] for record in at_c}

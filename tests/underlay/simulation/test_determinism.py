@@ -16,17 +16,17 @@ from underlay.tracing.trace import read_trace
 
 
 def test_no_node_outlives_its_run(tmp_path: Path) -> None:
-    made = []
+    references = []
 
     def make() -> Node:
         node = RandomActor()
-        made.append(weakref.ref(node))
+        references.append(weakref.ref(node))
         return node
 
     Simulation().run(
         plan_of({name: {"x": make} for name in NAMES}, every_pair(NAMES), duration_s=1.0), tmp_path
     )
-    assert [node() for node in made] == [None] * len(NAMES)
+    assert [node() for node in references] == [None] * len(NAMES)
 
 
 def test_the_same_seed_gives_the_same_trace_and_another_seed_another(tmp_path: Path) -> None:

@@ -28,9 +28,9 @@ def writer(
     *steps: Step, faults: tuple[tuple[float, AnyFault], ...] = (), seed: int = 1
 ) -> tuple[World, list[dict[bytes, bytes]]]:
     """A node on a does the steps; a sync takes 100 ms; b listens. What a found at each start."""
-    found: list[dict[bytes, bytes]] = []
+    boots: list[dict[bytes, bytes]] = []
     plan = plan_of(
-        {"a": {"x": lambda: Reader(found, *steps)}, "b": {"x": Actor}},
+        {"a": {"x": lambda: Reader(boots, *steps)}, "b": {"x": Actor}},
         [("a", "b")],
         faults=faults,
         disk_sync_ms=100.0,
@@ -38,7 +38,7 @@ def writer(
     )
     world = Simulation.from_plan(plan)
     world.run_until(20.0)
-    return world, found
+    return world, boots
 
 
 def put(key: bytes, value: bytes = b"value") -> Callable[[Context], object]:
@@ -54,8 +54,8 @@ def test_the_seed_decides_the_fate_of_a_commit_in_a_crash() -> None:
     outcomes = set()
     for seed in range(30):
         cut = (2.05, Crash("a")), (3.0, Restart("a"))
-        world, found = writer((1.0, put(b"old")), (2.0, put(b"new")), faults=cut, seed=seed)
-        outcomes.add((b"new" in found[1], len(events(world, "torn-write"))))
+        world, boots = writer((1.0, put(b"old")), (2.0, put(b"new")), faults=cut, seed=seed)
+        outcomes.add((b"new" in boots[1], len(events(world, "torn-write"))))
         assert heard(world, "b/x") == ["old"]
     assert outcomes == {(True, 0), (False, 0), (False, 1)}
 
@@ -70,9 +70,9 @@ def test_a_slow_disk_delays_the_sends_that_follow_a_write() -> None:
 def test_a_failing_disk_ends_the_nodes_until_the_restart() -> None:
     """The failed write may have reached the disk, but no message after it was sent."""
     bad = (1.5, FailDisk("a")), (4.0, Restart("a"))
-    world, found = writer((1.0, put(b"1")), (2.0, put(b"2")), (3.0, put(b"3")), (5.0, put(b"5")), faults=bad)
+    world, boots = writer((1.0, put(b"1")), (2.0, put(b"2")), (3.0, put(b"3")), (5.0, put(b"5")), faults=bad)
     assert heard(world, "b/x") == ["1", "5"]
-    assert found[1] in ({b"1": b"value"}, {b"1": b"value", b"2": b"value"})
+    assert boots[1] in ({b"1": b"value"}, {b"1": b"value", b"2": b"value"})
     (ended,) = events(world, "process-ended")
     assert (ended["device"], ended["program"], ended["t"]) == ("a", "nodes", about(2.1))
     assert [record["incarnation"] for record in events(world, "node-started")][-1] == 2
@@ -118,18 +118,18 @@ def test_a_device_whose_nodes_ended_still_forwards_and_can_lose_its_power() -> N
 @pytest.mark.parametrize("when_s", [1.5, 2.5], ids=["while it runs", "while it is down"])
 def test_a_lost_disk_is_empty_at_the_next_start_only(when_s: float) -> None:
     faults = (when_s, LoseDisk("a")), (2.0, Crash("a")), (3.0, Restart("a")), (5.0, Crash("a"))
-    world, found = writer((1.0, put(b"1")), (4.0, put(b"4")), faults=(*faults, (6.0, Restart("a"))))
-    assert found == [{}, {}, {b"4": b"value"}]
+    world, boots = writer((1.0, put(b"1")), (4.0, put(b"4")), faults=(*faults, (6.0, Restart("a"))))
+    assert boots == [{}, {}, {b"4": b"value"}]
     assert heard(world, "b/x") == ["1", "4"]
 
 
 @pytest.mark.parametrize("when_s", [1.5, 2.5], ids=["while it runs", "while it is down"])
 def test_rot_ends_the_nodes_at_every_start_until_the_disk_is_replaced(when_s: float) -> None:
     faults = (when_s, RotDisk("a")), (2.0, Crash("a")), (3.0, Restart("a")), (4.0, Restart("a"))
-    world, found = writer((1.0, put(b"k")), faults=(*faults, (5.0, LoseDisk("a")), (6.0, Restart("a"))))
+    world, boots = writer((1.0, put(b"k")), faults=(*faults, (5.0, LoseDisk("a")), (6.0, Restart("a"))))
     ended = [(record["t"], record["cause"]) for record in events(world, "process-ended")]
     assert ended == [(3.0, "disk-damaged"), (4.0, "disk-damaged")]
-    assert found == [{}, {}]
+    assert boots == [{}, {}]
 
 
 def test_a_node_that_wipes_its_damaged_store_goes_on() -> None:
@@ -153,9 +153,9 @@ def test_rot_of_an_empty_disk_and_faults_of_devices_without_nodes_change_nothing
 
 def test_restarting_a_running_device_cancels_a_pending_disk_failure() -> None:
     faults = (0.5, FailDisk("a")), (0.9, Restart("a"))
-    world, found = writer((1.0, put(b"1")), faults=faults)
+    world, boots = writer((1.0, put(b"1")), faults=faults)
     assert heard(world, "b/x") == ["1"]
-    assert len(found) == 1
+    assert len(boots) == 1
 
 
 def test_a_commit_for_which_a_disk_has_no_room_ends_the_nodes() -> None:

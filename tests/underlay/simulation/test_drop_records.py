@@ -42,7 +42,7 @@ def records_of(message, faults=(), tamper=(), loss_ratio=0.0, until_s=1000.0):
     world = World(replace(plan, find_observations=lambda _: ("a:1",)), tamper=tamper)
     world.run_until(until_s)
     world.finish()
-    return [each for each in world.records() if each["event"].startswith("observations-")]
+    return [record for record in world.records() if record["event"].startswith("observations-")]
 
 
 @pytest.mark.parametrize(
@@ -64,10 +64,12 @@ def records_of(message, faults=(), tamper=(), loss_ratio=0.0, until_s=1000.0):
     ],
 )
 def test_records_place_and_reason(message, given, expected):
-    found = Counter()
-    for each in records_of(message, **given):
-        found[f"{each['device']} {each.get('reason') or each['waiting_for']}"] += each.get("count", 1)
-    assert found == expected
+    counts = Counter()
+    for record in records_of(message, **given):
+        counts[f"{record['device']} {record.get('reason') or record['waiting_for']}"] += record.get(
+            "count", 1
+        )
+    assert counts == expected
 
 
 def test_all_repetitions_of_a_drop_take_one_record():

@@ -36,7 +36,7 @@ def steps(*each):
 
 
 def connections(world):
-    return [each["t"] for each in world.records() if "radio" in each]
+    return [record["t"] for record in world.records() if "radio" in record]
 
 
 def modem():
@@ -72,7 +72,7 @@ def test_the_last_segment_leaves_and_is_not_repeated_in_sleep():
     letter = says("b/n", Letter())
     world = run(pair("link"), {1: steps(wake, letter), 2.5: steps(letter, sleep)}, {})
     assert len(heard_at(world, "b/n")) == 2
-    assert [each["frames"] for each in events(world, "link-usage") if each["t"] > 2] == [1]
+    assert [record["frames"] for record in events(world, "link-usage") if record["t"] > 2] == [1]
 
 
 def test_waking_cancels_a_sleep_of_the_same_instant():
@@ -135,7 +135,7 @@ def test_a_lorawan_sleeper_misses_only_packets_from_before_it_woke(medium):
 def test_the_board_waits_once_for_a_burst(medium):
     world = run(pair(medium), {1: steps(wake, says("b/n", Note("x" * 900), 5), sleep)}, {})
     sent_s = heard_at(world, "b/n")[-1] - 0.01
-    assert [each["t"] for each in events(world, "radio-wait")] == pytest.approx([1, sent_s], abs=1e-3)
+    assert [record["t"] for record in events(world, "radio-wait")] == pytest.approx([1, sent_s], abs=1e-3)
 
 
 @pytest.mark.parametrize("medium", ["link", "queue", "class A"])
@@ -145,4 +145,4 @@ def test_the_board_waits_once_for_a_burst(medium):
 def test_the_board_waits_for_the_rest_of_its_receive_windows(medium, sleep_s, faults, wait):
     script = {1: steps(wake, says("b/n", Note())), sleep_s: sleep}
     world = run(pair(medium, profile="lorawan-sf7"), script, {}, faults)
-    assert [each["t"] for each in events(world, "radio-wait")] == pytest.approx(wait, abs=1e-3)
+    assert [record["t"] for record in events(world, "radio-wait")] == pytest.approx(wait, abs=1e-3)

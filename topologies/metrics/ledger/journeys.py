@@ -141,8 +141,8 @@ class Journeys:
     def _ids_by_sensor(self) -> defaultdict[str, dict[str, list[str]]]:
         """The ids of the observations by source and kind, in order of time."""
         ids: defaultdict[str, dict[str, list[str]]] = defaultdict(dict)
-        for id_, made in self.trace.made.items():
-            ids[made.source].setdefault(made.kind, []).append(id_)
+        for id_, observation in self.trace.made.items():
+            ids[observation.source].setdefault(observation.kind, []).append(id_)
         return ids
 
     def _lasting_overload(self, case: Case) -> Finding | None:
@@ -281,10 +281,10 @@ class Journeys:
 
     def _slow_clock(self, case: Case) -> Claim | None:
         """A fault that slowed the source's timers, so that it generated the observation late."""
-        made = self.trace.made.get(case.id)
-        if made and made.t_s > case.made_s:
+        observation = self.trace.made.get(case.id)
+        if observation and observation.t_s > case.made_s:
             fault = self.routes.outage_index.slow_clock(case.source, case.made_s)
-            return Claim(made.t_s - case.made_s, by_fault(fault)) if fault else None
+            return Claim(observation.t_s - case.made_s, by_fault(fault)) if fault else None
         return None
 
     def _queued_behind(self, case: Case) -> tuple[Finding, float] | None:

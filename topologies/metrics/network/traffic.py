@@ -82,7 +82,9 @@ def traffic(trace: TraceData, pairs: Pairs) -> Traffic:
     """Compute traffic totals and the cost per delivered pair, including late pairs."""
     arrivals = np.isfinite(pairs.arrived_s).sum(axis=1)
     delivered = int(arrivals.sum())
-    delivered_bytes = sum(made.size_bytes * int(n) for made, n in zip(pairs.made, arrivals, strict=True))
+    delivered_bytes = sum(
+        observation.size_bytes * int(n) for observation, n in zip(pairs.made, arrivals, strict=True)
+    )
     usage = list(trace.usage.values())
     bytes_on_air = sum(counters.bytes_on_air for counters in usage)
     frames = sum(counters.frames for counters in usage)

@@ -44,10 +44,12 @@ class DeliveryRecords(Topic):
 
     @reads("generated")
     def _on_generated(self, record: Record) -> None:
-        made = GeneratedObservation(record["t"], record["device"], record["kind"], record["size_bytes"])
-        self.made[record["id"]] = made
+        observation = GeneratedObservation(
+            record["t"], record["device"], record["kind"], record["size_bytes"]
+        )
+        self.made[record["id"]] = observation
         if not self.counting:
-            self.counting = self.manifest.warmup_s <= made.t_s < self.manifest.stop_s
+            self.counting = self.manifest.warmup_s <= observation.t_s < self.manifest.stop_s
 
     @reads("delivered")
     def _on_delivered(self, record: Record) -> None:

@@ -79,14 +79,16 @@ class Pairs:
         counted = list(trace.counted.made.items())
         column = {device: i for i, device in enumerate(subscribers)}
         arrived_s = np.full((len(counted), len(subscribers)), np.inf)
-        for row, (id_, made) in enumerate(counted):
+        for row, (id_, observation) in enumerate(counted):
             for device, t_s in trace.arrived.get(id_, {}).items():
                 if device in column:
                     arrived_s[row, column[device]] = t_s
-            if made.source in column:
-                arrived_s[row, column[made.source]] = np.nan
-        made_s = np.array([made.t_s for _, made in counted], dtype=np.float64)
-        return Pairs([made for _, made in counted], subscribers, made_s, arrived_s, trace.manifest.deadline_s)
+            if observation.source in column:
+                arrived_s[row, column[observation.source]] = np.nan
+        made_s = np.array([generated.t_s for _, generated in counted], dtype=np.float64)
+        return Pairs(
+            [generated for _, generated in counted], subscribers, made_s, arrived_s, trace.manifest.deadline_s
+        )
 
     def where(self, rows: NDArray[np.bool_], columns: NDArray[np.bool_] | None = None) -> Pairs:
         """Select observations, and optionally subscribers, by boolean masks."""
@@ -109,7 +111,7 @@ class Pairs:
 
     def by_kind(self) -> dict[str, Pairs]:
         """Split the observations by their kind, in alphabetical order."""
-        kinds = np.array([made.kind for made in self.made], dtype=object)
+        kinds = np.array([observation.kind for observation in self.made], dtype=object)
         return {kind: self.where(kinds == kind) for kind in sorted(set(kinds))}
 
     @property

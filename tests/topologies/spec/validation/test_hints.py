@@ -51,4 +51,4 @@ def test_a_name_without_its_suffix(tmp_path):
 )
 def test_hosts_without_data_are_pointed_out(more, warned):
     checked = topologies.check({"architectures": ["star"], "storage": {"kind": "paxos", "hosts": 7, **more}})
-    assert any(each.code == "idle-storage-hosts" for each in checked.diagnostics) == warned
+    assert any(diagnostic.code == "idle-storage-hosts" for diagnostic in checked.diagnostics) == warned

@@ -84,7 +84,9 @@ def edited(result, edit):
     first, *others = (json.loads(line) for line in (result.folder / "runs.jsonl").read_text().splitlines())
     first["figures"] = dict.fromkeys(first["figures"], 0.0)
     edit(first)
-    (result.folder / "runs.jsonl").write_text("".join(json.dumps(each) + "\n" for each in (first, *others)))
+    (result.folder / "runs.jsonl").write_text(
+        "".join(json.dumps(record) + "\n" for record in (first, *others))
+    )
     return topologies.Campaign(result.folder)
 
 
@@ -110,9 +112,9 @@ def test_a_run_that_is_left_out_of_a_mean_is_reported(edit, code, text):
     whole = campaign(CALM)
     assert not whole.diagnostics
     result = edited(whole, edit)
-    found = result.cells[0].figures["availability"]
-    assert (found.mean, found.runs, result.counts["runs"]) == (1, 2, 3)
-    assert code in [each.code for each in result.diagnostics]
+    estimate = result.cells[0].figures["availability"]
+    assert (estimate.mean, estimate.runs, result.counts["runs"]) == (1, 2, 3)
+    assert code in [diagnostic.code for diagnostic in result.diagnostics]
     assert text in " ".join(map(str, wording.exclusions(result)))
 
 
@@ -126,7 +128,7 @@ def test_availability_counts_birdhouses_that_died_before_their_first_reading():
 
 def test_victims_are_not_held_against_a_protocol():
     result = campaign(CALM, kill=1, seeds=4)
-    assert {each.killed for each in result.outcomes() if each.state != "safe"} <= {("hub",)}
+    assert {outcome.killed for outcome in result.outcomes() if outcome.state != "safe"} <= {("hub",)}
 
 
 def test_the_interval_of_ten_clean_runs_allows_a_quarter_to_fail():
@@ -181,13 +183,13 @@ def test_an_exception_is_a_finding_and_is_shrunk(monkeypatch):
 
 @pytest.mark.parametrize("finished", [2, 8], ids=["among the runs", "while shrinking"])
 def test_nothing_runs_twice_after_an_interrupt(monkeypatch, finished):
-    ran, run_trial = [], execution.run_trial
+    calls, run_trial = [], execution.run_trial
 
     def interrupting(scratch, trial, **options):
-        if len(ran) == finished:
-            ran.append("interrupt")
+        if len(calls) == finished:
+            calls.append("interrupt")
             raise KeyboardInterrupt
-        ran.append(repr(trial.spec))
+        calls.append(repr(trial.spec))
         return run_trial(scratch, trial, **options)
 
     monkeypatch.setattr(execution, "run_trial", interrupting)
@@ -197,7 +199,7 @@ def test_nothing_runs_twice_after_an_interrupt(monkeypatch, finished):
         journal.write('{"number":2,"se')
     result = campaign(PLANTED)
     assert (result.folder.name, result.counts["runs"], len(result.shrunk)) == ("tiny-1", 3, 1)
-    assert len(ran) == len(set(ran))
+    assert len(calls) == len(set(calls))
 
 
 def test_a_killed_script_resumes_from_its_folder():
@@ -239,11 +241,13 @@ def files_of(folder):
 def test_an_extended_campaign_equals_a_fresh_one_and_repeats_no_run(monkeypatch, text, options, first):
     campaign(text, seeds=first + 2, out="fresh", **options)
     begun = campaign(text, seeds=first, out="out", **options).counts["runs"]
-    ran, run_trial = [], execution.run_trial
-    monkeypatch.setattr(execution, "run_trial", lambda *a, **k: ran.append(a[1].number) or run_trial(*a, **k))
+    numbers, run_trial = [], execution.run_trial
+    monkeypatch.setattr(
+        execution, "run_trial", lambda *a, **k: numbers.append(a[1].number) or run_trial(*a, **k)
+    )
     campaign(text, seeds=first + 1, out="out", **options)
     result = topologies.campaign("out", seeds=first + 2, workers=1, report=False)
-    assert [number for number in ran if number] == list(range(begun, result.counts["runs"]))
+    assert [number for number in numbers if number] == list(range(begun, result.counts["runs"]))
     assert files_of("out") == files_of("fresh")
 
 
@@ -318,7 +322,7 @@ def test_a_run_that_never_ends_is_an_error_until_it_gets_more_time(monkeypatch, 
     with monkeypatch.context() as patch:
         patch.setattr(trial, "record_run", hang)
         result = campaign(seeds=2, timeout_s=0.2)
-    assert ([each.failures for each in result.outcomes()], result.shrunk) == ([("timeout",)] * 2, ())
+    assert ([outcome.failures for outcome in result.outcomes()], result.shrunk) == ([("timeout",)] * 2, ())
     for timeout_s, errors in ((0.2, 2), (600, 0)):
         counts = topologies.campaign(result.folder, timeout_s=timeout_s, workers=1, report=False).counts
         assert (counts["runs"], counts["error"]) == (2, errors)
@@ -343,7 +347,9 @@ def test_removing_a_fault_does_not_change_the_random_draws_of_the_others():
         world = Simulation.from_plan(build_plan(build_experiment(spec, "star")))
         world.run_until(spec.duration_s)
         return [
-            each for each in world.records() if each["event"] == "link-usage" and each["source"] == "cam2"
+            record
+            for record in world.records()
+            if record["event"] == "link-usage" and record["source"] == "cam2"
         ]
 
     alone = tuple(fault for fault in schedule if "cam2" in fault.get("between", ()))

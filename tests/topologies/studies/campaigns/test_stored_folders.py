@@ -49,30 +49,30 @@ def forbid_code(monkeypatch):
 
 def test_a_kill_campaign_keeps_its_figures_without_executing_its_script(monkeypatch):
     sweep = {"network.file": ["net.py:Star,2", "net.py:Star,3"]}
-    ran = birdhouse.campaign("spec.toml", kill=1, seeds=3, settings=sweep, **QUICK)
-    cells = ran.cells
+    campaign = birdhouse.campaign("spec.toml", kill=1, seeds=3, settings=sweep, **QUICK)
+    cells = campaign.cells
     forbid_code(monkeypatch)
-    runs = ran.folder / "runs.jsonl"
+    runs = campaign.folder / "runs.jsonl"
     for release in ("current", "f252d00", "ba9c77e"):  # each stored less than the one before
         if release == "f252d00":
-            (ran.folder / "coverage.json").unlink()
+            (campaign.folder / "coverage.json").unlink()
         if release == "ba9c77e":
             runs.write_text(runs.read_text().replace('"survivors_sets"', '"unused"'))
-        read = Campaign(ran.folder)
+        read = Campaign(campaign.folder)
         assert read.cells == cells, release
         assert [read.is_exact(n) for n in range(4)] == [False, True, False, False], release
-    page = birdhouse.report(ran.folder, "page.html").read_text()
+    page = birdhouse.report(campaign.folder, "page.html").read_text()
     assert "1 of 3 machines failed: all 3 sets." in page
     assert "1 of 4 machines failed: a weighted sample of 3 of 4 sets." in page
 
 
 def test_a_script_that_varies_with_the_seed_is_never_exact(monkeypatch):
     Path("net.py").write_text("import random" + SCRIPT.replace("bw=10", "bw=10 + random.random()"))
-    ran = birdhouse.campaign("spec.toml", kill=1, seeds=3, **QUICK)
+    campaign = birdhouse.campaign("spec.toml", kill=1, seeds=3, **QUICK)
     forbid_code(monkeypatch)
-    assert not Campaign(ran.folder).is_exact(1)
-    (ran.folder / "coverage.json").unlink()
-    assert not Campaign(ran.folder).is_exact(1)
+    assert not Campaign(campaign.folder).is_exact(1)
+    (campaign.folder / "coverage.json").unlink()
+    assert not Campaign(campaign.folder).is_exact(1)
 
 
 @pytest.mark.parametrize("damage", ["[", "[]"])

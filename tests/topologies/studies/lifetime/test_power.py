@@ -63,11 +63,11 @@ def test_batteries_last_as_long_as_in_a_run_of_a_day(spec, sensors, batch):
     spec["device"][0]["battery_mah"] = 30
     by_device = birdhouse.run(spec, fabric="simulation", report=False).summary.energy.by_device
     lives_s = {name: by_device[name].lifetime_s for name in ("cam1", "cam2")}
-    found = outlook(spec)
-    assert found.battery_life_s == pytest.approx(lives_s, rel=0.01)
-    screen = one_screen(short_rows([found]), [], [""], "")
-    assert f"{min(found.battery_life_s.values()) / 86400:.1f} days" in screen
-    up_s = (1 - sum(found.down_ratio.values())) * 0.1 * 365 * 86400
+    forecast = outlook(spec)
+    assert forecast.battery_life_s == pytest.approx(lives_s, rel=0.01)
+    screen = one_screen(short_rows([forecast]), [], [""], "")
+    assert f"{min(forecast.battery_life_s.values()) / 86400:.1f} days" in screen
+    up_s = (1 - sum(forecast.down_ratio.values())) * 0.1 * 365 * 86400
     assert up_s == pytest.approx(sum(lives_s.values()) / 2, rel=0.05)
 
 

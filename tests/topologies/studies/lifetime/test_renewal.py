@@ -16,7 +16,7 @@ from underlay.faults.lifetimes import Lifetime, Weibull
 @pytest.mark.parametrize(("latitude", "june", "december"), [(0, 3.5, 3.7), (30, 4.3, 2.1), (52, 4.3, 0.7)])
 def test_a_panels_daily_yield_follows_the_closed_formula(latitude, june, december):
     weather = draw_weather(LifetimeSettings(), latitude, 365 * 50, np.random.default_rng(1))
-    sun, celsius, daylight = (each.reshape(50, 365, 24).mean(axis=(0, 2)) for each in weather)
+    sun, celsius, daylight = (hourly.reshape(50, 365, 24).mean(axis=(0, 2)) for hourly in weather)
     assert daylight.mean() == pytest.approx(0.5, abs=0.001)
     assert (24 * sun[151:181].mean(), 24 * sun[334:].mean()) == pytest.approx((june, december), abs=0.15)
     assert (celsius[:31].mean(), celsius[181:212].mean()) == pytest.approx((1, 19), abs=1)
@@ -36,8 +36,8 @@ def test_the_cold_shortens_a_batterys_life(celsius, hours):
 
 
 def test_the_load_follows_the_daylight():
-    found = batteries(10, sun=[1.0] * 6 + [0.0] * 18, life_h=32.5, night_w=0)
-    assert np.count_nonzero(~found.flat) == 5 * 24 + 3
+    history = batteries(10, sun=[1.0] * 6 + [0.0] * 18, life_h=32.5, night_w=0)
+    assert np.count_nonzero(~history.flat) == 5 * 24 + 3
 
 
 def test_a_solar_device_dies_in_frost_although_the_sun_shines():
@@ -47,9 +47,9 @@ def test_a_solar_device_dies_in_frost_although_the_sun_shines():
 
 
 def test_a_flat_battery_is_noticed_after_a_day_and_replaced_after_the_repair_time():
-    found = batteries(600, life_h=239.5, devices=100, repair_days=9)
-    assert found.flat.mean() == pytest.approx(10 / 20, abs=0.02)
-    assert found.replaced == pytest.approx(100 * 600 / 20, rel=0.05)
+    history = batteries(600, life_h=239.5, devices=100, repair_days=9)
+    assert history.flat.mean() == pytest.approx(10 / 20, abs=0.02)
+    assert history.replaced == pytest.approx(100 * 600 / 20, rel=0.05)
 
 
 def test_a_battery_that_cycles_wears_until_it_no_longer_lasts_the_night():
@@ -65,14 +65,16 @@ def disks(count, mtbf_h, mttr_h):
 @pytest.mark.parametrize("beta", [0, 0.3, 1])
 def test_availability_is_mtbf_over_mtbf_plus_mttr_with_any_beta(beta):
     breakdowns = draw_breakdowns(disks(1, 90, 10), 1e6, beta, 1, 0)
-    assert sum(each.end_h - each.start_h for each in breakdowns) / 1e6 == pytest.approx(0.1, abs=0.005)
+    assert sum(breakdown.end_h - breakdown.start_h for breakdown in breakdowns) / 1e6 == pytest.approx(
+        0.1, abs=0.005
+    )
 
 
 @pytest.mark.parametrize("shape", [0.5, 3])
 @pytest.mark.parametrize("beta", [0.1, 0.5, 1])
 def test_beta_keeps_the_failure_rate_of_a_part_that_ages_and_is_often_down(beta, shape):
     parts = [part._replace(ageing=Lifetime((Weibull(150, shape),))) for part in disks(2, 100, 100)]
-    alone, shared = (sum(1 for _ in draw_breakdowns(parts, 2e6, each, 1, 0)) for each in (0, beta))
+    alone, shared = (sum(1 for _ in draw_breakdowns(parts, 2e6, ratio, 1, 0)) for ratio in (0, beta))
     assert shared == pytest.approx(alone, rel=0.03)
 
 
@@ -84,7 +86,7 @@ def test_two_of_three_disks_break_together_as_their_markov_chain_says():
 
 
 def test_a_part_without_repair_fails_once_and_for_good():
-    assert [each.end_h for each in draw_breakdowns(disks(1, 10, inf), 1000, 0, 1, 0)] == [1000]
+    assert [breakdown.end_h for breakdown in draw_breakdowns(disks(1, 10, inf), 1000, 0, 1, 0)] == [1000]
 
 
 @pytest.mark.parametrize(

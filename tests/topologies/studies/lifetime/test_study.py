@@ -27,10 +27,10 @@ def path(tmp_path, monkeypatch):
 
 
 def outlook(path, architecture="star", **settings):
-    (found,) = lifetime(
+    (forecast,) = lifetime(
         path, architectures=[architecture], settings=settings, workers=1, report=False
     ).outlooks
-    return found
+    return forecast
 
 
 @pytest.mark.parametrize("architecture", ["star", "caching"])
@@ -59,9 +59,9 @@ def test_the_model_agrees_with_one_long_event_run_of_the_same_outages(path, arch
 def test_batteries_drain_at_the_power_that_the_short_run_measured(path):
     """The board draws 190 mA at 3.7 V with Wi-Fi on, so this battery lasts half of the 88 hours."""
     path.write_text(SPEC.replace("1e9", str(0.703 * 44 * 3600)).replace("mtbf_h", "january_c = 40 #"))
-    found = outlook(path, **{"lifetime.repair_days": "never", "lifetime.mtbf_h": {"esp32-cam": 1e9}})
-    assert found.down_ratio["battery"] == pytest.approx(0.5, abs=0.04)
-    assert found.delivery_ratio.mean == pytest.approx(0.5, abs=0.04)
+    forecast = outlook(path, **{"lifetime.repair_days": "never", "lifetime.mtbf_h": {"esp32-cam": 1e9}})
+    assert forecast.down_ratio["battery"] == pytest.approx(0.5, abs=0.04)
+    assert forecast.delivery_ratio.mean == pytest.approx(0.5, abs=0.04)
 
 
 def test_a_card_wears_out_by_the_bytes_that_the_short_run_wrote(path):
@@ -95,9 +95,9 @@ def test_a_sweep_gives_what_each_setting_gives_alone(path):
 def test_a_majority_is_lost_long_before_all_disks(path, kind, has_majority):
     settings = {"storage": {"kind": kind, "hosts": 3}, "lifetime.mtbf_h": {"ssd": 200}, "duration_s": 30}
     settings["links.radio.profile"] = "ideal"
-    found = outlook(path, **settings, deadline_s=5, **{"sensor.0.period_s": 20, "lifetime.settle_s": 0})
-    assert (found.majority_loss is not None) == has_majority
-    assert not has_majority or found.majority_loss.low > 3 * found.data_loss.high
+    forecast = outlook(path, **settings, deadline_s=5, **{"sensor.0.period_s": 20, "lifetime.settle_s": 0})
+    assert (forecast.majority_loss is not None) == has_majority
+    assert not has_majority or forecast.majority_loss.low > 3 * forecast.data_loss.high
 
 
 NEVER_BREAKS = {"esp32-cam": 1e12, "raspberry-pi": 1e12, "laptop": 1e12}
@@ -119,11 +119,11 @@ NEVER_BREAKS = {"esp32-cam": 1e12, "raspberry-pi": 1e12, "laptop": 1e12}
 def test_the_first_line_says_who_wins_and_why_in_any_order(path, names, settings, words):
     settings = {"links.radio.profile": "ethernet-100m"} | settings
     first, swapped = (
-        wording.answer(lifetime(path, architectures=each, settings=settings, workers=1, report=False))[0]
-        for each in (names, names[::-1])
+        wording.answer(lifetime(path, architectures=order, settings=settings, workers=1, report=False))[0]
+        for order in (names, names[::-1])
     )
     assert first == swapped
-    assert all(each in first for each in words), first
+    assert all(word in first for word in words), first
 
 
 def test_poor_predictions_are_announced(path):
@@ -131,7 +131,7 @@ def test_poor_predictions_are_announced(path):
     for loss_ratio, warned in ((0, False), (0.2, True)):
         settings["links.radio.loss_ratio"] = loss_ratio
         study = lifetime(path, architectures=["unconfirmed"], settings=settings, workers=1)
-        assert ("poor-predictions" in [each.code for each in study.diagnostics]) == warned
+        assert ("poor-predictions" in [diagnostic.code for diagnostic in study.diagnostics]) == warned
         assert ("poor-predictions" in (study.folder / "report.html").read_text(encoding="utf-8")) == warned
 
 
@@ -162,7 +162,7 @@ def test_kinds_count_by_their_rates_and_not_by_one_runs_phases(path, seed):
         "sensor": [{"kind": kind, "period_s": 12} for kind in ("temperature", "photograph")],
     }
     study = lifetime(path, architectures=["caching"], settings=settings, seed=seed, workers=1, report=False)
-    (found,) = study.outlooks
-    assert found.healthy.basis == "sample"
-    assert found.healthy.mean == pytest.approx(0.5, abs=0.03)
+    (forecast,) = study.outlooks
+    assert forecast.healthy.basis == "sample"
+    assert forecast.healthy.mean == pytest.approx(0.5, abs=0.03)
     assert "for photograph data with no failures, caching 0 %" in wording.answer(study)[0]

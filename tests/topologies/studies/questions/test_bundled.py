@@ -69,10 +69,10 @@ def correctness(means):
 
 def propagation(means):
     """A write takes two round trips. A read is stale if it reaches a follower before the write does."""
-    found = means[AS_WRITTEN]["any-replica"]
-    assert (found["client_read_p50_s"], found["client_write_p50_s"]) == approx((0.04, 0.081), abs=0.002)
-    window_s = found["propagation_p50_s"] - found["client_write_p50_s"] - 0.02
-    assert found["stale_read_ratio"] == approx(2 / 3 * 2 * window_s, rel=0.3)
+    figures = means[AS_WRITTEN]["any-replica"]
+    assert (figures["client_read_p50_s"], figures["client_write_p50_s"]) == approx((0.04, 0.081), abs=0.002)
+    window_s = figures["propagation_p50_s"] - figures["client_write_p50_s"] - 0.02
+    assert figures["stale_read_ratio"] == approx(2 / 3 * 2 * window_s, rel=0.3)
     assert column(means, "stale_read_ratio")["leader"] == 0
 
 
@@ -85,9 +85,9 @@ def replication(means):
 
 
 def elasticity(means):
-    found = means[AS_WRITTEN]["growing"]
-    assert found["moved_ratio"] == 1 / 2
-    assert 1.3 < found["client_final_throughput_per_s"] / found["throughput_before_per_s"] <= 2
+    figures = means[AS_WRITTEN]["growing"]
+    assert figures["moved_ratio"] == 1 / 2
+    assert 1.3 < figures["client_final_throughput_per_s"] / figures["throughput_before_per_s"] <= 2
 
 
 def bottleneck(means):
@@ -197,13 +197,13 @@ def test_an_outage_that_the_deciding_figures_hide_gets_a_caution(tmp_path):
 
 
 def test_the_saved_answer_has_the_warnings(tmp_path):
-    said = []
+    lines = []
     answer = birdhouse.question(
-        "one-failure", settings={"fault.0.at_s": 24}, seeds=1, cases=[], out=tmp_path, say=said.append
+        "one-failure", settings={"fault.0.at_s": 24}, seeds=1, cases=[], out=tmp_path, say=lines.append
     )
-    (late,) = (each for each in answer.diagnostics if each.code == "fault-too-late")
-    assert late.labelled() in said
-    assert all(each in (tmp_path / "answer.txt").read_text() for each in said)
+    (late,) = (diagnostic for diagnostic in answer.diagnostics if diagnostic.code == "fault-too-late")
+    assert late.labelled() in lines
+    assert all(line in (tmp_path / "answer.txt").read_text() for line in lines)
 
 
 def test_a_store_that_never_started_is_not_taken_for_one_that_failed(tmp_path):
@@ -230,5 +230,5 @@ def test_equally_saturated_links_are_all_named_and_a_common_warning_comes_once(t
     answer = birdhouse.question(file, seeds=1, out=tmp_path / "out", workers=1)
     links = [f"cam{n} → hub" for n in range(1, 5)]
     assert answer.lines[0][1].startswith(f"The limit is 4 links ({', '.join(links)}), each 100 % busy.")
-    (backlog,) = (each for each in answer.diagnostics if each.code == "unsent-backlog")
+    (backlog,) = (diagnostic for diagnostic in answer.diagnostics if diagnostic.code == "unsent-backlog")
     assert (sorted(backlog.subjects), backlog.choices, backlog.cases) == (links, (), ())

@@ -36,14 +36,14 @@ def said(question, base, **cases):
 
 
 def test_a_later_figure_decides_only_between_equals():
-    found = said(
+    findings = said(
         RANKS, cheap_and_dear([1.0] * 4), loss=cheap_and_dear([0.5] * 4), calm=cheap_and_dear([1.0] * 4)
     )
-    assert found["Answer"].startswith("The best is cheap.")
-    assert "up to 53 % of all seeds" in found["Confidence"]  # 1 - 0.05 ** (1 / 4)
-    assert "100 B, against 900 B for dear" in found["Answer"]
-    assert found["Answer flips"].startswith("With loss, the best is dear.")
-    assert found["Same answer"] == "With calm."
+    assert findings["Answer"].startswith("The best is cheap.")
+    assert "up to 53 % of all seeds" in findings["Confidence"]  # 1 - 0.05 ** (1 / 4)
+    assert "100 B, against 900 B for dear" in findings["Answer"]
+    assert findings["Answer flips"].startswith("With loss, the best is dear.")
+    assert findings["Same answer"] == "With calm."
 
 
 def test_cost_does_not_decide_while_delivery_is_in_doubt():
@@ -93,11 +93,11 @@ def test_an_infinite_latency_loses():
 def test_one_run_is_enough_for_no_and_a_missing_figure_is_no_yes():
     columns = {"a": [0, 0, 0], "b": [0, 3, 0], "c": [0, None, 0]}
     choices = [choice(name, reordered=values) for name, values in columns.items()]
-    found = said(ORDER, choices, calm=[choice(name, reordered=[0] * 3) for name in columns])
-    assert found["Answer"].startswith(
+    findings = said(ORDER, choices, calm=[choice(name, reordered=[0] * 3) for name in columns])
+    assert findings["Answer"].startswith(
         "In order? Yes for a; no for b; unknown for c. It holds in only 2 of 3 runs for b."
     )
-    assert found["Answer flips"] == "With calm, the answer is yes for b and c."
+    assert findings["Answer flips"] == "With calm, the answer is yes for b and c."
 
 
 def test_an_infinite_latency_is_not_below_a_bound():
@@ -109,39 +109,39 @@ def test_an_infinite_latency_is_not_below_a_bound():
 
 
 def test_nothing_is_said_to_turn_round_from_an_answer_in_doubt():
-    found = said(RANKS, cheap_and_dear([1.0, 1.0, 1.0, 0.2]), loss=cheap_and_dear([0.5] * 4))
-    assert found["Changes"] == "With loss, the best is dear."
-    found = said(RANKS, cheap_and_dear([1.0] * 4), loss=cheap_and_dear([1.0, 1.0, 1.0, 0.2]))
-    assert found["Undecided"].startswith("With loss")
+    findings = said(RANKS, cheap_and_dear([1.0, 1.0, 1.0, 0.2]), loss=cheap_and_dear([0.5] * 4))
+    assert findings["Changes"] == "With loss, the best is dear."
+    findings = said(RANKS, cheap_and_dear([1.0] * 4), loss=cheap_and_dear([1.0, 1.0, 1.0, 0.2]))
+    assert findings["Undecided"].startswith("With loss")
 
 
 def test_a_broken_promise_is_said_whatever_was_asked():
-    found = said(ORDER, [choice("a", reordered=[0], verdict=["broken"], lost=[2])])
-    assert "acknowledged data was lost" in found["Broken"]
+    findings = said(ORDER, [choice("a", reordered=[0], verdict=["broken"], lost=[2])])
+    assert "acknowledged data was lost" in findings["Broken"]
 
 
 def test_order_is_unknown_if_nothing_arrives_and_that_turns_nothing_round():
     def arriving(share):
         return [choice("a", reordered=[0], delivery_ratio_ever=[share])]
 
-    found = said(ORDER, arriving(1.0), silence=arriving(0.0))
-    assert found["Changes"] == "With silence, the answer is unknown."
-    assert "Answer flips" not in found
+    findings = said(ORDER, arriving(1.0), silence=arriving(0.0))
+    assert findings["Changes"] == "With silence, the answer is unknown."
+    assert "Answer flips" not in findings
 
 
 def test_an_effect_is_measured_against_its_baseline_and_names_no_winner():
-    found = said(
+    findings = said(
         replace(RANKS, kind="effect", baseline="no failure", figures={"scheduled_ratio": "delivery"}),
         cheap_and_dear([0.5] * 4),
         **{"no failure": cheap_and_dear([1.0] * 4)},
         repairs=cheap_and_dear([0.8] * 4),
         noise=cheap_and_dear([0.1, 0.9, 0.4, 0.8]),
     )
-    assert found["Answer"] == (
+    assert findings["Answer"] == (
         "The delivery falls from 100 % to 50 % for cheap; it is 100 % for dear, about as with no failure."
     )
-    assert found["Changes"] == "With repairs, the delivery rises to 80 % for cheap."
-    assert found["Undecided"].startswith("With noise")
+    assert findings["Changes"] == "With repairs, the delivery rises to 80 % for cheap."
+    assert findings["Undecided"].startswith("With noise")
 
 
 @pytest.mark.parametrize(
@@ -156,10 +156,10 @@ def test_a_bottleneck_is_named_first_and_changes_only_with_the_resource():
         return [choice("a", scheduled_ratio=[1], limit=[f"{resource}, {busy} %"], bottlenecks=[(resource,)])]
 
     question, idle = replace(RANKS, kind="bottleneck"), [choice("a", scheduled_ratio=[1])]
-    found = said(question, limited("the disk", 100), less=limited("the disk", 95), idle=idle)
-    assert found["Answer"].startswith("The limit is the disk, 100 %.")
-    assert found["Same answer"] == "With less."
-    assert found["Answer flips"] == "With idle, no resource is saturated."
+    findings = said(question, limited("the disk", 100), less=limited("the disk", 95), idle=idle)
+    assert findings["Answer"].startswith("The limit is the disk, 100 %.")
+    assert findings["Same answer"] == "With less."
+    assert findings["Answer flips"] == "With idle, no resource is saturated."
 
 
 def only(share):

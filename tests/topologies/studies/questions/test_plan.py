@@ -45,7 +45,7 @@ def test_a_case_changes_only_its_keys_and_comes_after_the_choice(tmp_path):
     table = """choice = { a = { links.radio.delay_ms = 50 }, b = { seed = 1 } }
     case.far = { links.radio.delay_ms = 90 }"""
     plan = plan_question(written(tmp_path, FIGURES + table), overrides=[("links.radio.loss_ratio", 0.1)])
-    assert [each.links.radio.delay_ms for each in specs(plan).values()] == [50, None]
+    assert [spec.links.radio.delay_ms for spec in specs(plan).values()] == [50, None]
     far = specs(plan, "far")["a"].links.radio
     assert (far.profile, far.loss_ratio, far.delay_ms) == ("wifi-good", 0.1, 90)
     assert len(plan.runs) == 6  # in the case, the two choices are equal and share their runs
@@ -76,7 +76,7 @@ def test_a_time_that_is_set_by_its_key_is_not_stretched():
         questions.file_of("one-failure"), OWN, [("fault.0.at_s", 33)], seeds=1, cases=[short]
     )
     assert [
-        (each.at_s, each.for_s) for case in (AS_WRITTEN, short) for each in specs(plan, case)["star"].fault
+        (fault.at_s, fault.for_s) for case in (AS_WRITTEN, short) for fault in specs(plan, case)["star"].fault
     ] == [(33, 100), (33, 1)]
     assert "10 times the question's" in plan.remarks[0]
 
@@ -102,7 +102,7 @@ def test_every_question_can_be_asked_of_the_starter_spec(name, tmp_path):
             plan_question(questions.file_of(name), own, seeds=1)
     else:
         plan = plan_question(questions.file_of(name), own, seeds=1, cases=[])
-        assert {each.spec.network for each in plan.runs} == {birdhouse.load_spec(own).network}
+        assert {run.spec.network for run in plan.runs} == {birdhouse.load_spec(own).network}
 
 
 def test_every_change_that_the_course_suggests_is_valid():
@@ -139,7 +139,7 @@ def test_a_bad_table_is_refused_before_anything_runs(table, problem, tmp_path):
 def test_a_teachers_question_is_answered_from_its_runs(tmp_path):
     file = written(tmp_path, FIGURES + 'vary = { "links.radio.loss_ratio" = [0, 1] }')
     answer = birdhouse.question(file, out=tmp_path / "out", workers=1)
-    shares = {case: each["unconfirmed"]["scheduled_ratio"] for case, each in answer.means.items()}
+    shares = {case: means["unconfirmed"]["scheduled_ratio"] for case, means in answer.means.items()}
     assert shares == {AS_WRITTEN: 1, "links.radio.loss_ratio=1": 0}
     assert "Confidence" not in str(answer)
     assert "Confidence" in answer.text(details=True)

@@ -51,20 +51,24 @@ def test_only_the_operators_tower_has_another_default_height(answer):
 
 
 def test_a_warning_is_true_of_every_choice_and_case_that_it_names(answer):
-    found = [each for each in answer.diagnostics if each.code == "never-in-range"]
-    assert [(each.choices, each.cases, each.subjects) for each in found] == [
+    diagnostics = [diagnostic for diagnostic in answer.diagnostics if diagnostic.code == "never-in-range"]
+    assert [(diagnostic.choices, diagnostic.cases, diagnostic.subjects) for diagnostic in diagnostics] == [
         (("lorawan", "lora"), (), ("cam3",)),
         (("halow",), (), ("cam2", "cam3")),
         (("ltem",), (), ("cam3",)),
         (("lorawan", "lora"), ("moved",), ("cam2", "cam3")),
     ]
-    assert "8,386 m" in found[2].hint
+    assert "8,386 m" in diagnostics[2].hint
 
 
 def test_the_region_and_the_mast_can_be_given_once_for_all_radios(tmp_path):
     answer = ask(tmp_path, {"channel.0.frequencies": "US915", "device.0.height_m": 15})
     assert "height" not in dict(answer.lines).get("Note", "")
-    unused = [(each.key, each.choices) for each in answer.diagnostics if each.code == "unused-key"]
+    unused = [
+        (diagnostic.key, diagnostic.choices)
+        for diagnostic in answer.diagnostics
+        if diagnostic.code == "unused-key"
+    ]
     assert unused == [("channel[0].frequencies", ("halow", "ltem"))]
 
 

@@ -108,7 +108,11 @@ def test_monthly_data_is_that_of_the_cameras_with_a_route(answer):
 
 
 def test_only_real_problems_are_warned_of_with_their_choice(answer):
-    warned = {each.code: each.choices for each in answer.diagnostics if each.severity == "warning"}
+    warned = {
+        diagnostic.code: diagnostic.choices
+        for diagnostic in answer.diagnostics
+        if diagnostic.severity == "warning"
+    }
     assert warned == {
         "never-in-range": ("Wi-Fi",),
         "datagram-too-large": ("LoRaWAN",),
@@ -152,7 +156,7 @@ def test_report_and_screen_show_batteries_and_minutes(answer, tmp_path):
 )
 def test_checks_know_of_sleep_and_daylight(settings, code, warns):
     checked = birdhouse.check(WOODLAND, settings=settings | {"architectures": ["star"]})
-    assert (code in [each.code for each in checked.diagnostics]) == warns
+    assert (code in [diagnostic.code for diagnostic in checked.diagnostics]) == warns
 
 
 @pytest.mark.parametrize(("key", "value"), [("jitter_s", 5), ("kind", "motion")])

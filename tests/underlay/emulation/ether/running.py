@@ -60,11 +60,11 @@ class Running:
     def received(self, device: str) -> list[bytes]:
         """Payloads that have arrived, once nothing is under way any more."""
         until(lambda: self.under_way() == 0)
-        found = []
+        datagrams = []
         with suppress(BlockingIOError):
             while True:
-                found.append(self.sockets[device].recv(2048, socket.MSG_DONTWAIT))
-        return found
+                datagrams.append(self.sockets[device].recv(2048, socket.MSG_DONTWAIT))
+        return datagrams
 
     def records(self, event: str) -> list[Record]:
         """What the ether wrote: all of it after `ether.stop`."""

@@ -28,7 +28,7 @@ def test_frames_pass_before_the_run_and_while_awake(medium, tmp_path):
         run.ether.set_awake("a", False)
         assert exchange() == [b"last"]
         run.ether.stop()
-        assert not any(each["lost"] or each["cut"] for each in run.records("link-usage"))
+        assert not any(record["lost"] or record["cut"] for record in run.records("link-usage"))
 
 
 def test_a_frame_waits_for_an_idle_modem_until_that_connects(tmp_path):
@@ -42,7 +42,7 @@ def test_a_frame_waits_for_an_idle_modem_until_that_connects(tmp_path):
         assert run.received("a") == [b"down"]
         run.ether.lose_power("a")
         run.ether.stop()
-        assert [each["device"] for each in run.records("radio-connected")] == ["a"]
+        assert [record["device"] for record in run.records("radio-connected")] == ["a"]
         assert len(run.records("radio-released")) == 1
 
 
@@ -55,7 +55,7 @@ def test_the_board_waits_for_its_receive_windows(medium, tmp_path):
         run.ether.set_awake("a", False)
         run.ether.lose_power("a")
         run.ether.stop()
-        assert [each["waiting"] for each in run.records("radio-wait")] == [True, False]
+        assert [record["waiting"] for record in run.records("radio-wait")] == [True, False]
 
 
 class Blinker(lab.Caller):
@@ -87,5 +87,5 @@ def test_a_sleeper_transmits_on_a_cut_hop(medium, tmp_path):
         assert run.received("b") == []
         run.ether.stop()
         usage = run.records("link-usage")
-        assert {each["source"] for each in usage if each["airtime_s"]} == {"a"}
-        assert not any(each["lost"] for each in usage)
+        assert {record["source"] for record in usage if record["airtime_s"]} == {"a"}
+        assert not any(record["lost"] for record in usage)

@@ -143,9 +143,9 @@ def test_a_run_with_faults_counts_every_frame(tmp_path: Path) -> None:
         "a": lambda: Caller("c/echo", period_s=0.05),
         "c": lambda: Caller("a/echo", period_s=0.05),
     }
-    given = plan(line("abc", CLEAN), nodes, 18.0, faults=faults, route_convergence_s=None)
+    run_plan = plan(line("abc", CLEAN), nodes, 18.0, faults=faults, route_convergence_s=None)
     folder = tmp_path / "run"
-    Emulation().run(given, folder, verify=False, enforcer="netem")
+    Emulation().run(run_plan, folder, verify=False, enforcer="netem")
     records = Records(folder)
     down_s, up_s, cut_s, mended_s, lossy_s, clean_s = records.faults_s()
     at_c, at_a = (set(records.numbers("Datagram", device)) for device in "ca")

@@ -27,8 +27,8 @@ pytestmark = pytest.mark.emulation
 def up(tmp_path: Path) -> Iterator[str]:
     """A network of three that stays up; its run's name."""
     folder = tmp_path / "run"
-    given = plan(line("abc"), {"a": lambda: Caller("c/echo")}, inf, programs={"b": (TALKER,)})
-    with kept_up(given, folder) as run:
+    run_plan = plan(line("abc"), {"a": lambda: Caller("c/echo")}, inf, programs={"b": (TALKER,)})
+    with kept_up(run_plan, folder) as run:
         yield run
 
 
@@ -99,17 +99,17 @@ def test_mininets_command_line_works_on_a_terminal_and_leaving_it_ends_the_run(t
         script = f"import {__name__} as test; test.up_with_command_line({str(folder)!r})"
         run_to_end(lambda: os.execv(sys.executable, [sys.executable, "-c", script]))
     typed = [b"a ping -c 1 -W 20 c\n", b"nodes\n", b"exit\n"]
-    said = b""
+    output = b""
     while True:
         try:
-            said += os.read(terminal, 4096)
+            output += os.read(terminal, 4096)
         except OSError:  # the other side is gone
             break
-        if said.count(b"mininet> ") > 3 - len(typed) and typed:
+        if output.count(b"mininet> ") > 3 - len(typed) and typed:
             os.write(terminal, typed.pop(0))
     _, ended = os.waitpid(pid, 0)
     os.close(terminal)
-    assert ended == 0, said.decode()
-    assert b"1 received" in said
-    assert b"a b c" in said
+    assert ended == 0, output.decode()
+    assert b"1 received" in output
+    assert b"a b c" in output
     assert Records(folder).all[-1]["event"] == "run-ended"

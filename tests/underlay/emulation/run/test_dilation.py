@@ -38,7 +38,7 @@ ESTABLISHED, SYN_SENT = 1, 2
 
 def test_delays_timers_faults_and_tcp_follow_the_factor(tmp_path):
     program = (ProgramPlan("timers", (sys.executable, "-c", READ_TIMERS)),)
-    given = plan(
+    run_plan = plan(
         line("abc", LinkSpec(delay_ms=40)),
         {"a": lambda: Caller("b/echo", period_s=0.2)},
         3.0,
@@ -46,17 +46,17 @@ def test_delays_timers_faults_and_tcp_follow_the_factor(tmp_path):
         programs={"a": program, "b": program},
         route_convergence_s=0.1,
     )
-    Emulation().run(given, tmp_path, verify=False, dilation=4)
+    Emulation().run(run_plan, tmp_path, verify=False, dilation=4)
     records = Records(tmp_path)
-    sent_s = {each["n"]: each["t"] for each in records.noted("sent", "a")}
+    sent_s = {record["n"]: record["t"] for record in records.noted("sent", "a")}
     assert 12 <= len(sent_s) <= 15
-    delays_s = [each["t"] - sent_s[each["n"]] for each in records.noted("Datagram", "b")]
+    delays_s = [record["t"] - sent_s[record["n"]] for record in records.noted("Datagram", "b")]
     assert 0.04 <= min(delays_s) <= median(delays_s) < 0.08
     assert 0.5 <= records.faults_s()[0] < 1.5
-    found = json.loads((tmp_path / "devices/a/timers/found.json").read_text())
-    assert found["factor"] == "4"
+    observed = json.loads((tmp_path / "devices/a/timers/found.json").read_text())
+    assert observed["factor"] == "4"
     # RFC 6298 after one sample of 4 x 80 ms: that sample, and twice as much again, but at least 4 x 200 ms.
-    assert found["open"][0] == ESTABLISHED
-    assert found["open"][1] >= 0.32 + 0.8
-    assert found["silent"][0] == SYN_SENT, "b has no route to c, and does not say so"
-    assert found["silent"][1] == 4.0
+    assert observed["open"][0] == ESTABLISHED
+    assert observed["open"][1] >= 0.32 + 0.8
+    assert observed["silent"][0] == SYN_SENT, "b has no route to c, and does not say so"
+    assert observed["silent"][1] == 4.0

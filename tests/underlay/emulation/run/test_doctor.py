@@ -65,9 +65,9 @@ def test_the_version_of_mosquitto_is_checked(version, good, tmp_path, monkeypatc
     program.write_text(f"#!/bin/sh\necho mosquitto version {version}\nexit 3\n")
     program.chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path))
-    found = doctor._mosquitto()
-    assert found.good == good
-    assert f"version {version}" in found.detail
+    check = doctor._mosquitto()
+    assert check.good == good
+    assert f"version {version}" in check.detail
 
 
 @pytest.mark.emulation

@@ -180,8 +180,8 @@ def test_a_crashed_device_forwards_nothing_until_routes_lead_around_it(convergen
     ends = (("a", "b", WIRE), ("b", "c", WIRE), ("a", "d", slow), ("d", "c", slow))
     ring = Network(tuple(Device(n) for n in "abcd"), tuple(Link(a, b, spec, spec) for a, b, spec in ends))
     nodes = {"a": lambda: Caller("c/echo", period_s=0.05)}
-    given = plan(ring, nodes, LONG_S, route_convergence_s=convergence_s, usage_interval_s=0.1)
-    with emulated(given, folder) as live:
+    run_plan = plan(ring, nodes, LONG_S, route_convergence_s=convergence_s, usage_interval_s=0.1)
+    with emulated(run_plan, folder) as live:
         live.next_delivered("a", "c")
         live.apply(Crash("b"))
         if convergence_s is None:
@@ -195,8 +195,8 @@ def test_a_crashed_device_forwards_nothing_until_routes_lead_around_it(convergen
 def test_cuts_partitions_and_degraded_links_act_and_heal(folder: Path) -> None:
     """Both devices send to each other over a lossless link."""
     nodes = {"a": lambda: Caller("b/echo", period_s=0.05), "b": lambda: Caller("a/echo", period_s=0.05)}
-    given = plan(line("ab"), nodes, LONG_S, route_convergence_s=None, usage_interval_s=0.1)
-    with emulated(given, folder) as live:
+    run_plan = plan(line("ab"), nodes, LONG_S, route_convergence_s=None, usage_interval_s=0.1)
+    with emulated(run_plan, folder) as live:
 
         def round_trips_s():
             sent = live.next_delivered("a", "a", "Answer")
@@ -295,8 +295,8 @@ def test_a_handler_that_raises_fails_the_run_and_keeps_the_logs(folder: Path) ->
 
 
 def test_two_runs_side_by_side_do_not_disturb_each_other(tmp_path: Path) -> None:
-    given = plan(line("abc"), {"a": lambda: Caller("c/echo")}, LONG_S)
-    with emulated(given, tmp_path / "one") as one, emulated(given, tmp_path / "two") as two:
+    run_plan = plan(line("abc"), {"a": lambda: Caller("c/echo")}, LONG_S)
+    with emulated(run_plan, tmp_path / "one") as one, emulated(run_plan, tmp_path / "two") as two:
         for live in (one, two):
             live.wait_for_more(8, what="Answer")
             answers = live.numbers("Answer", "a")
@@ -313,10 +313,10 @@ def test_a_full_disk_is_one_clear_error(tmp_path: Path) -> None:
         run_to_end(lambda: _fill_the_disk(small, says))
     os.close(says)
     with open(said_by) as pipe:
-        said = pipe.read()
+        message = pipe.read()
     os.waitpid(pid, 0)
 
-    assert said.startswith("RunFailed: the disk is full"), said
+    assert message.startswith("RunFailed: the disk is full"), message
 
 
 def _fill_the_disk(small: Path, says: int) -> None:
@@ -325,7 +325,7 @@ def _fill_the_disk(small: Path, says: int) -> None:
     nodes = {device: (lambda: Caller(EVERYBODY, period_s=0.001)) for device in "abc"}
     try:
         run(plan(line("abc"), nodes, 600.0), small / "run")
-        said = "no error"
+        outcome = "no error"
     except Exception as error:
-        said = f"{type(error).__name__}: {error}"
-    os.write(says, said.encode())
+        outcome = f"{type(error).__name__}: {error}"
+    os.write(says, outcome.encode())

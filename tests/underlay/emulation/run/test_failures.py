@@ -124,10 +124,10 @@ def test_a_rotten_disk_keeps_its_nodes_down_until_it_is_replaced(fabric, tmp_pat
 @both_fabrics
 def test_a_slow_disk_delays_only_what_follows_a_write(fabric, tmp_path):
     """b's commit outlasts the test. Its handlers still run, and its other node still sends."""
-    given = plan(line("abc"), CALLS_B, inf)
+    run_plan = plan(line("abc"), CALLS_B, inf)
     other = NodePlan("other", lambda: Caller("c/echo"), 7001)
-    given.devices["b"] = merge_plans(given.devices["b"], DevicePlan(nodes=(other,)))
-    with fabric(given, tmp_path) as live:
+    run_plan.devices["b"] = merge_plans(run_plan.devices["b"], DevicePlan(nodes=(other,)))
+    with fabric(run_plan, tmp_path) as live:
         for verb in (Crash("a"), Crash("b"), SlowDisk("b", commit_ms=600_000.0)):
             live.apply(verb)
         answered = live.find(what="FramedAnswer")

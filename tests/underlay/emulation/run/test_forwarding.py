@@ -137,10 +137,10 @@ def test_udp_replies_reach_the_right_client() -> None:
 
 
 def _all(connection: socket.socket) -> bytes:
-    found = bytearray()
+    received = bytearray()
     while data := connection.recv(65_536):
-        found += data
-    return bytes(found)
+        received += data
+    return bytes(received)
 
 
 def test_a_connection_has_a_user_only_while_it_is_open(service):

@@ -14,4 +14,4 @@ def test_two_devices_that_serve_one_channel_use_their_cable(tmp_path):
     network = Network(tuple(map(Device, "abc")), (Link("a", "b", WIRE, WIRE),), (air,))
     records = run(plan(network, {"a": lambda: Caller("b/echo")}, 1.5), tmp_path)
     assert records.numbers("Answer", "a")
-    assert {each["link"] for each in records.of("link-usage") if each["frames"]} == {"a-b"}
+    assert {record["link"] for record in records.of("link-usage") if record["frames"]} == {"a-b"}

@@ -60,10 +60,10 @@ def test_names_resolve_at_the_start_and_after_a_crash(tmp_path, dns, canonical):
     before = [file.read_bytes() for file in FILES if file.exists()]
     command = sys.executable, "-c", LOOK_UP
     program = ProgramPlan("first", ("sh", "-c", '"$@"; exec sleep 1000', "sh", *command))
-    given = two_devices({"a": DevicePlan(programs=(program,))}, aliases={"hub": "b"}, **dns)
+    run_plan = two_devices({"a": DevicePlan(programs=(program,))}, aliases={"hub": "b"}, **dns)
     expected = f"10.77.0.1 {'10.77.0.2 ' * 4}{canonical}\n"
     log = tmp_path / "logs/a-first.log"
-    with kept_up(given, tmp_path) as run:
+    with kept_up(run_plan, tmp_path) as run:
         until(lambda: log.exists() and log.read_text().endswith("\n"))
         assert log.read_text() == expected
         control.inject(Crash("b"), run)

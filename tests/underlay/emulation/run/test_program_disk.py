@@ -33,7 +33,7 @@ def spec_of(*programs, **keys):
     return {
         "architectures": ["unconfirmed"],
         "network": {"shape": "star", "birdhouses": 1},
-        "program": [idle | {"ready": {"log": "found"}} | each for each in programs],
+        "program": [idle | {"ready": {"log": "found"}} | program for program in programs],
         **keys,
     }
 
@@ -47,11 +47,11 @@ def contents(folder):
 
 
 def attached_images(folder):
-    found = []
+    images = []
     for file in Path("/sys/block").glob("loop*/loop/backing_file"):
         with suppress(OSError):
-            found.append(file.read_text())
-    return [each for each in found if folder.name in each]
+            images.append(file.read_text())
+    return [image for image in images if folder.name in image]
 
 
 @pytest.fixture

@@ -46,8 +46,8 @@ def spec_of(*programs):
 
 
 def service(net, device, name):
-    found = net.status()["devices"][device]["services"][name]
-    return found["state"], found["restarts"]
+    service = net.status()["devices"][device]["services"][name]
+    return service["state"], service["restarts"]
 
 
 def let_pass(net, seconds):
@@ -99,7 +99,7 @@ class TestOneNetwork:
                 net.stop()
 
     def test_the_start_waits_for_every_kind_of_check(self, net):
-        assert [each["state"] for each in net.at_start.values()] == ["ready"] * 3
+        assert [service["state"] for service in net.at_start.values()] == ["ready"] * 3
         assert (net.folder / "devices/cam1/marks/up").exists()
 
     @pytest.mark.parametrize("device", ["cam1", "cam2"], ids=["loopback", "own address"])

@@ -19,13 +19,13 @@ def network_of(links, members):
 
 
 def test_a_small_network_is_probed_whole():
-    assert sum(len(each.targets) for each in plan_streams(network_of(100, 10))) == 2 * 100 + 10 * 9
+    assert sum(len(stream.targets) for stream in plan_streams(network_of(100, 10))) == 2 * 100 + 10 * 9
 
 
 @pytest.mark.parametrize(("links", "members"), [(2000, 0), (2000, 100), (100, 100)])
 def test_a_sample_has_every_kind_and_enough_probes_for_each(links, members):
     streams = plan_streams(network_of(links, members))
-    assert 500 < sum(len(each.targets) for each in streams) <= 600
+    assert 500 < sum(len(stream.targets) for stream in streams) <= 600
     kinds = {(USUAL, False), (RARE, False), *([(RARE, True)] if members else [])}
-    assert {(each.spec, each.shared) for each in streams} == kinds
-    assert all(each.frames * (1 - each.spec.loss_ratio) > FRAMES_FOR_DELAY for each in streams)
+    assert {(stream.spec, stream.shared) for stream in streams} == kinds
+    assert all(stream.frames * (1 - stream.spec.loss_ratio) > FRAMES_FOR_DELAY for stream in streams)

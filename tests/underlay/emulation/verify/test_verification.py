@@ -68,25 +68,25 @@ def test_correct_links_are_valid_and_probing_does_not_affect_the_run(tmp_path: P
     air = Channel("air", RADIO, (("a", "b"), ("a", "c")))
     network = msgspec.structs.replace(network, channels=(air,))
     with running(network, tmp_path) as run:
-        found = verify_links(run.ether, run.rig.network, run.rig.points())
+        verdict = verify_links(run.ether, run.rig.network, run.rig.points())
         run.start()
         run.sent = sum(port.read for port in run.ether.totals().ports)  # the probes
         for number in range(200):
             run.send("b", "c", number.to_bytes(1))
         seen = {payload[0] for payload in run.received("c")}
         after = verify_run(run.ether.stop(), run.rig.kernels())
-    assert found.delay_error_ms_p99 is not None
-    undisturbed = steady() and not found.late
-    assert (found.validity, found.reason) == ("valid", "") or not undisturbed
-    for check in found.directions:
+    assert verdict.delay_error_ms_p99 is not None
+    undisturbed = steady() and not verdict.late
+    assert (verdict.validity, verdict.reason) == ("valid", "") or not undisturbed
+    for check in verdict.directions:
         assert check.lost_observed == check.lost_decided, check
-    assert {(check.source, check.target) for check in found.directions if check.medium == "air"} == {
+    assert {(check.source, check.target) for check in verdict.directions if check.medium == "air"} == {
         ("a", "b"),
         ("b", "a"),
         ("a", "c"),
         ("c", "a"),
     }
-    slow, fast, unlimited = (only(found, medium, medium[0]) for medium in ("a-b", "b-c", "c-d"))
+    slow, fast, unlimited = (only(verdict, medium, medium[0]) for medium in ("a-b", "b-c", "c-d"))
     assert slow.time_scale > 10.0
     assert slow.lost_observed > 0
     assert fast.rate_scale < 1.0 == fast.time_scale
@@ -132,11 +132,11 @@ def test_a_faulty_link_is_invalid(
         monkeypatch.setattr(LinkModel, "configure", configure)
     with running(network, tmp_path) as run:
         assert run.rig.port("a-b", "b")[0].fd == victim
-        found = verify_links(run.ether, network, run.rig.points())
-    accused = only(found, "a-b", "a")
-    assert found.validity != "valid"
+        verdict = verify_links(run.ether, network, run.rig.points())
+    accused = only(verdict, "a-b", "a")
+    assert verdict.validity != "valid"
     if steady():
-        assert found.validity == accused.status == "invalid"
+        assert verdict.validity == accused.status == "invalid"
         assert accusation in accused.reason
 
 
@@ -179,9 +179,9 @@ def test_frames_that_the_kernel_counted_otherwise_make_a_run_invalid(
         for _ in range(200):
             run.send("a", "b", b"x")
         run.received("b")
-        found = verify_run(run.ether.stop(), run.rig.kernels())
-    assert found.validity == "invalid"
-    assert "b received 196 frames, the ether wrote 200" in found.reason
+        verdict = verify_run(run.ether.stop(), run.rig.kernels())
+    assert verdict.validity == "invalid"
+    assert "b received 196 frames, the ether wrote 200" in verdict.reason
 
 
 # --------------------------------------------------------------------------------------- plans and judgements
@@ -370,9 +370,9 @@ def test_a_run_is_judged_by_the_kernels_own_counters(
 ) -> None:
     """The ether's ledger against what the kernels counted."""
     ports = [PortTotals("a-b", "a", read=120, written=0), PortTotals("a-b", "b", read=0, written=109)]
-    found = verify_run(Totals([LEDGER], ports, lag, 0.1), {("a-b", "a"): a, ("a-b", "b"): b})
-    assert found.validity == validity
-    assert reason in found.reason
+    verdict = verify_run(Totals([LEDGER], ports, lag, 0.1), {("a-b", "a"): a, ("a-b", "b"): b})
+    assert verdict.validity == validity
+    assert reason in verdict.reason
 
 
 def test_a_channel_is_probed_by_its_members_together() -> None:
@@ -388,7 +388,11 @@ def test_a_channel_is_probed_by_its_members_together() -> None:
 
 
 def only(found: LinkVerification, medium: str, source: str) -> DirectionCheck:
-    (check,) = (each for each in found.directions if (each.medium, each.source) == (medium, source))
+    (check,) = (
+        direction
+        for direction in found.directions
+        if (direction.medium, direction.source) == (medium, source)
+    )
     return check
 
 

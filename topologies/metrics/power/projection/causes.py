@@ -257,15 +257,17 @@ class Causes:
         """Three rows: when each observation was made, its last arrival before the cool-down, and its size."""
         stop_s = self._trace.manifest.stop_s
         columns: dict[Stream, list[tuple[float, float, float]]] = {stream: [] for stream in self._sensors}
-        for id_, made in self._trace.made.items():
-            sensors = self._sensors.get((made.source, made.kind))
+        for id_, observation in self._trace.made.items():
+            sensors = self._sensors.get((observation.source, observation.kind))
             if not sensors:
                 continue
             arrivals_s = [at_s for at_s in self._trace.arrived.get(id_, {}).values() if at_s < stop_s]
             # Readings differ by a few bytes, which say nothing about their cost.
-            is_uniform = len(sensors) == 1 and made.kind != "photograph"
-            size_bytes = sensors[0].size_bytes if is_uniform else made.size_bytes
-            columns[made.source, made.kind].append((made.t_s, max([made.t_s, *arrivals_s]), size_bytes))
+            is_uniform = len(sensors) == 1 and observation.kind != "photograph"
+            size_bytes = sensors[0].size_bytes if is_uniform else observation.size_bytes
+            columns[observation.source, observation.kind].append(
+                (observation.t_s, max([observation.t_s, *arrivals_s]), size_bytes)
+            )
         return {stream: np.array(values).reshape(-1, 3).T for stream, values in columns.items()}
 
 
