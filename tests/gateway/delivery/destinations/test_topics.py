@@ -191,8 +191,8 @@ def test_mosquittos_client_gets_everything_in_order_though_gateway_and_broker_ar
 
 def read(heard: Path) -> dict[tuple[str, int], None]:
     """By device and number, in the order in which each first came; the last line may be half written."""
-    ids: dict[tuple[str, int], None] = {}
+    received: dict[tuple[str, int], None] = {}
     for line in heard.read_text().rpartition("\n")[0].splitlines():
         document = json.loads(line)
-        ids.setdefault((document["device"], document["sequence"]))
-    return ids
+        received.setdefault((document["device"], document["sequence"]))
+    return received
