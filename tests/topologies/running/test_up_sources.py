@@ -120,6 +120,7 @@ def test_every_answer_matches_the_openapi_document(http):
     preview = http.post("/api/v1/deletions/preview", json={"device": "door"}).json()
     http.post("/api/v1/deletions", json=preview["part"])
     http.post("/api/v1/deletions/complete", json={"device": "door"})
+    http.post("/api/v1/refresh")
     assert not contract.unseen
 
 
