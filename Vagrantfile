@@ -1,5 +1,5 @@
 # A machine with Mininet, for whoever has none: `vagrant up`, then `vagrant ssh -c 'cd /vagrant && make demo'`.
-# The reports are then at http://127.0.0.1:8000/. See docs/install.md#a-virtual-machine.
+# The reports are then at http://127.0.0.1:8000/. See docs/virtual-machine.md.
 
 require "digest"
 

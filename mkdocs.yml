@@ -24,6 +24,7 @@ nav:
   - Contents: index.md
   - Start:
       - Install: install.md
+      - A virtual machine: virtual-machine.md
       - Tutorial: tutorial.md
       - Use Python: python.md
       - Teach a course: course.md
