@@ -42,12 +42,18 @@ boot_links() {
     find /etc/rc[S2345].d -name 'S*' 2>/dev/null || true
 }
 
+# apt and dpkg print hundreds of lines, and update-rc.d complains about systemd's units. That matters only if they fail.
+quietly() {
+    local output
+    output=$("$@" 2>&1 </dev/null) || { echo "$output" >&2; return 1; }
+}
+
 disable_new_services() {
     local link
     while read -r link; do
         case $link in
         /etc/systemd/*) systemctl --quiet disable "${link##*/}" 2>/dev/null || rm -f "$link" ;;
-        /etc/rc*) update-rc.d "$(sed -E 's/^S[0-9]+//' <<<"${link##*/}")" disable ;;
+        /etc/rc*) quietly update-rc.d "$(sed -E 's/^S[0-9]+//' <<<"${link##*/}")" disable ;;
         esac
     done < <(comm -13 <(echo "$links_before") <(boot_links | LC_ALL=C sort))
     if [[ -d /run/systemd/system ]]; then systemctl daemon-reload; fi
@@ -68,9 +74,9 @@ trap 'exit 143' TERM HUP
 hold_services
 
 export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
-apt-get -qq update
-# apt and dpkg print hundreds of lines, which matter only if they fail.
-if ! output=$(apt-get -q -o DPkg::Lock::Timeout=300 install --yes --no-install-recommends "$@" 2>&1 </dev/null); then
-    echo "$output" >&2
+# One broken source fails the update, although the others may have all the packages.
+update_output=$(apt-get -qq update 2>&1 </dev/null) || true
+if ! quietly apt-get -q -o DPkg::Lock::Timeout=300 install --yes --no-install-recommends "$@"; then
+    echo "$update_output" >&2
     exit 1
 fi
