@@ -1,4 +1,4 @@
-"""The two lock files agree with each other and with pyproject.toml, on each platform."""
+"""The lock files agree with each other and with pyproject.toml, on each platform."""
 
 import tomllib
 from pathlib import Path
@@ -7,10 +7,13 @@ import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
+from tools.lock_markers import rewrite
+
 ROOT = Path(__file__).parents[2]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
 OPTIONAL = {"duckdb", "rocksdict", "uvloop"}
 
+locks = pytest.mark.parametrize("lock", sorted(path.name for path in ROOT.glob("requirements*.lock")))
 platforms = pytest.mark.parametrize(
     ("platform", "without_wheel"),
     [
@@ -59,7 +62,8 @@ def test_only_packages_without_a_wheel_are_left_out(platform, without_wheel):
 @platforms
 def test_the_locks_satisfy_the_project(platform, without_wheel):
     user, dev = locked("requirements.lock", platform), locked("requirements-dev.lock", platform)
-    assert user.items() <= dev.items()
+    for lock in ROOT.glob("requirements*.lock"):
+        assert locked(lock.name, platform).items() <= dev.items(), lock.name
     assert not {"pytest", "mypy", "ruff", "mkdocs", "distributed"} & set(user)
     extras = [line for extra in PROJECT["optional-dependencies"].values() for line in extra]
     for lines, versions in ((PROJECT["dependencies"], user), (extras, dev)):
@@ -68,3 +72,32 @@ def test_the_locks_satisfy_the_project(platform, without_wheel):
                 assert requirement.specifier.contains(
                     versions[canonicalize_name(requirement.name)], prereleases=True
                 ), requirement
+
+
+@locks
+def test_no_marker_fails_on_a_release_candidate(lock):
+    """The pip of Ubuntu 22.04 would skip these packages. `make lock` rewrites their markers."""
+    assert [line for line in (ROOT / lock).read_text().splitlines() if "python_full_version" in line] == []
+
+
+@pytest.mark.parametrize(
+    ("full_version", "minor_version"),
+    [
+        ("< '3.12'", "< '3.12'"),
+        (">= '3.12'", ">= '3.12'"),
+        ("== '3.12.*'", "== '3.12'"),
+        ("!= '3.12.*'", "!= '3.12'"),
+        ("< '3.11.3'", "<= '3.11'"),
+        ("<= '3.11'", "<= '3.11'"),
+    ],
+)
+def test_rewriting_changes_only_the_comparison(full_version, minor_version):
+    entry = "numpy==2.4.6 ; {} and sys_platform == 'linux' \\\n    --hash=sha256:00\n"
+    rewritten = rewrite(entry.format(f"python_full_version {full_version}"))
+    assert rewritten == entry.format(f"python_version {minor_version}")
+
+
+@pytest.mark.parametrize("comparison", [">= '3.11.3'", "> '3.11'", "== '3.14.1'", "!= '3.14.1'"])
+def test_rewriting_refuses_a_marker_that_could_select_two_versions(comparison):
+    with pytest.raises(ValueError, match="cannot express"):
+        rewrite(f"networkx==3.7 ; python_full_version {comparison}")
