@@ -21,12 +21,38 @@ own_box, own_box_url = %w[BIRDHOUSE_BOX BIRDHOUSE_BOX_URL].map { |name| ENV[name
 # Vagrant caches boxes by name, so each URL needs its own.
 own_box ||= "birdhouse-#{Digest::SHA256.hexdigest(own_box_url)[0, 8]}" if own_box_url
 
+missing_box = Class.new(Vagrant::Errors::VagrantError) do
+  error_message <<~TEXT
+    The box for this provider is not on your computer, and its source, HCP Vagrant,
+    is not available after 2026-12-31. Do one of these:
+
+    - On macOS or Linux, use Lima instead of Vagrant:
+        limactl start --name birdhouse --set ".param.checkout = \\"$PWD\\"" tools/vm/lima.yaml
+    - On an Intel or AMD processor, leave BIRDHOUSE_BOX unset and use VirtualBox:
+        vagrant up --provider virtualbox
+    - Set BIRDHOUSE_BOX_URL to the URL or path of a box of Debian 12, Ubuntu 22.04 or later.
+
+    See docs/virtual-machine.md.
+  TEXT
+end
+
 Vagrant.configure("2") do |config|
   Vagrant.require_version ">= 2.4" if arm # earlier versions cannot choose among a box's architectures
   config.vm.box = own_box || (arm ? "bento/debian-12" : "debian/bookworm64")
   config.vm.box_url = own_box_url if own_box_url
   config.vm.box_architecture = "arm64" if arm && !own_box
+  config.vm.box_check_update = false unless own_box_url # the check would ask HCP Vagrant
   config.vm.hostname = "birdhouse"
+
+  # A trigger knows the provider, and leaves the other commands alone.
+  config.trigger.before :up do |trigger|
+    trigger.name = "Check that the box is available"
+    trigger.ruby do |_, machine|
+      vm = machine.config.vm
+      has_source = vm.box_url || Vagrant.server_url(vm.box_server_url) != Vagrant::DEFAULT_SERVER_URL
+      raise missing_box unless machine.id || machine.box || has_source
+    end
+  end
 
   # Copied in, not shared: .venv holds paths of the machine that made it. `vagrant rsync` brings changes.
   # Without its leading slash, a pattern matches at any depth. Vagrant's default arguments include --delete,

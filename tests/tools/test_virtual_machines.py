@@ -1,6 +1,6 @@
 """Where the virtual machines come from, and who can reach their ports.
 
-These tests read the files, because set-up installs neither Vagrant nor Lima.
+These tests only read the files, so they need neither Vagrant nor Lima.
 """
 
 import re
