@@ -177,7 +177,8 @@ def death_raises_nothing(case, runs, at_s=1, **lasting):
     dead = runs.of(merged(case.spec(), {"fault": [crash("cam[1-3]", at_s, **lasting)]})).summary.row
     assert dead["availability"] < alive["availability"]
     assert dead["scheduled_ratio"] < alive["scheduled_ratio"]
-    assert dead["lifetime_s"] < 1.01 * alive["lifetime_s"]  # a dead device's neighbours hear less
+    # The margin is for a dead device's neighbours, which hear less.
+    assert dead["lifetime_s"] < 1.01 * alive["lifetime_s"], "a death raised the battery life"
 
 
 @pytest.mark.sweep(8)
@@ -250,7 +251,7 @@ def test_spreading_energy_over_the_time_down_raises_battery_life(monkeypatch, tm
         return {part: part_j * meter.on.at(20) / 20 for part, part_j in joules(meter, read).items()}
 
     monkeypatch.setattr(DeviceMeter, "joules", spread)
-    with pytest.raises(AssertionError, match=r"1\.01"):
+    with pytest.raises(AssertionError, match="raised the battery life"):
         death_raises_nothing(
             small_case("star", device=[{"devices": "cam4", "battery_j": 1e6}]), Runs(tmp_path), 9
         )
