@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 from underlay.diagnostics import Diagnostic, visible
 from underlay.errors import InputError, Unavailable
+from underlay.support.install_hints import library_command
 
 ROWS_MAX = 40
 _WORDS = "text-align: left; vertical-align: top; white-space: pre-wrap; padding-right: 1em"
@@ -141,5 +142,5 @@ def data_frame(rows: Sequence[Mapping[str, object]]) -> Any:
     try:
         import pandas as pd
     except ModuleNotFoundError as error:
-        raise Unavailable("the package pandas is not installed", hint="pip install pandas") from error
+        raise Unavailable("the package pandas is not installed", hint=library_command("pandas")) from error
     return pd.DataFrame(rows)

@@ -326,7 +326,9 @@ def _motion_event(row: dict[str, str]) -> MotionEvent:
 def _photograph(name: str, sha256: str) -> Photograph:
     data = _DATA.joinpath(f"photographs/{name}.jpg").read_bytes()
     if hashlib.sha256(data).hexdigest() != sha256:
-        raise InputError("checksum mismatch", file=f"{name}.jpg", hint="reinstall birdhouse")
+        raise InputError(
+            "checksum mismatch", file=f"{name}.jpg", hint="reinstall Birdhouse from its clone or wheel"
+        )
     return Photograph(name, data, sha256)
 
 

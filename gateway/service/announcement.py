@@ -10,6 +10,7 @@ from gateway.service.options import Options
 from kv.service.status import StoreStatus
 from underlay.kernel.system import LINUX
 from underlay.security.credentials import Role, token_file
+from underlay.support.install_hints import system_package_hint
 
 _LABELS = {"http": "dashboard, HTTP", "mqtt": "MQTT", "coap": "CoAP", "redis": "Redis"}
 
@@ -19,7 +20,7 @@ def announcement(machine: Machine, options: Options, urls: Mapping[str, str]) ->
     shown = dict(urls)
     if "http" in urls and "mqtt" not in urls:
         if options.broker is None:
-            shown["mqtt"] = "off: install mosquitto, or use --mqtt URL"
+            shown["mqtt"] = f"off: {system_package_hint('mosquitto')}, or use --mqtt URL"
         else:
             shown["mqtt"] = f"subscribing to {options.broker.url}"
     if "coap" in urls and options.open_coap:

@@ -80,7 +80,7 @@ def test_to_pandas_has_a_row_for_each_run(comparison, monkeypatch):
     assert frame.scheduled_ratio["gossip"] == gossip.summary.ledger.fates.ratio
     assert list(gossip.to_pandas().architecture) == ["gossip"]
     monkeypatch.setitem(sys.modules, "pandas", None)
-    with pytest.raises(birdhouse.Unavailable, match="pip install pandas"):
+    with pytest.raises(birdhouse.Unavailable, match="pip install .*pandas"):
         comparison.to_pandas()
 
 

@@ -11,11 +11,11 @@ from underlay.support import packages
 @pytest.mark.parametrize(
     ("module", "python", "bits", "advice"),
     [
-        ("rocksdict", (3, 14, 2), 64, "pip install rocksdict"),
-        ("rocksdict", (3, 15, 0), 64, "Python 3.14 or earlier"),
-        ("duckdb", (3, 15, 0), 64, "pip install duckdb"),
+        ("rocksdict", (3, 14, 2), 64, "pip install .*rocksdict"),
+        ("rocksdict", (3, 15, 0), 64, "for Python 3.15; .* Python 3.14 or earlier"),
+        ("duckdb", (3, 15, 0), 64, "pip install .*duckdb"),
         ("duckdb", (3, 11, 2), 32, "use a 64-bit system"),
-        ("scapy", (3, 11, 2), 32, "pip install scapy"),
+        ("scapy", (3, 11, 2), 32, "pip install .*scapy"),
     ],
 )
 def test_advises_pip_only_where_there_is_a_wheel(monkeypatch, module, python, bits, advice):

@@ -4,5 +4,5 @@
 - Writing a file atomically, and decoding a text file: `files`, `text`
 - Periods of time, and running totals over time: `intervals`, `accumulators`
 - Worker processes and Dask: `pool`, `dask_cluster`
-- A library that may be missing: `packages`
+- A library that may be missing, and how to install it: `packages`, `install_hints`
 """

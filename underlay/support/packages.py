@@ -9,6 +9,7 @@ from importlib import import_module
 
 from underlay.errors import Unavailable
 from underlay.kernel.system import require_linux
+from underlay.support.install_hints import library_command
 
 NEEDED_FOR = {
     "cryptography": "the certificates of `serve`",
@@ -17,12 +18,13 @@ NEEDED_FOR = {
     "pyproj": "coordinate systems",
     "python_calamine": "Excel and ODS workbooks",
     "rasterio": "elevation files",
-    "rocksdict": "the disks of storage hosts",
+    "rocksdict": "`serve`, `kv serve` and the disks of storage hosts",
     "s3fs": "s3:// inputs",
     "scapy": "reading packet captures",
-    "uvloop": "`kv serve` and runs on Mininet",
+    "uvloop": "`serve`, `kv serve` and runs on Mininet",
 }
-_EXTRAS = {"pyproj": "'birdhouse[terrain]'", "rasterio": "'birdhouse[terrain]'", "s3fs": "'birdhouse[s3]'"}
+_TERRAIN = ("pyproj", "rasterio")
+"""An elevation file needs both, so one command installs both."""
 _ROCKSDICT_PYTHON_MAX = (3, 14)
 _ONLY_64_BIT = ("cryptography", "duckdb", "rocksdict", "uvloop")
 _NOT_ON_WINDOWS = ("fcntl", "grp", "pty", "pwd", "resource", "termios", "tty")
@@ -51,10 +53,17 @@ def _how_to_install(module: str, package: str) -> str:
     """
     if module == "rocksdict" and sys.version_info[:2] > _ROCKSDICT_PYTHON_MAX:
         major, minor = _ROCKSDICT_PYTHON_MAX
-        return f"it has no wheel for this Python; install Birdhouse with Python {major}.{minor} or earlier"
+        running = ".".join(map(str, sys.version_info[:2]))
+        return (
+            f"it has no wheel for Python {running}; "
+            f"install Birdhouse with Python {major}.{minor} or earlier, "
+            f"for example with `make setup PYTHON=python{major}.{minor}` in its clone"
+        )
     if module in _ONLY_64_BIT and sys.maxsize < 2**32:
         return "it has no wheel for 32-bit systems; use a 64-bit system and Python"
-    return f"pip install {_EXTRAS.get(module, package)}"
+    if module in _TERRAIN:
+        return library_command(*_TERRAIN)
+    return library_command(package)
 
 
 def require(*modules: str) -> None:

@@ -34,6 +34,7 @@ from typing import IO, TYPE_CHECKING, Any, TypeVar
 from underlay.errors import RunFailed, Unavailable
 from underlay.kernel.system import POSIX
 from underlay.own_packages import PREFER_OWN
+from underlay.support.install_hints import library_command
 
 if TYPE_CHECKING:
     from distributed import Client
@@ -141,7 +142,7 @@ def dask_client(scheduler: str, workers: int = 1) -> Iterator[Client]:
     try:
         from distributed import Client, LocalCluster
     except ImportError as error:
-        raise Unavailable("Dask is not installed", hint="pip install 'birdhouse[cluster]'") from error
+        raise Unavailable("Dask is not installed", hint=library_command("distributed")) from error
     with ExitStack() as stack:
         if not scheduler:
             folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="birdhouse-dask-"))

@@ -14,6 +14,7 @@ import duckdb
 
 from underlay.data.times import zone_of
 from underlay.errors import InputError
+from underlay.support.install_hints import library_command
 
 _WEEK_S = 7 * 86_400
 _YEAR_2050_S = 2_524_608_000
@@ -34,10 +35,11 @@ def check_zone_rules(connection: duckdb.DuckDBPyConnection, timezone: str) -> No
         quarter_hours = f"SELECT DISTINCT floor(epoch(#{at}) / 900) * 900 FROM {view}"
         moment = _first_difference(connection, zone, quarter_hours)
         if moment:
+            upgrade = library_command("duckdb", "tzdata", upgrade=True)
             raise InputError(
                 f"the packages duckdb and tzdata have different rules for {timezone} on {moment:%Y-%m-%d}",
                 key="--timezone",
-                hint="run `pip install --upgrade duckdb tzdata`, or give an offset such as +02:00",
+                hint=f"run `{upgrade}`, or give an offset such as +02:00",
             )
 
 

@@ -155,5 +155,5 @@ def test_an_unreachable_server_is_not_named(monkeypatch):
 def test_the_missing_extra_is_named(monkeypatch):
     monkeypatch.setitem(sys.modules, "s3fs", None)
     monkeypatch.setattr(s3, "_store", s3._store.__wrapped__)
-    with pytest.raises(InputError, match=r"pip install 'birdhouse\[s3\]'"):
+    with pytest.raises(InputError, match=r"pip install .*s3fs"):
         input_files(["s3://birds/logs"])

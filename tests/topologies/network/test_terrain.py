@@ -220,7 +220,7 @@ def test_only_a_raster_needs_the_extra(tmp_path, monkeypatch):
     for module in ("rasterio", "pyproj"):
         monkeypatch.setitem(sys.modules, module, None)
     assert site(tmp_path, RIDGE).behind_terrain == ("cam2",)
-    with pytest.raises(Unavailable, match=r"birdhouse\[terrain\]"):
+    with pytest.raises(Unavailable, match=r"pip install .*pyproj rasterio"):
         site(tmp_path, MAPPED, DEM)
 
 

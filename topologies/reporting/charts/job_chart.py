@@ -28,6 +28,7 @@ from topologies.reporting.charts.job_layout import Layout, Row, is_number, time_
 from topologies.reporting.charts.overlaps import alternate_colours
 from topologies.reporting.charts.palette import GRID, INK, MUTED, SERIES_COLOURS
 from underlay.data.times import zone_of
+from underlay.support.install_hints import system_package_hint
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -129,7 +130,7 @@ def save_figure(figure: Figure, path: Path) -> str:
     save(figure, path, salt="job", outlines=not lacking, metadata={"Date": None} if svg else None)
     if svg or not lacking:
         return ""
-    return f"no installed font has {lacking[:10]!r}; plot to .svg, or run: sudo apt install fonts-noto"
+    return f"no installed font has {lacking[:10]!r}; plot to .svg, or {system_package_hint('Noto fonts')}"
 
 
 def draw_results(jobs: Sequence[JobResult], folder: Path) -> None:
