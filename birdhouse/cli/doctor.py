@@ -27,9 +27,10 @@ def doctor(as_json: JsonOption = False) -> None:
         mininet_works = False
         conclusion = str(error)
     else:
-        from underlay.emulation.run.doctor import examine
+        from edge.mqtt.broker_check import check_star_broker
+        from underlay.emulation.run.doctor import examine_thoroughly
 
-        findings = examine(start_broker=True)
+        findings = examine_thoroughly(check_star_broker)
         # Mininet can run if only optional checks have failed.
         mininet_works = all(finding.good or finding.need == "extra" for finding in findings)
         if mininet_works:

@@ -26,9 +26,11 @@ from underlay.kernel.system import LINUX
 from underlay.security.credentials import Principal
 from underlay.support.files import replacing
 
-_SOCKET = "socket"
-_ACL_FILE = "roles.acl"
-_LOG_FILE = "mosquitto.log"
+FOLDER = "broker"
+"""The name of the private folder, inside the gateway's."""
+SOCKET = "socket"
+ACL_FILE = "roles.acl"
+LOG_FILE = "mosquitto.log"
 _ACL = """\
 user ingest
 topic write #
@@ -83,7 +85,7 @@ class PrivateBroker:
         folder_fd = os.open(self._folder, os.O_RDONLY)
         try:
             path = f"/proc/self/fd/{folder_fd}" if LINUX else self._folder
-            return await asyncio.open_unix_connection(f"{path}/{_SOCKET}")
+            return await asyncio.open_unix_connection(f"{path}/{SOCKET}")
         finally:
             os.close(folder_fd)
 
@@ -91,11 +93,41 @@ class PrivateBroker:
         """Keep mosquitto running until this task is cancelled."""
         while True:
             try:
-                status = await self._watch(self._start())
-                self._report(f"mosquitto ended with status {status}: see {self._folder / _LOG_FILE}")
+                self.prepare_folder()
+                status = await self._watch(self.start())
+                self._report(f"mosquitto ended with status {status}: see {self._folder / LOG_FILE}")
             except OSError as error:
                 self._report(f"cannot start mosquitto: {error}")
             await asyncio.sleep(_RESTART_S)
+
+    def prepare_folder(self) -> None:
+        """Write the access list and the configuration, and remove the socket of an earlier process."""
+        self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        self._folder.chmod(0o700)
+        (self._folder / SOCKET).unlink(missing_ok=True)
+        (self._folder / ACL_FILE).touch(mode=0o600)
+        previous_acl = (self._folder / ACL_FILE).read_text(encoding="utf-8", errors="replace")
+        # Keep the devices of the previous access list, with their current filters.
+        self._write_acl(re.findall(rf"^user {_DEVICE}([\w.-]+)$", previous_acl, re.MULTILINE))
+        # The proxy must see the topic of every message, so there are no aliases.
+        extra_settings = f"max_topic_alias 0\nacl_file {ACL_FILE}\nconnection_messages false\n"
+        extra_settings += f"max_packet_size {_PACKET_BYTES_MAX}\n"  # The last value applies.
+        # With port 0, the listener's address is the path of a Unix socket.
+        text = configuration(_LIMITS, port=0).format(ip=SOCKET, dir=".") + extra_settings
+        (self._folder / CONFIGURATION_FILE).write_text(text)
+
+    def start(self) -> subprocess.Popen[bytes]:
+        """Start mosquitto in the prepared folder. The caller must end it. Raises OSError."""
+        with (self._folder / LOG_FILE).open("wb") as log:
+            return subprocess.Popen(
+                [find_mosquitto() or "mosquitto", "-c", CONFIGURATION_FILE],
+                cwd=self._folder,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                umask=0o077,
+                preexec_fn=die_with_parent if LINUX else None,  # noqa: PLW1509 - one system call, no locks
+            )
 
     async def _add(self, device: str) -> None:
         """Add a device to the access list, and make mosquitto reload the list.
@@ -118,39 +150,10 @@ class PrivateBroker:
         for device in dict.fromkeys(devices):
             text += f"user {_DEVICE}{device}\n"
             text += "".join(f"topic readwrite {filter_}\n" for filter_ in self._filters_of(device))
-        with replacing(self._folder / _ACL_FILE) as partial:
+        with replacing(self._folder / ACL_FILE) as partial:
             partial.touch(mode=0o600)
             partial.write_text(text, encoding="utf-8")
         self._devices = devices
-
-    def _prepare_folder(self) -> None:
-        """Write the access list and the configuration, and remove the socket of an earlier process."""
-        self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        self._folder.chmod(0o700)
-        (self._folder / _SOCKET).unlink(missing_ok=True)
-        (self._folder / _ACL_FILE).touch(mode=0o600)
-        previous_acl = (self._folder / _ACL_FILE).read_text(encoding="utf-8", errors="replace")
-        # Keep the devices of the previous access list, with their current filters.
-        self._write_acl(re.findall(rf"^user {_DEVICE}([\w.-]+)$", previous_acl, re.MULTILINE))
-        # The proxy must see the topic of every message, so there are no aliases.
-        extra_settings = f"max_topic_alias 0\nacl_file {_ACL_FILE}\nconnection_messages false\n"
-        extra_settings += f"max_packet_size {_PACKET_BYTES_MAX}\n"  # The last value applies.
-        # With port 0, the listener's address is the path of a Unix socket.
-        text = configuration(_LIMITS, port=0).format(ip=_SOCKET, dir=".") + extra_settings
-        (self._folder / CONFIGURATION_FILE).write_text(text)
-
-    def _start(self) -> subprocess.Popen[bytes]:
-        self._prepare_folder()
-        with (self._folder / _LOG_FILE).open("wb") as log:
-            return subprocess.Popen(
-                [find_mosquitto() or "mosquitto", "-c", CONFIGURATION_FILE],
-                cwd=self._folder,
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-                umask=0o077,
-                preexec_fn=die_with_parent if LINUX else None,  # noqa: PLW1509 - one system call, no locks
-            )
 
     async def _watch(self, process: subprocess.Popen[bytes]) -> int:
         try:

@@ -20,7 +20,7 @@ import msgspec
 from edge.mqtt import client_packets as packets
 from edge.mqtt.client_packets import Login
 from edge.mqtt.durable_broker import read_header
-from edge.mqtt.private_broker import PrivateBroker
+from edge.mqtt.private_broker import FOLDER, PrivateBroker
 from edge.sink import BrokerState
 from gateway.formats.source import Source
 from gateway.messages import NODE
@@ -63,7 +63,7 @@ class ListenerBinding:
         self._host = host
         limits = self._config.limits
         self._shared = Shared(NodeClient(host), Uploads(host.folder), SlowReaders(), limits, self._log)
-        self._broker = PrivateBroker(host.folder / "broker", self._report, self._topics.filters)
+        self._broker = PrivateBroker(host.folder / FOLDER, self._report, self._topics.filters)
         self._reported = asyncio.Event()
         listening = socket.create_server((self._config.ip, self._config.port), backlog=1024)
         self._keep(asyncio.create_task(self._broker.run()))

@@ -6,12 +6,13 @@ import os
 import signal
 import threading
 from collections.abc import Callable, Mapping
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
 from pathlib import Path
 
+from edge.mqtt.broker_check import check_private_broker
 from gateway.service.cluster import FILE, Cluster
-from gateway.service.cluster_folder import DATA, ensure_local, open_machine
+from gateway.service.cluster_folder import DATA, Machine, ensure_local, open_machine
 from gateway.service.mqtt import find_mosquitto, remote_broker
 from gateway.service.options import Options
 from gateway.service.plan import all_endpoints
@@ -23,6 +24,7 @@ from underlay.hosting.preload import preload
 from underlay.kernel.processes import handling
 from underlay.kernel.sockets import require_loopback
 from underlay.security.access import check_own_certificate
+from underlay.support.files import create_folder
 from underlay.support.packages import require
 
 
@@ -64,8 +66,8 @@ def serve(
         ready: called once with the URLs by protocol, when readings can be stored. Supervision pauses until it
             returns. It may raise KeyboardInterrupt to stop the service.
 
-    Raises InputError, before any data is changed, if the folder, a port or a certificate cannot be used.
-    Raises RunFailed if no process can start.
+    Raises InputError, before any data is changed, if the folder, a port, a certificate or mosquitto cannot be
+    used. Raises RunFailed if no process can start.
     """
     require("rocksdict")
     files = {"password_file": mqtt_password_file, "ca": mqtt_ca, "certificate": mqtt_cert, "key": mqtt_key}
@@ -93,8 +95,20 @@ def serve(
         supervisor = MachineSupervisor(machine, options, say, ready or (lambda _: None))
         supervisor.check_ports()
         with machine.claim():
+            if options.local_broker:
+                check_broker(machine)
             preload(["duckdb"])  # every task is a fork, and would import it again
             supervisor.run()
+
+
+def check_broker(machine: Machine) -> None:
+    """Raise Unavailable if mosquitto cannot start, because the machine's gateway would never get ready."""
+    for gateway in machine.cluster.gateways:
+        if machine.cluster.devices[gateway] in machine.hosts:
+            # On a full disk the service must still answer reads. The gateway reports that error, and retries.
+            with suppress(OSError):
+                create_folder(machine.data / gateway)
+                check_private_broker(machine.data / gateway)
 
 
 def _refuse_cluster_settings(ports: Mapping[str, object], pack: bool | None, replicas: int | None) -> None:

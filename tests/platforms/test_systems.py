@@ -16,6 +16,7 @@ import xlsxwriter
 from tests.platforms.systems import environment
 from tests.ports import free_port
 from tests.processes import is_alive
+from underlay.support.install_hints import library_command
 from underlay.support.packages import NEEDED_FOR
 
 COMMAND = (sys.executable, "-c", "from birdhouse.cli import main; main()")
@@ -214,13 +215,16 @@ def test_a_missing_package_costs_only_its_feature(tmp_path, linux_trace):
     bare.expect(
         (SIMULATE, 0, "report.html"),
         ("job run mean.py --input r.csv --format csv", 0, "cam1,2.5"),
-        ("job sql --input r.csv 'SELECT 1'", 2, "pip install duckdb"),
-        ("data look r.xlsx", 2, "pip install python-calamine"),
-        (f"check {COURSE}", 2, "pip install mininet"),
-        ("kv serve", 2, "pip install uvloop"),
+        ("job sql --input r.csv 'SELECT 1'", 2, library_command("duckdb")),
+        ("data look r.xlsx", 2, library_command("python-calamine")),
+        (f"check {COURSE}", 2, library_command("mininet")),
+        ("kv serve", 2, library_command("uvloop")),
     )
     assert bare.trace() == linux_trace
-    Machine(tmp_path, "linux", without=["rocksdict"]).expect(("kv serve", 2, "pip install rocksdict"))
+    Machine(tmp_path, "linux", without=["rocksdict"]).expect(
+        ("kv serve", 2, library_command("rocksdict")), ("serve", 2, library_command("rocksdict"))
+    )
+    assert not (tmp_path / "birdhouse-data").exists()
     assert not (tmp_path / "birdhouse-kv").exists()
 
 
@@ -228,7 +232,7 @@ def test_a_missing_package_costs_only_its_feature(tmp_path, linux_trace):
     ("system", "without", "failing"),
     [
         ("darwin", (), []),
-        ("win32", ("duckdb", "scapy"), ["kv serve", "SQL and Parquet", "packet captures"]),
+        ("win32", ("duckdb", "scapy"), ["kv serve", "serve", "SQL and Parquet", "packet captures"]),
     ],
 )
 def test_doctor_says_what_works(system, without, failing, tmp_path):

@@ -113,7 +113,7 @@ class Assembly:
                 host=network[device],
                 ip=self._addresses[device],
                 folder=layout.devices / device / program.name,
-                log=layout.logs / f"{device}-{program.name}.log",
+                log=layout.logs / program.log_name(device),
                 run=self._journal.run,
                 neighbours=self._neighbours[device],
                 disk=self._disk(device, program),

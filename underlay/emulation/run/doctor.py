@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
-import importlib.util
 import os
 import re
 import shutil
 import struct
 import subprocess
+import tempfile
 from collections.abc import Callable
 from functools import partial
+from pathlib import Path
 from typing import Literal
 
 import msgspec
+from msgspec.structs import replace
 
+from underlay.emulation.run import sync_delay
 from underlay.emulation.run.broker_check import apparmor_remedy, broker_problem
 from underlay.emulation.run.program_clock import installed_library
 from underlay.errors import BirdhouseError, Unavailable
@@ -27,6 +30,8 @@ from underlay.kernel.system import find_program, is_root
 from underlay.kernel.tap import DEVICE as TUN
 from underlay.kernel.tap import open_tap
 from underlay.kernel.user_namespace import SUDO_HINT
+from underlay.support.install_hints import library_command, system_package_hint
+from underlay.support.packages import require
 from underlay.wording import counted
 
 Need = Literal["emulation", "star", "extra"]
@@ -63,6 +68,22 @@ def examine(*, start_broker: bool = False) -> list[Finding]:
     return findings
 
 
+def examine_thoroughly(check_broker: Callable[[Path], None]) -> list[Finding]:
+    """Like `examine`, but also try the installed programs. A run skips that, because it starts them anyway.
+
+    `check_broker` runs the star's broker in an empty folder, and raises Unavailable if that fails.
+    """
+    findings = []
+    for probe in _PROBES:
+        finding = probe()
+        if finding.good and probe is _mosquitto:
+            finding = _with_broker_started(finding, check_broker)
+        elif finding.good and probe is _fault_tools:
+            finding = _with_strace_attached(finding)
+        findings.append(finding)
+    return findings
+
+
 def choose_enforcer(asked: str, *, shared: bool) -> tuple[Literal["ether", "netem"], str]:
     """Return the link emulator for `asked` (`auto`, `ether` or `netem`) and the reason for the choice.
 
@@ -96,13 +117,16 @@ def _root() -> Finding:
     return Finding("root", good=False, detail=f"running as user {os.geteuid()}", need="extra", remedy=remedy)
 
 
-def _package(name: str) -> Finding:
-    good = importlib.util.find_spec(name.lower()) is not None
-    if good:
-        detail = "the Python package is installed"
-    else:
-        detail = "the Python package is not installed"
-    return Finding(name, good, detail, "emulation", f"pip install {name.lower()}")
+def _package(name: str, module: str) -> Finding:
+    """Import the `module` through which a run uses a package."""
+    finding = partial(Finding, name, need="emulation", remedy=library_command(name.lower()))
+    try:
+        require(module)
+    except Unavailable as error:
+        return finding(good=False, detail="the Python package is not installed", remedy=error.hint or "")
+    except ImportError as error:
+        return finding(good=False, detail=f"the Python package cannot be imported: {error}")
+    return finding(good=True, detail="the Python package is installed")
 
 
 def _pidfds() -> Finding:
@@ -215,7 +239,7 @@ def _mosquitto(*, start: bool = False) -> Finding:
         return Finding("mosquitto", good=False, detail=detail, need="star", remedy=remedy)
 
     path = find_program("mosquitto")
-    install = "make setup, or: apt-get install mosquitto"
+    install = system_package_hint("mosquitto")
     if path is None:
         return failure("not installed", install)
     try:
@@ -235,10 +259,20 @@ def _mosquitto(*, start: bool = False) -> Finding:
     return Finding("mosquitto", good=True, detail=detail, need="star", remedy=install)
 
 
+def _with_broker_started(installed: Finding, check_broker: Callable[[Path], None]) -> Finding:
+    try:
+        with tempfile.TemporaryDirectory(prefix="birdhouse-doctor-") as folder:
+            check_broker(Path(folder))
+    except Unavailable as error:
+        detail = f"{installed.detail}; {error.problem}"
+        return replace(installed, good=False, detail=detail, remedy=error.hint or "")
+    return installed
+
+
 def _mnexec() -> Finding:
     path = shutil.which("mnexec")
     detail = path or "not installed; only Mininet's own node classes need it"
-    return Finding("mnexec", path is not None, detail, "extra", "make setup, or: apt-get install mininet")
+    return Finding("mnexec", path is not None, detail, "extra", system_package_hint("Mininet"))
 
 
 def _control_groups() -> Finding:
@@ -277,7 +311,15 @@ def _fault_tools() -> Finding:
         detail = f"missing: {missing}"
     else:
         detail = "skew-clock and slow-disk can reach programs"
-    return Finding("fault tools", not missing, detail, "extra", "sudo apt install libfaketime strace")
+    return Finding("fault tools", not missing, detail, "extra", system_package_hint(*tools))
+
+
+def _with_strace_attached(installed: Finding) -> Finding:
+    problem = _problem_in_namespaces(sync_delay.obstacle)
+    if problem:
+        remedy = "slow-disk needs namespaces and ptrace; use sudo, or a privileged container"
+        return replace(installed, good=False, detail=problem, remedy=remedy)
+    return installed
 
 
 def _realtime() -> Finding:
@@ -308,7 +350,8 @@ def _cores() -> Finding:
 
 
 _PROBES: tuple[Callable[[], Finding], ...] = (
-    _root, partial(_package, "Mininet"), partial(_package, "uvloop"), _namespaces, _taps, _pidfds, _mosquitto,
+    _root, partial(_package, "Mininet", "underlay.emulation.mininet.upstream"),
+    partial(_package, "uvloop", "uvloop"), _namespaces, _taps, _pidfds, _mosquitto,
     _cores, _realtime, _control_groups, _disk_images, _fault_tools, _buffers, _mnexec, _netem, _htb,
 )  # fmt: skip
 

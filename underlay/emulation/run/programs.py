@@ -25,7 +25,7 @@ from underlay.errors import InputError
 from underlay.kernel import dilation
 from underlay.kernel.processes import hostname
 from underlay.kernel.system import search_path
-from underlay.plan import ProgramPlan
+from underlay.plan import ProgramPlan, expand_placeholders
 
 _BLOCK_BYTES = 1 << 16
 
@@ -206,7 +206,7 @@ class Program:
             self.disk.sync()
 
     def _expand(self, text: str) -> str:
-        return text.replace("{dir}", str(self.folder)).replace("{ip}", self._ip)
+        return expand_placeholders(text, self.folder, self._ip)
 
 
 def kill_group(leader: Popen[bytes]) -> None:
