@@ -234,6 +234,24 @@ def protocol_outputs():
     return facts
 
 
+def kv_test_outputs():
+    """The files of a `kv test` folder, their keys, and the values on which a grader relies."""
+    with tempfile.TemporaryDirectory() as scratch:
+        folder = Path(scratch, "test")
+        options = ("--stage", "partitions", "--duration", 0.1, "--out", folder, "--json")
+        printed = birdhouse(
+            "kv", "test", *options, "--", sys.executable, INPUTS / "wrong_store.py", codes=(3,)
+        )
+        result = json.loads((folder / "result.json").read_text())
+        assert json.loads(printed) == result
+        calls = list(map(json.loads, (folder / "partitions/calls.jsonl").read_text().splitlines()))
+        facts = [f"has {path.relative_to(folder)}" for path in folder.rglob("*")]
+    facts += (f"result.json: .{key} = {result[key]}" for key in ("format", "verdict", "exit_code"))
+    # Real processes do not repeat exactly, so a value may be null in one test and not in the next.
+    shapes = (*keys("result.json: ", result), *keys("calls.jsonl: ", calls))
+    return facts + [fact for fact in shapes if " is " not in fact]
+
+
 def keys(name, value):
     """The paths of a JSON document, with the kind of each value that is not null."""
     if isinstance(value, dict):
@@ -268,5 +286,6 @@ PARTS = {
         outputs,
         study_outputs,
         protocol_outputs,
+        kv_test_outputs,
     )
 }

@@ -1,7 +1,8 @@
 """Writes `released/NAME/`. Copy `tests/` into a checkout of the release and run it there, as root:
 
-    python -m tests.compat.record NAME
+    PYTHONPATH=$PWD python -m tests.compat.record NAME
 
+Without `PYTHONPATH`, the commands that it starts would import the installed Birdhouse, not the release.
 Of the interface, only the facts that no earlier release has are written.
 """
 
@@ -9,6 +10,7 @@ import json
 import os
 import shutil
 import signal
+import subprocess
 import sys
 import tarfile
 import tempfile
@@ -20,9 +22,11 @@ from redis.cluster import RedisCluster
 
 import birdhouse as api
 from tests.compat.interface import INPUTS, PARTS, RELEASED, birdhouse, keys, released
-from tests.compat.service import record_service
+from tests.compat.packed_service import record_packed_service
+from tests.compat.service import record_cluster
 from tests.kv.command_line import done, serving
 from tests.ports import free_port
+from tests.processes import reset_signals
 from tests.topologies.running.live_system import await_, up
 
 STORES = ("primary-backup", "paxos", "sharded")
@@ -39,6 +43,8 @@ RUNS_BEFORE_INTERRUPT = 3
 
 
 def main(release):
+    check_code_is(release)
+    reset_signals()
     target = RELEASED / release
     target.mkdir()
     for name, part in PARTS.items():
@@ -52,12 +58,21 @@ def main(release):
         birdhouse("question", "propagation", "--copy")
         shutil.copy("propagation.toml", target)
         record_kept(Path("kept").absolute())
-        record_service(Path("service").absolute(), cluster=False)
-        record_service(Path("cluster").absolute(), cluster=True)
-        for name in (*STORES, *STUDIES, "backup", "kept", "service", "cluster"):
+        record_packed_service(Path("packed").absolute())
+        record_cluster(Path("cluster").absolute())
+        for name in (*STORES, *STUDIES, "backup", "kept", "packed", "cluster"):
             make_paths_relative(Path(name))
             with tarfile.open(target / f"{name}.tar.xz", "w:xz") as archive:
                 archive.add(name, filter=only_data)
+
+
+def check_code_is(release):
+    """Stop unless this process and its children import a checkout of the commit `release`."""
+    code = "import birdhouse; print(birdhouse.__file__)"
+    imported = subprocess.check_output([sys.executable, "-Pc", code], text=True).strip()
+    commit = subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=Path(imported).parent, text=True)
+    if imported != api.__file__ or not commit.startswith(release):
+        sys.exit(f"commands would import {imported}; set PYTHONPATH to a checkout of {release}")
 
 
 def record_store(folder, target):

@@ -29,7 +29,7 @@ class Owner(Terminal):
         self.run(Command(f"{line} > output"))
         return (self.folder / "output").read_text(encoding="utf-8")
 
-    def serve(self, options=""):
+    def serve(self, options="", program="birdhouse"):
         """Start a single-machine service or all machines of the cluster, and wait until they are ready."""
         self.isolate()
         addresses = ["127.0.0.1"]
@@ -38,7 +38,7 @@ class Owner(Terminal):
             for host in HOSTS:
                 self.start(f"birdhouse serve --host {host} --dir {host}")
         else:
-            self.start(f"birdhouse serve {options}")
+            self.start(f"{program} serve {options}")
         for address in addresses:
             self.output(f"curl -sf http://{address}:8080/readyz")
 
@@ -72,14 +72,14 @@ class Owner(Terminal):
         return answers
 
 
-def record_service(folder, *, cluster):
-    """Fill a new folder with the service's folders, its inputs, a backup and `answers.json`."""
+def record_cluster(folder):
+    """Fill a new folder with the machines' folders, its inputs, a backup and `answers.json`."""
     folder.mkdir()
     shutil.copy(ROOT / "edge/data/photographs/01-kingfisher.jpg", folder / "bird.jpg")
     shutil.copy(INPUTS / "visits.csv", folder)
     rows = [f"{1714521600 + 600 * n},{name},{10 + n % 17 / 4}" for n in range(60) for name in ("hut", "pond")]
     (folder / "history.csv").write_text("\n".join(["time,device,temperature", *rows]) + "\n")
-    _create(folder, cluster=cluster)
+    _create(folder)
     with Owner(folder) as owner:
         owner.serve()
         owner.output("birdhouse data look history.csv --save-schema schema.toml")
@@ -98,19 +98,15 @@ def record_service(folder, *, cluster):
     remove_secrets(folder)
 
 
-def _create(folder, *, cluster):
+def _create(folder):
     with Owner(folder) as owner:
-        if cluster:
-            hosts = " ".join(f"{host}={address}" for host, address in HOSTS.items())
-            owner.output(f"birdhouse cluster init birdhouse-data {hosts}")
-        else:
-            owner.serve()
+        hosts = " ".join(f"{host}={address}" for host, address in HOSTS.items())
+        owner.output(f"birdhouse cluster init birdhouse-data {hosts}")
     file = folder / "birdhouse-data/cluster.toml"
     settings = tomllib.loads(file.read_text())
     settings.setdefault("storage", {}).update(RETENTION)
     file.write_text(tomli_w.dumps(settings))
-    if cluster:
-        with Owner(folder) as owner:
-            owner.output("birdhouse cluster update --dir birdhouse-data")
-        for host in HOSTS:
-            shutil.copytree(folder / "birdhouse-data" / host, folder / host)
+    with Owner(folder) as owner:
+        owner.output("birdhouse cluster update --dir birdhouse-data")
+    for host in HOSTS:
+        shutil.copytree(folder / "birdhouse-data" / host, folder / host)

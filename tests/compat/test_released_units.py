@@ -5,9 +5,11 @@ import json
 import msgspec
 import pytest
 
-import birdhouse
+from birdhouse import TableOptions
+from birdhouse.queries import QueryResult
 from edge.observation import Observation, ObservationId
 from gateway.mapreduce import JobSource
+from gateway.mapreduce.api.job_sql import run_sql
 from tests.gateway.mapreduce.scene import IMPORT, Scene
 
 MAY_S = 1_714_557_600
@@ -93,4 +95,6 @@ def test_a_query_of_exported_readings_keeps_its_result(tmp_path, readings, query
         for device, hour, value, unit in readings:
             head = {"device": device, "sequence": hour, "kind": "power", "t_event": MAY_S + 3600 * hour}
             print(json.dumps(head | {"payload": {"value": value, "unit": unit}}), file=file)
-    assert sorted(row["x"] for row in birdhouse.query(f"select {query}", path).rows) == expected
+    # `birdhouse.query` does the same in a new process, whose start would take most of the time.
+    result = QueryResult(run_sql(f"select {query}", [path], TableOptions()))
+    assert sorted(row["x"] for row in result.rows) == expected

@@ -1,4 +1,4 @@
-"""The folders and the backup of a 0.3.0 service give the answers that they gave in that release."""
+"""The folders and the backups of a released service give the answers that they gave in that release."""
 
 import json
 import re
@@ -6,6 +6,7 @@ import shutil
 
 import pytest
 
+from tests.compat import packed_service
 from tests.compat.corrected import changed
 from tests.compat.credentials import restore_secrets
 from tests.compat.service import API, IMPORTS, Owner
@@ -14,9 +15,16 @@ from tests.waiting import until
 pytestmark = [*map(pytest.mark.needs, ("curl", "redis-cli", "mosquitto")), pytest.mark.timeout(600)]
 
 
-@pytest.mark.parametrize("name", ["service", pytest.param("cluster", marks=pytest.mark.slow)])
+@pytest.mark.parametrize(
+    "name",
+    [
+        "9b1b428f/service",
+        pytest.param("9b1b428f/cluster", marks=pytest.mark.slow),
+        pytest.param("ff4af002/cluster", marks=pytest.mark.slow),
+    ],
+)
 def test_a_folder_is_served_whole_and_takes_readings(stored, name):
-    folder = stored(f"9b1b428f/{name}")
+    folder = stored(name)
     restore_secrets(folder)
     token = (folder / "birdhouse-data/tokens/ingest.token").read_text().strip()
     with Owner(folder) as owner:
@@ -51,13 +59,18 @@ def exports(owner):
 
 
 @pytest.mark.slow
-def test_a_folder_gives_the_same_exports_when_it_is_packed_and_when_its_backup_is_unpacked(stored):
+def test_a_restored_backup_the_packed_folder_and_its_unpacked_backup_give_the_same_answers(stored):
     folder = stored("9b1b428f/service")
     restore_secrets(folder)
     released = json.loads((folder / "answers.json").read_text())
+    original = (folder / "birdhouse-data").rename(folder / "original")
     with Owner(folder) as owner:
         owner.serve()
+        owner.output("birdhouse kv restore store.backup --dir birdhouse-data")
+        assert changed(released, owner.answers()) == []
         before = exports(owner)
+    shutil.rmtree(folder / "birdhouse-data")
+    original.rename(folder / "birdhouse-data")
     with Owner(folder) as owner:
         owner.serve("--pack")
         # The nest's readings have the date of the recording, which may not be old enough.
@@ -74,10 +87,25 @@ def test_a_folder_gives_the_same_exports_when_it_is_packed_and_when_its_backup_i
 
 
 @pytest.mark.slow
-def test_a_backup_is_restored_into_a_new_service(stored):
-    folder = stored("9b1b428f/service")
-    shutil.rmtree(folder / "birdhouse-data")
+def test_a_packed_folder_keeps_its_readings_and_tokens_and_undoes_an_import(stored):
+    folder = stored("ff4af002/packed")
+    restore_secrets(folder)
+    released = json.loads((folder / "answers.json").read_text())
     with Owner(folder) as owner:
         owner.serve()
+        assert changed(released, packed_service.answers(owner)) == []
+        owner.output(f"birdhouse imports undo {released['imports'][-1]['id']}")
+        header_and_first_import = released["pond"][: 1 + len(packed_service.ROWS["first.csv"])]
+        assert packed_service.export(owner, "pond") == header_and_first_import
+
+
+@pytest.mark.slow
+def test_a_packed_backup_restores_readings_imports_and_tokens(stored):
+    folder = stored("ff4af002/packed")
+    shutil.rmtree(folder / "birdhouse-data")
+    released = json.loads((folder / "answers.json").read_text())
+    with Owner(folder) as owner:
+        owner.serve("--pack --replicas 1")
         owner.output("birdhouse kv restore store.backup --dir birdhouse-data")
-        assert changed(json.loads((folder / "answers.json").read_text()), owner.answers()) == []
+        until(lambda: packed_service.status_of_write(owner, "nest") != 401, 0.2)  # The gateway polls tokens.
+        assert changed(released, packed_service.answers(owner)) == []

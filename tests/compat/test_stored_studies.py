@@ -18,7 +18,9 @@ def test_a_finished_campaign_reads_as_it_did(stored, release):
 
 @pytest.mark.parametrize("spec", ["worst-1.toml", "shrunk-1.toml"])
 def test_a_campaigns_failure_runs_again(stored, release, spec, tmp_path):
-    run = api.run(stored(f"{release}/campaign") / spec, fabric="simulation", out=tmp_path / "again")
+    run = api.run(
+        stored(f"{release}/campaign") / spec, fabric="simulation", out=tmp_path / "again", report=False
+    )
     assert run.table()[0]["observations"] > 0
 
 
@@ -35,8 +37,9 @@ def test_an_interrupted_campaign_makes_only_the_missing_runs(stored, release):
         resumed, whole = (
             [row["bytes_on_air"] for row in api.Campaign(each).table()] for each in (folder, finished)
         )
-        # Gossip's three missing runs use today's retry policy, which sends under 1 % more here.
-        whole[RUNS_BEFORE_INTERRUPT::2] = [16391, 27021, 35117]
+        if release in ("f252d00", "9b1b428f"):
+            # Gossip's three missing runs use today's retry policy, which sends under 1 % more here.
+            whole[RUNS_BEFORE_INTERRUPT::2] = [16391, 27021, 35117]
         assert resumed == whole
 
 
@@ -61,7 +64,7 @@ def test_a_lifetime_study_reads_as_it_did(stored, release):
 def test_a_run_gives_its_stored_summary(stored, release, read):
     folder = stored(f"{release}/walk")
     then = json.loads((folder / "summary.json").read_text())
-    assert then.pop("revision") == {"ba9c77e": 2, "f252d00": 6, "9b1b428f": 10}[release]
+    assert then.pop("revision") == {"ba9c77e": 2, "f252d00": 6, "9b1b428f": 10, "ff4af002": 13}[release]
     assert changed(then, plain(read(folder))) == []
 
 
@@ -83,8 +86,9 @@ def test_a_report_is_written(stored, release, name, word, tmp_path):
     assert word in (tmp_path / "page.html").read_text(encoding="utf-8")
 
 
-def test_a_run_with_sleeping_devices_reads_as_it_did(stored):
-    folder = stored("9b1b428f/sleepers")
+@pytest.mark.parametrize("release", ["9b1b428f", "ff4af002"])
+def test_a_run_with_sleeping_devices_reads_as_it_did(stored, release):
+    folder = stored(f"{release}/sleepers")
     summary = json.loads((folder / "summary.json").read_text())
     del summary["revision"]
     assert changed(summary, plain(summarize(folder))) == []

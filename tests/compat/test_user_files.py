@@ -9,7 +9,7 @@ from tests.compat.corrected import changed
 from tests.compat.interface import RELEASED, birdhouse, broken, keys
 
 
-@pytest.fixture(params=["f252d00", "9b1b428f"])
+@pytest.fixture(params=["f252d00", "9b1b428f", "ff4af002"])
 def release(request):
     """The releases that ran a user's protocol."""
     return request.param
