@@ -1,7 +1,7 @@
 """Rewrites the Python version markers of lock files, so that they also hold on a release candidate.
 
-uv writes `python_full_version`. Ubuntu 22.04 has Python 3.11.0rc1 and pip 22.0.2, which takes each such comparison
-as false on a release candidate, and so skips the package. `python_version` is "3.11" there, and works.
+uv writes `python_full_version`. Ubuntu 22.04 has Python 3.11.0rc1 and pip 22.0.2, which takes each such
+comparison as false on a release candidate, and so skips the package. `python_version` is "3.11" there.
 `make lock` runs this after uv.
 """
 
@@ -24,7 +24,7 @@ def main() -> None:
 
 
 def rewrite(lock: str) -> str:
-    """Return the text with `python_version` markers. Raises ValueError if a marker has no safe replacement."""
+    """Return the text with `python_version` markers. Raises ValueError if that is unsafe."""
     return COMPARISON.sub(_replacement, lock)
 
 

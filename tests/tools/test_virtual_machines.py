@@ -1,15 +1,18 @@
 """Where the virtual machines come from, and who can reach their ports.
 
-These tests only read the files, so they need neither Vagrant nor Lima.
+These tests need neither Vagrant nor Lima.
 """
 
 import re
 import subprocess
+import sys
 from pathlib import Path
 from urllib.parse import urlsplit
 
 import pytest
 import yaml
+
+from tools.vm.checks import SPEC, manual_unit
 
 ROOT = Path(__file__).parents[2]
 VAGRANTFILE = re.sub(r"(?m)^\s*#.*", "", (ROOT / "Vagrantfile").read_text())
@@ -44,3 +47,15 @@ def test_both_machines_run_one_provisioning_script(lima):
 def test_ports_open_only_on_the_hosts_loopback(lima):
     assert re.findall(r'host_ip: "(.*?)"', VAGRANTFILE) == ["127.0.0.1"] * VAGRANTFILE.count("forwarded_port")
     assert {rule.get("hostIP", "127.0.0.1") for rule in lima["portForwards"]} == {"127.0.0.1"}
+
+
+def test_the_boot_test_finds_the_manuals_unit():
+    lines = manual_unit(ROOT).splitlines()
+    assert (lines[0], lines[-1]) == ("[Unit]", "WantedBy=multi-user.target")
+
+
+def test_the_boot_tests_spec_meets_its_expectations_in_the_simulation(tmp_path):
+    """`make vm` is not part of CI, and reads its spec only after the long provisioning."""
+    (tmp_path / "small.toml").write_text(SPEC)
+    compare = ["compare", "small.toml", "--fabric", "simulation", "--no-report"]
+    subprocess.run([Path(sys.executable).with_name("birdhouse"), *compare], cwd=tmp_path, check=True)

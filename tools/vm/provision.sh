@@ -46,3 +46,6 @@ systemctl --quiet enable "${units[@]}"
 systemctl restart "${units[@]}"
 
 sudo --login --user "$user" make -C "$PWD" setup
+# Set-up also succeeds without the system packages, but this machine exists to run Mininet.
+PYTHONDONTWRITEBYTECODE=1 .venv/bin/birdhouse doctor ||
+    { echo "provision: Mininet cannot run. Fix the problem above, then provision again." >&2; exit 1; }
