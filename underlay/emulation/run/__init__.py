@@ -12,5 +12,5 @@ Start at `fabric`, which starts the `supervisor` and waits for its `messages`.
 - How do users connect to a live network, and how is its owner recognised? `control`, `forwarding`
 - Why is an idle virtual machine late? `awake`
 - Which files does a run have, and who removes what it leaves? `layout`, `cleanup`
-- Can this machine emulate? `doctor`, `broker_check`
+- Can this machine emulate? `doctor`
 """

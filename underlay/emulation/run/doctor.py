@@ -17,7 +17,6 @@ import msgspec
 from msgspec.structs import replace
 
 from underlay.emulation.run import sync_delay
-from underlay.emulation.run.broker_check import apparmor_remedy, broker_problem
 from underlay.emulation.run.program_clock import installed_library
 from underlay.errors import BirdhouseError, Unavailable
 from underlay.kernel import disk_image
@@ -53,19 +52,9 @@ class Finding(msgspec.Struct, frozen=True):
     """What to do if the check failed."""
 
 
-def examine(*, start_broker: bool = False) -> list[Finding]:
-    """Run all checks. They are ordered so that the first failure explains the later ones.
-
-    `start_broker` also starts mosquitto as a test. A run skips that, because it starts a broker in its own
-    folder anyway.
-    """
-    findings = []
-    for probe in _PROBES:
-        if probe is _mosquitto:
-            findings.append(_mosquitto(start=start_broker))
-        else:
-            findings.append(probe())
-    return findings
+def examine() -> list[Finding]:
+    """Run all checks. They are ordered so that the first failure explains the later ones."""
+    return [probe() for probe in _PROBES]
 
 
 def examine_thoroughly(check_broker: Callable[[Path], None]) -> list[Finding]:
@@ -234,7 +223,7 @@ def _has_discipline(name: str, options: bytes) -> bool:
     return not _problem_in_namespaces(lambda: Namespace.open().submit(request))
 
 
-def _mosquitto(*, start: bool = False) -> Finding:
+def _mosquitto() -> Finding:
     def failure(detail: str, remedy: str) -> Finding:
         return Finding("mosquitto", good=False, detail=detail, need="star", remedy=remedy)
 
@@ -252,10 +241,6 @@ def _mosquitto(*, start: bool = False) -> Finding:
     if version == "2.0.19":
         detail += ", answers every MQTT 5 publish with 'no matching subscribers', which stalls the star"
         return failure(detail, "install 2.0.20 or later, or 2.0.11 to 2.0.18")
-    if start:
-        problem = broker_problem(path)
-        if problem:
-            return failure(f"{detail}, {problem}", apparmor_remedy() or install)
     return Finding("mosquitto", good=True, detail=detail, need="star", remedy=install)
 
 
