@@ -18,8 +18,10 @@ needed_packages() {
     echo "systemd: to check the unit file in the manual (no service is started)"
     echo "prometheus: promtool checks the example alert rules (no service is started)"
     echo "xz-utils: to unpack what earlier releases stored"
-    # Ubuntu's "chromium" is a shim that fetches a snap: there, the test of the report in a browser uses what it finds.
-    [[ $1 == ubuntu ]] || echo "chromium: a browser for the tests of reports and the dashboard"
+    # Ubuntu's "chromium" is a shim that fetches a snap, and Ubuntu 24.04 has no "vagrant". The tests use what they find.
+    [[ $1 != ubuntu ]] || return 0
+    echo "chromium: a browser for the tests of reports and the dashboard"
+    echo "vagrant: to test the Vagrantfile"
 }
 
 is_installed() { [[ $(dpkg-query -W -f '${Status}' "$1" 2>/dev/null) == "install ok installed" ]]; }
