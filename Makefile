@@ -5,67 +5,46 @@
 
 SHELL := /bin/bash
 BIN := .venv/bin
-PYTHON ?= python3
+# Left empty, set-up keeps the interpreter of .venv, or chooses one.
+PYTHON ?=
+export PYTHON
 SEEDS ?= 1000
+STAGES := short-mininet short user root compute alone
 MUTMUT := build/mutmut-3.10.0
 
 # -H: caches of the libraries go to root's home; no bytecode: root writes none into the checkout.
 AS_ROOT := $(shell [ "$$(id -u)" = 0 ] || echo sudo -H env PYTHONDONTWRITEBYTECODE=1 CI=$$CI)
-# CI starts as root, and sets this to a command that drops its privileges.
-AS_USER :=
 
-# Left to `make test`: real servers and browsers, the command line, the manual's commands, and the long sweeps.
-QUICK := tests/birdhouse/test_exports.py tests/docs/test_links.py tests/docs/test_doctests.py \
-	$(addprefix tests/underlay/,access faults radio simulation data) \
-	$(addprefix tests/edge/,caching gossip roaming test_star_simulated.py) \
-	$(addprefix tests/kv/,machine objects primary_backup paxos) --ignore-glob '*_sweeps.py' \
-	$(addprefix tests/gateway/,formats test_node.py) \
-	$(addprefix tests/topologies/,spec network faults metrics statistics test_figures.py)
-
-# requirements.lock is the part of requirements-dev.lock that a user needs, with setuptools to install the checkout.
+# The other locks are parts of requirements-dev.lock, with setuptools to install the checkout.
 LOCK := build/lock/bin/uv pip compile --quiet --no-config --universal --python-version 3.11 --upgrade \
 	--generate-hashes --no-annotate --no-header
 INSTALL_LOWEST := build/lowest/bin/uv pip install --quiet --no-config --python build/lowest/bin/python
 
 .DEFAULT_GOAL := help
-.PHONY: help setup dev demo quick test test-full netem rootless lowest check docs format soak mutants bench lock clean
-.PHONY: test-user test-root test-alone slow-user slow-root slow-alone
+.PHONY: help setup dev demo quick test test-full netem rootless vm lowest check docs format soak mutants bench lock clean
 .NOTPARALLEL:
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-10s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 setup: ## install what running Birdhouse needs; quick when there is nothing to do
-	@PYTHON=$(PYTHON) tools/setup.sh
+	@tools/setup.sh
 
-dev: ## install that, and what the tests and checks need
-	@PYTHON=$(PYTHON) tools/setup.sh dev
+dev: ## install that, and what all tests and the checks need
+	@tools/setup.sh dev
 
-# Root gives the links real-time priority, and lets dilation slow down processors and TCP's handshakes. Whether a
-# machine needs those for a valid result shows only during the run (docs/emulation.md#without-root).
-demo: setup ## compare star, caching and gossip on a real emulated network, and write the report
-	$(AS_ROOT) $(BIN)/birdhouse compare --fabric mininet
+demo: setup ## compare star, caching and gossip on Mininet, or else in the simulation, and write the report
+	@$(BIN)/python -m tools.demo
 
-quick: dev ## run the fast tests of each package, in under two minutes and without root
-	$(BIN)/python -m pytest -m "not slow and not root and not emulation and not netem" -n auto -q $(QUICK)
+test: ## run the unit tests, and each component end to end, also on Mininet; about five minutes
+	@tools/setup.sh test
+	@$(BIN)/python -m tools.run_tests short-mininet short
 
-test: test-user test-root test-alone ## test every component, also on Mininet, in about 20 minutes
+quick: dev ## run those tests without Mininet and sudo
+	@$(BIN)/python -m tools.run_tests short
 
-test-full: test slow-user slow-root slow-alone ## do that, then run the extra seeds, the whole manual, the course and the long Mininet cases
-
-# Each has three stages: tests without root, tests as root side by side, and tests that need the machine to themselves.
-test-user test-root test-alone: SPEED := not slow
-slow-user slow-root slow-alone: SPEED := slow
-
-test-user slow-user: dev
-	$(AS_USER) $(BIN)/python -m pytest -m "$(SPEED) and not root and not emulation and not netem" -n auto --dist worksteal
-
-test-root slow-root: dev
-	$(AS_ROOT) $(BIN)/python -m pytest -m "$(SPEED) and (root and not emulation or emulation and patient)" \
-		-n 3 --dist worksteal -p no:cacheprovider
-
-test-alone slow-alone: dev
-	$(AS_ROOT) $(BIN)/python -m pytest -m "$(SPEED) and emulation and not patient" -p no:cacheprovider
+test-full: dev ## run all tests, with real clients, a browser, extra seeds, the whole manual and long Mininet cases
+	@$(BIN)/python -m tools.run_tests $(STAGES)
 
 netem: dev ## run the tests of the netem enforcer under a kernel that has netem, in QEMU (docs/emulation.md)
 	tools/in_qemu.py --install -- env CI=true $(BIN)/python -m pytest -m netem -p no:cacheprovider -rA \
@@ -75,8 +54,11 @@ rootless: dev ## test Mininet as an ordinary user, in QEMU (docs/emulation.md#wi
 	tools/in_qemu.py --install --memory-mb 2048 -- env CI=true $(BIN)/python -m pytest -m netem \
 		--noconftest -p no:cacheprovider --timeout 900 -rA tests/topologies/running/test_rootless.py
 
+vm: ## boot and provision the Vagrantfile's machine in QEMU, and test it (docs/virtual-machine.md)
+	python3 -m tools.vm.boot
+
 lowest: dev ## run the tests that need no root with the lowest version of each dependency that pyproject.toml allows
-	$(PYTHON) -m venv --clear build/lowest
+	$(BIN)/python -m venv --clear build/lowest
 	build/lowest/bin/pip install --quiet uv
 	$(INSTALL_LOWEST) --resolution lowest-direct --editable '.[cluster,s3,terrain]'
 	build/lowest/bin/pip freeze --exclude-editable > build/lowest/versions.txt
@@ -111,11 +93,13 @@ $(MUTMUT):
 bench: dev ## measure Birdhouse against its peers; the numbers are those of docs/performance.md
 	$(AS_ROOT) $(BIN)/python -m bench
 
-lock: ## make both lock files anew, with the newest versions pyproject.toml allows
-	$(PYTHON) -m venv --clear build/lock
+lock: ## make the lock files anew, with the newest versions pyproject.toml allows
+	$(or $(PYTHON),python3) -m venv --clear build/lock
 	build/lock/bin/pip install --quiet uv
 	$(LOCK) --extra dev --output-file requirements-dev.lock pyproject.toml
 	echo setuptools | $(LOCK) --constraint requirements-dev.lock --output-file requirements.lock pyproject.toml -
+	echo setuptools | $(LOCK) --constraint requirements-dev.lock --extra test --output-file requirements-test.lock pyproject.toml -
+	build/lock/bin/python tools/lock_markers.py requirements*.lock
 	rm -r build/lock
 
 clean: ## remove what the targets above cached, but neither .venv nor the runs

@@ -8,7 +8,7 @@ A test of seeded behaviour takes the argument ``seed`` and says how many to try:
 ``@pytest.mark.sweep(20, fresh=5)`` tries five more that nobody has tried before, from a base that the header
 shows. ``pytest --seeds 1000`` tries more (``make soak`` does), ``--first-seed 417 --seeds 1`` tries just one,
 and a failing seed prints the command that replays it. Hypothesis tests get the same number of examples.
-``make test`` runs the first seed of each sweep, and ``make test-full`` the others too.
+All seeds after the first have the mark ``slow``, so only ``make test-full`` runs them (`stages`).
 A test that takes minutes has ``sweep(1, cost=50)``, and tries one seed for every 50 of ``--seeds``.
 With ``sweep(0)`` it runs only under ``--seeds``.
 
@@ -23,15 +23,19 @@ import shutil
 import uuid
 from collections.abc import Generator, Iterator
 from functools import cache
-from typing import Any
+from pathlib import Path
+from typing import Any, NoReturn
 
 import hypothesis
 import pytest
 from typer.main import get_command
 
+from tests.missing_marks import MissingMarks
 from tests.needs import IN_CI, skip_or_fail
 from tests.processes import OWNER, end_processes_of, reset_signals
-from underlay.kernel.system import find_program
+from tests.stages import STAGES, Selection, marks_of, marks_of_file, stage_of
+from tools.mininet_access import find_access
+from underlay.kernel.system import LINUX, find_program
 
 # A slow machine is no failure: nothing here asserts timing, Hypothesis' deadline included.
 hypothesis.settings.register_profile("birdhouse", deadline=None, print_blob=True, derandomize=IN_CI)
@@ -50,6 +54,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption(
         "--first-seed", type=int, default=0, metavar="K", help="the first seed of a sweep (default: 0)"
     )
+    group.addoption("--stage", choices=STAGES, help="run only this stage's tests (tests/stages.py)")
+    group.addoption("--stage-index", type=Path, metavar="FILE", help="with --stage: list each stage's files")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -63,6 +69,14 @@ def pytest_configure(config: pytest.Config) -> None:
     if seeds:
         hypothesis.settings.register_profile("soak", hypothesis.settings(), max_examples=seeds)
         hypothesis.settings.load_profile("soak")
+    if config.getoption("--stage"):
+        config.pluginmanager.register(
+            Selection(config.getoption("--stage"), config.getoption("--stage-index"))
+        )
+    if IN_CI:  # On another kind of machine, the product may start other processes.
+        patch = pytest.MonkeyPatch()
+        config.add_cleanup(patch.undo)
+        config.pluginmanager.register(MissingMarks(patch))
 
 
 def pytest_report_header(config: pytest.Config) -> str:
@@ -73,6 +87,19 @@ def pytest_report_header(config: pytest.Config) -> str:
 def pytest_configure_node(node: Any) -> None:
     """Workers of pytest-xdist must all try the same seeds."""
     node.workerinput["fresh"] = node.config.stash[FRESH]
+
+
+def pytest_pycollect_makemodule(module_path: Path, parent: pytest.Collector) -> pytest.Module | None:
+    if not LINUX and "linux" in marks_of_file(module_path):
+        return LinuxOnlyFile.from_parent(parent, path=module_path)
+    return None
+
+
+class LinuxOnlyFile(pytest.Module):
+    """A file that is skipped without being imported, because its imports may need Linux too."""
+
+    def collect(self) -> NoReturn:
+        skip_or_fail("Linux")
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
@@ -148,9 +175,7 @@ def _no_process_after_a_failure(request: pytest.FixtureRequest) -> Iterator[None
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Skip a test whose marks name something that this machine lacks, or fail it in CI."""
-    missing = [*missing_programs(item), *missing_for_emulation(item)]
-    if os.geteuid() != 0 and any(map(item.get_closest_marker, ["root", "emulation", "netem"])):
-        missing.append("root")
+    missing = [*missing_programs(item), *missing_in_system(item)]
     if missing:
         skip_or_fail(" and ".join(missing))
 
@@ -161,16 +186,26 @@ def missing_programs(item: pytest.Item) -> Iterator[str]:
             yield " or ".join(marker.args)
 
 
-def missing_for_emulation(item: pytest.Item) -> Iterator[str]:
-    netem = item.get_closest_marker("netem")
-    if not (netem or item.get_closest_marker("emulation")):
-        return
-    if netem and not has_netem():
+def missing_in_system(item: pytest.Item) -> Iterator[str]:
+    marks = marks_of(item)
+    uses_mininet = bool(marks & {"emulation", "netem"})
+    # The tests of `make test` use only the command, which also runs Mininet in a user namespace.
+    uses_root = "root" in marks or (uses_mininet and stage_of(item) != "short-mininet")
+    if not LINUX and (uses_mininet or uses_root or "linux" in marks):
+        yield "Linux"
+    elif uses_root and os.geteuid() != 0:
+        yield "root"
+    elif "netem" in marks and not has_netem():
         yield "a kernel with sch_netem (`make netem` boots one)"
-    if shutil.which("mnexec") is None:
+    elif "emulation" in marks and mininet_problem():
+        yield f"Mininet ({mininet_problem()})"
+    elif uses_mininet and uses_root and shutil.which("mnexec") is None:
         yield "Mininet's mnexec"
-    if not os.path.exists("/dev/net/tun"):
-        yield "/dev/net/tun"
+
+
+@cache
+def mininet_problem() -> str:
+    return find_access(sudo=()).problem
 
 
 def has_netem() -> bool:

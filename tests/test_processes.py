@@ -5,7 +5,11 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.processes import is_alive
+
+pytestmark = pytest.mark.integration
 
 TESTS = """
 import signal, subprocess, pathlib, pytest

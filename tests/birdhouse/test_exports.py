@@ -47,10 +47,12 @@ def packages_loaded_by(code):
     return {name.partition(".")[0] for name in loaded} - sys.stdlib_module_names
 
 
+@pytest.mark.integration
 def test_importing_loads_no_other_package():
     assert packages_loaded_by("import birdhouse; dir(birdhouse)") == {"birdhouse"}
 
 
+@pytest.mark.integration
 def test_a_name_loads_only_the_packages_that_it_needs():
     loaded = packages_loaded_by("from birdhouse import Node, Simulation")
     assert "underlay" in loaded
@@ -75,6 +77,7 @@ def test_an_unknown_name_is_an_attribute_error():
         _ = birdhouse.compaer
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("order", [1, -1], ids=["old name first", "new name first"])
 def test_a_moved_module_is_one_object_under_both_names(order):
     pairs = [pair[::order] for pair in MOVED.items()]
@@ -95,5 +98,6 @@ def test_a_released_path_can_be_imported(path):
     assert resolve_name(path) is not None
 
 
+@pytest.mark.integration
 def test_a_moved_module_runs_under_its_released_name():
     assert b'"$defs"' in subprocess.check_output([sys.executable, "-m", "topologies.schema"])

@@ -11,6 +11,8 @@ import pytest
 import birdhouse
 from topologies.packets import read_packets
 
+pytestmark = pytest.mark.integration
+
 COMMAND = Path(sys.executable).with_name("birdhouse")
 SEND = "import kv, socket; socket.socket(type=socket.SOCK_DGRAM).sendto(kv.OWNER, ('b', 9)); print('sent')"
 USERS_TESTS = """

@@ -8,6 +8,8 @@ import pytest
 
 from tests.docs.manual import blocks
 
+pytestmark = pytest.mark.integration
+
 
 def test_loading_imports_nothing_else_of_birdhouse():
     code = (

@@ -6,6 +6,7 @@ from tests.compat.corrected import changed
 from tests.compat.interface import PARTS, broken, keys, released, signature
 
 
+@pytest.mark.integration
 @pytest.mark.timeout(180)
 @pytest.mark.parametrize("part", PARTS)
 def test_the_released_interface_holds(part):

@@ -15,6 +15,8 @@ from tests.gateway.service.served import served
 from underlay.data.tables.ambiguity import Ambiguous
 from underlay.security.credentials import Role
 
+pytestmark = pytest.mark.integration
+
 A, B, C, D = (f"2025-05-01T1{n}:00:00Z" for n in range(4))
 TOGETHER = f"{A},x,1\n{A},y,3\n{B},x,1\n{B},y,3\n"
 ALONE = f"{A},x,1\n{B},x,3\n"

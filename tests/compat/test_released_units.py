@@ -12,6 +12,8 @@ from gateway.mapreduce import JobSource
 from gateway.mapreduce.api.job_sql import run_sql
 from tests.gateway.mapreduce.scene import IMPORT, Scene
 
+pytestmark = pytest.mark.integration
+
 MAY_S = 1_714_557_600
 # Each reading is a device, an hour, a value and a unit.
 METERS = [("a", 0, 1000, "W"), ("a", 1, 400, "W"), ("b", 0, 2, "kW")]

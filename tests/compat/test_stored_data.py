@@ -30,7 +30,7 @@ from topologies.metrics import read_summary, summarize, to_csv
 from underlay.hosting.disks.store_log import Disk
 from underlay.tracing.trace import read_trace
 
-pytestmark = pytest.mark.timeout(180)
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(180)]
 
 
 @pytest.mark.parametrize("kind", STORES)

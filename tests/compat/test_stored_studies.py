@@ -10,6 +10,8 @@ from tests.compat.interface import birdhouse, broken, keys
 from tests.compat.record import RUNS_BEFORE_INTERRUPT, campaign_as_read, plain
 from topologies.metrics import read_summary, summarize
 
+pytestmark = pytest.mark.integration
+
 
 def test_a_finished_campaign_reads_as_it_did(stored, release):
     folder = stored(f"{release}/campaign")

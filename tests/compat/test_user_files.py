@@ -8,6 +8,8 @@ import birdhouse as api
 from tests.compat.corrected import changed
 from tests.compat.interface import RELEASED, birdhouse, broken, keys
 
+pytestmark = pytest.mark.integration
+
 
 @pytest.fixture(params=["f252d00", "9b1b428f", "ff4af002"])
 def release(request):

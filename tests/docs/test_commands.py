@@ -53,6 +53,7 @@ def with_marks(page):
     return pytest.param(page, marks=marks)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("page", [with_marks(page) for page in PAGES])
 def test_page_works_without_root(page, tmp_path):
     with Terminal(tmp_path) as terminal:
@@ -140,6 +141,7 @@ def test_exempt_commands_are_still_in_the_manual():
     assert set(NOT_RUN) <= set(shown_commands(*PAGES))
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "text", ["$ false", "$ true  # fails", "$ echo hello again\nhello", "$ echo ab\na...c"]
 )

@@ -6,6 +6,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.smoke
+
 ROOT = Path(__file__).parents[2]
 MODULES = [
     ".".join(path.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__")
@@ -15,6 +17,10 @@ MODULES = [
 ]
 
 
-@pytest.mark.parametrize("name", MODULES)
+def with_marks(module):
+    return pytest.param(module, marks=[pytest.mark.linux] if module.startswith("underlay.emulation") else [])
+
+
+@pytest.mark.parametrize("name", [with_marks(module) for module in MODULES])
 def test_docstring_examples(name):
     assert doctest.testmod(import_module(name), verbose=False, optionflags=doctest.ELLIPSIS).failed == 0

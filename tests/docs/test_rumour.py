@@ -7,6 +7,8 @@ import pytest
 from bench.published.rumours import PUBLISHED
 from examples.rumour import spread
 
+pytestmark = pytest.mark.experiment
+
 
 @pytest.mark.parametrize("k", [1, 2])
 def test_residue_and_traffic_are_those_of_demers_et_al(k):

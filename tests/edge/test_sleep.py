@@ -10,6 +10,8 @@ import birdhouse
 from tests.edge.sleepers import HOUR, RELIABLE, simulate
 from underlay.errors import InputError
 
+pytestmark = pytest.mark.experiment
+
 
 def awake_s(records):
     return sum(end["t"] - start["t"] for start, end in zip(records("woke"), records("slept"), strict=True))

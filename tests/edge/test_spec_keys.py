@@ -2,7 +2,11 @@
 
 import json
 
+import pytest
+
 import topologies
+
+pytestmark = pytest.mark.experiment
 
 SPEC = """
 duration_s = 40

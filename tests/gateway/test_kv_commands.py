@@ -14,7 +14,7 @@ from tests.kv.command_line import done, serving
 from tests.ports import free_port
 from underlay.errors import BirdhouseError
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.integration, pytest.mark.slow]
 
 
 @pytest.fixture(scope="module")

@@ -22,7 +22,7 @@ from underlay.faults import AnyFault, Crash, FailDisk, Restart, TimedFault
 from underlay.plan import DevicePlan, Plan, ProgramPlan, merge_plans
 from underlay.tracing.trace import Record, read_trace
 
-pytestmark = [pytest.mark.emulation, pytest.mark.patient, pytest.mark.timeout(150)]
+pytestmark = [pytest.mark.linux, pytest.mark.emulation, pytest.mark.patient, pytest.mark.timeout(150)]
 
 TOKEN = "let-me-in"
 STORES = ("store1", "store2", "store3")

@@ -20,6 +20,8 @@ from tests.kv.cluster import HOT_KEYS, mixed
 from tests.kv.loopback import HOSTS, Running
 from tests.waiting import until_async
 
+pytestmark = pytest.mark.integration
+
 CLIENTS = 5
 ROUNDS = 4
 PATIENCE = RetryPolicy(deadline_s=20.0, try_s=0.5)

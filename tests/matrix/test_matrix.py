@@ -1,7 +1,7 @@
 """One table has one answer: from every source, through every interface, it equals a plain model.
 
-A cell takes about a second. So `make test` has every source and every interface, and `make test-full` every
-pair of them. `make soak`, or `pytest tests/matrix --seeds 1`, tries each pair with every shape of table,
+A cell takes about a second. So `make test-full` has every pair of a source and an interface, most of them
+marked `slow`. `make soak`, or `pytest tests/matrix --seeds 1`, tries each pair with every shape of table,
 and with packing off, on, and turned on while the table is stored.
 """
 
@@ -17,6 +17,8 @@ from tests.matrix.servers import Servers
 from tests.matrix.sources import SOURCES, UNSTORED
 from tests.matrix.tables import SHAPES, generate
 
+pytestmark = pytest.mark.integration
+
 IMPOSSIBLE = {
     ("DataFrame", "command line"): "a frame exists only inside a Python process",
     ("DataFrame", "HTTP API"): "a request names files or the store, and carries no rows",
@@ -31,9 +33,9 @@ SAMPLE = {
     "export and re-import": ("long", ["Python"]),
     "S3": ("wide", ["Python"]),
 }
-"""The shape of each source's table in the sample, and the interfaces that `make test` tries."""
+"""The shape of each source's table in the sample, and the interfaces whose cells are not `slow`."""
 SAMPLE_PACKING = {"import": "on", "MQTT": "on", "export and re-import": "on", "sent and imported": "halfway"}
-"""Otherwise it is off. `make test-full` also tries the quick cells of these sources without packing."""
+"""Otherwise it is off. Slow tests also try the quick cells of these sources without packing."""
 YEARS = {case: year for year, case in enumerate(product(SOURCES, SHAPES), start=2002)}
 """A year for each table, so that bounds select it in a shared store. Messages must be dated after 2000."""
 

@@ -19,6 +19,8 @@ from tests.processes import is_alive
 from underlay.support.install_hints import library_command
 from underlay.support.packages import NEEDED_FOR
 
+pytestmark = pytest.mark.integration
+
 COMMAND = (sys.executable, "-c", "from birdhouse.cli import main; main()")
 COURSE = Path(__file__).parents[2] / "examples" / "course.toml"
 SPEC = """

@@ -8,6 +8,8 @@ import pytest
 
 from bench.programs import NEEDS, PACKAGES
 
+pytestmark = pytest.mark.integration
+
 RUN_MODULE = """
 import runpy, shutil, sys
 shutil.which = lambda *args, **kwargs: None

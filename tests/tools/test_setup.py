@@ -16,31 +16,57 @@ MOCKS = {
     "bin/micromamba": 'echo "$@" >>asked',
     "bin/sudo": 'exec "$@"',
     "tools/system_packages.sh": 'echo "$@" >>asked',
-    ".venv/bin/python": f"""case "$*" in
-        "-c import ensurepip") exit 1 ;;
-        "-m pip "*) echo "$@" >>asked ;;
-        *) exec "{sys.executable}" "$@" ;;
-    esac""",
+    "bin/apt-get": "exit 100",
 }
+# An interpreter of any version. `-m venv` copies it, and each source of pip works if a file says so.
+PYTHON = """case "$*" in
+    "-c import ensurepip") test -e has-ensurepip ;;
+    "-c import pip") test -e .venv/pip ;;
+    "-m ensurepip"*) test -e has-ensurepip && touch .venv/pip ;;
+    "-m pip --python"*) test -e has-system-pip && touch .venv/pip ;;
+    *urlopen*) test -e has-network && echo 'open(".venv/pip", "w")' ;;
+    "-m venv"*) mkdir -p .venv/bin && cp "$0" .venv/bin/python ;;
+    "-m pip "*) echo "$@" >>asked; echo "WARNING: harmless" >&2; test ! -e offline ;;
+    "-c import sys;"*) exec "{real}" -S -c "import sys; sys.version_info = (3, {minor}, 0); $2" ;;
+    *) exec "{real}" -S "$@" ;;
+esac"""
 
 pytestmark = pytest.mark.needs("apt-get")
+
+
+def write_script(path, script):
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(f"#!/bin/sh\n{script}\n")
+    path.chmod(0o755)
+
+
+def write_python(path, minor):
+    write_script(path, PYTHON.format(real=sys.executable, minor=minor))
+
+
+def venv_minor(checkout):
+    command = [checkout / ".venv/bin/python", "-c", "import sys; print(sys.version_info[1])"]
+    return int(subprocess.check_output(command))
 
 
 @pytest.fixture
 def checkout(tmp_path):
     for name, script in MOCKS.items():
-        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
-        (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
-        (tmp_path / name).chmod(0o755)
-    for name in ("tools/setup.sh", "pyproject.toml", "requirements.lock", "requirements-dev.lock"):
-        shutil.copy(ROOT / name, tmp_path / name)
+        write_script(tmp_path / name, script)
+    write_python(tmp_path / "bin/python3", 12)
+    for minor in range(11, 15):  # hide this machine's interpreters
+        write_script(tmp_path / f"bin/python3.{minor}", "exit 127")
+    (tmp_path / "has-network").touch()
+    for file in (ROOT / "tools/setup.sh", ROOT / "pyproject.toml", *ROOT.glob("requirements*.lock")):
+        shutil.copy(file, tmp_path / file.relative_to(ROOT))
+    shutil.copytree(ROOT / "tools/setup", tmp_path / "tools/setup")
     return tmp_path
 
 
-def set_up(checkout, *arguments):
+def set_up(checkout, *arguments, python=""):
     """The words that apt and pip were given."""
     (checkout / "asked").write_text("")
-    changed = {"PATH": f"{checkout}/bin:{os.environ['PATH']}", "PYTHON": ".venv/bin/python"}
+    changed = {"PATH": f"{checkout}/bin:{os.environ['PATH']}", "PYTHON": python}
     environment = os.environ | changed | {"PYTHONDONTWRITEBYTECODE": "1"}
     subprocess.run([checkout / "tools/setup.sh", *arguments], env=environment, check=True)
     return set((checkout / "asked").read_text().split())
@@ -61,12 +87,12 @@ def test_micropython_comes_from_apt_if_it_is_offered(checkout, offered):
 
 
 def test_the_venv_package_is_that_of_the_interpreter(checkout):
-    assert f"python3.{sys.version_info.minor}-venv" in set_up(checkout)
+    assert "python3.12-venv" in set_up(checkout)
 
 
 def test_pip_runs_again_only_after_a_change(checkout):
     assert "pip" in set_up(checkout, "dev")
-    assert "pip" not in set_up(checkout) | set_up(checkout, "dev")
+    assert "pip" not in set_up(checkout) | set_up(checkout, "test") | set_up(checkout, "dev")
     (checkout / "requirements-dev.lock").write_text("")
     assert "pip" in set_up(checkout, "dev")
 
@@ -81,11 +107,76 @@ def test_changed_sources_are_compiled(checkout):
         assert word.encode() in Path(cache_from_source(source)).read_bytes()
 
 
+def test_the_short_tests_need_no_system_package_beyond_the_demos(checkout):
+    for_demo = set_up(checkout)
+    assert set_up(checkout, "test") - for_demo == {"requirements-test.lock"}
+
+
+@pytest.mark.parametrize("audience", [(), ("test",), ("dev",)])
+def test_a_venv_is_made_although_no_system_package_can_be_installed(checkout, audience, capfd):
+    for name in ("bin/sudo", "tools/system_packages.sh"):
+        write_script(checkout / name, "exit 1")
+    assert "--require-hashes" in set_up(checkout, *audience)
+    said = capfd.readouterr().err
+    assert "sudo tools/system_packages.sh python3.12-venv mininet" in said
+    assert said.splitlines()[-1].startswith("setup: ready for the simulation")
+    assert "harmless" not in said
+
+
+@pytest.mark.parametrize("source", ["has-ensurepip", "has-system-pip", "has-network"])
+def test_one_source_of_pip_is_enough(checkout, source):
+    (checkout / "has-network").unlink()
+    with pytest.raises(subprocess.CalledProcessError):
+        set_up(checkout)
+    (checkout / source).touch()
+    assert "requirements.lock" in set_up(checkout)
+
+
+def test_a_venv_of_another_python_is_kept(checkout):
+    write_python(checkout / ".venv/bin/python", 14)
+    (checkout / ".venv/my-library").touch()
+    assert "requirements.lock" in set_up(checkout)
+    assert venv_minor(checkout) == 14
+    assert (checkout / ".venv/my-library").exists()
+
+
+def test_a_named_python_replaces_the_venv_only_if_the_new_one_works(checkout):
+    write_python(checkout / ".venv/bin/python", 14)
+    (checkout / "offline").touch()
+    with pytest.raises(subprocess.CalledProcessError):
+        set_up(checkout, python="python3")
+    assert venv_minor(checkout) == 14
+    (checkout / "offline").unlink()
+    set_up(checkout, python="python3")
+    assert venv_minor(checkout) == 12
+    assert not (checkout / ".venv.old").exists()
+
+
+def test_a_venv_whose_python_is_gone_is_made_again(checkout):
+    set_up(checkout)
+    (checkout / ".venv/bin/python").unlink()
+    assert "requirements.lock" in set_up(checkout)
+
+
+@pytest.mark.parametrize("default_minor", [9, 15])
+def test_a_python_that_runs_everything_is_preferred(checkout, default_minor):
+    write_python(checkout / "bin/python3", default_minor)
+    write_python(checkout / "bin/python3.13", 13)
+    set_up(checkout)
+    assert venv_minor(checkout) == 13
+
+
+def test_python_3_15_is_used_if_there_is_no_other(checkout, capfd):
+    write_python(checkout / "bin/python3", 15)
+    set_up(checkout)
+    assert venv_minor(checkout) == 15
+    assert "need Python 3.11 to 3.14" in capfd.readouterr().err
+
+
 @pytest.mark.needs("make")
 @pytest.mark.parametrize(
-    ("target", "for_developers"), [("demo", False), ("test", True), ("check", True), ("quick", True)]
+    ("target", "audience"), [("demo", ""), ("test", "test"), ("test-full", "dev"), ("check", "dev")]
 )
-def test_each_target_installs_what_it_needs(target, for_developers):
-    commands = subprocess.check_output(["make", "--dry-run", target], cwd=ROOT, text=True)
-    assert "tools/setup.sh" in commands
-    assert ("tools/setup.sh dev" in commands) == for_developers
+def test_each_target_installs_what_it_needs(target, audience):
+    commands = subprocess.check_output(["make", "--dry-run", target], cwd=ROOT, text=True).splitlines()
+    assert [line for line in commands if "setup.sh" in line] == [f"tools/setup.sh {audience}".strip()]

@@ -14,6 +14,8 @@ import yaml
 
 from tools.vm.checks import SPEC, manual_unit
 
+pytestmark = pytest.mark.integration
+
 ROOT = Path(__file__).parents[2]
 VAGRANTFILE = re.sub(r"(?m)^\s*#.*", "", (ROOT / "Vagrantfile").read_text())
 

@@ -14,6 +14,8 @@ from gateway.mapreduce.output.results import Table
 from topologies.formats import percent
 from topologies.job_results import JobResult
 
+pytestmark = pytest.mark.integration
+
 SPEC = """
 name = "small"
 duration_s = 12
@@ -80,7 +82,7 @@ def test_to_pandas_has_a_row_for_each_run(comparison, monkeypatch):
     assert frame.scheduled_ratio["gossip"] == gossip.summary.ledger.fates.ratio
     assert list(gossip.to_pandas().architecture) == ["gossip"]
     monkeypatch.setitem(sys.modules, "pandas", None)
-    with pytest.raises(birdhouse.Unavailable, match="pip install .*pandas"):
+    with pytest.raises(birdhouse.Unavailable, match=r"pip install .*pandas"):
         comparison.to_pandas()
 
 

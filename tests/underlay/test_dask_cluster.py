@@ -35,7 +35,10 @@ async def main(failure, folder):
 asyncio.run(main(*sys.argv[1:]))
 """
 
-pytestmark = pytest.mark.skipif(not hasattr(signal, "SIGSTOP"), reason="needs POSIX signals")
+pytestmark = [
+    pytest.mark.integration,
+    pytest.mark.skipif(not hasattr(signal, "SIGSTOP"), reason="needs POSIX signals"),
+]
 
 
 @pytest.fixture

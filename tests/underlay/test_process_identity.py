@@ -5,9 +5,12 @@ import subprocess
 import sys
 
 import psutil
+import pytest
 
 from tests.waiting import until
 from underlay.kernel.processes import Identity
+
+pytestmark = pytest.mark.integration
 
 END_MAIN_THREAD = """
 import ctypes, threading

@@ -29,6 +29,7 @@ def _in_empty_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
+@pytest.mark.experiment
 def test_a_run_with_the_printed_settings_reproduces_the_log():
     rng = Random(1)
     sent = [n for n in range(3000) if rng.random() < 0.6]

@@ -11,6 +11,8 @@ from birdhouse.cli.app import app
 from gateway.mapreduce.model.inputs import plan_inputs
 from underlay.data.tables.ambiguity import Ambiguous
 
+pytestmark = pytest.mark.integration
+
 A, B, C, D = (f"2025-05-01T1{n}:00Z" for n in range(4))
 DAILY = "job run hourly --set window=1d"
 DEPTHS = f"time,depth,temperature\n{A},5,1\n{A},9,3\n{B},5,1\n{B},9,3\n"

@@ -25,6 +25,8 @@ from topologies.running import comparison, fabrics, runner
 from topologies.spec.model import Spec
 from underlay.errors import InputError, Unavailable
 
+pytestmark = pytest.mark.smoke
+
 ROOT = Path(__file__).parents[3]
 
 
@@ -288,6 +290,7 @@ def test_an_interrupt_is_exit_code_130_and_leaves_nothing(tmp_path: Path, number
     assert [path.name for path in tmp_path.iterdir()] == ["garden.toml"]
 
 
+@pytest.mark.linux
 def test_what_a_killed_run_left_is_cleaned_up(tmp_path: Path) -> None:
     """By what it recorded, not by what it looks like."""
     with a_long_run() as process:

@@ -15,6 +15,8 @@ from topologies.spec.model import SensorSettings
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 
+pytestmark = pytest.mark.integration
+
 EXPORT = (
     "Garten\r\n\r\nZeit;Außen (°C)\r\n15.06.2024 12:00;12,5\r\n15.06.2024 12:10;13,5\r\n"
     "15.06.2024 12:20;-999\r\n15.06.2024 15:00;20\r\nSumme;46\r\n"

@@ -8,6 +8,8 @@ from typer.testing import CliRunner
 
 from birdhouse.cli.app import app
 
+pytestmark = pytest.mark.experiment
+
 SIMULATE = "spec.toml --fabric simulation --no-report --out out -a star"
 
 

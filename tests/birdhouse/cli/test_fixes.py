@@ -29,6 +29,8 @@ from topologies.studies.fixes.search import confirmed
 from topologies.studies.fixes.short_runs import shows_failure
 from topologies.studies.fixes.trials import Outcome, OutOfTime, outcome_of
 
+pytestmark = pytest.mark.integration
+
 SMALL = {
     "duration_s": 16,
     "warmup_s": 2,

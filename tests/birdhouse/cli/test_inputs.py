@@ -15,6 +15,8 @@ from gateway.mapreduce.model.inputs import ExpectedInput, Split, plan_inputs, sp
 from underlay.errors import InputError
 from underlay.messages import MESSAGE_BYTES_MAX
 
+pytestmark = pytest.mark.integration
+
 HEADER = b"device,time,temperature\n"
 FILES = {
     "logs/0-header.csv": HEADER,

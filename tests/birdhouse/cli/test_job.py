@@ -11,6 +11,8 @@ from typer.testing import CliRunner, Result
 
 from birdhouse.cli.app import app
 
+pytestmark = pytest.mark.smoke
+
 JOB = """
 from pathlib import Path
 from gateway.mapreduce import Job

@@ -67,6 +67,7 @@ def test_a_query_over_two_equal_files_agrees_with_sqlite():
         assert rows(query, "--input", "copy.csv") == other.execute(query).fetchall()
 
 
+@pytest.mark.experiment
 def test_a_snapshot_has_every_stored_observation():
     stored = observations(1, devices=4)
     scene = Scene()
@@ -108,6 +109,7 @@ def test_csv_has_a_header_without_rows_and_no_formulas():
     assert job("sql", "select device from readings limit 0", "--format", "csv").stdout == "device\n"
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "command",
     [("run", "hourly"), ("sql", "select time_bucket('1 hour', time) as window, value as max from readings")],

@@ -20,6 +20,8 @@ from tests.processes import is_alive
 from tests.waiting import until
 from underlay.hosting.disks.opening import rot
 
+pytestmark = pytest.mark.smoke
+
 PHOTOGRAPH = bytes(range(256)) * 234
 """Too large for a log entry."""
 

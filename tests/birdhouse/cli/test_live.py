@@ -22,6 +22,8 @@ from underlay.kernel.users import User
 from underlay.links.link import LinkSpec
 from underlay.network import Device, Link, Network
 
+pytestmark = pytest.mark.linux
+
 NETWORK = Network(
     tuple(map(Device, "abc")), tuple(Link(*ends, LinkSpec(), LinkSpec()) for ends in ("ab", "bc"))
 )
@@ -120,6 +122,7 @@ def test_commands_to_try_are_not_wrapped(capsys):
     assert f"  {command}" in capsys.readouterr().out.splitlines()
 
 
+@pytest.mark.integration
 def test_clean_takes_own_runs_unless_all_are_asked_for(tmp_path, monkeypatch):
     elsewhere, own, foreign = tmp_path / "there/run", tmp_path / "here/own", tmp_path / "here/foreign"
     for folder in (elsewhere, own):

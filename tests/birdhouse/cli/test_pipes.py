@@ -6,9 +6,12 @@ import sys
 import tomllib
 from pathlib import Path
 
+import pytest
 import tomli_w
 
 from tests.topologies.running.small_spec import SPEC
+
+pytestmark = pytest.mark.integration
 
 
 def test_a_closed_pipe_changes_neither_the_results_nor_the_exit_code(tmp_path):

@@ -19,6 +19,7 @@ LIBRARIES |= {"mininet", "networkx", "paho", "rocksdict", "scapy"}
 JOB_ENGINE = "gateway.mapreduce.compute.tasks"
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("command", "needless"),
     [

@@ -91,6 +91,7 @@ def test_help_names_the_privileges_needed(command):
     assert needed in " ".join(birdhouse(command, "--help").split())
 
 
+@pytest.mark.integration
 @pytest.mark.timeout(180)
 @pytest.mark.slow
 def test_the_wheel_has_every_file_and_its_examples_work(checkout, tmp_path):
@@ -138,6 +139,7 @@ def test_sudo_gives_away_only_new_files(tmp_path, sudo):
     assert (old.stat().st_uid, new.lstat().st_uid) == (0, CALLER)
 
 
+@pytest.mark.integration
 def test_names_are_printed_whole_in_an_ascii_locale(tmp_path):
     file = tmp_path / "a.csv"
     file.write_text("device,kind,t_event,value\nKöln,temperature,0,3\n", encoding="utf-8")

@@ -11,6 +11,8 @@ from birdhouse.cli.app import app
 from topologies.explaining.why import Repeat
 from underlay.errors import InputError
 
+pytestmark = pytest.mark.smoke
+
 SPEC = """
 duration_s = 40
 warmup_s = 5

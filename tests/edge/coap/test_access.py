@@ -12,6 +12,8 @@ from tests.ports import free_port
 from tests.underlay.security.ports import IP, PATIENCE_S, as_guest, running
 from underlay.security.credentials import Credentials
 
+pytestmark = pytest.mark.linux
+
 
 @pytest.mark.parametrize(
     ("is_owner", "token", "public_ip", "code"),

@@ -13,6 +13,8 @@ import pytest
 
 from bench.gossip import broadcast, crashes
 
+pytestmark = pytest.mark.integration
+
 numbers_of = cache(broadcast)
 
 

@@ -21,6 +21,8 @@ from topologies.studies.fixes.candidates import candidates
 from underlay.errors import InputError
 from underlay.store import OrderedMap
 
+pytestmark = pytest.mark.experiment
+
 ARCHITECTURES = ["star", "caching", "gossip"]
 PHOTOGRAPHS = {"kind": "photograph", "period_s": 100, "payload_bytes": 4000}
 OUTAGE = {"kind": "link-down", "between": ["cam1", "hub"], "at_s": 0, "for_s": 1000}

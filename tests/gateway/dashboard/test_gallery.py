@@ -16,6 +16,8 @@ from tests.gateway.http.hosting import document
 from tests.gateway.service.served import served
 from tests.waiting import PATIENCE_S, until
 
+pytestmark = [pytest.mark.linux, pytest.mark.smoke]
+
 ZONE = "Europe/Berlin"
 SMALL, BROKEN = PHOTOGRAPH.read_bytes(), b"\xff\xd8\xff broken"
 LARGE = (PHOTOGRAPH.parent / "large/16-owl.jpg").read_bytes()

@@ -8,6 +8,8 @@ from tests.gateway.http.contract import Contract
 from tests.gateway.http.hosting import HOSTS, Cluster, document, running
 from tests.waiting import until
 
+pytestmark = pytest.mark.integration
+
 MARCH_2004_S = 1_079_000_000
 CHART = "/api/v1/devices/shed/temperature/chart"
 DRAW_PEAK_AND_GAP = """import("./chart.js").then(({ chart }) => {

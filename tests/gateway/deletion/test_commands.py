@@ -14,6 +14,8 @@ from gateway.service.client import client_of
 from tests.gateway.service.served import served
 from underlay.security.credentials import Role
 
+pytestmark = [pytest.mark.linux, pytest.mark.smoke]
+
 MAY_1_S = 1_714_521_600
 
 

@@ -23,7 +23,7 @@ from underlay.links.link import LinkSpec
 from underlay.network import Device, Link, Network
 from underlay.plan import DOMAIN, Plan, ProgramPlan
 
-pytestmark = [pytest.mark.emulation, pytest.mark.patient, pytest.mark.needs("dig")]
+pytestmark = [pytest.mark.linux, pytest.mark.emulation, pytest.mark.patient, pytest.mark.needs("dig")]
 
 WIRE = LinkSpec(rate_kbps=100_000.0, delay_ms=1.0)
 SETTINGS = Settings(interval_s=0.5)

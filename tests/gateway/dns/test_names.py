@@ -24,6 +24,8 @@ from underlay.plan import BindingPlan, Plan
 from underlay.simulation import World
 from underlay.simulation.scenario import WIRE
 
+pytestmark = pytest.mark.linux
+
 SETTINGS = Settings(interval_s=2.0)
 BACK_S = 5.0 + 1.1 * SETTINGS.interval_s
 """After a restart: routes are back, and there was one more announcement."""

@@ -71,6 +71,7 @@ def test_every_route_admits_exactly_its_roles(tmp_path):
             asyncio.run(check(route, method))
 
 
+@pytest.mark.linux
 def test_only_the_owner_needs_no_token_and_only_loopback_no_tls(tmp_path, monkeypatch):
     access = access_in(tmp_path)
     token = access.credentials.tokens[Role.READ]
@@ -117,6 +118,7 @@ def test_strangers_run_out_of_time(tmp_path, monkeypatch):
                 assert read_to_end(stranger) == b""
 
 
+@pytest.mark.linux
 def test_the_users_certificate_is_served_by_name(tmp_path):
     own = access_in(tmp_path / "own", "birds.test")
     access = access_in(tmp_path, own_certificate=(own.identity.certificate, own.identity.key))

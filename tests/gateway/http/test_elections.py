@@ -14,6 +14,8 @@ from underlay.emulation.run.layout import Layout
 from underlay.hosting.trace_file import rotated_path
 from underlay.tracing.trace import LinkUsage, NodeStarted, TraceWriter
 
+pytestmark = pytest.mark.linux
+
 
 def write(path, t, event, node="kv"):
     with path.open("ab") as file:

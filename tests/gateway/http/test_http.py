@@ -27,6 +27,8 @@ from tests.gateway.http.contract import Contract
 from tests.gateway.http.hosting import Cluster, document, running
 from tests.waiting import until
 
+pytestmark = pytest.mark.integration
+
 PHOTOGRAPH = next((Path(__file__).parents[3] / "edge/data/photographs").glob("*.jpg")).read_bytes()[:50_000]
 
 

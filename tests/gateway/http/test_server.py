@@ -16,6 +16,8 @@ from hypothesis import strategies as st
 from gateway.http.server import HttpConfig
 from tests.gateway.http.hosting import Cluster, document, running
 
+pytestmark = pytest.mark.integration
+
 CONNECTIONS_MAX = 20
 WAIT_S = 20.0
 

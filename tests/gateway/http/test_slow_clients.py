@@ -4,6 +4,7 @@ import asyncio
 import socket
 from random import Random
 
+import pytest
 from fastapi import Response
 
 from gateway.http.downloads import PIECE_BYTES, PacedResponses
@@ -11,6 +12,8 @@ from gateway.http.server import HttpConfig
 from gateway.node import GatewayConfig
 from gateway.observations.validation import Limits
 from tests.gateway.http.hosting import Cluster, running
+
+pytestmark = pytest.mark.integration
 
 PICTURE = b"\xff\xd8" + Random(1).randbytes(1_500_000)
 TOPIC = "/api/v1/topics/birdhouse/nest/photograph"

@@ -14,6 +14,8 @@ from kv import service as kv
 from tests.gateway.service.served import served
 from tests.ports import free_port
 
+pytestmark = pytest.mark.integration
+
 
 def test_an_import_beyond_a_limit_stops_before_it_writes(tmp_path):
     def table(name, kind, times):

@@ -27,6 +27,8 @@ from gateway.service.client import client_of
 from tests.gateway.service.served import served
 from underlay.security.credentials import Role
 
+pytestmark = pytest.mark.integration
+
 HEADER = "device,kind,t_event,value\n"
 EVERYTHING = """
 from gateway.mapreduce import Observations

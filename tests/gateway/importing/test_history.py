@@ -17,7 +17,7 @@ from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.series import layout_of
 from underlay.security.credentials import Role, token_file
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.integration, pytest.mark.slow]
 
 WEEK_1 = "2025-05-01 10:00,box1,10\n2025-05-01 11:00,box1,12\n"
 WEEK_2 = WEEK_1 + "2025-05-08 10:00,box1,20\n2025-05-08 10:00,box2,30\n2025-05-08 11:00,box2,32\n"

@@ -2,8 +2,12 @@
 
 from random import Random
 
+import pytest
+
 from birdhouse import import_files
 from tests.gateway.service.served import served
+
+pytestmark = pytest.mark.integration
 
 
 def test_exported_photographs_are_imported_whole_and_once(tmp_path):

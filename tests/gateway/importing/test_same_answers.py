@@ -211,6 +211,7 @@ def rows_of(result):
     return sorted(result.table().rows, key=repr)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("table", "job"),
     [
@@ -247,6 +248,7 @@ def test_a_job_gets_the_columns_of_the_file(store, table, job):
     assert store.job(job_of(job)) == rows_of(run_local(job_of(job), [Path(path)])) != []
 
 
+@pytest.mark.integration
 @pytest.mark.sweep(3)
 def test_random_overlapping_exports_give_the_answers_of_the_whole_table(store, seed):
     rng = Random(seed)

@@ -312,6 +312,7 @@ def test_coap_client_posts(tmp_path: Path) -> None:
         assert site.post("-t", "50", "-e", document(6).decode()) == "", "and goes on"
 
 
+@pytest.mark.integration
 def test_a_request_that_is_repeated_is_answered_as_before(tmp_path: Path) -> None:
     """The same message id: the same answer, bit by bit. A new one: a duplicate, by the observation's id."""
     with running(Served(tmp_path)) as site, client_of(site) as exchange:
@@ -321,6 +322,7 @@ def test_a_request_that_is_repeated_is_answered_as_before(tmp_path: Path) -> Non
         assert exchange(request(8, make_observation(1).encode()))[4:].endswith(b"duplicate")
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("bounds", "reason"),
     [

@@ -52,6 +52,7 @@ def with_remarks(text, random):
     return "\n".join(f"{line}  # {random.choice(REMARKS)}" for line in ast.unparse(tree).splitlines())
 
 
+@pytest.mark.integration
 @pytest.mark.sweep(3)
 @pytest.mark.parametrize("name", CASES)
 def test_comments_and_docstrings_change_nothing(name, seed, tmp_path):
@@ -62,6 +63,7 @@ def test_comments_and_docstrings_change_nothing(name, seed, tmp_path):
     assert outcome_of(name, with_remarks(text, Random(f"{name} {seed}")), path) == expected
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "extra",
     [
@@ -78,6 +80,7 @@ def test_code_that_reads_no_record_does_not_merge_series(extra, tmp_path):
     assert sorted(row["mean"] for _, row in rows) == [10, 30]
 
 
+@pytest.mark.integration
 def test_a_helper_that_reads_fields_gets_the_devices_of_the_file(tmp_path):
     (path := tmp_path / "in.csv").write_text(PROBES.replace("temperature", "value"))
     helper = "def sensor(r):\n    return (r.  # the probe\n        fields['sensor'])\n"

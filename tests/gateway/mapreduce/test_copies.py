@@ -12,6 +12,8 @@ from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 
+pytestmark = pytest.mark.integration
+
 BY_SITE = {"by": "place", "value": "pm", "window": "1d"}
 ONCE = {**BY_SITE, "input.same_instant": "once"}
 KEEP = {"input.same_instant": "keep"}

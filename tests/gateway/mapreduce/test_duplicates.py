@@ -79,6 +79,7 @@ def read(plan, split_bytes=1 << 20):
     return Counter((reading.device, reading.t_event, reading.kind, reading.value) for reading in records)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("header", [LONG, WIDE], ids=["long", "wide"])
 @pytest.mark.sweep(3)
 def test_generated_exports_give_their_union(seed, header, tmp_path, monkeypatch):
@@ -94,6 +95,7 @@ def test_generated_exports_give_their_union(seed, header, tmp_path, monkeypatch)
     assert read(planned(paths), rng.randint(200, 2000)) == union(readings_of(header, rows) for rows in parts)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("header", [LONG, WIDE], ids=["long", "wide"])
 def test_aggregates_mappers_workers_and_sql_get_the_union(header, tmp_path, monkeypatch):
     log = [("a", START_S + n // 2, "rain" if header == LONG else n // 2 + 0.5, n // 2) for n in range(40)]

@@ -8,6 +8,8 @@ from underlay.data.tables.options import TableOptions
 from underlay.data.tables.series import layout_of
 from underlay.errors import InputError
 
+pytestmark = pytest.mark.smoke
+
 SONGS = """Time,Station,Common name,Confidence,Pitch [kHz],file
 2025-04-01T05:00Z,07,wren,0.5,6,a.wav
 2025-04-01T05:00Z,07,wren,1,8,a.wav

@@ -19,6 +19,8 @@ from gateway.mapreduce.model import keys
 from tests.gateway.mapreduce.scene import BY_KIND, HOURLY, IMPORT
 from underlay.support.pool import dask_client
 
+pytestmark = pytest.mark.integration
+
 
 @pytest.fixture(scope="module")
 def year(tmp_path_factory: pytest.TempPathFactory) -> Path:

@@ -15,6 +15,8 @@ from gateway.mapreduce.model.inputs import FileSplit, InputPlan
 from tests.gateway.mapreduce.scene import HOURLY, IMPORT
 from underlay.support.pool import LOCAL_SCHEDULER
 
+pytestmark = pytest.mark.integration
+
 
 @pytest.fixture(scope="module")
 def dask(tmp_path_factory):

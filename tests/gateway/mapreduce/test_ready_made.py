@@ -15,6 +15,8 @@ from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import ExpectedInput, Selection, split_files
 from underlay.support.pool import LOCAL_SCHEDULER
 
+pytestmark = pytest.mark.integration
+
 READINGS = ["a,temperature,10:00,20", "a,motion,10:15,3", "a,temperature,10:20,22", "a,humidity,10:21,50"]
 EMPTY = [
     "a,temperature,10:10,",

@@ -21,6 +21,8 @@ from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 from underlay.support.pool import dask_client
 
+pytestmark = pytest.mark.integration
+
 HOURLY = ready_made("hourly")
 
 

@@ -17,6 +17,8 @@ from underlay.data.tables import s3
 from underlay.data.tables.locations import input_files
 from underlay.errors import InputError
 
+pytestmark = pytest.mark.integration
+
 HOURLY = ready_made("hourly")
 
 

@@ -14,6 +14,8 @@ from gateway.mapreduce.executors.on_dask import run_on_dask
 from tests.gateway.mapreduce.scene import IMPORT, Scene
 from underlay.faults import Crash
 
+pytestmark = pytest.mark.integration
+
 ROWS = 200_000
 NAMES = ("Küche", 'roof, "north"', "подвал", "温室", "حديقة")
 TYPED = JobSource(

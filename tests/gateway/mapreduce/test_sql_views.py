@@ -121,6 +121,7 @@ def test_errors_and_counts_of_readings_point_to_source():
     assert "mixed-kinds" in warnings(run("select count(*) from readings", SONGS))
 
 
+@pytest.mark.integration
 def test_readings_are_the_same_by_column_and_by_row(monkeypatch):
     text = "device,kind,t_event,value,sequence,it's\na,t,1,1.5,1,x\na,t,2,on,2,\n"
     text += "b,t,3,,3,y\nb,t,4,99999999999999999,4,z\nb,t,,1,5,\n"
@@ -131,6 +132,7 @@ def test_readings_are_the_same_by_column_and_by_row(monkeypatch):
     assert (rows(by_column), by_column.diagnostics) == (rows(by_row), by_row.diagnostics)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", ["rain", "rain,_mm"])
 def test_queries_and_mappers_may_name_a_hobo_kind_as_released(tmp_path, kind):
     table, job = tmp_path / "plot.csv", tmp_path / "total.py"
@@ -143,8 +145,10 @@ def test_queries_and_mappers_may_name_a_hobo_kind_as_released(tmp_path, kind):
         assert [row["value"] for row in birdhouse.query(query, table).rows] == [2]
 
 
+@pytest.mark.integration
 def test_durations_and_wide_integers_of_a_frame_keep_their_values():
-    polars = pytest.importorskip("polars")
+    import polars
+
     lag = polars.Series([-90_500]).cast(polars.Duration("ms"))
     frame = polars.DataFrame({"lag": lag, "n": polars.Series([2**100], dtype=polars.Int128)})
     result = birdhouse.query("select epoch(lag) as s, n + 1 as more, n % 7 as rest from source", frame)

@@ -18,6 +18,8 @@ from tests.underlay.data.forms import PLAIN, RIGHT, json_list, parquet, workbook
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 
+pytestmark = pytest.mark.integration
+
 
 @pytest.mark.timeout(180)
 @pytest.mark.slow

@@ -26,6 +26,8 @@ from underlay.errors import InputError
 from underlay.faults import Crash, Restart
 from underlay.support.pool import LOCAL_SCHEDULER
 
+pytestmark = pytest.mark.integration
+
 MAY_S = 1_714_557_600
 MEAN = 'Observations("power").key("kind").aggregate(mean=Mean())'
 MAPPER = (
@@ -260,7 +262,8 @@ def test_more_keys_than_a_task_reports_stop_only_if_they_mix(monkeypatch):
 
 @pytest.mark.slow
 def test_dask_watches_converts_and_stops(tmp_path):
-    distributed = pytest.importorskip("distributed")
+    import distributed
+
     own = mapper("[(0, r.value * (1000 if r.device == 'm1' else 1))]")
     with distributed.LocalCluster(
         n_workers=1,

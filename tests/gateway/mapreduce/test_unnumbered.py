@@ -1,8 +1,12 @@
 """Each gateway of a cluster has its own mark for readings without a sequence number."""
 
+import pytest
+
 from gateway.mapreduce.api import job_runs, job_sql
 from gateway.observations.validation import UNNUMBERED
 from underlay.data.tables.options import TableOptions
+
+pytestmark = pytest.mark.integration
 
 
 def test_no_mark_counts_as_a_sequence_number(tmp_path):

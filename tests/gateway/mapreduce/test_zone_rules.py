@@ -33,6 +33,7 @@ def hours(folder, view, day):
     return datetime.fromisoformat(time).hour, hour
 
 
+@pytest.mark.integration
 def test_pandas_gets_the_right_instant():
     moment = datetime(2026, 12, 20, tzinfo=zone_of("America/Vancouver"))
     frame = pandas_frame({"time": (datetime, [moment.astimezone(UTC)])}, moment.tzinfo)

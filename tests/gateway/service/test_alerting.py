@@ -21,6 +21,8 @@ from tests.gateway.service.served import served
 from tests.waiting import until
 from underlay.errors import InputError
 
+pytestmark = pytest.mark.integration
+
 EXAMPLES = Path(__file__).parents[3] / "examples/prometheus"
 SETTINGS = """
 [ingest]

@@ -3,7 +3,11 @@
 import json
 import sys
 
+import pytest
+
 from tests.gateway.service.served import served
+
+pytestmark = pytest.mark.integration
 
 DAY_S = 86_400
 WITH_SHIFTED_CLOCKS = """

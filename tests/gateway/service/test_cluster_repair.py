@@ -36,6 +36,7 @@ def test_replacement_needs_a_majority_of_the_others(admin, monkeypatch):
     assert load(admin).hosts["a"].generation == 1
 
 
+@pytest.mark.integration
 @pytest.mark.slow
 def test_the_founder_is_replaced_at_a_new_address_while_its_old_machine_runs(admin, tmp_path):
     def copy(host, name):
@@ -73,6 +74,7 @@ def test_the_founder_is_replaced_at_a_new_address_while_its_old_machine_runs(adm
         assert {replica.role for replica in seen_by_old if replica.host != "a"} == {"silent"}
 
 
+@pytest.mark.integration
 @pytest.mark.slow
 def test_a_local_service_is_repaired_backed_up_and_restored(tmp_path):
     old, new, file = tmp_path / "old", tmp_path / "new", tmp_path / "backup"

@@ -21,6 +21,8 @@ from tests.gateway.service.served import served
 from tests.ports import free_port
 from tests.underlay.security.ports import IP, PATIENCE_S, connect, read_to_end
 
+pytestmark = pytest.mark.integration
+
 JPEG = b"\xff\xd8\xff\xe0picture\xff\xd9"
 FORM = b'--x\r\nContent-Disposition: form-data; name="f"; filename="a.jpg"\r\n\r\n' + JPEG + b"\r\n--x--\r\n"
 CONTENT_FORMATS = {"json": 50, "msgpack": 42, "senml+json": 110, "senml+cbor": 112}

@@ -15,6 +15,7 @@ from tests.waiting import until
 from underlay.security.credentials import Role
 
 
+@pytest.mark.integration
 @pytest.mark.slow
 def test_jobs_run_while_the_first_machine_is_down(tmp_path):
     admin = init_cluster(tmp_path / "admin")

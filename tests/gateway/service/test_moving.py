@@ -79,6 +79,7 @@ def test_a_revoked_machine_stays_out_when_its_name_returns_two_moves_later(tmp_p
     assert "tokens of a revoked machine" in move(first, tmp_path / "fourth", exit_code=2)
 
 
+@pytest.mark.integration
 @pytest.mark.slow
 def test_one_replica_survives_a_kill_and_keeps_damaged_files(tmp_path):
     folder = tmp_path / "data"
@@ -101,6 +102,7 @@ def test_one_replica_survives_a_kill_and_keeps_damaged_files(tmp_path):
     assert {file: file.read_bytes() for file in store.glob("journal-*")} == journals
 
 
+@pytest.mark.integration
 @pytest.mark.slow
 def test_a_device_needs_no_change_after_the_documented_move(tmp_path):
     home, farm, backup = tmp_path / "home", tmp_path / "new/farm", tmp_path / "home.backup"

@@ -18,6 +18,8 @@ from tests.gateway.service.mqtt_clients import stored
 from tests.gateway.service.served import Served
 from tests.waiting import PATIENCE_S, until
 
+pytestmark = pytest.mark.integration
+
 ACCEPTED, ACCEPTED_5 = b"\x20\2\0\0", b"\x20\3\0\0\0"
 
 

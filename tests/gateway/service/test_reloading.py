@@ -72,6 +72,7 @@ def test_a_damaged_stamp(revoked):
     revoked.assert_in_force(FILE)
 
 
+@pytest.mark.linux
 def test_a_port_that_is_taken_for_a_while(revoked):
     with socket.create_server((load(revoked.folder).hosts["a"].address, 0)) as other:
         text = with_value(read_text(revoked.folder), "ports", "http", other.getsockname()[1])

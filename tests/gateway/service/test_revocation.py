@@ -92,6 +92,7 @@ def test_a_running_stolen_machine_is_shut_out_despite_an_invalid_cluster_file(ad
         until(lambda: "while the old machine answers" in birdhouse(*replace))
 
 
+@pytest.mark.integration
 @pytest.mark.slow
 def test_a_bad_certificate_keeps_no_old_token_alive(tmp_path):
     admin = create(tmp_path / "admin", "a")

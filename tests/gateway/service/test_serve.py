@@ -18,6 +18,8 @@ from tests.waiting import until
 from underlay.hosting.supervisor import LOG_BYTES_MAX
 from underlay.kernel.processes import Identity
 
+pytestmark = pytest.mark.integration
+
 NOBODY = 65534
 DROP_ROOT = f"""
 import os, sys

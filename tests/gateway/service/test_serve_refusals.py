@@ -15,6 +15,8 @@ from gateway.service.supervisor import MachineSupervisor
 from tests.ports import free_port
 from underlay.security.certificates import Authority
 
+pytestmark = pytest.mark.linux
+
 
 @pytest.fixture
 def refusal(tmp_path, monkeypatch):

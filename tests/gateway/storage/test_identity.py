@@ -46,6 +46,7 @@ def test_a_row_is_found_as_release_0_3_0_stored_it():
     assert own_keys(observed(exported("May")), 1)[1].endswith(b":685160badb926b88b10b231a")
 
 
+@pytest.mark.integration
 def test_a_detector_with_leading_zeros_is_a_name_but_matches_its_released_import(tmp_path):
     path = tmp_path / "visits.csv"
     rows = [f"{feeder},2022-03-13T04:00:00Z,visit,Wren,0.5\n" for feeder in ("002", "2")]

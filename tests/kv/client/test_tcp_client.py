@@ -17,6 +17,8 @@ from kv.tiers import Kind, tier
 from tests.kv.loopback import HOSTS, Running
 from underlay.node import device_of
 
+pytestmark = pytest.mark.integration
+
 
 @pytest.fixture(params=["paxos", "sharded"])
 def running(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Running]:

@@ -187,6 +187,7 @@ print(told.hexdigest())
 """
 
 
+@pytest.mark.integration
 def test_every_process_gets_the_same_bytes_whatever_its_hash_seed() -> None:
     digests = [
         subprocess.run(

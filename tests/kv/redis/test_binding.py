@@ -17,6 +17,8 @@ from tests.kv.redis.harness import request
 from tests.kv.redis.hosting import Cluster, running
 from tests.waiting import until
 
+pytestmark = pytest.mark.integration
+
 BOUNDS = Bounds(
     clients=8,
     unread_bytes=64 * 1024,

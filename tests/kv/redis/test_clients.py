@@ -14,6 +14,8 @@ from redis.cluster import ClusterNode, LoadBalancingStrategy, RedisCluster
 from kv.paxos import Settings
 from tests.kv.redis.hosting import OUTSIDE_PORT, Cluster, running
 
+pytestmark = pytest.mark.integration
+
 THREE_GROUPS: Mapping[str, Sequence[str]] = {"g1": ["s1"], "g2": ["s2"], "g3": ["s3"]}
 """A group of one on each host: every host leads a third of the slots."""
 

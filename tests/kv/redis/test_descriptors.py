@@ -12,6 +12,8 @@ from tests.kv.redis.hosting import FIRST_GROUP_PORT, Cluster, running
 from underlay.hosting import descriptors, process
 from underlay.hosting.streams import Hello
 
+pytestmark = pytest.mark.integration
+
 LIMIT, CLIENTS = 128, 200
 
 

@@ -9,6 +9,8 @@ from kv.redis.binding import PORT
 from tests.docs.manual import blocks
 from tests.kv.redis.hosting import Cluster, running
 
+pytestmark = pytest.mark.integration
+
 
 @pytest.fixture
 def cluster(tmp_path):

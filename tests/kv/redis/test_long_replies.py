@@ -14,6 +14,8 @@ from tests.kv.redis.harness import Harness
 from tests.kv.redis.hosting import Cluster, running
 from tests.kv.sharding.service import keys_in
 
+pytestmark = pytest.mark.integration
+
 VALUES = {key: key[-1:] * VALUE_BYTES_MAX for key in (b"{a}1", b"{a}2", b"{b}3", b"{b}4")}
 
 

@@ -74,6 +74,7 @@ def ask(connection, line):
     return connection.recv(4096).split()[0].decode()
 
 
+@pytest.mark.linux
 def test_the_owner_needs_no_token_and_others_do(tmp_path, monkeypatch):
     access = access_in(tmp_path)
     token = access.credentials.tokens[Role.READ]

@@ -19,6 +19,8 @@ from kv.limits import COMMAND_BYTES_MAX, VALUE_BYTES_MAX
 from kv.slots import slot_of
 from tests.kv.redis.hosting import Cluster, running
 
+pytestmark = pytest.mark.integration
+
 LARGE = bytes(range(256)) * 1600
 
 

@@ -33,6 +33,7 @@ ITEMS = sorted(
 )
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", ["paxos", "primary-backup"])
 def test_a_backup_is_restored_as_another_kind_of_store(tmp_path, kind):
     folder = tmp_path / "store"
@@ -47,6 +48,7 @@ def test_a_backup_is_restored_as_another_kind_of_store(tmp_path, kind):
         assert contents(folder) == ITEMS
 
 
+@pytest.mark.integration
 @pytest.mark.slow
 def test_a_backup_that_starts_again_reads_the_layout_again(tmp_path, monkeypatch):
     """As if g2 joined during the first attempt."""
@@ -63,6 +65,7 @@ def test_a_backup_that_starts_again_reads_the_layout_again(tmp_path, monkeypatch
         assert contents(folder) == ITEMS[:9]
 
 
+@pytest.mark.integration
 @pytest.mark.slow
 def test_a_backup_under_writes_and_moves_shows_one_instant_of_all_groups(tmp_path):
     """One client numbers its writes to a ring of keys, so each instant has consecutive numbers."""
@@ -98,6 +101,7 @@ def test_a_backup_under_writes_and_moves_shows_one_instant_of_all_groups(tmp_pat
         writer.result()
 
 
+@pytest.mark.integration
 @pytest.mark.slow
 def test_a_backup_is_taken_by_address_and_checked(tmp_path):
     def kv(*arguments):
@@ -153,6 +157,7 @@ def test_a_restore_that_fails_leaves_nothing(tmp_path, monkeypatch):
     assert list(tmp_path.iterdir()) == [path]
 
 
+@pytest.mark.integration
 def test_existing_data_is_never_overwritten(tmp_path):
     folder, path = tmp_path / "store", write_backup(tmp_path / "file", ITEMS[:3])
     service.restore(path, folder)

@@ -2,11 +2,15 @@
 
 from random import Random
 
+import pytest
+
 from kv import service
 from kv.service import scrubbing
 from kv.service.hosting import read_damage
 from tests.kv.service.running import PATIENCE_S, contents, do, running, until, write_backup
 from underlay.hosting.process import DiskState
+
+pytestmark = pytest.mark.integration
 
 
 def all_vote(now):

@@ -17,6 +17,8 @@ from tests.kv.service.running import PATIENCE_S, contents, do, running, until, w
 from underlay.hosting.disks.opening import rot
 from underlay.hosting.disks.rocks import garbage
 
+pytestmark = pytest.mark.integration
+
 KINDS = ("paxos", "sharded", "primary-backup")
 HOSTS = ("store1", "store2", "store3")
 

@@ -3,7 +3,11 @@
 import subprocess
 import sys
 
+import pytest
+
 from tests.ports import free_port
+
+pytestmark = pytest.mark.integration
 
 SERVE_WHILE_THE_PORT_IS_TAKEN = """
 import socket, sys

@@ -26,6 +26,7 @@ def size_bytes(folder):
     return size_bytes(folder)
 
 
+@pytest.mark.integration
 @pytest.mark.slow
 def test_a_real_host_shrinks_to_its_live_data(tmp_path, monkeypatch):
     monkeypatch.setattr(objects, "UNREFERENCED_S", 1.0)

@@ -16,7 +16,7 @@ from tests.kv.service.running import contents, do, running, until, write_backup
 from underlay.errors import InputError
 from underlay.hosting.disks.opening import lose, rot
 
-pytestmark = pytest.mark.timeout(180)
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(180)]
 
 ITEMS = sorted((b"key%d" % number, b"v", 0) for number in range(200))
 

@@ -10,6 +10,8 @@ from tests.topologies.capacity.cases import Case, covering_cases
 from tests.topologies.capacity.exceptions import exception
 from tests.topologies.capacity.laws import ARCHITECTURES, LAWS, run
 
+pytestmark = pytest.mark.smoke
+
 
 @pytest.mark.sweep(12, cost=8)
 def test_an_architecture_keeps_up_with_the_physical_limit(seed):

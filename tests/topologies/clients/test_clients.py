@@ -11,6 +11,8 @@ from kv.operations import Outcome
 from tests.topologies.clients.runs import SHARDED, run, spec_file
 from underlay.errors import InputError
 
+pytestmark = pytest.mark.smoke
+
 FAR = "links.storage.delay_ms = 20\n"
 
 

@@ -16,6 +16,8 @@ from underlay.faults.catalogue import KINDS, lasts
 from underlay.simulation import Simulation
 from underlay.tracing.trace import read_trace
 
+pytestmark = pytest.mark.experiment
+
 PAXOS = 'storage = { kind = "paxos", hosts = 3 }\n'
 DETOURS = """
 route_convergence_s = 1

@@ -20,6 +20,8 @@ from topologies.metrics.records.trace_data import TraceData
 from topologies.reporting.answer.sentences import answer
 from topologies.reporting.shown_runs import shown_runs
 
+pytestmark = pytest.mark.experiment
+
 OTHER_CAUSES_MAX = 4
 
 

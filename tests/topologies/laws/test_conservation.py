@@ -11,6 +11,8 @@ from tests.topologies.simulating import simulate
 from topologies.metrics.records.copies import CopyRecords
 from topologies.metrics.records.trace_data import TraceData
 
+pytestmark = pytest.mark.smoke
+
 
 def traced(spec, folder):
     return TraceData.of(simulate(spec, folder).folder)

@@ -16,6 +16,8 @@ from topologies.metrics.power.projection.causes import Causes
 from topologies.metrics.records import trace_data
 from underlay.power.energy_meter import DeviceMeter
 
+pytestmark = pytest.mark.experiment
+
 
 def small_case(*names, **keys):
     return Case(("seconds", "spokes", "wifi", *names), keys=keys)

@@ -7,6 +7,8 @@ from topologies.planning.architectures import caching
 from topologies.planning.building import build_experiment
 from topologies.spec.reader import parse_spec
 
+pytestmark = pytest.mark.experiment
+
 
 @pytest.mark.parametrize("architecture", ["star", "caching", "gossip"])
 @pytest.mark.parametrize(

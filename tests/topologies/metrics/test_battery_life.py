@@ -20,6 +20,8 @@ from underlay.power.energy import YEAR_S, Radio
 from underlay.power.sun import DAY_S, Sun
 from underlay.tracing.trace import LinkUsage
 
+pytestmark = pytest.mark.smoke
+
 SPEC = """
 duration_s = 2000
 deadline_s = 60

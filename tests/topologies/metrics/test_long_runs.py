@@ -8,6 +8,8 @@ import birdhouse
 from edge import sink
 from underlay.tracing.trace import read_written
 
+pytestmark = pytest.mark.experiment
+
 QUIET = {
     "duration_s": 200.5,
     "warmup_s": 7.5,

@@ -7,6 +7,8 @@ import pytest
 import birdhouse
 from topologies.figures import Cost
 
+pytestmark = pytest.mark.experiment
+
 SPEC = """
 duration_s = 14400
 deadline_s = 60

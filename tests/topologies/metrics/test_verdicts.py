@@ -23,6 +23,8 @@ from topologies.metrics.records.trace_data import TraceData
 from topologies.spec.reader import parse_spec
 from underlay.errors import InputError
 
+pytestmark = pytest.mark.smoke
+
 SPEC = """
 duration_s = 24
 warmup_s = 3

@@ -10,6 +10,8 @@ from underlay.access.channel import ChannelModel
 from underlay.errors import InputError
 from underlay.simulation import World, plan_of
 
+pytestmark = pytest.mark.experiment
+
 STAR = """
 network = { shape = "star", birdhouses = 2, relays = 0 }
 links.radio = { profile = "802.15.4", shared = true }

@@ -12,6 +12,8 @@ from topologies.spec.legacy.migration import with_old_defaults
 from topologies.spec.profiles import link_profile
 from topologies.spec.reader import load_spec
 
+pytestmark = pytest.mark.smoke
+
 ALONE = {"network.birdhouses": 10, "sensor.0.devices": "cam10", "sensor.0.period_s": 250}
 
 

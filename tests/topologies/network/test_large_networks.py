@@ -17,6 +17,8 @@ from underlay.errors import InputError
 from underlay.paths import routes
 from underlay.simulation import Simulation
 
+pytestmark = pytest.mark.experiment
+
 
 @pytest.mark.parametrize("architecture", ["star", "caching", "gossip"])
 @pytest.mark.parametrize("shape", ["star", "tree", "grid"])

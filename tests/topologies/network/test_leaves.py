@@ -68,6 +68,7 @@ def test_routes_and_single_points_of_failure_match_a_plain_search(seed, monkeypa
         assert cut_off.get(name, 0) == len(reached) - len(hops_from(edges, "a", [*leaves, name]))
 
 
+@pytest.mark.experiment
 @pytest.mark.parametrize("medium", [LINKS, CHANNEL], ids=["links", "channel"])
 @pytest.mark.parametrize(
     "architecture", ["unconfirmed", "star", "caching", "gossip", pytest.param(FLOODING, id="flooding")]
@@ -81,6 +82,7 @@ def test_a_leaf_delivers_only_its_own_observations(tmp_path, architecture, mediu
     assert summary.survivors.reason == "cam2 was down"
 
 
+@pytest.mark.experiment
 @pytest.mark.parametrize("medium", [LINKS, CHANNEL], ids=["links", "channel"])
 @pytest.mark.parametrize("architecture", ["caching", "gossip"])
 def test_leaves_exchange_large_observations_with_everybody(tmp_path, architecture, medium):

@@ -11,6 +11,8 @@ from topologies.spec.reader import parse_spec
 from underlay.emulation.verify.probes import plan_streams
 from underlay.errors import InputError
 
+pytestmark = pytest.mark.linux
+
 SPEC = """
 network = { shape = "star", birdhouses = 2, sink_at = ["hub", "cam2"] }
 links.radio = { profile = "ideal", delay_ms = 8, jitter_ms = 4, down = { delay_ms = 200, jitter_ms = 20 } }
@@ -43,6 +45,7 @@ def test_an_impossible_direction_is_refused(settings):
         network(settings | {"link": []})
 
 
+@pytest.mark.experiment
 @both_fabrics
 def test_only_the_answers_are_lost_and_held_back(fabric, tmp_path):
     run_plan = plan(

@@ -9,6 +9,8 @@ from topologies.reporting.rows import lines
 from underlay.errors import InputError
 from underlay.tracing.trace import read_trace
 
+pytestmark = pytest.mark.experiment
+
 SITE = """
 duration_s = 12_000
 deadline_s = 5

@@ -54,6 +54,7 @@ def run(folder, table, fabric="simulation", **keys):
     return birdhouse.run(spec_file(folder, table, **keys), fabric=fabric, out=folder / "run", report=False)
 
 
+@pytest.mark.experiment
 @pytest.mark.parametrize(
     ("table", "radio", "expected"),
     [
@@ -76,6 +77,7 @@ def test_delivery_follows_the_survey_and_the_retries(tmp_path, table, radio, exp
     assert "file-value-ignored" not in [diagnostic.code for diagnostic in result.diagnostics]
 
 
+@pytest.mark.experiment
 def test_a_one_way_link_delivers_but_uses_all_retries(tmp_path):
     result = run(tmp_path, "src,dst,pdr\ncam1,hub,1\n", survey="one_way = true", duration_s=10)
     counts = Counter()
@@ -90,6 +92,7 @@ def detour(fails_s):
     return f"time_s,src,dst,pdr\n0,cam1,hub,1\n0,cam1,cam2,1\n0,cam2,hub,1\n{fails_s},cam1,hub,0\n"
 
 
+@pytest.mark.experiment
 @pytest.mark.parametrize("radio", ["shared = true", "shared = true, access = 'queue'", "shared = false"])
 @pytest.mark.parametrize(("metric", "lost_s"), [("signal", 4), ("nominal", 10)])
 def test_routes_leave_a_failing_link_after_the_repair_time(tmp_path, radio, metric, lost_s):
@@ -98,6 +101,7 @@ def test_routes_leave_a_failing_link_after_the_repair_time(tmp_path, radio, metr
     assert result.summary.delivery.ratio == pytest.approx(1 - lost_s / 20, abs=0.011)
 
 
+@pytest.mark.experiment
 def test_routes_avoid_a_link_without_acknowledgements(tmp_path):
     table = "src,dst,pdr\ncam1,hub,0.6\nhub,cam1,0\ncam1,cam2,1\ncam2,hub,1\n"
     assert run(tmp_path, table).summary.delivery.ratio == 1
@@ -128,6 +132,7 @@ def test_a_device_that_only_receives_is_reported(tmp_path):
     assert [note.subjects for note in diagnostics if note.code == "never-in-range"] == [("2",)]
 
 
+@pytest.mark.experiment
 def test_the_benchmark_replays_a_trace_within_sampling_error(tmp_path):
     (tmp_path / "lab.k7.gz").write_bytes(gzip.compress(K7.encode()))
     links = replayed(tmp_path / "lab.k7.gz")

@@ -17,6 +17,8 @@ from topologies.network.topology import build_topology
 from topologies.spec.reader import parse_spec
 from underlay.errors import InputError, Unavailable
 
+pytestmark = pytest.mark.integration
+
 SPEC = """
 duration_s = 20
 deadline_s = 5

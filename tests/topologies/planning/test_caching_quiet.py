@@ -8,6 +8,8 @@ from tests.topologies.simulating import simulate
 from topologies.metrics.records.trace_data import TraceData
 from underlay.tracing.trace import read_trace
 
+pytestmark = pytest.mark.experiment
+
 READINGS = {"kind": "temperature", "period_s": 60}
 PHOTOGRAPHS = {"kind": "photograph", "period_s": 360, "payload_bytes": 200_000}
 GRID = {"shape": "grid", "birdhouses": 4, "relays": 2}

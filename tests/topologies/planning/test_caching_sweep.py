@@ -5,6 +5,8 @@ import pytest
 from tests.topologies.simulating import simulate
 from topologies.metrics.records.trace_data import TraceData
 
+pytestmark = pytest.mark.experiment
+
 CAMERA = {"kind": "photograph", "period_s": 10}
 CUT_OFF = {"kind": "partition", "devices": "cam2", "at_s": 10}
 

@@ -4,6 +4,8 @@ import pytest
 
 from tests.topologies.simulating import simulate
 
+pytestmark = pytest.mark.experiment
+
 SHARDED = {"kind": "sharded", "hosts": 3, "groups": 2}
 JOIN = {"kind": "join", "at_s": 8}
 REPLACE_FIRST = {"kind": "replace", "host": "store1", "at_s": 8}

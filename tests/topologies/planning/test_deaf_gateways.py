@@ -5,6 +5,8 @@ import pytest
 from tests.topologies.planning.plans import plan_of, simulated
 from topologies.spec.reader import parse_spec
 
+pytestmark = pytest.mark.experiment
+
 OVERLAPPING_PAUSES = """
 seed = 8
 duration_s = 40

@@ -140,6 +140,7 @@ def test_a_program_cannot_take_the_brokers_place() -> None:
         build_plan(experiment_of(spec))
 
 
+@pytest.mark.experiment
 def test_a_flow_has_its_rate() -> None:
     """1,000 packets of 100 bytes in 10 s at 80 kbit/s, less what the message's own framing makes of it."""
     spec = changed(
@@ -150,6 +151,7 @@ def test_a_flow_has_its_rate() -> None:
     assert sum(record["bytes"] for record in sent) == pytest.approx(100_000, rel=0.03)
 
 
+@pytest.mark.experiment
 @pytest.mark.parametrize("name", [name for name in VARIANTS if name != "unconfirmed"])
 def test_a_run_without_faults_delivers_everything(name: str) -> None:
     """Spec to trace on the simulation: each observation reaches the sink and is stored."""
@@ -224,6 +226,7 @@ def test_parts_are_as_large_as_the_worst_link_carries_well(profile: str, part_by
     assert set(part_sizes(GossipOptions(part_bytes=2000), experiment).values()) == {2000}
 
 
+@pytest.mark.experiment
 def test_a_cache_has_capacity_for_all_its_subscriptions() -> None:
     """Here 1600 logs are followed over the hub. Who finds no place there asks again when what it has is no
     longer fresh, which is seconds later."""
@@ -263,6 +266,7 @@ def lora(profile: str, kind: Any, period_s: float) -> Spec:
 # --------------------------------------------------------------------------------------------------- examples
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("path", examples(), ids=lambda path: path.stem)
 def test_every_example_makes_plans(path: Path) -> None:
     """All that ships can be run."""

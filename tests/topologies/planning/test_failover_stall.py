@@ -9,6 +9,8 @@ from kv.client import RetryPolicy
 from tests.topologies.planning.plans import plan_of, simulated
 from topologies.spec.reader import parse_spec
 
+pytestmark = pytest.mark.experiment
+
 SPEC = """
 duration_s = 14
 warmup_s = 3

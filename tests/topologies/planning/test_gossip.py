@@ -9,6 +9,8 @@ from topologies.running.runner import build_plan
 from topologies.spec.reader import parse_spec
 from underlay.simulation import World
 
+pytestmark = pytest.mark.experiment
+
 LINE = {"shape": "line", "birdhouses": 3, "relays": 0}
 FIELD = {
     "shape": "geometric",

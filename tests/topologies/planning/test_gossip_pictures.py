@@ -4,6 +4,8 @@ import pytest
 
 from tests.topologies.planning.gossip_runs import GossipRun
 
+pytestmark = pytest.mark.experiment
+
 CHUNKS = 10
 ON_DEMAND = {"pictures": "on-demand"}
 CLEAN = {"profile": "wifi-good", "loss_ratio": 0}

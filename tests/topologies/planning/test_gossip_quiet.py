@@ -4,6 +4,8 @@ import pytest
 
 from tests.topologies.planning.gossip_runs import GossipRun
 
+pytestmark = pytest.mark.experiment
+
 QUIET = {
     "duration_s": 500,
     "deadline_s": 30,

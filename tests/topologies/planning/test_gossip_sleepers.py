@@ -5,6 +5,8 @@ import pytest
 from tests.topologies.planning.gossip_runs import GossipRun
 from tests.topologies.simulating import simulate
 
+pytestmark = pytest.mark.experiment
+
 READINGS = {"kind": "temperature", "period_s": 60, "devices": "cam1"}
 PHOTOGRAPHS = {"kind": "humidity", "period_s": 300, "payload_bytes": 200_000, "devices": "cam1"}
 CHUNKS = 196

@@ -15,6 +15,8 @@ from topologies.running.runner import run_experiment, write_page
 from topologies.spec.reader import parse_spec
 from underlay.errors import InputError
 
+pytestmark = pytest.mark.smoke
+
 SPEC = """
 name = "jobs"
 duration_s = 40

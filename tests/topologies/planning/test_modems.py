@@ -9,6 +9,8 @@ from topologies.planning.building import build_experiment
 from topologies.spec.profiles import link_profiles, radio_profiles
 from topologies.spec.reader import parse_spec
 
+pytestmark = pytest.mark.experiment
+
 SPEC = """
 warmup_s = 10
 deadline_s = 100

@@ -8,6 +8,8 @@ import topologies
 from edge.sensors.datasets import photographs
 from underlay.errors import InputError
 
+pytestmark = pytest.mark.experiment
+
 JOB = """
 from hashlib import sha256
 from birdhouse import Count, Observations

@@ -27,6 +27,8 @@ from topologies.spec.reader import parse_spec
 from underlay.errors import InputError
 from underlay.plan import BindingPlan, DevicePlan, NodePlan, merge_plans
 
+pytestmark = pytest.mark.experiment
+
 LOSSLESS = ("star", "caching", "gossip")
 """The architectures that promise to lose nothing when a gateway fails."""
 

@@ -59,6 +59,7 @@ def test_errors_name_the_key(tmp_path, keys, cause):
         built(tmp_path, keys)
 
 
+@pytest.mark.experiment
 @pytest.mark.parametrize(
     ("heading", "label"), [("temperature [°F]", "mean (°F) -->"), ("temperature", "mean -->")]
 )
@@ -88,6 +89,7 @@ def test_sensors_that_send_one_kind_in_different_units_are_named(tmp_path, text,
     assert [(diagnostic.code, diagnostic.message) for diagnostic in diagnostics] == (expected if unit else [])
 
 
+@pytest.mark.experiment
 @pytest.mark.parametrize(("unit", "means"), [("kW", {1000}), ("VA", set())])
 def test_a_job_converts_the_units_of_sensors_or_fails(tmp_path, unit, means):
     (tmp_path / "a.csv").write_text("time,power (W)\n9,1000\n")

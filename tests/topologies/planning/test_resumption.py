@@ -27,6 +27,8 @@ from underlay.kernel.processes import run_to_end
 from underlay.plan import DevicePlan, NodePlan
 from underlay.simulation import Simulation
 
+pytestmark = pytest.mark.linux
+
 SPEC = """
 duration_s = 60
 network = { shape = "grid", birdhouses = 2, relays = 1 }
@@ -82,6 +84,7 @@ def store_and_die(opening):
     assert os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == 9
 
 
+@pytest.mark.experiment
 @pytest.mark.sweep(5)
 def test_sequence_numbers_continue_whatever_happens_to_sensors_and_clocks(seed, tmp_path):
     rng, last, unix_s, numbers, seeds = random.Random(seed), None, 1.8e9, {}, set()
@@ -180,6 +183,7 @@ def test_an_interrupt_removes_only_a_temporary_folder():
     assert Path("data/disk").exists()
 
 
+@pytest.mark.integration
 def test_clean_spares_killed_networks_that_were_kept_or_continued():
     for opening in (temporary_folder("x"), temporary_folder("y"), kept_folder(Path("data"))):
         store_and_die(opening)
@@ -188,6 +192,7 @@ def test_clean_spares_killed_networks_that_were_kept_or_continued():
     assert sorted(map(str, Path().rglob("disk"))) == ["data/disk", "runs/y-1.partial/disk"]
 
 
+@pytest.mark.integration
 def test_the_clock_covers_what_a_killed_network_wrote_after_its_last_checkpoint():
     store_and_die(kept_folder(Path("data")))
     shutil.move("data", "moved")

@@ -42,6 +42,7 @@ def spec(tmp_path: Path) -> Path:
     return path
 
 
+@pytest.mark.integration
 def test_an_observation_is_explained(spec: Path) -> None:
     process = subprocess.run([*COMMAND, spec, HOT, "--json"], capture_output=True, check=True)
     (step,) = json.loads(process.stdout)
@@ -52,6 +53,7 @@ def test_an_observation_is_explained(spec: Path) -> None:
     assert [(step.to, step.takes) for step in steps] == [("alarms", False), ("store", True)]
 
 
+@pytest.mark.integration
 @pytest.mark.slow
 def test_an_invalid_observation_is_one_line(spec: Path) -> None:
     for argument in ("{", "@nowhere", '{"device": "cam3"}', f"[{HOT}, {HOT}]"):

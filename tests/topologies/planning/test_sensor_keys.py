@@ -7,6 +7,8 @@ from tests.topologies.network.radio_runs import room, summary_of
 from underlay.errors import InputError
 from underlay.tracing.trace import read_trace
 
+pytestmark = pytest.mark.experiment
+
 CROWD = {"network.birdhouses": 20, "sensor.0.period_s": 25}
 
 

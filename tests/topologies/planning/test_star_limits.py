@@ -15,6 +15,8 @@ from topologies.spec.architectures.star import StarOptions
 from underlay.links.link import LinkSpec
 from underlay.network import Channel, Device, Link, Network
 
+pytestmark = pytest.mark.experiment
+
 
 def spec(period_s=1, birdhouses=2, radio=(), **keys):
     """Eight readings of each birdhouse are counted, and the links lose nothing."""

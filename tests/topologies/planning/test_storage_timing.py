@@ -14,6 +14,8 @@ from topologies.running import runner
 from topologies.running.fabrics import choose_fabric
 from topologies.spec.reader import parse_spec
 
+pytestmark = pytest.mark.experiment
+
 KINDS = ("primary-backup", "paxos", "sharded")
 
 

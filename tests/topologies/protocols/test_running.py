@@ -12,6 +12,8 @@ import birdhouse
 from tests.docs.manual import blocks
 from tests.topologies.protocols.line import FLOOD, SPEC, changed, reasons, run
 
+pytestmark = pytest.mark.smoke
+
 ACKED = next(block.text for block in blocks("docs/guides/own-protocol.md") if block.file == "acked.py")
 LOSSY = {"radio": {"profile": "ethernet-100m", "loss_ratio": 0.3}}
 CRASH = {"kind": "crash", "device": "cam1", "at_s": 5, "for_s": 3}

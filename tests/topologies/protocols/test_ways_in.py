@@ -13,6 +13,8 @@ import birdhouse
 from tests.topologies.protocols.line import FLOOD, SPEC, changed, line_of
 from topologies.spec.tables.protocols import offered
 
+pytestmark = pytest.mark.integration
+
 
 def delivered(comparison):
     return [result.summary.ledger.fates.on_time for result in comparison.runs]

@@ -4,6 +4,8 @@ import pytest
 
 import birdhouse
 
+pytestmark = pytest.mark.experiment
+
 CUT = {"kind": "partition", "groups": [["store1"]], "at_s": 5, "for_s": 3}
 OTHERS = ["hub", "relay1", "cam1", "cam2", "cam3", "sink", "store2", "store3"]
 CRASH = {"kind": "crash", "device": "store1", "at_s": 5, "for_s": 3}

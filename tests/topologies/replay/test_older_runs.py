@@ -6,6 +6,8 @@ import pytest
 
 import birdhouse
 
+pytestmark = pytest.mark.experiment
+
 CELLULAR = """
 duration_s = 10
 warmup_s = 2

@@ -9,7 +9,7 @@ import birdhouse
 from tests.gateway.dashboard.devtools import CHROMIUM, Browser
 from tests.topologies.replay.hostile import HOSTILE, hostile_copy
 
-pytestmark = pytest.mark.needs(*CHROMIUM)
+pytestmark = [pytest.mark.integration, pytest.mark.needs(*CHROMIUM)]
 
 
 @pytest.fixture(scope="module")

@@ -16,6 +16,8 @@ from tests.topologies.replay.hostile import HOSTILE, hostile_copy
 from topologies.replay import excerpt
 from topologies.reporting.verdicts import worst_runs
 
+pytestmark = pytest.mark.experiment
+
 
 def events(run, name):
     return [record for record in run.trace() if record["event"] == name]

@@ -6,6 +6,8 @@ import pytest
 
 import birdhouse
 
+pytestmark = pytest.mark.smoke
+
 
 @pytest.fixture(scope="module")
 def day(tmp_path_factory):

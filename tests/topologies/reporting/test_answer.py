@@ -276,6 +276,7 @@ def test_rows_of_old_journals_have_an_answer():
     assert answer(rows)[0] == "B wins: 90 % on time. A: 50 %."
 
 
+@pytest.mark.integration
 def test_the_answer_needs_no_matplotlib():
     code = "import sys, topologies.reporting.answer.sentences; sys.exit('matplotlib' in sys.modules)"
     subprocess.run([sys.executable, "-c", code], check=True)

@@ -19,6 +19,8 @@ from topologies.reporting.charts.network_traffic import network
 from topologies.reporting.charts.palette import SERIES_COLOURS
 from topologies.studies.questions.picture import draw_cases
 
+pytestmark = pytest.mark.integration
+
 SPEC = {
     "duration_s": 20,
     "warmup_s": 3,

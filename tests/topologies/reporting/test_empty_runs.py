@@ -6,6 +6,8 @@ import birdhouse
 from birdhouse.cli.outcome import answer_of
 from topologies.reporting.rows import lines
 
+pytestmark = pytest.mark.experiment
+
 SPEC = {
     "duration_s": 14,
     "warmup_s": 2,
@@ -17,6 +19,7 @@ SPEC = {
 }
 
 
+@pytest.mark.integration
 def test_a_setting_in_which_nothing_is_due_leaves_the_answer_of_the_others(tmp_path):
     spec = SPEC | {"fault": [{"at_s": 1, "kind": "crash", "devices": ["cam1", "cam2", "cam3"]}]}
     settings = {"sensor.0.period_s": [1, 10_000]}

@@ -8,6 +8,8 @@ import birdhouse
 from topologies.reporting.shown_runs import shown_runs
 from topologies.reporting.without_sensors import answer_to
 
+pytestmark = pytest.mark.experiment
+
 CAUSES = {
     "broker-stopped": ["broker", "hub"],
     "degraded-uplink": ["hub → sink", "saturated"],

@@ -14,6 +14,7 @@ from topologies.reporting.charts.palette import SERIES_COLOURS, Palette
 from topologies.reporting.charts.time_charts import on_time_series
 
 
+@pytest.mark.experiment
 @pytest.mark.parametrize(("at_s", "delay_ms"), [(10, 0), (10.6, 0), (11, 400)])
 def test_the_curve_drops_exactly_at_the_crash(at_s, delay_ms, tmp_path):
     spec = {

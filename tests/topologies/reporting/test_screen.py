@@ -19,6 +19,8 @@ from topologies.reporting.shown_runs import shown_runs
 from topologies.reporting.terminal.screen import screen
 from underlay.wording import size
 
+pytestmark = pytest.mark.experiment
+
 SPEC = """
 duration_s = 14
 warmup_s = 2

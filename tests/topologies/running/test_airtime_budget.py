@@ -7,6 +7,8 @@ from topologies.reporting.answer.contenders import SCHEDULED, RunRow, contenders
 from topologies.reporting.answer.decision import winner
 from topologies.studies.questions.findings import ranking
 
+pytestmark = pytest.mark.experiment
+
 CAMERA = {
     "duration_s": 100,
     "warmup_s": 2,

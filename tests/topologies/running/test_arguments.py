@@ -12,6 +12,7 @@ from underlay.errors import InputError
 SMALL = tomllib.loads(SPEC)
 
 
+@pytest.mark.experiment
 def test_a_seed_may_come_from_numpy(tmp_path):
     run = topologies.run(
         SMALL, "unconfirmed", fabric="simulation", seed=np.int64(3), out=tmp_path, report=False
@@ -57,6 +58,7 @@ def test_a_slip_is_refused_before_anything_is_written(tmp_path, function, argume
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("function", "more"), [(topologies.compare, {}), (topologies.campaign, {"seeds": 2})]
 )

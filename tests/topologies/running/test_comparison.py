@@ -31,6 +31,8 @@ from topologies.running.folders import atomic_folder, new_folder
 from topologies.spec.reader import load_spec
 from underlay.errors import InputError, RunFailed
 
+pytestmark = pytest.mark.smoke
+
 
 @pytest.fixture
 def spec(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:

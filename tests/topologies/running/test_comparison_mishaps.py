@@ -15,6 +15,8 @@ from topologies.running import comparison as comparing
 from topologies.running import grid, runner
 from underlay.errors import InputError, RunFailed
 
+pytestmark = pytest.mark.integration
+
 VALID = EmulationValidity("valid", "")
 LATE = EmulationValidity("invalid", "any wording", late=True)
 BROKEN = EmulationValidity("invalid", "the interface of cam1 is gone")

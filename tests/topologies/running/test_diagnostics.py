@@ -9,6 +9,8 @@ import topologies
 from tests.topologies.running.small_spec import SPEC
 from underlay.diagnostics import collecting
 
+pytestmark = pytest.mark.integration
+
 SMALL = tomllib.loads(SPEC) | {
     "architectures": ["unconfirmed", "gossip"],
     "link": [{"between": ["cam1", "cam2"], "delay_ms": delay_ms} for delay_ms in (7, 8)],

@@ -11,6 +11,8 @@ from topologies.running.live import keep_up
 from topologies.spec.reader import parse_spec
 from underlay.errors import InputError
 
+pytestmark = pytest.mark.integration
+
 SMALL = """
 duration_s = 10
 warmup_s = 2

@@ -20,6 +20,8 @@ from underlay.emulation.run import control
 from underlay.faults import StartService
 from underlay.tracing.trace import read_trace
 
+pytestmark = pytest.mark.integration
+
 SMALL = PAXOS_SPEC.format(birdhouses=2, period_s=0.5)
 
 

@@ -43,6 +43,7 @@ except birdhouse.InputError as error:
 """
 
 
+@pytest.mark.integration
 def test_a_script_without_a_main_guard_runs_jobs_over_frames(tmp_path):
     (tmp_path / "script.py").write_text(SCRIPT)
     done = subprocess.run(

@@ -10,6 +10,8 @@ import pytest
 from topologies.running.parallel import local_workers, worker_count
 from underlay.errors import InputError, RunFailed
 
+pytestmark = pytest.mark.integration
+
 
 def parallel_map(function, items, workers):
     with local_workers(workers) as pool:

@@ -93,6 +93,7 @@ def spec(tmp_path):
     return tmp_path / "small.toml"
 
 
+@pytest.mark.experiment
 def test_a_run_is_announced_and_its_pauses_leave_the_trace_as_it_is(spec, tmp_path, monkeypatch):
     def trace(name):
         result = topologies.run(
@@ -108,6 +109,7 @@ def test_a_run_is_announced_and_its_pauses_leave_the_trace_as_it_is(spec, tmp_pa
     assert trace("at once") == paused
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("workers", "threads"), [(1, 1), (2, 1), (2, 2)], ids=["here", "in forks", "in fresh interpreters"]
 )
@@ -121,6 +123,7 @@ def test_each_run_of_a_comparison_reports_from_start_to_end(spec, tmp_path, monk
         assert (shares[:2], shares[-2:]) == ([0, 0.001], [1, None])
 
 
+@pytest.mark.integration
 @pytest.mark.slow
 def test_a_plain_comparison_uses_all_cores(spec, tmp_path, monkeypatch):
     counts, workers = [], comparison.prompt_workers

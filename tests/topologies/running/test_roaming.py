@@ -18,6 +18,8 @@ from underlay.errors import InputError
 from underlay.faults import Crash, Restart
 from underlay.simulation import World
 
+pytestmark = pytest.mark.experiment
+
 MESH = """
 duration_s = 30
 warmup_s = 2

@@ -2,7 +2,11 @@
 
 import subprocess
 
+import pytest
+
 from tests.topologies.running.live_system import COMMAND
+
+pytestmark = pytest.mark.integration
 
 SPEC = """
 duration_s = 10

@@ -8,6 +8,8 @@ import topologies
 from birdhouse.cli.outcome import print_comparison
 from topologies.spec.options import VARIANTS
 
+pytestmark = pytest.mark.experiment
+
 SPEC = """
 duration_s = 12
 warmup_s = 2

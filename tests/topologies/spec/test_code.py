@@ -30,6 +30,7 @@ def files(tmp_path, monkeypatch):
     monkeypatch.syspath_prepend(tmp_path)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("key", SPECS)
 def test_code_is_named_before_it_is_executed(key, caplog):
     with pytest.raises(birdhouse.InputError, match="was executed"):

@@ -15,6 +15,8 @@ from topologies.spec.reader import parse_spec
 from underlay.emulation.mininet import upstream
 from underlay.errors import InputError
 
+pytestmark = pytest.mark.integration
+
 IMPORTS = """
 import atexit, os, pathlib, shutil, subprocess, threading, time
 from functools import partial

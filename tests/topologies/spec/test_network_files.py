@@ -304,6 +304,7 @@ def test_tables_of_edges_are_read_as_spreadsheets_save_them(load, content):
     assert values(topology, "koln") == (2500, 3, 0)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("call", "rate_kbps"), [("", 5000), (":Course,2", 2000), (":course,bw=0.5", 500)])
 def test_a_topo_keeps_its_bottleneck(load, call, rate_kbps):
     topology = load(COURSE, file=f"t.py{call}")
@@ -337,6 +338,7 @@ DRAWING = {
 }
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("file", "content"),
     [("t.py:myNetwork", SCRIPT), ("t.py", SCRIPT + "myNetwork()"), ("t.mn", json.dumps(DRAWING))],
@@ -348,6 +350,7 @@ def test_scripts_and_miniedit_files_have_mininets_units(load, capsys, file, cont
     assert not capsys.readouterr().out
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("file", "content", "more", "message"),
     [

@@ -127,6 +127,7 @@ UTM = [("a", 4_982_950, 500_000, 5), ("b", 4_983_050, 500_000, 5)]
 UTM_TABLE = "Camera,UTMN,UTME,alt\n" + repeated("{},{},{},{}\n", UTM)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("content", "rest"),
     [
@@ -142,6 +143,7 @@ def test_projected_coordinates_reach_their_place_on_the_earth(load, content, res
     assert topology.placement.degrees(*site(topology)["b"][:2]) == pytest.approx((45.0009, 9), abs=1e-5)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "rest",
     [
@@ -193,6 +195,7 @@ def test_a_k7_trace_may_call_its_column_channels(load, channel, ratio):
     assert [series.delivery_ratio(0) for _, _, series in topology.network.measured] == [ratio] * 2
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("content", "rest", "problem"),
     [

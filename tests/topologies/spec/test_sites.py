@@ -195,6 +195,7 @@ net = Mininet_wifi(link=wmediumd)
 """
 
 
+@pytest.mark.integration
 def test_stations_join_the_nearest_or_the_named_access_point(load):
     script = """
 west = net.addAccessPoint("west", position=[0, 0, 0], range=70)
@@ -218,6 +219,7 @@ CLI(net)
     assert "mn_wifi" not in sys.modules
 
 
+@pytest.mark.integration
 def test_the_propagation_model_gives_the_range_of_a_mesh(load):
     """14 dBm + 2 x 5 dBi + 91 dB, less 40.1 dB in the first metre, reach 74.6 m with the exponent 4."""
     script = """
@@ -228,6 +230,7 @@ for name, x, ssid in (("a", 0, "one"), ("b", 74, "one"), ("c", 75, "one"), ("d",
     assert pairs(load("a.py", WIFI + script)) == {"a-b", "b-c"}
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("package", ["mininet", "containernet"])
 def test_containers_are_hosts(load, package):
     script = f"""
@@ -251,6 +254,7 @@ class Fan(Topo):
 """
 
 
+@pytest.mark.integration
 def test_a_topo_takes_lists_and_dicts(load):
     links = load("a.py:Fan,[1, 2.5], delays={'a': '3ms', 'b': '4ms'}", FAN).network.links
     assert [(link.forward.rate_kbps, link.forward.delay_ms) for link in links[:2]] == [(1000, 3), (2500, 4)]
@@ -276,6 +280,7 @@ BAD = {
 }
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("problem", BAD)
 def test_bad_input_names_its_cause(load, problem):
     with pytest.raises(InputError, match=problem):

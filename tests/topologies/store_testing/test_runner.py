@@ -15,6 +15,8 @@ from topologies.store_testing.runner import run_stages
 from topologies.store_testing.settings import Settings
 from underlay.errors import InputError
 
+pytestmark = pytest.mark.integration
+
 STORE = (sys.executable, "-I", "-S", str(Path(__file__).with_name("primary_store.py")))
 DEFAULTS = {
     "stages": ("calm",),

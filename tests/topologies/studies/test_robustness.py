@@ -144,6 +144,7 @@ def compare(out, settings, **options):
     return birdhouse.compare(YARD, fabric="simulation", workers=1, settings=settings, out=out, **options)
 
 
+@pytest.mark.experiment
 def test_a_change_is_named_stored_and_repeatable(tmp_path):
     fixed = {"links.radio.loss_ratio": 0.002, FADE: 0, SHARED: False}
     compare(tmp_path / "a", fixed, seeds=3, robust=True)
@@ -162,6 +163,7 @@ def test_a_change_is_named_stored_and_repeatable(tmp_path):
     assert outcome([shown.row for shown in shown_runs([run.folder for run in again.runs])]) == trial.outcome
 
 
+@pytest.mark.experiment
 def test_each_profile_gets_less_and_more_of_its_own_loss(tmp_path):
     settings = {"links.radio.profile": ["802.15.4", "wifi-edge"], FADE: 0, SHARED: False, REPAIR: 5}
     comparison = compare(
@@ -173,6 +175,7 @@ def test_each_profile_gets_less_and_more_of_its_own_loss(tmp_path):
     assert parse_settings(shlex.split(less.arguments)[1::2]) == {LOSS: [less.overrides[LOSS]]}
 
 
+@pytest.mark.experiment
 def test_a_swept_assumption_leaves_nothing_to_vary(tmp_path):
     settings = {"links.radio.profile": "ideal", REPAIR: [1, 5]}
     robustness = compare(tmp_path / "a", settings, seeds=2, robust=True, report=False).robustness

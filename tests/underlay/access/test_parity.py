@@ -13,6 +13,8 @@ from underlay.network import Channel
 from underlay.radio.access_rules import STANDARDS, Access
 from underlay.simulation import World, plan_of
 
+pytestmark = pytest.mark.linux
+
 SPEC = LinkSpec(rate_kbps=161, delay_ms=2, jitter_ms=1, loss_ratio=0.1, mtu_bytes=96, overhead_bytes=36)
 GLACIAL = LinkSpec(rate_kbps=0.001)
 

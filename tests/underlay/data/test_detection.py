@@ -173,6 +173,7 @@ def test_a_stated_time_is_not_ambiguous():
     assert not detected(columns="t_event=time").diagnostics
 
 
+@pytest.mark.integration
 def test_parquet_states_its_zone_and_which_digits_are_text():
     script = """import polars as pl
 time = pl.Series([1_718_000_000_000], dtype=pl.Datetime("ms", "Asia/Tokyo"))

@@ -29,6 +29,8 @@ from underlay.network import Channel
 from underlay.node import Node
 from underlay.simulation import World, plan_of
 
+pytestmark = pytest.mark.linux
+
 WIRE = LinkSpec(delay_ms=10.0)
 DEVICES = "abcd"
 PLAN = plan_of(

@@ -9,6 +9,8 @@ import pytest
 from underlay.hosting.disks import log_file, store_log
 from underlay.hosting.disks.store_log import Disk
 
+pytestmark = pytest.mark.linux
+
 DEFERRED = {"node": (b"later",)}
 
 

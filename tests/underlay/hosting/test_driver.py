@@ -16,6 +16,8 @@ from underlay.messages import Message
 from underlay.node import Context, Timer, Work, WorkFailed
 from underlay.plan import BindingHost, BindingPlan
 
+pytestmark = pytest.mark.linux
+
 # ------------------------------------------------------------------------------------------- writes and sends
 
 
@@ -235,6 +237,7 @@ def forever() -> Message:
         pass
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("work", "outcome"),
     [
@@ -258,6 +261,7 @@ def test_work_comes_back_as_a_message_whatever_happens(
     assert node.happened == [("@run", outcome)]
 
 
+@pytest.mark.integration
 def test_work_of_the_same_key_replaces_what_runs_and_cancelled_work_never_answers(
     start: Callable[..., Bench],
 ) -> None:

@@ -28,6 +28,8 @@ from underlay.node import Context, Node
 from underlay.plan import DevicePlan, NodePlan
 from underlay.tracing.trace import read_trace
 
+pytestmark = pytest.mark.integration
+
 PORT = 7000
 
 

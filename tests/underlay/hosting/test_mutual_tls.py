@@ -148,6 +148,7 @@ def process(tmp_path):
         yield hosts, where
 
 
+@pytest.mark.integration
 def test_the_log_names_callers_without_a_certificate(process, tmp_path):
     hosts, where = process
     log = hosts.site.log("a")
@@ -163,6 +164,7 @@ def test_the_log_names_callers_without_a_certificate(process, tmp_path):
     assert f"{HERE}: it has no certificate" in log.read_text()
 
 
+@pytest.mark.integration
 def test_the_client_of_another_cluster_gets_an_input_error(process, tmp_path):
     async def read():
         identity, patience = issued(tmp_path / "other", ADMIN), RetryPolicy(deadline_s=0.1)

@@ -137,6 +137,7 @@ def test_one_history_gives_the_same_records_as_in_the_simulation(path, seed):
         assert len(segments(path)) == 1
 
 
+@pytest.mark.integration
 @pytest.mark.slow
 def test_a_crash_at_any_step_of_commits_and_checkpoints_keeps_what_was_acknowledged(path):
     batches, acknowledged = items(5), path.with_name("acknowledged")
@@ -159,6 +160,7 @@ def test_a_crash_at_any_step_of_commits_and_checkpoints_keeps_what_was_acknowled
     assert step > 30
 
 
+@pytest.mark.integration
 @pytest.mark.slow
 def test_a_migration_that_is_interrupted_twice_loses_nothing(path, monkeypatch):
     monkeypatch.setattr(rocks, "COPIED_KEYS", 15)
@@ -199,6 +201,7 @@ def halve(file):
     os.truncate(file, len(file.read_bytes().rstrip(b"\0")) // 2)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("harm", [flip, halve, os.unlink])
 def test_harm_to_any_file_is_reported_or_loses_nothing(path, harm):
     batches = items(7)

@@ -14,6 +14,8 @@ from underlay.hosting.disks.opening import open_disk
 from underlay.hosting.disks.rocks import gaps
 from underlay.store import Damaged, snapshot
 
+pytestmark = pytest.mark.integration
+
 STORED = {b"%03d" % number: Random(number).randbytes(200) for number in range(300)}
 DELETED = list(STORED)[::7]
 LEFT = {key: value for key, value in STORED.items() if key not in DELETED}

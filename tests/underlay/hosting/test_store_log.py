@@ -190,6 +190,7 @@ def test_a_node_that_wipes_its_damaged_store_has_a_good_one_from_then_on(
     healed.close()
 
 
+@pytest.mark.linux
 def test_after_a_failed_sync_nothing_is_ever_acknowledged(
     path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -311,6 +312,7 @@ def test_a_lost_disk_is_empty(path: Path) -> None:
     disk.close()
 
 
+@pytest.mark.integration
 @pytest.mark.sweep(15)
 def test_a_killed_process_leaves_every_acknowledged_commit_and_none_in_part(seed: int, path: Path) -> None:
     """A child commits and compacts as fast as it can, and reports each commit. It is killed at random."""

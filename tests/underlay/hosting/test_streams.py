@@ -20,6 +20,8 @@ from underlay.hosting.streams import QUEUE_BYTES_MAX, Hello
 from underlay.messages import FRAME_BYTES_MAX, Message
 from underlay.node import Context
 
+pytestmark = pytest.mark.linux
+
 
 def frame(data: bytes) -> bytes:
     return struct.pack("!I", len(data)) + data

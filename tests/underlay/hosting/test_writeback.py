@@ -7,9 +7,13 @@ from contextlib import closing
 from pathlib import Path
 from queue import SimpleQueue
 
+import pytest
+
 from underlay.hosting.disks.rocks import writeback
 from underlay.hosting.disks.rocks.tables import Tables
 from underlay.kernel.inotify import WriteWatch
+
+pytestmark = pytest.mark.linux
 
 
 def test_each_piece_of_a_table_is_written_back_before_the_table_is_complete(tmp_path, monkeypatch):

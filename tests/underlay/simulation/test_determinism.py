@@ -48,6 +48,7 @@ def test_checking_the_codec_changes_nothing(tmp_path: Path) -> None:
     assert traces[0] == traces[1]
 
 
+@pytest.mark.integration
 def test_the_hash_seed_changes_nothing() -> None:
     script = (
         "import sys, tempfile, pathlib, hashlib\n"

@@ -95,6 +95,7 @@ def test_a_full_disk_is_an_error_and_leaves_nothing(tmp_path: Path, monkeypatch:
     assert read(tmp_path) == [1]
 
 
+@pytest.mark.integration
 @pytest.mark.slow
 def test_a_gateway_that_is_killed_under_load_has_written_everything_once(tmp_path: Path) -> None:
     """kill -9, again and again; files are gathered meanwhile."""

@@ -156,6 +156,7 @@ def test_wherever_the_power_goes_away_every_line_is_there_once_and_in_order(
         assert all_lines(Path(name)) == list(range(20))
 
 
+@pytest.mark.integration
 @pytest.mark.slow
 def test_a_gateway_that_is_killed_under_load_has_written_every_line_once_and_in_order(tmp_path: Path) -> None:
     routing = Routing(destination={"all": Lines("all.jsonl", rotate_bytes=3000)}, unmatched="all")

@@ -56,6 +56,7 @@ def test_add_many_rejects_what_add_rejects(value):
         Quantile(0.5).add_many(Quantile(0.5).zero(), np.array([1.0, value]))
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("columnar_bytes", [0, 1 << 30], ids=["by columns", "by rows"])
 def test_a_state_beyond_the_size_limit_travels_in_pieces(tmp_path, monkeypatch, columnar_bytes):
     monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", columnar_bytes)

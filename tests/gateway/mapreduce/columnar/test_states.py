@@ -21,6 +21,8 @@ from tests.gateway.mapreduce.scene import IMPORT
 from underlay.data.database import connect
 from underlay.data.tables.layout import Field, Layout
 
+pytestmark = pytest.mark.integration
+
 COLUMNAR = 'n=(reading, Count()), s=Sum(), m=Mean(), v=Variance(), mm=MinMax(), lo=Min(), hi=("x", Max())'
 LISTED = "q=Quantile(0.5), p=Quantile(0.9), e=Quantile(0.3, exact_max=4), h=Histogram([0, 2.5])"
 OF_ANYTHING = 'c=Count(), a=First(), z=Last(), d=Distinct(), t=("x", TopK(3)), g=("sequence", Gaps())'

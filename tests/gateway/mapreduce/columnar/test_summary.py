@@ -100,6 +100,7 @@ def group(files):
     return FileGroup(first.path, first.start, first.end, layout=first.layout, others=tuple(others))
 
 
+@pytest.mark.integration
 @pytest.mark.sweep(1)
 @pytest.mark.usefixtures("_any_groups_pay")
 @pytest.mark.parametrize("case", range(CASES))
@@ -132,6 +133,7 @@ def test_an_odd_row_affects_only_its_group(row, stayed, compare, tmp_path):
     assert compare([dirty, newest_first]) == (stayed + 20, [])
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("rows", "read_again"),
     [

@@ -11,6 +11,8 @@ from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.inputs import BadFile, Selection, split_files
 from gateway.mapreduce.output.diagnosis import diagnose
 
+pytestmark = pytest.mark.integration
+
 HEADER = "device,kind,t_event,value\n"
 PLAIN = HEADER + "Köln,t,1,12.5\n"
 

@@ -157,6 +157,7 @@ def test_splits_are_sized_from_the_keys_of_blocks(needs, until_s, sizes, monkeyp
     assert [split.keys for split in plan(tier, ranges, monkeypatch)] == sizes
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("is_released_log", [False, True])
 def test_readings_are_packed_and_moved_after_planning(is_released_log, tmp_path, monkeypatch):
     if is_released_log:

@@ -147,6 +147,7 @@ def test_one_device_gives_several_tasks_that_notice_a_new_unit_at_their_cut() ->
     assert "level is in l and in m" in state.problem
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("small_splits")
 def test_a_split_whose_slots_scatter_stays_one_task(tmp_path: Path) -> None:
     scene = Scene(worker=WorkerConfig("", record_cost_s=0.2), ship=True)
@@ -165,6 +166,7 @@ def test_a_split_whose_slots_scatter_stays_one_task(tmp_path: Path) -> None:
     assert scene.result(job).data == sequential(BY_KIND, stored, tmp_path).data
 
 
+@pytest.mark.integration
 def test_whole_slots_that_move_after_their_map_are_counted_once(tmp_path: Path) -> None:
     """Reducers hold the first output of a map, which is repeated because its worker died."""
     scene = Scene(worker=WorkerConfig("", record_cost_s=0.2))
@@ -180,6 +182,7 @@ def test_whole_slots_that_move_after_their_map_are_counted_once(tmp_path: Path) 
     assert scene.result(job).data == sequential(BY_KIND, stored, tmp_path).data
 
 
+@pytest.mark.integration
 def test_a_join_reads_only_its_two_kinds(tmp_path: Path) -> None:
     scene, stored, source = Scene(), observations(1, devices=2), ready_made("nearest", HOUR)
     stored += [msgspec.structs.replace(observation, kind="wind") for observation in stored]

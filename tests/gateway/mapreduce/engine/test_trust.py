@@ -73,6 +73,7 @@ def test_a_worker_ignores_tasks_from_unknown_senders(monkeypatch: pytest.MonkeyP
     assert executions == []
 
 
+@pytest.mark.integration
 def test_a_worker_deletes_nothing_for_unknown_senders(tmp_path: Path) -> None:
     scene = Scene(worker=SLOW)
     stored = observations(2)
@@ -154,6 +155,7 @@ def reduce_done(id_: str, task: int) -> Message:
     )
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("report", [map_done, reduce_done])
 def test_the_coordinator_believes_its_workers_alone(
     report: Callable[[str, int], Message], tmp_path: Path

@@ -37,6 +37,7 @@ def test_bounds_never_widen_a_jobs_selection():
     assert (selection.since_s, selection.until_s) == (10, 20)
 
 
+@pytest.mark.integration
 def test_windows_are_filled_between_the_bounds(tmp_path):
     path = tmp_path / "t.csv"
     path.write_text("device,kind,t_event,value\na,temperature,0,3\na,temperature,7200,5\n")

@@ -5,6 +5,8 @@ import pytest
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
 
+pytestmark = pytest.mark.integration
+
 
 @pytest.mark.parametrize("job", ["hourly", "percentiles"])
 @pytest.mark.parametrize(("given", "kinds"), [({}, 2), ({"kind": "temperature"}, 1)])

@@ -15,6 +15,8 @@ from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
 from tests.gateway.mapreduce.scene import Scene, observations, sequential
 
+pytestmark = pytest.mark.smoke
+
 START_S = 1_704_067_200  # 2024
 NAMES = ("roof", "屋顶", "крыша", "سطح")
 

@@ -16,6 +16,8 @@ from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.job import load
 from tests.gateway.mapreduce.scene import Scene, observations, sequential
 
+pytestmark = pytest.mark.smoke
+
 HOUR_S = 3600
 MIDNIGHT_S = 1_736_467_200  # 10 January 2025
 HEATER = [(0, 0), (6, 2000), (6.25, 2010), (6.5, 1990), (6.75, 2000), (7, 0)]

@@ -8,6 +8,8 @@ from gateway.mapreduce.output.diagnosis import diagnose
 from tests.underlay.data.forms import T
 from underlay.errors import InputError
 
+pytestmark = pytest.mark.integration
+
 
 @pytest.fixture
 def path(tmp_path):

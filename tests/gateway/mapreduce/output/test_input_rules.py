@@ -23,6 +23,8 @@ from underlay.data.tables.schema_saving import schemas_of
 from underlay.data.tables.series import layout_of
 from underlay.errors import InputError
 
+pytestmark = pytest.mark.integration
+
 START_S = 1_717_200_000
 HEADER = "device,kind,t_event,value\n"
 MEAN = 'Observations("t").key("device").aggregate(m=Mean())'

@@ -10,6 +10,8 @@ from topologies.reporting.answer.contenders import RunRow
 from topologies.reporting.answer.sentences import answer
 from topologies.reporting.rows import lines
 
+pytestmark = pytest.mark.experiment
+
 SPEC = """
 duration_s = 24
 warmup_s = 2

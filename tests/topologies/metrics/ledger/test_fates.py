@@ -15,6 +15,8 @@ from topologies.metrics import summarize
 from topologies.metrics.ledger.totals import Fates
 from underlay.tracing.trace import ProcessEnded
 
+pytestmark = pytest.mark.smoke
+
 BASE = {
     "duration_s": 30,
     "warmup_s": 5,

@@ -12,6 +12,8 @@ from topologies.metrics.ledger.causes import Finding
 from topologies.metrics.ledger.mechanisms import Mechanism
 from topologies.metrics.ledger.reasons import clause, reasons
 
+pytestmark = pytest.mark.smoke
+
 BASE = {
     "architectures": ["unconfirmed"],
     "duration_s": 14,

@@ -4,6 +4,8 @@ import pytest
 
 import birdhouse
 
+pytestmark = pytest.mark.experiment
+
 
 def crash(number, at_s=4):
     return {"kind": "crash", "device": f"store{number}", "at_s": at_s}

@@ -6,6 +6,8 @@ import pytest
 
 import birdhouse
 
+pytestmark = pytest.mark.experiment
+
 ARCHITECTURES = ("star", "caching", "gossip")
 SEND_ONCE = """
 from birdhouse import Dissemination, Message, Observation

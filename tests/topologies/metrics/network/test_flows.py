@@ -8,6 +8,8 @@ import topologies
 from birdhouse.cli.outcome import print_run
 from underlay.errors import InputError
 
+pytestmark = pytest.mark.smoke
+
 UDP = {"source": "cam1", "target": "hub", "rate_kbps": 80}
 """20 datagrams a second."""
 FLOOD = UDP | {"rate_kbps": 3000, "packet_bytes": 1400}

@@ -15,6 +15,8 @@ from topologies.metrics.power.projection.battery_life import Load, life_s
 from underlay.power.energy import YEAR_S
 from underlay.power.sun import DAY_S, Sun
 
+pytestmark = pytest.mark.experiment
+
 SPEC = """
 duration_s = 87000
 deadline_s = 600

@@ -8,6 +8,8 @@ from topologies.planning.deployment import live_plan, ports_to_forward
 from topologies.spec.reader import parse_spec, to_toml
 from underlay.errors import InputError
 
+pytestmark = pytest.mark.linux
+
 
 def spec_with(keys, name="web", devices="cam*"):
     return parse_spec(f"""

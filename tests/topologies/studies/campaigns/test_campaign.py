@@ -26,6 +26,8 @@ from topologies.studies.campaigns.time_limit import TimedOut, call_within
 from underlay.errors import InputError
 from underlay.simulation import Simulation
 
+pytestmark = pytest.mark.experiment
+
 
 @pytest.fixture(autouse=True)
 def in_a_folder_of_its_own(tmp_path, monkeypatch):
@@ -151,6 +153,7 @@ def test_a_sweep_gives_a_heat_map_and_availability_against_mtbf():
     assert "<i>" not in page
 
 
+@pytest.mark.integration
 @pytest.mark.slow
 def test_the_command_shrinks_a_missed_expectation_alike_on_any_number_of_workers():
     alone = campaign(PLANTED)
@@ -202,6 +205,7 @@ def test_nothing_runs_twice_after_an_interrupt(monkeypatch, finished):
     assert len(calls) == len(set(calls))
 
 
+@pytest.mark.integration
 def test_a_killed_script_resumes_from_its_folder():
     Path("tiny.toml").write_text(SPEC)
     Path("mine.py").write_text(

@@ -11,6 +11,8 @@ from topologies.studies.campaigns import wording
 from topologies.studies.campaigns.results import Campaign
 from underlay.errors import InputError
 
+pytestmark = pytest.mark.integration
+
 SCRIPT = """
 from mininet.topo import Topo
 

@@ -1,7 +1,11 @@
 """A campaign finds the bug in a store whose leader acknowledges writes without a majority."""
 
+import pytest
+
 import topologies
 from kv.paxos import leader
+
+pytestmark = pytest.mark.experiment
 
 SPEC = """
 duration_s = 10

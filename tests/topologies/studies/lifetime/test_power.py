@@ -21,6 +21,8 @@ from topologies.studies.lifetime.wording import answer
 from underlay.errors import InputError
 from underlay.power.sun import Sun
 
+pytestmark = pytest.mark.experiment
+
 SPEC = """
 duration_s = 96000
 deadline_s = 9000

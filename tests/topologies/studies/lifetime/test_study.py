@@ -18,6 +18,8 @@ from topologies.studies.lifetime.states import measure
 from topologies.studies.lifetime.study import lifetime
 from underlay.errors import InputError
 
+pytestmark = pytest.mark.experiment
+
 
 @pytest.fixture
 def path(tmp_path, monkeypatch):

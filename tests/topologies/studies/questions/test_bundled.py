@@ -12,6 +12,8 @@ from tools.make_course import PAGE, picture_of, with_answer
 from topologies.studies.questions import bundled
 from topologies.studies.questions.plan import AS_WRITTEN
 
+pytestmark = pytest.mark.integration
+
 
 def column(means, figure, case=AS_WRITTEN):
     return {choice: values[figure] for choice, values in means[case].items()}

@@ -8,6 +8,8 @@ import birdhouse
 from tests.topologies.studies.questions.lessons import assert_lesson
 from topologies.studies.questions import bundled, file_of
 
+pytestmark = pytest.mark.experiment
+
 
 def ask(name, folder, *, first_seed, stretch):
     """The file is rewritten, because some cases set a duration of their own."""

@@ -11,6 +11,8 @@ from topologies.checks.checked import check_rows
 from topologies.reporting.shown_runs import shown_runs
 from topologies.reporting.terminal.screen import screen
 
+pytestmark = pytest.mark.experiment
+
 WOODLAND = examples_folder() / "woodland.toml"
 SHORT = {
     "terrain.flat": True,

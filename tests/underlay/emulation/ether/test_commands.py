@@ -16,6 +16,8 @@ from underlay.links.link import LinkSpec
 from underlay.network import Channel, Device, Network
 from underlay.radio.access_rules import Access
 
+pytestmark = pytest.mark.integration
+
 FRAME = bytes(60)
 
 

@@ -24,6 +24,8 @@ from underlay.errors import RunFailed
 from underlay.links.link import LOST, LinkModel, LinkSpec
 from underlay.network import link_rng
 
+pytestmark = pytest.mark.linux
+
 WIRE = LinkSpec()
 IP_BYTES, UDP_BYTES = 20, 8
 

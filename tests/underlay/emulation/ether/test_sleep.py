@@ -7,7 +7,7 @@ from tests.underlay.emulation.ether.running import running
 from tests.underlay.sleepy import MEDIA, pair
 from underlay.power.energy import Radio
 
-pytestmark = pytest.mark.emulation
+pytestmark = [pytest.mark.linux, pytest.mark.emulation]
 
 
 @pytest.mark.parametrize("medium", MEDIA)

@@ -26,6 +26,8 @@ from underlay.kernel.rtnetlink import LinkState, Request
 from underlay.links.link import LOST, LinkModel, LinkSpec, LossProcess
 from underlay.power.energy import Radio
 
+pytestmark = pytest.mark.linux
+
 WIRE = LinkSpec(rate_kbps=500, delay_ms=30, overhead_bytes=20, queue_bytes=1 << 30)
 SHAKY = msgspec.structs.replace(WIRE, jitter_ms=10)
 LOSSY = msgspec.structs.replace(SHAKY, loss_ratio=0.05, burst_frames=3)

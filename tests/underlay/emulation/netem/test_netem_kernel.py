@@ -37,7 +37,7 @@ from underlay.links.link import LinkSpec
 from underlay.network import Network as Graph
 from underlay.paths.routes import shortest_paths
 
-pytestmark = [pytest.mark.netem, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.linux, pytest.mark.netem, pytest.mark.timeout(600)]
 
 SPEC = LinkSpec(rate_kbps=500, delay_ms=30, jitter_ms=5, loss_ratio=0.05, burst_frames=2, overhead_bytes=20)
 CLEAN = LinkSpec(rate_kbps=500, delay_ms=30, overhead_bytes=20)

@@ -8,6 +8,8 @@ import pytest
 from underlay.emulation.run import awake
 from underlay.kernel import cgroups
 
+pytestmark = pytest.mark.integration
+
 
 @pytest.mark.parametrize(
     ("cores", "files", "expected"),

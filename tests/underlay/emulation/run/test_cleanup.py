@@ -25,6 +25,8 @@ from underlay.kernel.processes import die_with_parent, run_to_end
 from underlay.network import Network
 from underlay.plan import Plan, ProgramPlan
 
+pytestmark = pytest.mark.linux
+
 # --------------------------------------------------------------------------------------- the journal, as data
 
 
@@ -76,6 +78,7 @@ def test_a_folder_that_was_there_before_stays_with_what_was_in_it(state: Path, t
     assert left(folder) == ["notes"]
 
 
+@pytest.mark.integration
 def test_clean_removes_what_a_killed_run_left_and_nothing_twice(state: Path, tmp_path: Path) -> None:
     killed_while_making(tmp_path / "run")
     assert left(tmp_path / "run") == ["log", "output", "scratch"]
@@ -92,6 +95,7 @@ def test_clean_leaves_runs_alone_whose_runner_lives(state: Path, tmp_path: Path)
         journal.finish()
 
 
+@pytest.mark.integration
 def test_clean_knows_a_reused_process_id(state: Path, tmp_path: Path) -> None:
     """The journal names this very process's id, but another start time: its runner is gone."""
     killed_while_making(tmp_path / "run")
@@ -106,6 +110,7 @@ def test_clean_knows_a_reused_process_id(state: Path, tmp_path: Path) -> None:
     assert not (tmp_path / "run").exists()
 
 
+@pytest.mark.integration
 def test_clean_survives_a_torn_last_line(state: Path, tmp_path: Path) -> None:
     killed_while_making(tmp_path / "run")
     (journal,) = state.iterdir()

@@ -14,6 +14,8 @@ from underlay.emulation.run.fabric import Emulation
 from underlay.errors import Unavailable
 from underlay.kernel import processes, user_namespace
 
+pytestmark = pytest.mark.integration
+
 
 @pytest.mark.parametrize(
     ("file", "text", "reason"),

@@ -17,6 +17,8 @@ from underlay.errors import InputError
 from underlay.kernel.processes import run_to_end
 from underlay.kernel.sock_diag import LocalUsers
 
+pytestmark = pytest.mark.linux
+
 FIRST = free_port()
 
 

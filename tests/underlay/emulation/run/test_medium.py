@@ -15,6 +15,8 @@ from underlay.links.link import LinkSpec
 from underlay.network import Device, Link, Network
 from underlay.paths.routes import path, shortest_paths
 
+pytestmark = pytest.mark.linux
+
 BOTH = {("a", "b"), ("b", "a")}
 
 

@@ -1,6 +1,10 @@
 """The descriptors with which a command enters a device."""
 
+import pytest
+
 from underlay.emulation.run import control
+
+pytestmark = pytest.mark.linux
 
 
 def test_a_second_request_opens_no_new_descriptors():

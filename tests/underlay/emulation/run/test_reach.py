@@ -23,6 +23,8 @@ from underlay.links.link import LinkSpec
 from underlay.network import Device, Link, Network
 from underlay.plan import DevicePlan, Plan, ProgramPlan
 
+pytestmark = pytest.mark.integration
+
 DAY_S = 86_400
 WRITER = """
 import os, time

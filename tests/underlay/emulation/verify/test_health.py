@@ -17,6 +17,8 @@ from underlay.emulation.verify.probe_checks import check_probes
 from underlay.emulation.verify.probes import Observations, key, plan_streams
 from underlay.links.link import LinkSpec
 
+pytestmark = pytest.mark.linux
+
 SLOW = LagSummary(frames=200, p50_ms=0.1, p99_ms=9.0, max_ms=20.0)
 LATE, BROKEN, VALID = ("invalid", True), ("invalid", False), ("valid", False)
 

@@ -8,6 +8,8 @@ from underlay.emulation.verify.probes import FRAMES_FOR_DELAY, plan_streams
 from underlay.links.link import LinkSpec
 from underlay.network import Channel, Device, Link, Network
 
+pytestmark = pytest.mark.linux
+
 USUAL, RARE = LinkSpec(rate_kbps=10_000, delay_ms=3, loss_ratio=0.1), LinkSpec(rate_kbps=250, delay_ms=50)
 
 

@@ -31,6 +31,8 @@ from underlay.kernel.rtnetlink import LinkState
 from underlay.links.link import LOST, QUEUE_FULL, LinkModel, LinkSpec
 from underlay.network import Channel, Device, Network, link_rng
 
+pytestmark = pytest.mark.linux
+
 LORA = LinkSpec(rate_kbps=0.293, delay_ms=10.0, loss_ratio=0.07, mtu_bytes=51, overhead_bytes=13)
 LTE = LinkSpec(rate_kbps=10_000.0, delay_ms=25.0, jitter_ms=10.0, loss_ratio=0.002)
 RADIO = LinkSpec(

@@ -1,0 +1,65 @@
+"""Fails a test that starts a process or simulates a whole experiment, unless its marks say so.
+
+Without this, `make test` would grow slower with every feature, and real processes would run at idle priority.
+"""
+
+import os
+import subprocess
+from collections.abc import Generator
+from multiprocessing.process import BaseProcess
+
+import pytest
+
+from tests.stages import marks_of, stage_of
+from underlay.simulation import World
+
+_FORBIDDEN = {"short": ("integration", "experiment"), "compute": ("integration",)}
+"""The marks that the tests of a stage must not need."""
+_FONT_SEARCH = "fc-list"
+"""matplotlib runs this once on a new machine, in whichever test draws first."""
+
+
+class MissingMarks:
+    """A plugin that watches what each test and its fixtures do."""
+
+    def __init__(self, patch: pytest.MonkeyPatch) -> None:
+        self._needed: dict[str, str] = {}
+        """The marks that the current test needs, each with its reason."""
+        start_program = subprocess.Popen.__init__
+        start_process = BaseProcess.start
+        start_world = World.__init__
+
+        def program(popen, args, *rest, **options):
+            if _FONT_SEARCH not in str(args):
+                self._needed["integration"] = f"runs {args}"
+            start_program(popen, args, *rest, **options)
+
+        def process(child):
+            self._on_new_process()
+            start_process(child)
+
+        def world(simulation, plan, *rest, **options):
+            if plan.find_observations:  # The plan of a spec has this, and that of a few nodes does not.
+                self._needed["experiment"] = "simulates a whole experiment"
+            start_world(simulation, plan, *rest, **options)
+
+        patch.setattr(subprocess.Popen, "__init__", program)
+        patch.setattr(BaseProcess, "start", process)
+        patch.setattr(World, "__init__", world)
+        os.register_at_fork(before=self._on_new_process)
+
+    def _on_new_process(self) -> None:
+        self._needed["integration"] = "starts a process"
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtest_setup(self) -> None:
+        self._needed.clear()
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_call(self, item: pytest.Item) -> Generator[None, None, None]:
+        yield
+        if "smoke" in marks_of(item):
+            return
+        for mark in _FORBIDDEN.get(stage_of(item), ()):
+            if mark in self._needed:
+                pytest.fail(f"This test {self._needed[mark]}, so it needs the mark `{mark}`.", pytrace=False)

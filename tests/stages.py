@@ -1,0 +1,87 @@
+"""Divides the tests into stages by what they need. `tools/run_tests.py` runs each as `pytest --stage NAME`.
+
+Every test belongs to exactly one stage, so none is lost and none runs twice. A test without a mark is a unit
+test. `pyproject.toml` defines the marks, and `missing_marks` checks them.
+"""
+
+import json
+import re
+from pathlib import Path
+
+import pytest
+
+STAGES = ("short-mininet", "short", "user", "root", "compute", "alone", "netem")
+
+_NOT_SHORT = {"emulation", "experiment", "integration", "needs", "netem", "root", "slow"}
+_END_TO_END = Path(__file__).with_name("end_to_end")
+_FILE_MARKS = re.compile(r"^pytestmark = (?:\[.*?\]|[^\n]*)", re.MULTILINE | re.DOTALL)
+
+
+def stage_of(item: pytest.Item) -> str:
+    """The stage that runs this test. The first two stages are `make test`."""
+    marks = marks_of(item)
+    if "netem" in marks:
+        return "netem"
+    if item.path.is_relative_to(_END_TO_END):
+        return "short-mininet" if "emulation" in marks else "short"
+    if "emulation" in marks:
+        return "root" if "patient" in marks else "alone"
+    if "root" in marks:
+        return "root"
+    if marks & {"integration", "needs"} or marks >= {"smoke", "slow"}:
+        return "user"
+    return "compute" if marks & _NOT_SHORT else "short"
+
+
+def marks_of(item: pytest.Item) -> set[str]:
+    return {mark.name for mark in item.iter_markers()}
+
+
+def marks_of_file(file: Path) -> set[str]:
+    """Read a file's `pytestmark` without importing it, which takes time and may fail on this machine."""
+    statement = _FILE_MARKS.search(file.read_text(encoding="utf-8"))
+    return set(re.findall(r"pytest\.mark\.(\w+)", statement[0])) if statement else set()
+
+
+def has_no_short_test(file: Path) -> bool:
+    if file.is_relative_to(_END_TO_END):
+        return False
+    return bool(marks_of_file(file) & _NOT_SHORT)
+
+
+class Selection:
+    """A plugin that keeps only one stage's tests.
+
+    Collecting all tests takes 15 s in each process. So a stage that has seen them all writes the files of
+    each stage to `index`, and the later stages collect only their own.
+    """
+
+    def __init__(self, stage: str, index: Path | None) -> None:
+        self._stage = stage
+        self._index = index
+
+    def pytest_ignore_collect(self, collection_path: Path) -> bool | None:
+        is_test_file = collection_path.match("test_*.py")
+        if self._stage == "short" and is_test_file and has_no_short_test(collection_path):
+            return True
+        return None
+
+    def pytest_collection_modifyitems(self, config: pytest.Config, items: list[pytest.Item]) -> None:
+        by_stage: dict[str, list[pytest.Item]] = {stage: [] for stage in STAGES}
+        for item in items:
+            by_stage[stage_of(item)].append(item)
+
+        for file in {item.path for item in by_stage["short"]}:
+            if has_no_short_test(file):
+                raise pytest.UsageError(
+                    f"{file}: the stage `short` would miss its tests; simplify `pytestmark`"
+                )
+
+        # Each worker of pytest-xdist collects the same tests.
+        is_first_worker = getattr(config, "workerinput", {}).get("workerid", "gw0") == "gw0"
+        if self._index and is_first_worker:
+            files = {stage: sorted({str(item.path) for item in by_stage[stage]}) for stage in STAGES}
+            self._index.write_text(json.dumps(files))
+
+        items[:] = by_stage.pop(self._stage)
+        config.hook.pytest_deselected(items=[item for others in by_stage.values() for item in others])

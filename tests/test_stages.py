@@ -1,0 +1,127 @@
+"""Each test runs in exactly one stage, and does no more than its marks say."""
+
+import json
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.stages import STAGES
+from tools import run_tests
+
+pytestmark = pytest.mark.integration
+
+ROOT = Path(__file__).parents[1]
+EXPECTED = {
+    "": "short",
+    "smoke": "short",
+    "linux": "short",
+    "integration": "user",
+    "slow": "compute",
+    "experiment": "compute",
+    "experiment integration": "user",
+    "integration slow": "user",
+    "needs": "user",
+    "smoke needs": "user",
+    "smoke slow": "user",
+    "root": "root",
+    "root slow": "root",
+    "emulation patient": "root",
+    "emulation smoke patient": "root",
+    "emulation": "alone",
+    "emulation integration slow": "alone",
+    "netem": "netem",
+}
+UNIT_TESTS = """
+import os, subprocess
+import pytest
+import birdhouse
+
+@pytest.fixture(scope="module")
+def program():
+    subprocess.run(["true"])
+
+def test_program(program): ...
+
+def test_fork():
+    if os.fork() == 0:
+        os._exit(0)
+    os.wait()
+
+def test_experiment(tmp_path):
+    spec = {"network": {"shape": "star", "birdhouses": 1}, "sensor": [{"kind": "temperature", "period_s": 5}]}
+    birdhouse.run(spec, "star", fabric="simulation", report=False, out=tmp_path / "run")
+
+def test_plain(): ...
+
+@pytest.mark.experiment
+def test_marked_experiment(tmp_path):
+    test_experiment(tmp_path)
+
+@pytest.mark.slow
+def test_slow():
+    subprocess.run(["false"])
+
+@pytest.mark.smoke
+def test_smoke():
+    subprocess.run(["true"])
+"""
+
+
+def run_pytest(folder, *options):
+    """The output of pytest with this project's settings, for the tests in another folder."""
+    command = [sys.executable, "-m", "pytest", "-c", "pyproject.toml", "-p", "tests.conftest"]
+    command += ["-p", "no:cacheprovider", "--quiet", f"--rootdir={folder}", *options, folder]
+    environment = os.environ | {"CI": "true"}
+    return subprocess.run(
+        command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False
+    ).stdout
+
+
+def test_the_marks_decide_the_stage(tmp_path):
+    stage_of_file = {}
+    for number, (marks, stage) in enumerate(EXPECTED.items()):
+        decorators = "".join(f"@pytest.mark.{mark}\n" for mark in marks.split())
+        file = tmp_path / f"test_{number}.py"
+        file.write_text(f"import pytest\n{decorators}def test(): ...\n")
+        stage_of_file[str(file)] = stage
+    index = tmp_path / "index.json"
+    output = run_pytest(tmp_path, "--collect-only", "--stage=alone", f"--stage-index={index}")
+    listed = [(file, stage) for stage, files in json.loads(index.read_text()).items() for file in files]
+    assert sorted(listed) == sorted(stage_of_file.items())
+    assert f"2/{len(EXPECTED)} tests collected" in output
+
+
+def test_the_short_stage_imports_no_file_of_integration_tests(tmp_path):
+    (tmp_path / "test_a.py").write_text("import pytest, absent\npytestmark = pytest.mark.integration\n")
+    (tmp_path / "test_b.py").write_text("def test(): ...\n")
+    assert re.search(r"^1 passed in", run_pytest(tmp_path, "--stage=short"), re.MULTILINE)
+
+
+def test_a_test_fails_if_it_lacks_a_mark(tmp_path):
+    (tmp_path / "test_a.py").write_text(UNIT_TESTS)
+    output = run_pytest(tmp_path)
+    assert re.findall(r"^This test (.*), so it needs the mark `(.*)`", output, re.MULTILINE) == [
+        ("runs ['true']", "integration"),
+        ("starts a process", "integration"),
+        ("simulates a whole experiment", "experiment"),
+        ("runs ['false']", "integration"),
+    ]
+    assert "4 failed, 3 passed" in output
+
+
+@pytest.mark.needs("make")
+def test_ci_runs_every_stage_once_except_netem():
+    (rest,) = re.findall(r"^make test-full STAGES=\"(.*?)\"", (ROOT / ".ci/run").read_text(), re.MULTILINE)
+    assert stages_of("test") + rest.split() == stages_of("test-full") == list(run_tests.STAGES)
+    assert [*run_tests.STAGES, "netem"] == list(STAGES)
+
+
+def stages_of(target):
+    # In CI, MAKEFLAGS holds the stages of the `make` that started this test.
+    environment = os.environ | {"MAKEFLAGS": ""}
+    commands = subprocess.check_output(["make", "--dry-run", target], cwd=ROOT, env=environment, text=True)
+    return re.search(r"tools\.run_tests (.*)", commands)[1].split()

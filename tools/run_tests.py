@@ -1,0 +1,171 @@
+"""Runs stages of the tests, each with the privileges that it needs, and ends with one line of totals.
+
+`tests/stages.py` says which tests a stage has. A stage that fails does not stop the later ones.
+CI starts as root, and sets AS_USER to the words that run a command as an ordinary user.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import shlex
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import BinaryIO, Literal
+from xml.etree import ElementTree
+
+from tools.mininet_access import find_access, sudo_prefix
+from underlay.kernel.system import cores
+
+
+@dataclass(frozen=True)
+class Stage:
+    """How to run one stage."""
+
+    title: str
+    privileges: Literal["user", "mininet", "root"]
+    workers: int
+    """The number of processes beside pytest's own. With none, that runs the tests itself."""
+    folder: str = "tests"
+
+
+# Each worker holds all tests in memory, and takes the same time to collect them.
+_WORKERS = min(cores(), 8)
+STAGES = {
+    "short-mininet": Stage("each architecture on Mininet", "mininet", 3, "tests/end_to_end"),
+    "short": Stage("unit tests, and each component end to end", "user", _WORKERS),
+    # These wait for a third of their time.
+    "user": Stage("real processes and clients, and the manual", "user", _WORKERS * 3 // 2),
+    "root": Stage("tests that need root, side by side", "root", 3),
+    "compute": Stage("whole experiments and extra seeds", "user", _WORKERS),
+    "alone": Stage("tests on Mininet that need the machine to themselves", "root", 0),
+}
+
+
+class Session:
+    """Runs stages and counts their outcomes. `scratch` receives the files that pytest writes for it."""
+
+    def __init__(self, scratch: Path) -> None:
+        self.totals: Counter[str] = Counter()
+        self.notes: list[str] = []
+        self._scratch = scratch
+        self._index = scratch / "index.json"
+
+    def run(self, name: str) -> None:
+        """Run one stage. Raises KeyboardInterrupt if the user interrupted it."""
+        announce(name)
+        with started(self._command(name)) as pytest:
+            self._count(name, pytest.wait())
+
+    def run_root_and_compute(self) -> None:
+        """Run both stages at once, because the tests as root leave the processors idle for half of the time.
+
+        The others start no process and run in virtual time, so they can wait whenever a core is needed.
+        """
+        output = self._scratch / "compute.log"
+        idle_priority = ("chrt", "--idle", "0") if shutil.which("chrt") else ("nice",)
+        with output.open("wb") as log, started([*idle_priority, *self._command("compute")], log) as pytest:
+            self.run("root")
+            announce("compute")
+            self._count("compute", pytest.wait())
+        print(output.read_text(errors="replace"), end="")
+
+    def _command(self, name: str) -> list[str]:
+        stage = STAGES[name]
+        command = [*self._prefix(stage), sys.executable, "-m", "pytest", f"--stage={name}", "--quiet"]
+        command += [f"--junitxml={self._scratch / name}.xml", "--dist=worksteal", f"-n{stage.workers}"]
+        if stage.privileges != "user":
+            # Root must leave no cache in the checkout.
+            command = ["env", "PYTHONDONTWRITEBYTECODE=1", *command]
+            command += ["-p", "no:cacheprovider", "-p", "no:hypothesispytest"]
+        if self._index.exists():
+            return [*command, *json.loads(self._index.read_text())[name]]
+        if name == "user":  # This stage has to collect all tests anyway.
+            command.append(f"--stage-index={self._index}")
+        return [*command, stage.folder]
+
+    def _prefix(self, stage: Stage) -> tuple[str, ...]:
+        if stage.privileges == "user":
+            return tuple(shlex.split(os.environ.get("AS_USER", "")))
+        if stage.privileges == "root":
+            return sudo_prefix()
+        access = find_access()
+        if access.problem:
+            self.notes.append(f"skipped the tests on Mininet, which cannot run here: {access.problem}.")
+            self.notes.append(f"to run them, {access.remedy}.")
+        return access.prefix
+
+    def _count(self, name: str, status: int) -> None:
+        outcomes = count_outcomes(self._scratch / f"{name}.xml")
+        if status != 0 and not outcomes["failed"]:
+            outcomes["failed"] = 1
+            self.notes.append(f"pytest exited with {status} in the stage {name}, which counts as a failure.")
+        self.totals.update(outcomes)
+
+
+def announce(name: str) -> None:
+    print(f"\ntest: {STAGES[name].title}", flush=True)
+
+
+@contextmanager
+def started(command: list[str], output: BinaryIO | None = None) -> Iterator[subprocess.Popen[bytes]]:
+    """Start a command, and wait for it at the end. It gets Ctrl-C too, and must finish its clean-up."""
+    process = subprocess.Popen(command, stdout=output, stderr=output)
+    try:
+        yield process
+    finally:
+        process.wait()
+
+
+def count_outcomes(results: Path) -> Counter[str]:
+    """Count the tests in a JUnit file as passed, failed or skipped. A missing file has none."""
+    outcomes: Counter[str] = Counter()
+    if not results.exists():
+        return outcomes
+    for case in ElementTree.parse(results).iter("testcase"):
+        tags = {child.tag for child in case}
+        if tags & {"failure", "error"}:
+            outcomes["failed"] += 1
+        elif "skipped" in tags:
+            outcomes["skipped"] += 1
+        else:
+            outcomes["passed"] += 1
+    return outcomes
+
+
+def main() -> int:
+    """Run the stages that the command line names, and return 1 if a test failed."""
+    parser = argparse.ArgumentParser(prog="python -m tools.run_tests", description=__doc__)
+    parser.add_argument("stages", nargs="+", choices=list(STAGES))
+    names = parser.parse_args().stages
+    with tempfile.TemporaryDirectory(prefix="birdhouse-tests-") as scratch:
+        if os.environ.get("AS_USER"):
+            os.chmod(scratch, 0o1777)
+        session = Session(Path(scratch))
+        together = {"root", "compute"} <= set(names)
+        for name in STAGES:
+            if together and name == "root":
+                session.run_root_and_compute()
+            elif name in names and not (together and name == "compute"):
+                session.run(name)
+    print()
+    for note in session.notes:
+        print(f"test: {note}")
+    totals = session.totals
+    print(f"total: {totals['passed']} passed, {totals['failed']} failed, {totals['skipped']} skipped")
+    return 1 if totals["failed"] else 0
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(main())
+    except KeyboardInterrupt:
+        sys.exit(130)
