@@ -38,6 +38,7 @@ Probe = Callable[[], str | None]
 """Returns or raises the problem, if there is one."""
 RARELY_NEEDED = ("netem", "HTB", "mnexec")
 """No run needs these by default, so their remedies are not worth showing."""
+_UNCHECKED = "cannot be checked without namespaces"
 
 
 class Finding(msgspec.Struct, frozen=True):
@@ -139,9 +140,15 @@ def _taps() -> Finding:
         os.close(open_tap(namespace, "probe"))
         namespace.close()
 
-    return _tried(
-        "TUN/TAP", probe, f"{TUN} can create interfaces", "modprobe tun; in a container, pass /dev/net/tun"
-    )
+    remedy = "modprobe tun; in a container, pass /dev/net/tun"
+    return _if_checkable(_tried("TUN/TAP", probe, f"{TUN} can create interfaces", remedy))
+
+
+def _if_checkable(finding: Finding) -> Finding:
+    """For a check that runs in namespaces. Without them it fails too, and has no remedy of its own."""
+    if finding.good or _namespaces().good:
+        return finding
+    return replace(finding, detail=_UNCHECKED, remedy="")
 
 
 def _tried(name: str, probe: Probe, detail: str, remedy: str) -> Finding:
@@ -211,7 +218,7 @@ def _htb() -> Finding:
 def _missing_module_detail(module: str) -> str:
     if _namespaces().good:
         return f"this kernel has no {module}"
-    return "cannot be checked without namespaces"
+    return _UNCHECKED
 
 
 def _has_discipline(name: str, options: bytes) -> bool:
@@ -284,6 +291,8 @@ def _control_groups() -> Finding:
 
 def _disk_images() -> Finding:
     problem = disk_image.obstacle()
+    if not problem and not _namespaces().good:
+        return Finding("disk images", good=False, detail=_UNCHECKED, need="extra")
     detail = problem or "a crash can lose a program's unsynced writes"
     remedy = "lose_unsynced_writes needs sudo, e2fsprogs and `modprobe loop`"
     return Finding("disk images", not problem, detail, "extra", remedy)
@@ -302,8 +311,8 @@ def _fault_tools() -> Finding:
 def _with_strace_attached(installed: Finding) -> Finding:
     problem = _problem_in_namespaces(sync_delay.obstacle)
     if problem:
-        remedy = "slow-disk needs namespaces and ptrace; use sudo, or a privileged container"
-        return replace(installed, good=False, detail=problem, remedy=remedy)
+        remedy = "slow-disk needs ptrace; use sudo, or a privileged container"
+        return _if_checkable(replace(installed, good=False, detail=problem, remedy=remedy))
     return installed
 
 

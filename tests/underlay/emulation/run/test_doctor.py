@@ -41,6 +41,15 @@ def test_forbidden_user_namespaces_are_explained(file, text, reason, tmp_path, m
         doctor.choose_enforcer("auto", shared=False)
 
 
+def test_without_namespaces_the_checks_that_use_them_give_no_other_remedy(monkeypatch) -> None:
+    monkeypatch.setattr(doctor, "_problem_in_namespaces", lambda _: "cannot create a PID namespace")
+    monkeypatch.setattr(doctor.disk_image, "obstacle", lambda: "")
+    tools = doctor.Finding("fault tools", good=True, detail="", need="extra")
+    for finding in (doctor._taps(), doctor._disk_images(), doctor._with_strace_attached(tools)):
+        assert (finding.good, finding.remedy) == (False, ""), finding
+    assert doctor._namespaces().remedy
+
+
 @pytest.mark.emulation
 def test_where_emulation_tests_run_everything_they_need_is_found() -> None:
     findings = doctor.examine()
