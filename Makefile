@@ -34,17 +34,17 @@ dev: ## install that, and what all tests and the checks need
 	@tools/setup.sh dev
 
 demo: setup ## compare star, caching and gossip on Mininet, or else in the simulation, and write the report
-	@$(BIN)/python -m tools.demo
+	@$(BIN)/python -B -m tools.demo
 
 test: ## run the unit tests, and each component end to end, also on Mininet; about five minutes
 	@tools/setup.sh test
-	@$(BIN)/python -m tools.run_tests short-mininet short
+	@$(BIN)/python -B -m tools.run_tests short-mininet short
 
 quick: dev ## run those tests without Mininet and sudo
-	@$(BIN)/python -m tools.run_tests short
+	@$(BIN)/python -B -m tools.run_tests short
 
 test-full: dev ## run all tests, with real clients, a browser, extra seeds, the whole manual and long Mininet cases
-	@$(BIN)/python -m tools.run_tests $(STAGES)
+	@$(BIN)/python -B -m tools.run_tests $(STAGES)
 
 netem: dev ## run the tests of the netem enforcer under a kernel that has netem, in QEMU (docs/emulation.md)
 	tools/in_qemu.py --install -- env CI=true $(BIN)/python -m pytest -m netem -p no:cacheprovider -rA \

@@ -51,7 +51,7 @@ def find_access(sudo: tuple[str, ...] | None = None) -> Access:
         )
     if sudo is None:
         sudo = sudo_prefix()
-    probe = [*sudo, sys.executable, "-m", "tools.mininet_access"]
+    probe = [*sudo, sys.executable, "-B", "-m", "tools.mininet_access"]
     problem = subprocess.run(
         probe, cwd=_CHECKOUT, stdout=subprocess.PIPE, text=True, check=True
     ).stdout.strip()

@@ -23,7 +23,7 @@ from typing import BinaryIO, Literal
 from xml.etree import ElementTree
 
 from tools.mininet_access import find_access, sudo_prefix
-from underlay.kernel.system import cores
+from underlay.kernel.system import cores, is_root
 
 
 @dataclass(frozen=True)
@@ -94,7 +94,7 @@ class Session:
 
     def _prefix(self, stage: Stage) -> tuple[str, ...]:
         if stage.privileges == "user":
-            return tuple(shlex.split(os.environ.get("AS_USER", "")))
+            return user_prefix()
         if stage.privileges == "root":
             return sudo_prefix()
         access = find_access()
@@ -109,6 +109,16 @@ class Session:
             outcomes["failed"] = 1
             self.notes.append(f"pytest exited with {status} in the stage {name}, which counts as a failure.")
         self.totals.update(outcomes)
+
+
+def user_prefix() -> tuple[str, ...]:
+    """The words that give up root's privileges, in CI and after `sudo make`."""
+    if "AS_USER" in os.environ:
+        return tuple(shlex.split(os.environ["AS_USER"]))
+    owner = Path.cwd().stat().st_uid
+    if is_root() and owner != 0 and os.environ.get("SUDO_UID") == str(owner):
+        return ("sudo", "-H", "-u", f"#{owner}", "env", f"CI={os.environ.get('CI', '')}")
+    return ()
 
 
 def announce(name: str) -> None:
@@ -147,7 +157,7 @@ def main() -> int:
     parser.add_argument("stages", nargs="+", choices=list(STAGES))
     names = parser.parse_args().stages
     with tempfile.TemporaryDirectory(prefix="birdhouse-tests-") as scratch:
-        if os.environ.get("AS_USER"):
+        if user_prefix():
             os.chmod(scratch, 0o1777)
         session = Session(Path(scratch))
         together = {"root", "compute"} <= set(names)

@@ -3,7 +3,7 @@
 #
 # Run it as often as you like: it looks before it acts. sudo is asked for only when a package is missing, and only
 # for tools/system_packages.sh. If that fails, .venv is made all the same, because the simulation needs no package.
-# Everything else is written by, and belongs to, whoever calls this script. It must work with macOS's bash 3.2.
+# Everything else is written by, and belongs to, the user who calls it or sudo. It must work with macOS's bash 3.2.
 #
 #   tools/setup.sh test                  also the libraries of `make test`
 #   tools/setup.sh dev                   also what `make test-full` and the checks need
@@ -13,6 +13,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 say() { printf 'setup: %s\n' "$*" >&2; }
 die() { say "$*"; exit 1; }
+trap 'exit 130' INT # Otherwise bash goes on if the interrupted program handles the signal.
 
 # The first lock is installed. It contains the others.
 case "$*" in
@@ -27,6 +28,10 @@ esac
 
 choose_python
 install_system_packages
+# After `sudo make`, root would leave files that the checkout's owner can neither update nor delete.
+if ((EUID == 0 && ${SUDO_UID:-0} != 0)) && [[ -n $(find . -maxdepth 0 -user "$SUDO_UID") ]]; then
+    exec sudo -H -u "#$SUDO_UID" env "PYTHON=${PYTHON:-}" tools/setup.sh "$@"
+fi
 prepare_venv
 if [[ $audience == dev ]]; then
     install_s3_server

@@ -2,13 +2,13 @@
 
 import csv
 import json
-import subprocess
 from collections import Counter
 from pathlib import Path
 
 import pytest
 
 from tests.gateway.service.served import BIRDHOUSE
+from tools.run_tests import started
 from underlay.tracing.trace import read_trace
 
 pytestmark = pytest.mark.smoke
@@ -23,8 +23,9 @@ def test_observations_reach_the_store_and_a_job(architecture, fabric, tmp_path):
     out = tmp_path / "run"
     # A fixed dilation keeps a busy machine from repeating the run. No assertion needs accurate links.
     options = ["--fabric", fabric, "--architecture", architecture, "--set", "fabric.dilation=1", "--out", out]
-    done = subprocess.run([*BIRDHOUSE, "run", SPEC, *options], capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
+    # After Ctrl-C, `subprocess.run` would kill the command before it has removed its network.
+    with started([*BIRDHOUSE, "run", SPEC, *options]) as run:
+        assert run.wait() == 0
     summary = json.loads((out / "summary.json").read_text())
     trace = list(read_trace(out / "trace.jsonl"))
 

@@ -25,7 +25,9 @@ PYTHON = """case "$*" in
     "-m ensurepip"*) test -e has-ensurepip && touch .venv/pip ;;
     "-m pip --python"*) test -e has-system-pip && touch .venv/pip ;;
     *urlopen*) test -e has-network && echo 'open(".venv/pip", "w")' ;;
-    "-m venv"*) mkdir -p .venv/bin && cp "$0" .venv/bin/python ;;
+    "-m venv"*) mkdir -p .venv/bin && cp "$0" .venv/bin/python
+        echo "VIRTUAL_ENV='$PWD/.venv'" >.venv/bin/activate ;;
+    *realpath*) command -v python3 ;;
     "-m pip "*) echo "$@" >>asked; echo "WARNING: harmless" >&2; test ! -e offline ;;
     "-c import sys;"*) exec "{real}" -S -c "import sys; sys.version_info = (3, {minor}, 0); $2" ;;
     *) exec "{real}" -S "$@" ;;
@@ -156,6 +158,30 @@ def test_a_venv_whose_python_is_gone_is_made_again(checkout):
     set_up(checkout)
     (checkout / ".venv/bin/python").unlink()
     assert "requirements.lock" in set_up(checkout)
+
+
+def test_a_copied_clone_gets_a_venv_of_its_own(checkout, tmp_path_factory):
+    set_up(checkout)
+    copy = shutil.copytree(checkout, tmp_path_factory.mktemp("copies") / "my copy")
+    assert "requirements.lock" in set_up(copy)
+    assert f"{copy}/.venv" in (copy / ".venv/bin/activate").read_text()
+    assert "pip" not in set_up(copy)
+
+
+def test_ctrl_c_while_apt_runs_ends_the_set_up(checkout):
+    write_script(checkout / "tools/system_packages.sh", "exit 130")
+    with pytest.raises(subprocess.CalledProcessError, match="status 130"):
+        set_up(checkout)
+    assert not (checkout / ".venv").exists()
+
+
+@pytest.mark.root
+def test_after_sudo_the_owner_of_the_checkout_makes_the_venv(checkout, monkeypatch):
+    os.chown(checkout, 1234, 1234)
+    monkeypatch.setenv("SUDO_UID", "1234")
+    write_script(checkout / "bin/sudo", 'echo "$@" >>asked')
+    assert set_up(checkout, "test") >= {"mininet", "#1234", "tools/setup.sh", "test"}
+    assert not (checkout / ".venv").exists()
 
 
 @pytest.mark.parametrize("default_minor", [9, 15])

@@ -57,18 +57,21 @@ install_system_packages() {
 
 # Usage: install_as_root REASONS PACKAGE...
 install_as_root() {
-    local reasons=$1
+    local reasons=$1 status=0
     shift
     if ((EUID == 0)); then
         say "installing system packages:$reasons"
-        tools/system_packages.sh "$@"
+        tools/system_packages.sh "$@" || status=$?
     elif command -v sudo >/dev/null; then
         say "installing system packages, with sudo:$reasons"
-        sudo tools/system_packages.sh "$@"
+        sudo tools/system_packages.sh "$@" || status=$?
     else
         say "you are not root, and there is no sudo."
-        return 1
+        status=1
     fi
+    # sudo may give its command a terminal of its own. Then only that command gets Ctrl-C.
+    ((status != 130)) || exit 130
+    return "$status"
 }
 
 # A real S3 server for the tests of s3:// inputs. Debian has none; without it, these tests are skipped.

@@ -6,10 +6,18 @@ is_supported() { "$1" -c 'import sys; sys.exit(sys.version_info < (3, 11))' &>/d
 runs_everything() { "$1" -c 'import sys; sys.exit(not (3, 11) <= sys.version_info < (3, 15))' &>/dev/null; }
 version_of() { "$1" -c 'import sys; print("%d.%d" % sys.version_info[:2])' 2>/dev/null; }
 has_pip() { "$1" -c 'import pip' 2>/dev/null; }
+# The scripts of a virtual environment hold its path. After a move or a copy, they lead to the old folder.
+was_moved() {
+    [[ -f .venv/bin/activate ]] && ! bash -c '. .venv/bin/activate; [[ $VIRTUAL_ENV -ef .venv ]]' &>/dev/null
+}
 
 # Sets `python` to the interpreter of .venv if that is to be kept, and otherwise to the one that makes a new .venv.
 choose_python() {
     python=.venv/bin/python
+    if was_moved && is_supported "$python"; then
+        say ".venv was made in another folder, and cannot be activated here."
+        python=$("$python" -c 'import os, sys; print(os.path.realpath(sys.executable))')
+    fi
     if [[ -n ${PYTHON:-} ]]; then
         is_supported "$PYTHON" || die "PYTHON=$PYTHON is not an installed Python 3.11 or later"
         [[ $(version_of "$PYTHON") == "$(version_of "$python")" ]] || python=$PYTHON
