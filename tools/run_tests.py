@@ -11,6 +11,7 @@ import json
 import os
 import shlex
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -24,6 +25,8 @@ from xml.etree import ElementTree
 
 from tools.mininet_access import find_access, sudo_prefix
 from underlay.kernel.system import cores, is_root
+
+_PYTEST_INTERRUPTED = 2
 
 
 @dataclass(frozen=True)
@@ -73,7 +76,11 @@ class Session:
         output = self._scratch / "compute.log"
         idle_priority = ("chrt", "--idle", "0") if shutil.which("chrt") else ("nice",)
         with output.open("wb") as log, started([*idle_priority, *self._command("compute")], log) as pytest:
-            self.run("root")
+            try:
+                self.run("root")
+            except KeyboardInterrupt:
+                pytest.send_signal(signal.SIGINT)
+                raise
             announce("compute")
             self._count("compute", pytest.wait())
         print(output.read_text(errors="replace"), end="")
@@ -82,6 +89,7 @@ class Session:
         stage = STAGES[name]
         command = [*self._prefix(stage), sys.executable, "-m", "pytest", f"--stage={name}", "--quiet"]
         command += [f"--junitxml={self._scratch / name}.xml", "--dist=worksteal", f"-n{stage.workers}"]
+        command.append("--continue-on-collection-errors")  # These would look like Ctrl-C.
         if stage.privileges != "user":
             # Root must leave no cache in the checkout.
             command = ["env", "PYTHONDONTWRITEBYTECODE=1", *command]
@@ -104,6 +112,9 @@ class Session:
         return access.prefix
 
     def _count(self, name: str, status: int) -> None:
+        # sudo may give its command a terminal of its own. Then only that command gets Ctrl-C.
+        if status == _PYTEST_INTERRUPTED:
+            raise KeyboardInterrupt
         outcomes = count_outcomes(self._scratch / f"{name}.xml")
         if status != 0 and not outcomes["failed"]:
             outcomes["failed"] = 1

@@ -57,6 +57,11 @@ def test_the_last_line_counts_all_stages(run, first_stage, status, totals):
     assert (ended, lines[-1]) == (status, f"total: {totals}")
 
 
+def test_ctrl_c_in_one_stage_starts_no_other(run):
+    with pytest.raises(KeyboardInterrupt):
+        run((2, "passed"))
+
+
 def test_only_the_stage_on_mininet_uses_sudo(run):
     _, _, commands = run((0, "passed"), (0, "passed"))
     assert ["sudo" in command for command in commands] == [True, False]
