@@ -73,6 +73,13 @@ def test_warm_up_arrivals_lower_the_age_and_only_the_sink_counts(tmp_path: Path)
     assert age.series.mean_s[40] == pytest.approx(2)
 
 
+def test_a_source_that_starts_late_is_judged_from_its_first_observation(tmp_path: Path) -> None:
+    run = write_run(tmp_path, [made(50.0, "cam1:0"), arrived(51.0, "cam1:0")], manifest())
+    age = summarize(run).age.by_source["cam1"]
+    # In [50, 90) it grows from 0 to 40 s, and is above 10 s from 60 on.
+    assert (age.mean_s, age.peak_s, age.share_above) == pytest.approx((20, 40, 30 / 40))
+
+
 @pytest.mark.sweep(20)
 def test_a_window_over_all_sources_agrees_with_their_own_curves(seed):
     rng = random.Random(seed)
