@@ -5,7 +5,6 @@ reach the machine's 127.0.0.1. So the machine needs the same relays.
 """
 
 import os
-import platform
 import shlex
 import socket
 import subprocess
@@ -102,7 +101,7 @@ def booted(image: Path, disk: Path, console: Path, settings: Settings) -> Iterat
     """Boot a qcow2 disk with the kernel in the folder `image`, and switch the machine off afterwards."""
     host_ports = free_host_ports(settings.tcp_ports.values())  # Vagrant itself adds SSH
     forwards = ",".join(f"hostfwd=tcp:127.0.0.1:{host}-:{guest}" for guest, host in host_ports.items())
-    if platform.machine() == "x86_64" and os.access("/dev/kvm", os.R_OK | os.W_OK):
+    if has_kvm():
         processor = ["-accel", "kvm", "-cpu", "host"]
     else:
         processor = ["-accel", "tcg", "-cpu", "max"]  # DuckDB's wheel needs AVX
@@ -121,6 +120,15 @@ def booted(image: Path, disk: Path, console: Path, settings: Settings) -> Iterat
             yield machine
         finally:
             qemu.terminate()
+
+
+def has_kvm() -> bool:
+    """Whether an x86 processor can run the machine itself.
+
+    A virtual machine may offer /dev/kvm without the processor's support. Debian did not boot there.
+    """
+    flags = Path("/proc/cpuinfo").read_text().split()
+    return ("vmx" in flags or "svm" in flags) and os.access("/dev/kvm", os.R_OK | os.W_OK)
 
 
 def free_host_ports(guest_ports: Iterable[int]) -> dict[int, int]:
