@@ -6,6 +6,7 @@ Without this, `make test` would grow slower with every feature, and real process
 import os
 import subprocess
 from collections.abc import Generator
+from functools import wraps
 from multiprocessing.process import BaseProcess
 
 import pytest
@@ -29,15 +30,18 @@ class MissingMarks:
         start_process = BaseProcess.start
         start_world = World.__init__
 
+        @wraps(start_program)
         def program(popen, args, *rest, **options):
             if _FONT_SEARCH not in str(args):
                 self._needed["integration"] = f"runs {args}"
             start_program(popen, args, *rest, **options)
 
+        @wraps(start_process)
         def process(child):
             self._on_new_process()
             start_process(child)
 
+        @wraps(start_world)
         def world(simulation, plan, *rest, **options):
             if plan.find_observations:  # The plan of a spec has this, and that of a few nodes does not.
                 self._needed["experiment"] = "simulates a whole experiment"

@@ -45,7 +45,7 @@ def test_children_get_default_signals_and_end_with_a_failed_test(tmp_path):
     process = subprocess.run(
         ["sh", "-c", 'trap "" INT QUIT HUP TERM; exec "$@"', "sh", *pytest],
         cwd=tmp_path,
-        env={**os.environ, "PYTHONPATH": str(Path(__file__).parents[1])},
+        env={**os.environ, "PYTHONPATH": str(Path(__file__).parents[1]), "CI": ""},  # needs no marks
         input="typed at the terminal",
         capture_output=True,
         text=True,
