@@ -13,7 +13,7 @@ from types import ModuleType
 
 OURS = ("birdhouse", "underlay", "edge", "kv", "gateway", "topologies", "mininet")
 
-_CONDA = {"os": "pidfd_open", "signal": "pidfd_send_signal"}
+_CONDA = {"os": "pidfd_open memfd_create copy_file_range", "signal": "pidfd_send_signal"}
 _MACOS = {
     "os": "pidfd_open sched_getaffinity sched_setaffinity sched_setscheduler fdatasync posix_fallocate "
     "posix_fadvise pipe2 eventfd memfd_create waitid O_DIRECT O_TMPFILE",

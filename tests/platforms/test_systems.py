@@ -204,7 +204,7 @@ def test_a_new_mac_is_told_which_addresses_to_add(tmp_path):
 @pytest.mark.emulation
 @pytest.mark.slow
 @pytest.mark.patient
-def test_mininet_needs_no_pidfd_open_of_python(tmp_path):
+def test_mininet_needs_no_call_that_condas_python_lacks(tmp_path):
     line = "run s.toml -a gossip --fabric mininet --dilation 1 --set duration_s=7 --no-report --json"
     (text,) = Machine(tmp_path, "conda").expect((line, 0, "mininet"))
     assert json.loads(text[text.index("{") :])["delivery_ratio"] > 0

@@ -18,7 +18,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from time import monotonic, sleep
 
-from underlay.kernel.processes import mount_ext4, unmount
+from underlay.kernel.processes import mount_ext4, open_memory_file, unmount
 from underlay.kernel.system import find_program, is_root, sync_path
 
 SIZE_BYTES = 8 << 30
@@ -49,7 +49,7 @@ def obstacle() -> str:
     if not find_program("mke2fs"):
         return "mke2fs, of the package e2fsprogs, is not installed"
     try:
-        with open(os.memfd_create("probe"), "r+b") as file, _attached(file.fileno()):
+        with open(open_memory_file(), "r+b") as file, _attached(file.fileno()):
             return ""
     except OSError as error:
         return f"no loop device is available: {error}"

@@ -36,6 +36,7 @@ _MS_BIND = 0x1000
 _MS_NOSUID, _MS_NODEV = 2, 4
 _MNT_DETACH, _UMOUNT_NOFOLLOW = 2, 8
 _PR_SET_PDEATHSIG = 1
+_MFD_CLOEXEC = 1
 _PR_SET_NAME = 15
 _PR_SET_NO_NEW_PRIVS = 38
 _SYS_PIDFD_SEND_SIGNAL, _SYS_PIDFD_OPEN = 424, 434  # on x86, ARM, RISC-V, PowerPC and s390 alike
@@ -234,6 +235,14 @@ def signal_pidfd(pidfd: int, number: int) -> None:
     arguments = map(ctypes.c_long, (_SYS_PIDFD_SEND_SIGNAL, pidfd, number, 0, 0))
     if _libc.syscall(*arguments) < 0:
         raise OSError(ctypes.get_errno(), f"pidfd_send_signal: {os.strerror(ctypes.get_errno())}")
+
+
+def open_memory_file() -> int:
+    """A descriptor of a new file that has no path. conda-forge's Python also lacks `os.memfd_create`."""
+    fd: int = _libc.memfd_create(b"birdhouse", _MFD_CLOEXEC)
+    if fd < 0:
+        raise OSError(ctypes.get_errno(), f"memfd_create: {os.strerror(ctypes.get_errno())}")
+    return fd
 
 
 def set_name(name: str) -> None:

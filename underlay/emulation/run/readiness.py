@@ -11,6 +11,7 @@ from subprocess import DEVNULL, Popen
 from underlay.emulation.run.programs import Program, kill_group
 from underlay.errors import InputError
 from underlay.kernel.dilation import monotonic
+from underlay.kernel.processes import open_memory_file
 from underlay.program_service import Readiness
 
 COMMAND_INTERVAL_S = 0.25
@@ -101,7 +102,7 @@ class _CommandProbe(Probe):
 
     def _start(self) -> None:
         self._next_s = monotonic() + COMMAND_INTERVAL_S
-        output = os.memfd_create("probe")
+        output = open_memory_file()
         try:
             process = self._program.spawn(self._argv, stdin=DEVNULL, stdout=output, stderr=output)
             self._attempt = process, output
