@@ -56,7 +56,8 @@ nav:
       - Serve real sensors: serve.md
       - Connect your devices: guides/connect-devices.md
       - Import readings: import.md
-      - Manage stored data: retention.md
+      - Limit and pack stored data: retention.md
+      - Delete and export: deletion.md
       - Routes and alerts: routes.md
       - Control access: access.md
       - Serve on several machines: cluster.md
