@@ -5,6 +5,7 @@ sensors --Observed--> dissemination ... network ... dissemination --Arrived--> s
 
 from __future__ import annotations
 
+import struct
 from hashlib import blake2b
 
 import msgspec
@@ -72,13 +73,18 @@ class Observation(msgspec.Struct, frozen=True, array_like=True):
         return b"%b%017.3f:%010d" % (prefix, self.t_event, self.id.sequence)
 
     def fingerprint(self) -> bytes:
-        """A hash of key and payload: equal for retries, different for other contents under the same id.
+        """A hash of key and payload, which is part of stored keys, manifests and traces.
 
-        `t_gen` is left out, because a gateway fills it in anew for each retry that lacks it.
+        `t_gen` is left out, because a gateway fills it in anew for each retry that lacks it. A key has the
+        time only to the millisecond, so it takes `exact_fingerprint` to recognise a retry.
         """
         hashed = blake2b(self.key(), digest_size=12)
         hashed.update(self.payload)
         return hashed.digest()
+
+    def exact_fingerprint(self) -> bytes:
+        """A hash of key, payload and the exact `t_event`: equal only for retries."""
+        return exact_fingerprint(self.fingerprint(), self.t_event)
 
     def alternate_key(self) -> bytes:
         """The storage key to use if `key()` holds a different payload. Sorts directly after `key()`."""
@@ -94,6 +100,19 @@ def series_prefix(device: str, kind: str) -> bytes:
 def alternate_key(key: bytes, fingerprint: bytes) -> bytes:
     """`Observation.alternate_key`, for a caller that does not have the payload."""
     return key + b":" + fingerprint.hex().encode()
+
+
+def exact_fingerprint(fingerprint: bytes, t_event: float) -> bytes:
+    """`Observation.exact_fingerprint`, for a caller that does not have the payload."""
+    return blake2b(fingerprint + struct.pack(">d", t_event), digest_size=12).digest()
+
+
+def alternate_keys(key: bytes, fingerprint: bytes, t_event: float) -> list[bytes]:
+    """The keys to try, in order, if an observation's usual key holds another one.
+
+    Equal payloads within one millisecond compete for the first. The second is the observation's alone.
+    """
+    return [alternate_key(key, fingerprint), alternate_key(key, exact_fingerprint(fingerprint, t_event))]
 
 
 _encoder = msgspec.msgpack.Encoder()

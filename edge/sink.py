@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from edge.events import AuditBegan, Audited, AuditEnded, Copy, FoundStored, Stored
-from edge.observation import Observation, Observed
+from edge.observation import Observation, Observed, alternate_keys
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer
 from underlay.store import Abridged
@@ -109,13 +109,7 @@ class Sink(Node):
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         match message:
             case Observed(observation):
-                key = observation.key()
-                stored = ctx.store.get(key)
-                # Different contents under the same key are not a duplicate, so both are kept.
-                if stored is not None and _copy(key, stored) != Copy.of(key, observation):
-                    key = observation.alternate_key()
-                    stored = ctx.store.get(key)
-                is_new = stored is None
+                key, is_new = _place_of(ctx, observation)
                 if is_new:
                     ctx.store.put(key, self._value(ctx, observation))
                 # Duplicates wait too, because the original may not be durable yet.
@@ -140,6 +134,24 @@ class Sink(Node):
             fingerprint_only = replace(observation, payload=observation.fingerprint())
             return Abridged(fingerprint_only.encode(), len(data))
         return data
+
+
+def _place_of(ctx: Context, observation: Observation) -> tuple[bytes, bool]:
+    """The key that holds an observation or is free for it, and whether it is free.
+
+    Different contents under the same key are not a duplicate, so both are kept.
+    """
+    key = observation.key()
+    if ctx.store.get(key) is None:
+        return key, True
+    for candidate in (key, *alternate_keys(key, observation.fingerprint(), observation.t_event)):
+        stored = ctx.store.get(candidate)
+        if stored is None:
+            break
+        is_same_time = Observation.decode(stored).t_event == observation.t_event
+        if is_same_time and _copy(candidate, stored) == Copy.of(candidate, observation):
+            break
+    return candidate, stored is None
 
 
 def _observations(ctx: Context) -> Iterator[tuple[bytes, bytes]]:

@@ -445,7 +445,7 @@ class Gateway(Node):
         if key != entry.key:
             self._registry.moved(Observation.decode(data), key)
         if entry.device != DEAD_LETTERS:
-            self._audit.on_stored(ctx, key, entry)
+            self._audit.on_stored(ctx, key, entry, data)
             ctx.emit(Stored(entry.id))
         self._confirmations.on_finished(ctx, entry.fingerprint)
 
@@ -469,5 +469,5 @@ class Gateway(Node):
                 # The destination is gone, or its name now belongs to a webhook.
                 ctx.store.delete(spool_key)
                 observation = Observation.decode(data)
-                if not store_spool.holds(observation.fingerprint()):
+                if not store_spool.holds(observation.exact_fingerprint()):
                     store_spool.add(ctx.store, observation, data, ctx.now)

@@ -53,7 +53,7 @@ class Receipts:
     def of(self, observation: Observation, unanswered: Container[str]) -> str:
         """The receipt for an observation, given the receipts that still wait for an answer."""
         id_text = str(observation.id)
-        fingerprint = observation.fingerprint()
+        fingerprint = observation.exact_fingerprint()
         # The first contents get the plain id, unless forgotten contents still await an answer under it.
         if id_text not in unanswered and id_text not in self._fingerprints:
             self._fingerprints.put(id_text, fingerprint)

@@ -50,7 +50,7 @@ class Audit:
         if self._at_s is not None:
             ctx.set_timer(AUDIT, max(0.0, self._at_s - ctx.now))
 
-    def on_stored(self, ctx: Context, key: bytes, entry: Entry) -> None:
+    def on_stored(self, ctx: Context, key: bytes, entry: Entry, data: bytes) -> None:
         """Track a completed write.
 
         Once the audit has begun, its listing may miss the write, so the key is read back separately. Before
@@ -61,7 +61,7 @@ class Audit:
         if self._began:
             self._reader.get(ctx, key, lambda ctx, stored, _: ctx.emit(Audited(_copies(key, stored))))
             return
-        self._written[key] = entry.id, entry.fingerprint.hex()
+        self._written[key] = entry.id, Observation.decode(data).fingerprint().hex()
         if ctx.now >= self._next_probe_s and entry.size_bytes <= PROBE_BYTES_MAX:
             self._next_probe_s = ctx.now + PROBE_INTERVAL_S
             self._client.call(ctx, (b"GET", key), lambda _ctx, _reply: None)  # the history has the reply

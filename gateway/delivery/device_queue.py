@@ -21,6 +21,7 @@ class Entry(msgspec.Struct, frozen=True):
     key: bytes
     """Its key in the storage tier."""
     fingerprint: bytes
+    """Its `Observation.exact_fingerprint`."""
     id: str
     size_bytes: int
     since_s: float

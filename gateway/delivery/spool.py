@@ -117,7 +117,7 @@ class Spool:
         return key in self._keys
 
     def holds(self, fingerprint: bytes) -> bool:
-        """Whether an observation with this fingerprint is spooled."""
+        """Whether an observation with this `exact_fingerprint` is spooled."""
         return fingerprint in self._fingerprints
 
     def find(self, store: Store, key: bytes) -> bytes | None:
@@ -412,7 +412,7 @@ def _entry(
         spool_key=spool_key,
         device=observation.id.device,
         key=observation.key(),
-        fingerprint=fingerprint or observation.fingerprint(),
+        fingerprint=fingerprint or observation.exact_fingerprint(),
         id=str(observation.id),
         size_bytes=size_bytes,
         since_s=now,

@@ -182,7 +182,9 @@ class Registry:
     def moved(self, observation: Observation, key: bytes) -> None:
         """Record that the observation was stored under the alternate key `key`."""
         entry = self.entry(observation.id.device, observation.kind)
-        if entry and entry.latest.key.startswith(observation.key()):
+        if entry is None or entry.latest.t_event != observation.t_event:
+            return
+        if entry.latest.key.startswith(observation.key()):
             entry.latest = replace(entry.latest, key=key)
             self._save(entry)
 

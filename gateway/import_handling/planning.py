@@ -21,7 +21,12 @@ from gateway.delivery.device_write import DeviceWrite
 from gateway.import_records.readings import Imported
 from gateway.series.block import Block, Coded
 from gateway.storage.identity import is_imported_as, own_keys
-from gateway.storage.large_observations import Manifest, stored_observation, stored_value
+from gateway.storage.large_observations import (
+    Manifest,
+    stored_alternate_keys,
+    stored_observation,
+    stored_value,
+)
 from gateway.storage.script import Script
 from kv.limits import INLINE_BYTES_MAX
 
@@ -135,15 +140,14 @@ def _instants(block: Block) -> NDArray[np.complex128]:
 def _key_beside(write: DeviceWrite, item: Item) -> Script[bytes]:
     """Choose a key for a reading that cannot take its usual key.
 
-    A large observation takes its alternate key if possible, because a live write finds it only by that
-    fingerprint.
+    A large observation takes an alternate key if possible, because a live write finds it only there.
     """
     observation = item.reading.observation
     copy = item.reading.copy
     if not copy and Manifest.parse(item.value):
-        key = observation.alternate_key()
-        if not (yield from write.read([key])):
-            return key
+        for key in _live_keys(item):
+            if not (yield from write.read([key])):
+                return key
     return own_keys(observation, copy)[0]
 
 
@@ -156,23 +160,28 @@ def _without_known(
         if _is_same(item, usual.get(item.key)):
             known[item.key] = usual[item.key]
         else:
-            observation = item.reading.observation
-            elsewhere.append((item, own_keys(observation, item.reading.copy), observation.alternate_key()))
-    # A reading may also be at one of an import's own keys, or at the alternate key of a live write.
+            elsewhere.append((item, own_keys(item.reading.observation, item.reading.copy), _live_keys(item)))
+    # A reading may also be at one of an import's own keys, or at an alternate key of a live write.
     keys_beside: list[bytes] = []
-    for _, import_keys, live_key in elsewhere:
-        keys_beside += (*import_keys, live_key)
+    for _, import_keys, live_keys in elsewhere:
+        keys_beside += (*import_keys, *live_keys)
     beside = yield from write.read(keys_beside)
     missing = []
-    for item, import_keys, live_key in elsewhere:
+    for item, import_keys, live_keys in elsewhere:
         keys = [key for key in import_keys if key in beside]
-        if _is_same(item, beside.get(live_key)):
-            keys.append(live_key)
+        keys += [key for key in live_keys if _is_same(item, beside.get(key))]
         if keys:
             known[keys[0]] = beside[keys[0]]
         else:
             missing.append(item)
     return missing
+
+
+def _live_keys(item: Item) -> list[bytes]:
+    """The keys beside its usual key and its `own_keys` that a live write may give to a reading."""
+    if Manifest.parse(item.value):
+        return stored_alternate_keys(item.key, item.value)
+    return [item.reading.observation.alternate_key()]
 
 
 def _is_same(item: Item, value: bytes | None) -> bool:

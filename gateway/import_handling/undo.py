@@ -19,7 +19,7 @@ from collections.abc import Set
 import msgspec
 from msgspec.structs import replace
 
-from edge.observation import alternate_key
+from edge.observation import alternate_keys
 from gateway.import_handling.undo_safety import Unsafe, check_permit, hold_restores, release_restores
 from gateway.import_records.catalogue import State, Status, read_description, update_status
 from gateway.import_records.tables import REMAINDER_KIND
@@ -201,4 +201,5 @@ def unused_chunks(
     owners = yield from chunk_owners(Row.of(usual_key, manifest.encode(), stored_s=0), revision)
     if not owners <= leaving:
         return [], []
-    return list(manifest.chunk_keys()), [usual_key, alternate_key(usual_key, manifest.fingerprint)]
+    other_keys = alternate_keys(usual_key, manifest.fingerprint, manifest.observation.t_event)
+    return list(manifest.chunk_keys()), [usual_key, *other_keys]

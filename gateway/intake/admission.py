@@ -94,7 +94,7 @@ class Admitter:
         if problem:
             return self._reject(ctx, endpoint, observation, problem)
 
-        fingerprint = observation.fingerprint()
+        fingerprint = observation.exact_fingerprint()
         undated = isinstance(observation, Undated)
         is_spooled = any(writer.spool.holds(fingerprint) for writer in self._writers.values())
         is_retry = is_spooled or self._duplicates.has(observation, fingerprint, undated=undated)

@@ -109,7 +109,7 @@ class DeadLetterRouter:
 
     def _spool(self, ctx: Context, destination: str, wrapped: Observation) -> bytes:
         writer = self._writers[destination]
-        fingerprint = wrapped.fingerprint()
+        fingerprint = wrapped.exact_fingerprint()
         writer.spool.add(ctx.store, wrapped, wrapped.encode(), ctx.now, DEAD_LETTER, fingerprint=fingerprint)
         writer.pump(ctx)
         return fingerprint

@@ -63,7 +63,7 @@ class ValidatingSink(Sink):
         first_s = self._duplicates.first_arrival_s(observation)
         if first_s is not None:
             return replace(observation, t_event=first_s)
-        self._duplicates.add(observation, observation.fingerprint(), undated=True)
+        self._duplicates.add(observation, observation.exact_fingerprint(), undated=True)
         return observation
 
     def _dead_letter(self, ctx: Context, letter: Wrapped) -> Observation:

@@ -2,7 +2,7 @@
 
 A sender that misses an acknowledgement sends again. Its sequence number cannot identify the retry: a board
 that reboots counts from 1, and its new readings would be acknowledged and thrown away. So a retry is an
-observation with a known fingerprint, a hash of everything but `t_gen`.
+observation with a known `exact_fingerprint`, a hash of everything but `t_gen`.
 
 Memory is bounded by two generations. When the new one is full, the old one is dropped. A forgotten retry
 counts as new, which is harmless: the storage tier recognises it by its key and payload
@@ -62,7 +62,7 @@ class Duplicates:
         if earlier is None or abs(observation.t_event - earlier.t_event) > RETRY_WINDOW_S:
             return None
         # Compare the contents as if both had arrived at the same time.
-        is_same = replace(observation, t_event=earlier.t_event).fingerprint() == earlier.fingerprint
+        is_same = replace(observation, t_event=earlier.t_event).exact_fingerprint() == earlier.fingerprint
         return earlier.t_event if is_same else None
 
     def add(self, observation: Observation, fingerprint: bytes, *, undated: bool) -> None:

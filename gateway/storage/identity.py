@@ -22,7 +22,7 @@ from gateway.formats.reading import device_name, kind_name
 from gateway.formats.values import in_base_unit, times_in, unit_field
 from gateway.observations.readings import decode_reading, notes_of, whole_value
 from gateway.observations.validation import UNNUMBERED
-from gateway.storage.large_observations import stored_fingerprint, stored_observation
+from gateway.storage.large_observations import stored_fingerprint, stored_observation, stored_time_s
 from underlay.data.meaning import base_unit, key_of, names_a_source, plain_names, unit_name
 from underlay.data.tables.event_logs import names_a_detector
 
@@ -60,7 +60,7 @@ def repeats(live: Observation, stored: Observation) -> bool:
 def is_stored_as(value: bytes, existing: bytes) -> bool:
     """Like `repeats`, for encoded observations or manifests."""
     if stored_fingerprint(existing) == stored_fingerprint(value):
-        return True
+        return stored_time_s(existing) == stored_time_s(value)
     live = stored_observation(value)
     stored = stored_observation(existing)
     return live is not None and stored is not None and repeats(live, stored)
@@ -76,7 +76,10 @@ def own_keys(observation: Observation, copy: int) -> list[bytes]:
 
 
 def live_keys(live: Observation) -> list[bytes]:
-    """The possible keys of a live observation whose usual key is taken. A new record uses the first."""
+    """The possible keys of a live observation whose usual key is taken, in order of preference.
+
+    The alternate key may hold an equal value from another instant of the same millisecond.
+    """
     identity_key = own_keys(live, notes_of(live.payload).copy)[0]
     if live.id.sequence == UNNUMBERED:
         return [identity_key, live.alternate_key()]

@@ -13,7 +13,7 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
-from edge.observation import Observation
+from edge.observation import Observation, alternate_keys
 from gateway.observations.validation import PAYLOAD_LIMIT_MAX
 from kv.operations import Command
 from underlay.node import Context
@@ -93,6 +93,18 @@ def stored_fingerprint(value: object) -> bytes:
         return manifest.fingerprint
     observation = stored_observation(value)
     return observation.fingerprint() if observation else b""
+
+
+def stored_time_s(value: bytes) -> float | None:
+    """The `t_event` of a stored observation or manifest; None for any other value."""
+    manifest = Manifest.parse(value)
+    observation = manifest.observation if manifest else stored_observation(value)
+    return observation.t_event if observation else None
+
+
+def stored_alternate_keys(key: bytes, value: bytes) -> list[bytes]:
+    """The `alternate_keys` of an encoded observation or manifest, whose usual key is `key`."""
+    return alternate_keys(key, stored_fingerprint(value), stored_time_s(value) or 0.0)
 
 
 def try_s_of(command: Command) -> float | None:

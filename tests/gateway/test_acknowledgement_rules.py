@@ -709,7 +709,7 @@ def test_an_older_generation_recognises_retries_until_the_numbering_restarts():
     duplicates, retry = Duplicates(generation_size=2), undated(2, b"21", 9.0)
     for number, payload, first_s in ((1, b"20", None), (2, b"21", 5.0), (3, b"22", 5.0), (1, b"19", None)):
         reading = undated(number, payload, 5.0)
-        duplicates.add(reading, reading.fingerprint(), undated=True)
+        duplicates.add(reading, reading.exact_fingerprint(), undated=True)
         assert duplicates.first_arrival_s(retry) == first_s
 
 

@@ -190,3 +190,20 @@ def test_a_blocking_floods_surplus_is_dead_lettered() -> None:
     scene.world.apply(Heal())
     scene.run(10.0)
     assert [id_ for id_ in scene.stored if id_.startswith("cam1:")] == ids(flood[:50])
+
+
+@pytest.mark.parametrize("is_service", [False, True], ids=["experiment", "service"])
+def test_equal_samples_within_a_millisecond_are_all_stored_and_their_retries_are_not(is_service) -> None:
+    scene = Scene(config=GatewayConfig(acknowledge_stored=is_service, takes_imports=is_service))
+    samples = [
+        Observation(ObservationId("perch", 1), "load", 60.0 + n / 5000, 0.5, bytes([5 + n % 2]))
+        for n in range(40)
+    ]
+    assert scene.offer(*samples, for_s=3.0) == ["kept"] * 40
+    assert scene.offer(*samples, for_s=3.0) == ["duplicate"] * 40
+    scene.world.apply(Crash("sink"))
+    scene.world.apply(Restart("sink"))
+    scene.run(3.0)
+    scene.offer(*reversed(samples), for_s=3.0)
+    _, _, values, _ = scene.do(b"BH.RANGE", b"obs:{perch}:", b"obs:{perch};", b"100")
+    assert Counter(map(Observation.decode, values)) == Counter(samples)

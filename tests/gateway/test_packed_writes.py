@@ -8,6 +8,7 @@ import msgspec
 import numpy as np
 import pytest
 
+from edge.observation import Observation, ObservationId
 from gateway.delivery import device_write
 from gateway.import_handling import planning as import_planning
 from gateway.import_handling import storing as import_storing
@@ -15,10 +16,12 @@ from gateway.import_handling.blocks import request_problem
 from gateway.import_handling.undo import undo_some
 from gateway.import_records.readings import ImportCounts, Imported
 from gateway.observations.readings import Notes, with_notes
+from gateway.observations.validation import UNNUMBERED
 from gateway.series import DamagedBlock, codec
 from gateway.series.block import Coded
 from gateway.series.keys import BlockKey
 from gateway.series.shapes import Shape
+from gateway.storage.large_observations import stored_time_s
 from tests.gateway.interleaving import NOW_S, Gateways, as_blocks, block_of, overtakings, reading
 
 FIRST = reading({"value": 1}, NOW_S)
@@ -185,3 +188,40 @@ def test_a_photograph_imported_beside_another_reading_is_found_when_it_comes_liv
     gateways = Gateways(packs=packs).live(other).run().import_("x", [Imported(photograph)]).run()
     gateways.live(photograph).run().assert_holds(other, photograph)
     gateways.undo("x").run().assert_holds(other, photograph)
+
+
+@pytest.mark.parametrize("sequence", [UNNUMBERED, 7], ids=["unnumbered", "numbered"])
+@pytest.mark.parametrize("value", [5, b"x" * 62_000], ids=["number", "chunks"])
+@pytest.mark.parametrize("first", ["live", "import"])
+@pytest.mark.parametrize("packs", [False, True], ids=["loose", "packed"])
+def test_equal_values_within_a_millisecond_are_each_stored_once(sequence, value, first, packs):
+    times_s = [NOW_S + offset_s for offset_s in (0.0001, 0.0002, 0.0, 0.0004)]
+    samples = [msgspec.structs.replace(reading(value, at), id=ObservationId("a", sequence)) for at in times_s]
+    gateways = Gateways()
+    steps = {"live": gateways.live, "import": lambda sample: gateways.import_("1", [Imported(sample)])}
+    for sample in samples:
+        steps[first](sample).run()
+    if packs:
+        gateways.pack().run()
+    entries = gateways.entries()
+    assert sorted(map(stored_time_s, entries.values())) == sorted(times_s)
+
+    for step in steps.values():
+        for sample in reversed(samples):
+            step(sample).run()
+    assert gateways.undo("1").run().entries() == entries
+    gateways.assert_holds(*samples)
+
+
+@pytest.mark.parametrize("packs", [False, True], ids=["loose", "packed"])
+def test_a_retry_finds_the_alternate_key_that_an_earlier_release_chose(packs):
+    usual, beside, lost = (
+        Observation(ObservationId("a", 7), "level", 60.0 + offset_s, 0.5, bytes([value]))
+        for value, offset_s in ((5, 0.0), (6, 0.0002), (6, 0.0004))
+    )
+    gateways = Gateways()
+    gateways.tier.do(b"SET", usual.key(), usual.encode())
+    gateways.tier.do(b"SET", usual.key() + b":816dcb9fb86a765d6e8cde57", beside.encode())
+    if packs:
+        gateways.pack().run()
+    gateways.live(lost, beside, usual).run().assert_holds(usual, beside, lost)

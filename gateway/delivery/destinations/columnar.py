@@ -61,7 +61,7 @@ class ColumnarFolder:
         """Write new observations, one file per kind and day. After an OSError, some files may exist."""
         new_observations = {}
         for observation in observations:
-            fingerprint = observation.fingerprint()
+            fingerprint = observation.exact_fingerprint()
             if fingerprint not in self._recent:
                 new_observations[fingerprint] = observation
         rows_by_partition: dict[Path, list[Observation]] = {}
@@ -70,7 +70,7 @@ class ColumnarFolder:
         self._number += 1
         for partition, rows in rows_by_partition.items():
             self._put(partition / f"part-{self._number:010d}.parquet", rows)
-            self._remember(observation.fingerprint() for observation in rows)
+            self._remember(observation.exact_fingerprint() for observation in rows)
 
     def _part_of(self, observation: Observation) -> Path:
         day = datetime.fromtimestamp(observation.t_event, UTC).date().isoformat()
@@ -120,7 +120,7 @@ class ColumnarFolder:
         kind = path.parent.parent.name.removeprefix("kind=")
         query = f"SELECT device, sequence, t_event, t_gen, payload FROM read_parquet('{_quoted(path)}')"
         return [
-            Observation(ObservationId(device, sequence), kind, t_event, t_gen, payload).fingerprint()
+            Observation(ObservationId(device, sequence), kind, t_event, t_gen, payload).exact_fingerprint()
             for device, sequence, t_event, t_gen, payload in self._database.execute(query).fetchall()
         ]
 

@@ -133,7 +133,7 @@ class LinesFile:
 
 
 def _fingerprint(line: bytes) -> bytes:
-    """A hash of all fields but `t_gen`, like `Observation.fingerprint`."""
+    """A hash of all fields but `t_gen`, like `Observation.exact_fingerprint`."""
     fields = _fields.decode(line)
     fields.pop("t_gen", None)
     return blake2b(b",".join(fields.values()), digest_size=12).digest()

@@ -2,7 +2,7 @@
 
 A batch of one device is one MSETNX, since all its keys are in one slot. If a key exists, the observations are
 written one by one. If the key holds the same reading, from a retry or an import, nothing is written. If it
-holds a different reading, the new observation goes to its alternate key. A write with an unknown outcome can
+holds a different reading, the new observation goes to an alternate key. A write with an unknown outcome can
 therefore be repeated; `kv.client` decides when and where.
 
 A large observation is a batch of its own; see `gateway.storage.large_observations`. A service writes its
@@ -17,7 +17,7 @@ from typing import Any
 
 import msgspec
 
-from edge.observation import DEAD_LETTERS, Observation, ObservationId, alternate_key
+from edge.observation import DEAD_LETTERS, Observation, ObservationId
 from gateway.delivery.device_queue import Entry
 from gateway.delivery.writer import Finish
 from gateway.retention.recording import Recorder
@@ -28,7 +28,7 @@ from gateway.storage.large_observations import (
     Manifest,
     Then,
     TransferQueue,
-    stored_fingerprint,
+    stored_alternate_keys,
     try_s_of,
     write_chunks,
 )
@@ -150,7 +150,9 @@ class _BatchWrite:
             key, value = self._items[len(self._keys)]
             self._write_one(ctx, key, value)
 
-    def _write_one(self, ctx: Context, key: bytes, value: bytes) -> None:
+    def _write_one(self, ctx: Context, key: bytes, value: bytes, later: list[bytes] | None = None) -> None:
+        """Store a value at `key`, or else at one of the `later` keys. Default: its alternate keys."""
+
         def on_set(ctx: Context, written: object) -> None:
             if written:
                 self._place(ctx, key)
@@ -160,11 +162,12 @@ class _BatchWrite:
         def on_existing(ctx: Context, existing: object) -> None:
             if not isinstance(existing, bytes):  # deleted in between
                 self._write_next(ctx)
-            elif is_stored_as(value, existing):
-                self._place(ctx, key)
+                return
+            others = stored_alternate_keys(key, value) if later is None else later
+            if others and not is_stored_as(value, existing):
+                self._write_one(ctx, others[0], value, others[1:])
             else:
-                alternate = alternate_key(key, stored_fingerprint(value))
-                self._insert(ctx, {alternate: value}, lambda ctx, _: self._place(ctx, alternate))
+                self._place(ctx, key)
 
         self._insert(ctx, {key: value}, on_set)
 

@@ -12,7 +12,6 @@ readings that it finds permanent, so that undoing an import does not delete them
 
 from __future__ import annotations
 
-from edge.observation import alternate_key
 from gateway.delivery.device_write import DeviceWrite, TooManyBlocks, are_outside_blocks
 from gateway.retention import claims
 from gateway.retention.recording import Recorder
@@ -20,7 +19,7 @@ from gateway.series import DamagedBlock
 from gateway.series.ends import time_ms
 from gateway.series.reader import SeriesReader
 from gateway.storage.identity import is_stored_as, live_keys
-from gateway.storage.large_observations import stored_fingerprint, stored_observation
+from gateway.storage.large_observations import stored_alternate_keys, stored_observation, stored_time_s
 from gateway.storage.script import ROUTE_BY_KEY, Script, is_vacant
 from kv.limits import INLINE_BYTES_MAX
 from kv.transactions import Transaction
@@ -110,13 +109,14 @@ def _place_of(value: bytes, keys: list[bytes], taken: dict[bytes, bytes]) -> byt
     if usual_key in taken and is_stored_as(value, taken[usual_key]):
         return usual_key
     for key in other_keys:
-        if key in taken:
+        # These keys have a hash of the content, but not always of the exact time.
+        if key in taken and stored_time_s(taken[key]) == stored_time_s(value):
             return key
-    return other_keys[0] if usual_key in taken else usual_key
+    return next((key for key in keys if key not in taken), keys[-1])
 
 
 def _other_keys(key: bytes, value: bytes) -> list[bytes]:
     observation = stored_observation(value)
     if observation:
         return live_keys(observation)
-    return [alternate_key(key, stored_fingerprint(value))]
+    return stored_alternate_keys(key, value)

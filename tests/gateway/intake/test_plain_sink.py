@@ -85,3 +85,9 @@ def test_a_mixed_batch_loses_nothing_and_a_retry_is_stored_once(publish):
     readings, (letter,) = publish(TOPIC, undated, undated, mixed)
     assert readings == [1, 3]
     assert Observation.decode(letter["sample"]).payload == b"\2"
+
+
+def test_equal_values_within_a_millisecond_are_each_kept_once(publish):
+    pack = msgspec.json.encode([{"t": NOW_S + offset_s, "v": 5} for offset_s in (0, 1e-4, 2e-4, 4e-4)])
+    readings, _ = publish(TOPIC, pack, pack)
+    assert len(readings) == 4

@@ -63,18 +63,18 @@ def test_observations_without_a_time(sent, retries):
     duplicates, recognized = Duplicates(generation_size=2), []
     for n, (sequence, payload, at_s) in enumerate(sent):
         one = replace(*make_observations(sequence), payload=payload, t_event=float(at_s))
-        if duplicates.has(one, one.fingerprint(), undated=True):
+        if duplicates.has(one, one.exact_fingerprint(), undated=True):
             recognized.append(n)
         else:
-            duplicates.add(one, one.fingerprint(), undated=True)
+            duplicates.add(one, one.exact_fingerprint(), undated=True)
     assert recognized == retries
 
 
 def test_the_oldest_are_forgotten():
     duplicates, some = Duplicates(generation_size=2), make_observations(*range(5))
     for one in some:
-        duplicates.add(one, one.fingerprint(), undated=False)
-    assert [one for one in some if duplicates.has(one, one.fingerprint(), undated=False)] == some[2:]
+        duplicates.add(one, one.exact_fingerprint(), undated=False)
+    assert [one for one in some if duplicates.has(one, one.exact_fingerprint(), undated=False)] == some[2:]
 
 
 @pytest.mark.parametrize("opened", [lambda folder: LinesFile(folder / "index.jsonl"), ImagesFolder])
