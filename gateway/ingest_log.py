@@ -53,6 +53,10 @@ class IngestLog:
                 topic = OTHER_TOPICS
         self._ignored[topic] += count
 
+    def skipped(self, ctx: Context, topic: str, reason: str) -> None:
+        """Log a message that a source has read without finding anything to store."""
+        self._write(ctx, self._topics, "mqtt: skipped", topic, reason)
+
     def deleted(self, ctx: Context, counts: Counter[str]) -> None:
         """Log the deletions of a retention sweep, by kind. Rate-limited counts are added to the next line."""
         self._unreported += counts

@@ -79,6 +79,14 @@ class Ignored(Message, frozen=True, array_like=True, tag=9):
     count: int = 1
 
 
+class Skipped(Message, frozen=True, array_like=True, tag=10):
+    """A source has read an MQTT message, and found nothing to store. The node logs that."""
+
+    transport = "local"
+    topic: str
+    reason: str
+
+
 # -- between gateways
 
 

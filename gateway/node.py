@@ -62,6 +62,7 @@ from gateway.messages import (
     Offered,
     RefreshLatest,
     Refused,
+    Skipped,
     Told,
 )
 from gateway.observations.times import gateway_time
@@ -268,6 +269,8 @@ class Gateway(Node):
                 self._log.refused(ctx, endpoint, client, reason)
             case Ignored(topic, count):
                 self._log.ignored(ctx, topic, count)
+            case Skipped(topic, reason):
+                self._log.skipped(ctx, topic, reason)
             case AskBudgets(token):
                 self._sweeper.on_ask_budgets(ctx, sender, token)
             case Import():

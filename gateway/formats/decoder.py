@@ -57,6 +57,9 @@ MALFORMED_TOPICS = ("birdhouse", "birdhouse/+", "birdhouse/+/+/+/#")
 CAPTURED_AT = "captured_at"
 """The parameter of a request that has a photograph's time."""
 
+EMPTY_BODY = "the body is empty: send a reading or a photograph"
+"""Refuses a request. Only in MQTT does an empty message have a meaning: it deletes a retained one."""
+
 _EXIF_AGE_S_MAX = 30 * 86_400
 """An older EXIF time is assumed to come from a clock that has restarted at its factory date."""
 _AHEAD_S_MAX = Limits().future_s_max
@@ -107,6 +110,12 @@ class Decoder:
         if any(topic_matches(filter_, topic) for filter_ in filters):
             return ""
         return f"no source matches this topic: use {', '.join(filters)}, or add a [[gateway.source]]"
+
+    def reads(self, topic: str) -> bool:
+        """Whether messages under this topic can have readings. A source may ignore its status topics."""
+        if topic_matches(FILTER, topic):
+            return True
+        return not self.topic_problem(topic) and not self._source_of(topic).ignores(topic)
 
     def by_media_type(self, media_type: str, body: bytes, now: float, unix_now: float) -> list[Observation]:
         """Decode a body of one of the `MEDIA_TYPES`. Raises Malformed."""

@@ -26,6 +26,8 @@ from underlay.errors import InputError
 
 MESSAGE_BYTES_MAX = 64 * 1024
 _DEPTH_MAX = 16
+_ESPHOME_SENSOR = re.compile(r"/sensor/[^/]+/state\Z")
+"""Here, `None` is a failed reading (ESPHome's `publish_nan_as_none`). Under other topics it is text."""
 _PLACEHOLDER = re.compile(r"\{([^{}]+)\}")
 
 
@@ -133,9 +135,13 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
                     hint = f"{self.filter!r} has {count}, counted from 1"
                     raise InputError(f"there is no wildcard {placeholder}", key=f"{key}.{name}", hint=hint)
 
+    def ignores(self, topic: str) -> bool:
+        """Whether a matching topic carries commands or status instead of readings."""
+        return self._dialect.ignores(topic)
+
     def read(self, topic: str, body: bytes, unix_now: float) -> list[Reading]:
         """The readings in a message under a matching topic. Raises Malformed."""
-        if not body or self._dialect.ignores(topic):  # an empty message deletes a retained one
+        if not body or self.ignores(topic):  # an empty message deletes a retained one
             return []
         if len(body) > MESSAGE_BYTES_MAX:
             raise Malformed(f"the message has {len(body)} bytes and the limit is {MESSAGE_BYTES_MAX}")
@@ -145,6 +151,8 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
             readings = [self._with_own_unit(reading) for reading in read_pack(pack, unix_now, device, kind)]
         else:
             body = self._dialect.repaired(body)
+            if body == b"None" and _ESPHOME_SENSOR.search(topic):
+                body = b"nan"
             message: Any = parse_message(body) if is_json(body) else _text(body)
             fields = dict(islice(_flatten(message), BATCH_MAX + 1))
             if len(fields) > BATCH_MAX:

@@ -12,7 +12,7 @@ from fastapi import FastAPI, Request, Response
 
 from edge.observation import Observation
 from gateway.delivery.spool import OVER_SHARE
-from gateway.formats.decoder import CAPTURED_AT, JSON, MEDIA_TYPES, MSGPACK, Decoder
+from gateway.formats.decoder import CAPTURED_AT, EMPTY_BODY, JSON, MEDIA_TYPES, MSGPACK, Decoder
 from gateway.formats.documents import Malformed
 from gateway.formats.source import Source
 from gateway.http.auth import confine
@@ -77,6 +77,8 @@ def add_ingest(
         form_fields: dict[str, str] | None = None,
     ) -> Response:
         async with bodies.read(request, limits.message_bytes_max, form_fields) as body:
+            if not body:
+                raise Problem(400, EMPTY_BODY)
             try:
                 observations = decode(body, node.now(), unix_s())
             except Malformed as error:

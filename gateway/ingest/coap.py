@@ -189,6 +189,8 @@ class CoapIngest(Node):
             problem = self._decoder_of(None).topic_problem(topic)
             if problem:
                 return _text_response(NOT_FOUND, problem)
+            if not asked.payload:
+                return _text_response(BAD_REQUEST, decoder.EMPTY_BODY)
         elif asked.content_format not in _MEDIA_TYPES:
             hint = f"use {OCTET_STREAM} (encoded) or {JSON} (JSON), or 110 or 112 (SenML in JSON or CBOR)"
             return _text_response(UNSUPPORTED_CONTENT_FORMAT, hint)

@@ -17,7 +17,7 @@ from edge.sink import UNREADABLE, Busy, Kept, Unreadable
 from gateway.delivery.undated import needs_shared_date
 from gateway.formats.decoder import Decoder
 from gateway.formats.source import Source, repeats_setting
-from gateway.messages import NODE, Ignored, Judged, Offered, Repeatable, Undated, Unidentified
+from gateway.messages import NODE, Ignored, Judged, Offered, Repeatable, Skipped, Undated, Unidentified
 from gateway.observations.validation import Limits, size_error
 from gateway.service.mqtt_repeats import Compared, Done, Repeats
 from gateway.service.mqtt_topics import COMMANDS
@@ -190,7 +190,7 @@ class Intake:
         """Call `done` when the contents are durable, as readings or dead letters."""
         if not contents.observations and not contents.unreadable:
             if contents.topic:
-                ctx.send(address(ctx.device, NODE), Ignored(contents.topic))
+                ctx.send(address(ctx.device, NODE), self._why_empty(contents))
             done(ctx)
             return
         size_bytes = sum(contents.payload_sizes) + MESSAGE_OVERHEAD_BYTES
@@ -246,6 +246,13 @@ class Intake:
                 self._offer(ctx, token)
                 return True
         return self._repeats.on_timer(ctx, timer)
+
+    def _why_empty(self, contents: Contents) -> Ignored | Skipped:
+        if not self._decoder_of(None).reads(contents.topic):
+            return Ignored(contents.topic)
+        if contents.origin is Origin.SUBSCRIPTION:
+            return Skipped(contents.topic, "the retained message has no reading with a time of its own")
+        return Skipped(contents.topic, "the message has no reading")
 
     def _store(self, contents: Contents, ctx: Context, done: Done) -> None:
         token = next(self._tokens)

@@ -9,6 +9,7 @@ from fastapi import FastAPI
 
 from gateway.http.auth import add_auth
 from gateway.http.body_reader import BodyReader
+from gateway.http.errors import add_error_handlers
 from gateway.http.ingest import add_ingest
 from gateway.messages import Decision
 from gateway.observations.validation import Limits
@@ -22,17 +23,27 @@ from gateway.observations.validation import Limits
     ],
 )
 def test_only_a_flooding_sender_gets_429(reason, status):
-    async def post():
-        app, busy = FastAPI(), Decision("cam1:1", "busy", reason=reason, retry_after_s=1.0)
-        add_auth(app, token="", trusted=frozenset())
-        add_ingest(
-            app,
-            Mock(now=float, offer=AsyncMock(return_value=[Decision("cam1:0", "kept"), busy])),
-            BodyReader(),
-            Limits(),
-        )
-        async with httpx.AsyncClient(transport=httpx.ASGITransport(app)) as client:
-            reading = {"device": "cam1", "sequence": 1, "kind": "motion", "payload": {}}
-            return await client.post("http://127.0.0.1/api/v1/observations", json=reading)
+    decisions = [Decision("cam1:0", "kept"), Decision("cam1:1", "busy", reason=reason, retry_after_s=1.0)]
+    reading = {"device": "cam1", "sequence": 1, "kind": "motion", "payload": {}}
+    assert post("observations", decisions, json=reading).status_code == status
 
-    assert asyncio.run(post()).status_code == status
+
+@pytest.mark.parametrize("path", ["observations", "topics/birdhouse/nest/photograph"])
+def test_an_empty_body_gets_400(path):
+    assert post(path, [], content=b"").status_code == 400
+
+
+def test_a_form_with_an_empty_file_gets_400():
+    assert post("topics/birdhouse/nest/photograph", [], files={"image": ("a.jpg", b"")}).status_code == 400
+
+
+def post(path, decisions, **body):
+    async def request():
+        app = FastAPI()
+        add_auth(app, token="", trusted=frozenset())
+        add_error_handlers(app)
+        add_ingest(app, Mock(now=float, offer=AsyncMock(return_value=decisions)), BodyReader(), Limits())
+        async with httpx.AsyncClient(transport=httpx.ASGITransport(app)) as client:
+            return await client.post(f"http://127.0.0.1/api/v1/{path}", **body)
+
+    return asyncio.run(request())

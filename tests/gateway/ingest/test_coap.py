@@ -175,6 +175,10 @@ def test_a_bare_number_needs_a_known_topic(topic, code):
     assert simulated(path=f"topics/{topic}")(b"21.5", None)["code"] == code
 
 
+def test_an_empty_message_under_a_topic_is_a_bad_request():
+    assert simulated(path="topics/birdhouse/nest/photograph")(b"", None)["code"] == 0x80
+
+
 def test_a_batch_is_busy_if_any_observation_is():
     response = _response(
         [Decision("a:1", "kept"), Decision("a:2", "busy", "", 2), Decision("b:1", "busy", "", 9)]

@@ -6,8 +6,8 @@ import pytest
 
 from edge.mqtt.client_packets import Publication
 from edge.sink import Busy, Kept
-from gateway.formats.source import Source
-from gateway.messages import Decision, Ignored, Judged, Offered
+from gateway.formats.source import ESPHOME, READY_MADE, Source
+from gateway.messages import Decision, Ignored, Judged, Offered, Skipped
 from gateway.observations.validation import Limits
 from gateway.service.mqtt_intake import Intake, Origin
 from gateway.service.mqtt_local import LocalIngest, Submitted
@@ -72,9 +72,22 @@ def test_a_dead_letter_is_offered_whole_until_it_is_kept():
     assert (done.call_count, intake.waiting_bytes) == (1, 0)
 
 
-def test_a_foreign_topic_is_counted():
-    ctx, done = submit(Intake([], Store()), "porch/state", b"1")
-    assert (ctx.send.call_args.args[1], done.called) == (Ignored("porch/state"), True)
+@pytest.mark.parametrize("topic", ["porch/state", "zigbee2mqtt/bridge/state"])
+def test_a_foreign_topic_is_counted(topic):
+    ctx, done = submit(Intake(READY_MADE, Store()), topic, b"1")
+    assert (ctx.send.call_args.args[1], done.called) == (Ignored(topic), True)
+
+
+@pytest.mark.parametrize("payload", [b"nan", b"None", b""])
+def test_a_failed_reading_of_esphome_is_skipped(payload):
+    topic = "porch/sensor/temperature/state"
+    ctx, done = submit(Intake(ESPHOME, Store()), topic, payload)
+    assert (ctx.send.call_args.args[1], done.called) == (Skipped(topic, "the message has no reading"), True)
+
+
+def test_none_is_text_under_other_topics():
+    ctx, _ = submit(Intake([Source("+/effect")], Store()), "lamp/effect", b"None")
+    assert len(ctx.send.call_args.args[1].observations) == 1
 
 
 @pytest.mark.parametrize(("start", "item"), [(b"[", b"[],"), (b"\x91\xdd\0\x20\0\0", b"\0")])
