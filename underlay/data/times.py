@@ -19,6 +19,28 @@ from underlay.errors import suggestion
 
 OFFSET = re.compile(r"(?:UTC|GMT)?([-+])([01]?\d)(?::?([0-5]\d))?")
 
+_YEAR = r"(?:19[7-9]\d|20\d\d)"
+_MONTH = r"(?:0[1-9]|1[0-2])"
+_DAY = r"(?:0[1-9]|[12]\d|3[01])"
+_COMPACT = re.compile(r"(19\d\d|[2-9]\d\d\d)(\d\d)(\d\d)(?:(\d\d)(\d\d)(\d\d)?)?")
+_SHORT_YEAR_TIME = re.compile(rf"\d\d{_MONTH}{_DAY}\d{{6}}")
+"""YYMMDDhhmmss, which is as long as YYYYMMDDhhmm."""
+_LIKE_A_DATE = re.compile(
+    "|".join(
+        (
+            rf"{_YEAR}{_MONTH}",
+            rf"{_YEAR}{_MONTH}{_DAY}(?:[01]\d|2[0-3])?",  # also a day that the month does not have
+            rf"{_YEAR}{_DAY}{_MONTH}",
+            rf"\d\d{_MONTH}{_DAY}",
+            rf"(?:{_DAY}{_MONTH}|{_MONTH}{_DAY}){_YEAR}",
+        )
+    )
+)
+"""Digits that could be a date as well as Unix seconds."""
+_RECENT_S_MIN = 1e9
+"""September 2001. A smaller number has fewer than ten digits."""
+_DAY_S = 86_400
+
 zone_names = cache(available_timezones)
 
 
@@ -74,12 +96,11 @@ def parse_bound(name: str, bound: float | str | None, zone: str = "") -> float:
         time_s = _seconds(bound, zone_of(zone)) if isinstance(bound, str) else float(bound)
     except ValueError as error:
         raise ValueError(f"{name}: {error}") from error
+    if isnan(time_s):
+        raise ValueError(f"{name}: nan is not a time")
     if time_s <= UNIX_S_MAX:
         return time_s
-    # Scripts write "for ever" as 1e12, 99999999999 or the year 9999. Those are not times in a finer unit.
-    # A time in ms, µs or ns lies between the years 2001 (1e9 s) and 2099 (4.1e9 s).
-    is_finer = any(1e9 * scale < time_s < 4.1e9 * scale for scale in (1e3, 1e6, 1e9))
-    if name == "until" and not is_finer:
+    if name == "until" and _means_for_ever(time_s):
         return inf
     raise ValueError(
         f"{name}: {bound} is after the year 2286; "
@@ -87,17 +108,75 @@ def parse_bound(name: str, bound: float | str | None, zone: str = "") -> float:
     )
 
 
+def parse_deletion_bound(name: str, text: str, now_s: float) -> float:
+    """Like `parse_bound` in UTC, but a number must be 0, or a time from 2001 to tomorrow. Raises ValueError.
+
+    Most mistyped dates are also numbers. As Unix seconds, they lie before or after all readings, and would
+    select everything.
+    """
+    try:
+        time_s = _seconds(text, UTC)
+    except ValueError as error:
+        raise ValueError(f"{name}: {error}") from error
+    if _compact_date(text) or not _is_number(text):
+        return time_s
+    if text == "0" or _RECENT_S_MIN <= time_s <= now_s + _DAY_S:
+        return time_s
+    hint = "give a date such as 2024-06-01T12:00, or omit the bound"
+    if 0 <= time_s <= UNIX_S_MAX:
+        hint = f"as Unix seconds it is {datetime.fromtimestamp(time_s, UTC):%Y-%m-%dT%H:%M:%SZ}; {hint}"
+    raise ValueError(f"{name}: {text[:40]} is neither a date nor a recent Unix time in seconds: {hint}")
+
+
 def _seconds(text: str, zone: tzinfo) -> float:
-    if text.isdecimal() and 1970 <= float(text) < 2100:
-        raise ValueError(f"write {text}-01-01 for the year, or {text}.0 for Unix seconds")
-    if text.isdecimal() and len(text) == len("YYYYMMDD") and text >= "1900":
-        with suppress(ValueError):
-            return parse_iso(text, zone).timestamp()
+    moment = _compact_date(text)
+    if moment:
+        return moment.replace(tzinfo=zone).timestamp()
+    if not _is_number(text):
+        return parse_iso(text, zone).timestamp()
+    digits = text.strip()
+    if re.fullmatch(_YEAR, digits):
+        raise ValueError(f"write {digits}-01-01 for the year, or {digits}.0 for Unix seconds")
+    if _LIKE_A_DATE.fullmatch(digits):
+        raise ValueError(
+            f"{digits} is ambiguous: write a date as 2024-06-01T12:00, or {digits}.0 for Unix seconds"
+        )
+    return float(text)
+
+
+def _compact_date(text: str) -> datetime | None:
+    """Parse YYYYMMDD, YYYYMMDDhhmm or YYYYMMDDhhmmss."""
+    digits = text.strip()
+    parts = _COMPACT.fullmatch(digits)
+    if parts is None or _SHORT_YEAR_TIME.fullmatch(digits):
+        return None
+    has_time = len(digits) > len("YYYYMMDD")
+    if has_time and not re.match(_YEAR, digits):
+        return None
+    year, month, day, hour, minute, second = map(int, parts.groups(default="0"))
     with suppress(ValueError):
-        seconds = float(text)
-        if not isnan(seconds):
-            return seconds
-    return parse_iso(text, zone).timestamp()
+        return datetime(year, month, day, hour, minute, second, tzinfo=UTC)
+    return None
+
+
+def _is_number(text: str) -> bool:
+    with suppress(ValueError):
+        return not isnan(float(text))
+    return False
+
+
+def _means_for_ever(time_s: float) -> bool:
+    """Whether a time after 2286 is a script's "for ever", and not a compact date or a time in a finer unit.
+
+    Scripts write 1e12, 99999999999, the year 9999, or the largest integer of their language.
+    """
+    # A time in ms, µs or ns lies between the years 2001 (1e9 s) and 2099 (4.1e9 s).
+    if any(1e9 * scale < time_s < 4.1e9 * scale for scale in (1e3, 1e6, 1e9)):
+        return False
+    is_round = re.fullmatch(r"\d0+|9+", f"{time_s:.0f}") is not None
+    is_year_9999 = 253_370_678_400 <= time_s <= 253_402_387_200  # with a day's margin for time zones
+    could_be_a_date = time_s < 1e14 or 1.97e16 < time_s < 2.1e16  # the latter with milliseconds
+    return is_round or is_year_9999 or not could_be_a_date
 
 
 def parse_iso(text: str, zone: tzinfo | None = None) -> datetime:
