@@ -2,6 +2,7 @@
 
 A key's name ends in its unit, as in `period_s` or `delay_ms`. `with_numbers` uses that to replace text by a
 number before a table is validated. So a new key accepts durations by itself, and other code sees numbers.
+It does the same for the sizes of `underlay.sizes`.
 """
 
 from __future__ import annotations
@@ -9,6 +10,8 @@ from __future__ import annotations
 import re
 from decimal import Decimal
 from typing import Any
+
+from underlay import sizes
 
 _SPELLINGS = {
     1: ("milliseconds", "millisecond", "msecs", "msec", "ms"),
@@ -68,13 +71,23 @@ def unit_of(key: str) -> str | None:
     if tables and tables[-1] in _DURATION_TABLES:
         name = tables[-1]
     suffix = _KEY_UNIT.search(name)
-    if suffix is None or any(table in _TEXT_TABLES for table in tables):
+    if suffix is None or _has_text_table(tables):
         return None
     return suffix[1]
 
 
+def is_size(key: str) -> bool:
+    """Whether a dotted key takes a size with a unit.
+
+    >>> is_size("storage.kinds.photograph.keep_bytes"), is_size("job.0.parameters.keep_bytes")
+    (True, False)
+    """
+    *tables, name = key.split(".")
+    return name == "keep_bytes" and not _has_text_table(tables)
+
+
 def with_numbers(value: Any, key: str = "") -> Any:
-    """Copy the value of a dotted key, with each duration as a number in the unit of its key.
+    """Copy the value of a dotted key, with each duration or size as a number in the unit of its key.
 
     Other text stays, so that the caller's validation accepts or refuses it.
 
@@ -89,7 +102,15 @@ def with_numbers(value: Any, key: str = "") -> Any:
         unit = unit_of(key)
         if unit is not None:
             return _in_unit(value, unit)
+    if isinstance(value, str) and is_size(key) and re.match(sizes.PATTERN, value):
+        return sizes.size_bytes(value)
     return value
+
+
+def _has_text_table(tables: list[str]) -> bool:
+    if "kinds" in tables:  # What follows is the name of a kind, which may be `units`, for example.
+        tables = tables[: tables.index("kinds")]
+    return any(table in _TEXT_TABLES for table in tables)
 
 
 def _in_unit(text: str, unit: str) -> float:

@@ -301,7 +301,7 @@ class StorageSettings(Table, frozen=True, kw_only=True):
     """Retention: observations are deleted this many days after they were stored. Default: never."""
     keep_bytes: Annotated[int, msgspec.Meta(ge=1)] | None = None
     """Retention: the oldest observations by event time are deleted while keys and values exceed this size,
-    not counting replication. Default: no limit.
+    not counting replication. It can be text such as "20GB". Default: no limit.
     """
     election_timeout_s: Annotated[float, msgspec.Meta(ge=0.01, le=3600)] | None = None
     """The timeout after which a leader or primary is replaced. Clients' timeouts grow with it.

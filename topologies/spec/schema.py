@@ -16,10 +16,11 @@ import msgspec
 
 from topologies.spec.model import Spec
 from topologies.spec.tables.faults import FaultKeys
-from underlay import durations
+from underlay import durations, sizes
 from underlay.faults.catalogue import PARAMETERS
 
 DURATION = {"type": "string", "pattern": durations.PATTERN}
+SIZE = {"type": "string", "pattern": sizes.PATTERN}
 
 
 def schema() -> dict[str, Any]:
@@ -82,7 +83,7 @@ def _described(name: str, component: dict[str, Any]) -> dict[str, Any]:
 
 
 def _with_durations(value: dict[str, Any], key: str) -> dict[str, Any]:
-    """Copy the schema of a key. If the key has a unit of time, text is allowed wherever a number is."""
+    """Copy the schema of a key. For a duration or a size, text is allowed wherever a number is."""
     value = dict(value)
     alternatives = value.get("anyOf")
     if alternatives:
@@ -99,11 +100,12 @@ def _with_durations(value: dict[str, Any], key: str) -> dict[str, Any]:
         value["additionalProperties"] = _with_durations(entry, f"{key}.NAME")
         if key == "changes":  # a fault's table of link keys
             value["patternProperties"] = {"_m?s$": {"anyOf": [entry, DURATION]}}
-    elif value.get("type") in ("number", "integer") and durations.unit_of(key):
+    elif value.get("type") in ("number", "integer") and (durations.unit_of(key) or durations.is_size(key)):
         notes: dict[str, Any] = {
             name: value.pop(name) for name in ("default", "description") if name in value
         }
-        return {"anyOf": [value, DURATION], **notes}
+        text = SIZE if durations.is_size(key) else DURATION
+        return {"anyOf": [value, text], **notes}
     return value
 
 

@@ -16,7 +16,7 @@ import msgspec
 from msgspec.structs import FieldInfo
 
 from topologies.spec.validation import hints
-from underlay import durations
+from underlay import durations, sizes
 from underlay.errors import InputError, suggestion, unknown
 
 UNKNOWN_KEY = "unknown key"
@@ -116,6 +116,8 @@ def _explained(error: msgspec.ValidationError, value: Any, annotation: Any, key:
         return InputError(f"{_shown(value)} is not known", key=key, hint=hint)
     if takes_numbers and isinstance(value, str) and durations.unit_of(key):
         return InputError(f"{_shown(value)} is not a duration", key=key, hint=f"use {durations.HINT}")
+    if takes_numbers and isinstance(value, str) and durations.is_size(key):
+        return InputError(f"{_shown(value)} is not a size", key=key, hint=f"use {sizes.HINT}")
 
     problem, _, path = str(error).partition(" - at `$")
     for index in re.findall(r"\[(\d+)\]", path):  # in a list of fixed length, such as a position
