@@ -3,7 +3,8 @@
 Each setting is judged on its own. If one bad file made the machine ignore all changes, it would keep a stolen
 token or certificate alive. So what replaces a rejected setting never grants access that was withdrawn:
 
-- The cluster file: the previous one, but with the newest generation of each other host.
+- The cluster file: the previous one, but with the newest generation of each other host, and without the access
+  that the rejected one withdraws (`cluster_withdrawals`).
 - A token: nobody has its role.
 - The user's certificate: a process that starts presents the cluster's certificate.
 - The host's certificate or key: no process starts. One with outdated credentials is still stopped.
@@ -22,9 +23,10 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from gateway.service.cluster import CA, FILE, Cluster, load
+from gateway.service.cluster import CA, FILE, Cluster, load, read_text
 from gateway.service.cluster_folder import Machine, check_identity, own_hosts
 from gateway.service.cluster_stamp import check_stamp, read_stamp
+from gateway.service.cluster_withdrawals import with_withdrawals
 from gateway.service.options import Options
 from gateway.service.plan import all_endpoints
 from gateway.service.ports import check_free
@@ -74,6 +76,7 @@ class SettingsReader:
             self._authority = _digest([self._machine.identity.ca])
         except InputError as error:
             rejected[FILE] = str(error)
+            cluster = with_withdrawals(cluster, self._rejected_text())
 
         credentials, errors = Credentials.load_usable(self._machine.tokens)
         if not cluster.ingest.shared_token:
@@ -113,6 +116,15 @@ class SettingsReader:
         wanted = all_endpoints(cluster, hosts, self._options)
         check_free([endpoint for endpoint in wanted if endpoint not in in_use], local=False)
         return cluster
+
+    def _rejected_text(self) -> str:
+        """What can be read of the cluster file. A missing one grants nothing."""
+        folder = self._machine.folder
+        with suppress(InputError):
+            return read_text(folder)
+        with suppress(OSError):
+            return (folder / FILE).read_text(encoding="utf-8", errors="replace")
+        return ""
 
     def _with_newest_generations(self, cluster: Cluster) -> Cluster:
         """Give each other host the highest generation known for it, because generations only rise.

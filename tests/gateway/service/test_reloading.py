@@ -67,6 +67,34 @@ def test_a_damaged_or_missing_file(revoked, file, setting):
     revoked.assert_in_force()
 
 
+@pytest.mark.parametrize(
+    ("ingest", "shared_token", "plain_text"),
+    [
+        pytest.param(b"plain_text = true\nsilent_after = 600", True, True, id="nothing is withdrawn"),
+        pytest.param(
+            b"plain_text = true\nshared_token = false\nsilent_after = 6", False, True, id="unknown key"
+        ),
+        pytest.param(b"plain_text = true\nshared_token = false\n[oops", False, True, id="not TOML"),
+        pytest.param(b"plain_text = true\nshared_token = false\n\xff\x00", False, True, id="not UTF-8"),
+        pytest.param(b"plain_text = true\nshared-token = False", False, True, id="the setting itself"),
+        pytest.param(b"plain_text = false\n# shared_token = false\n[oops", True, False, id="turned off"),
+        pytest.param(b"# plain_text = true\n[oops", True, False, id="commented out"),
+    ],
+)
+def test_a_rejected_file_still_withdraws_access(revoked, ingest, shared_token, plain_text):
+    def access_with(lines):
+        (revoked.folder / FILE).write_bytes(text + b"\n[ingest]\n" + lines)
+        machine = revoked.reader.read().machine
+        return Role.INGEST in machine.credentials.tokens, machine.cluster.ingest.plain_text
+
+    text = (revoked.folder / FILE).read_bytes()
+    assert access_with(b"plain_text = true") == (True, True)
+    assert access_with(ingest) == (shared_token, plain_text)
+    revoked.assert_in_force(FILE)
+    assert access_with(b"plain_text = true\nshared_token = true\n[oops") == (shared_token, plain_text)
+    assert access_with(b"plain_text = true") == (True, True)
+
+
 def test_a_damaged_stamp(revoked):
     (revoked.folder / "stamp.json").write_text("{")
     revoked.assert_in_force(FILE)
