@@ -13,11 +13,11 @@ from birdhouse.cli.diagnostics import with_diagnostics
 from birdhouse.cli.importing import GatewayOptions, showing_progress, with_gateway
 from birdhouse.cli.startup import loading
 from birdhouse.cli.sudo import owned_by_caller
-from underlay.errors import InputError, unknown
+from underlay.errors import InputError, RunFailed, unknown
 from underlay.wording import counted
 
 if TYPE_CHECKING:
-    from gateway.admin.deletion import Preview
+    from gateway.admin.deletion import Preview, Unstored
 
 _SinceOption = Annotated[
     str | None,
@@ -42,7 +42,7 @@ def delete(
     For example: birdhouse delete pond --kind temperature --until 2024-06-01
     """
     with loading():
-        from gateway.admin.deletion import preview_deletion, run_deletion
+        from gateway.admin.deletion import preview_deletion, run_deletion, visit_gateways
         from gateway.admin.photograph_export import device_names
         from gateway.deletion.messages import Selection
         from gateway.importing.results import Progress
@@ -57,11 +57,12 @@ def delete(
     client = gateway.client()
     devices = device_names(client)
     names = [device, *sensors_of(client, device, devices)]
+    selections = [Selection(name, kind, since_s, until_s) for name in names]
     previews = []
-    for name in names:
-        preview = preview_deletion(client, Selection(name, kind, since_s, until_s))
+    for selection in selections:
+        preview = preview_deletion(client, selection)
         # A known device can be deleted as a whole even if it has no readings.
-        removes_device = preview.selection.is_whole_device and name in devices
+        removes_device = selection.is_whole_device and selection.device in devices
         if preview.parts or removes_device:
             _print_preview(preview)
             previews.append(preview)
@@ -69,17 +70,26 @@ def delete(
         is_known = any(name in devices for name in names)
         reason = f"no reading of {device} matches" if is_known else unknown("device", device, devices)
         print(f"nothing to delete: {reason}")
+        _print_unstored(device, visit_gateways(client, selections, deleted=()))
         return
     if not yes and not _user_confirms_deletion():
         print("nothing was deleted; --yes deletes without asking")
         return
     with showing_progress() as on_progress:
-        deleted = sum(
+        counts = [
             run_deletion(client, preview, lambda count: on_progress(Progress("removing", count)))
             for preview in previews
+        ]
+    print(f"deleted {counted(sum(count.deleted for count in counts), 'reading')}")
+    # In this order, a reading that moves from a spool to the store meanwhile is not missed.
+    _print_unstored(device, visit_gateways(client, selections, deleted=previews))
+    blocked = sum(count.blocked for count in counts)
+    if blocked:
+        raise RunFailed(
+            f"{counted(blocked, 'packed reading')} could not be deleted: the disk is too full to rewrite a "
+            "block that also has other readings; widen the range, or repeat the command once there is room"
         )
-    print(f"deleted {counted(deleted, 'reading')}")
-    if any(preview_deletion(client, preview.selection).parts for preview in previews):
+    if any(preview_deletion(client, selection).parts for selection in selections):
         print("readings that arrived after the preview were kept; repeat the command to delete them")
 
 
@@ -141,6 +151,17 @@ def _print_preview(preview: Preview) -> None:
         if kind == REMAINDER_KIND:
             amount = f"other cells of {counted(summary.readings, 'imported row')}"
         print(f"  {amount}, {_date(summary.first_s)} to {_date(summary.last_s)}")
+
+
+def _print_unstored(device: str, unstored: Unstored) -> None:
+    for gateway, count in unstored.spooled.items():
+        readings = counted(count, "reading")
+        print(f"{gateway} has yet to store {readings} of {device}; repeat the command once it has")
+    for gateway in unstored.absent:
+        print(
+            f"{gateway} has not confirmed this, and may still store readings of {device} that it holds; "
+            "repeat the command when it is back"
+        )
 
 
 def _date(time_s: float) -> str:

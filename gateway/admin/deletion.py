@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from http import HTTPStatus
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 import msgspec
 from msgspec.structs import replace
@@ -56,6 +56,26 @@ class Preview:
             summary.last_s = time_ms(part.last) / 1000
         return kinds
 
+    def completion(self) -> Completion:
+        forget_before_s = self.at_s if self.selection.is_whole_device else None
+        return Completion(self.selection.device, forget_before_s)
+
+
+class DeletionCounts(NamedTuple):
+    """How many readings were deleted, and how many stay because the disk is full."""
+
+    deleted: int
+    blocked: int
+
+
+class Unstored(NamedTuple):
+    """Where selected readings may wait that the store does not have yet. A deletion cannot reach those."""
+
+    spooled: dict[str, int]
+    """The number of such readings, for each gateway that has some."""
+    absent: list[str]
+    """The gateways that did not say."""
+
 
 def preview_deletion(client: ApiClient, selection: Selection) -> Preview:
     """List the selected readings without deleting them. Raises InputError or RunFailed."""
@@ -73,12 +93,12 @@ def preview_deletion(client: ApiClient, selection: Selection) -> Preview:
     return preview
 
 
-def run_deletion(client: ApiClient, preview: Preview, on_deleted: Callable[[int], None]) -> int:
-    """Delete the previewed readings and return their number. Raises RunFailed.
+def run_deletion(client: ApiClient, preview: Preview, on_deleted: Callable[[int], None]) -> DeletionCounts:
+    """Delete the previewed readings. Raises RunFailed.
 
-    The number is too low if the gateway's answer to a request was lost.
+    The number of deleted readings is too low if the gateway's answer to a request was lost.
     """
-    deleted = 0
+    deleted = blocked = 0
     try:
         for part in preview.parts:
             first = part.first
@@ -89,12 +109,42 @@ def run_deletion(client: ApiClient, preview: Preview, on_deleted: Callable[[int]
                 # The other cells of imported rows do not count as readings.
                 if part.kind != REMAINDER_KIND:
                     deleted += progress.deleted
+                blocked += progress.blocked
                 on_deleted(deleted)
-        forget_before_s = preview.at_s if preview.selection.is_whole_device else None
-        _post(client, "/complete", Completion(preview.selection.device, forget_before_s), Completion)
+        _post(client, "/complete", preview.completion(), Completion)
     except ApiError as error:
         raise RunFailed(f"{error}; repeat the command to delete the rest") from error
-    return deleted
+    return DeletionCounts(deleted, blocked)
+
+
+def visit_gateways(
+    client: ApiClient, selections: Sequence[Selection], deleted: Sequence[Preview]
+) -> Unstored:
+    """Tell each gateway of the deletions, and ask it for selected readings that it has yet to store.
+
+    A gateway that misses this finds a deleted device's tombstone later. A full disk has no room for one.
+    """
+    gateways: set[str] = set()
+    spooled: dict[str, int] = {}
+    for url in client.urls:
+        gateway = client.only(url)
+        try:
+            for preview in deleted:
+                _post_once(gateway, "/complete", preview.completion(), Completion)
+            pages = [_post_once(gateway, "/preview", selection, PreviewPage) for selection in selections]
+        except ApiError:
+            continue
+        gateways.update(pages[0].peers)
+        spooled[pages[0].gateway] = sum(page.spooled for page in pages)
+    return Unstored(
+        spooled={name: count for name, count in spooled.items() if count},
+        absent=sorted(gateways.difference(spooled)),
+    )
+
+
+def _post_once(client: ApiClient, path: str, step: DeletionStep, answer_type: type[T]) -> T:
+    answer = client.request("POST", ROUTE + path, msgspec.json.encode(step), {"Content-Type": JSON})
+    return msgspec.json.decode(answer, type=answer_type)
 
 
 def _post(client: ApiClient, path: str, step: DeletionStep, answer_type: type[T]) -> T:

@@ -49,6 +49,11 @@ class PreviewPage(msgspec.Struct, frozen=True):
     next: bytes
     at_s: float
     """In gateway time."""
+    gateway: str = ""
+    peers: tuple[str, ...] = ()
+    """The gateway that answers, and all the others. Only the first page has these and `spooled`."""
+    spooled: int = 0
+    """How many selected readings that gateway has yet to store. They are not in the preview."""
 
 
 class DeletionProgress(msgspec.Struct, frozen=True):
@@ -56,6 +61,8 @@ class DeletionProgress(msgspec.Struct, frozen=True):
 
     deleted: int
     next: bytes
+    blocked: int = 0
+    """How many readings stay because the disk is full: their block also has others, and must be rewritten."""
 
 
 class Completion(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

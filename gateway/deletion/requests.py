@@ -2,42 +2,76 @@
 
 from __future__ import annotations
 
-from gateway.deletion.messages import Completion, DeletionRequest, PreviewPart, Selection
+from collections.abc import Iterable, Sequence
+
+from msgspec.structs import replace
+
+from gateway.deletion.messages import Completion, DeletionRequest, PreviewPage, PreviewPart, Selection
 from gateway.devices.recovery import Recovery, tombstone_key
 from gateway.import_handling.catalogue_requests import as_answer
 from gateway.import_handling.writer import TRY_S
 from gateway.messages import Answer
 from gateway.observations.times import gateway_time
-from gateway.storage.script import ROUTE_BY_KEY, Script, run_script
+from gateway.storage.script import ROUTE_BY_KEY, CommandFailed, Script, run_script
 from kv.client import Client
 from underlay.node import Address, Context
 
 
 def answer_deletion_request(
-    ctx: Context, client: Client[Context], recovery: Recovery, sender: Address, request: DeletionRequest
+    ctx: Context,
+    client: Client[Context],
+    recovery: Recovery,
+    sender: Address,
+    request: DeletionRequest,
+    *,
+    peers: Sequence[str] = (),
+    spooled: Iterable[bytes] = (),
 ) -> None:
-    from gateway.deletion.scripts import delete_some, preview_page  # noqa: PLC0415 (it loads NumPy)
+    """`peers` are the other gateways, and `spooled` has the keys that are on their way to the store."""
+    from gateway.deletion import scripts  # noqa: PLC0415 (it loads NumPy)
+
+    step = request.step
+
+    def first_page(selection: Selection) -> Script[PreviewPage]:
+        spooled_count = scripts.count_selected(selection, spooled)
+        page = yield from scripts.preview_page(selection, gateway_time(ctx.now, ctx.unix_now))
+        return replace(page, gateway=ctx.device, peers=tuple(peers), spooled=spooled_count)
 
     def done(ctx: Context, answer: Answer | None) -> None:
         assert answer is not None
-        if isinstance(request.step, Completion):
-            recovery.refresh(ctx, lambda ctx: ctx.send(sender, answer))
-        else:
+        if not isinstance(step, Completion):
+            ctx.send(sender, answer)
+            return
+
+        def refreshed(ctx: Context) -> None:
+            if step.forget_before_s is not None and not answer.problem:
+                recovery.forget(step.device, step.forget_before_s)
             ctx.send(sender, answer)
 
+        recovery.refresh(ctx, refreshed)
+
     script: Script[object]
-    match request.step:
+    match step:
+        case Selection(start=b""):
+            script = first_page(step)
         case Selection():
-            script = preview_page(request.step, gateway_time(ctx.now, ctx.unix_now))
+            script = scripts.preview_page(step, gateway_time(ctx.now, ctx.unix_now))
         case PreviewPart():
-            script = delete_some(request.step)
+            script = scripts.delete_some(step)
         case Completion():
-            script = _complete(request.step)
-    run_script(ctx, client, as_answer(request.token, script), done, try_s=TRY_S)
+            script = _complete(step)
+    # On full disks, the writes that wait for space occupy all ordinary lanes.
+    answering = as_answer(request.token, script)
+    run_script(ctx, client, answering, done, try_s=TRY_S, reserved=True, waits_for_space=False)
 
 
 def _complete(completion: Completion) -> Script[Completion]:
     if completion.forget_before_s is not None:
         key = tombstone_key(completion.device, completion.forget_before_s)
-        yield (b"SET", key, b""), ROUTE_BY_KEY
+        try:
+            yield (b"SET", key, b""), ROUTE_BY_KEY
+        except CommandFailed as error:
+            # Only absent gateways need the tombstone, and the client names those.
+            if not error.has_code("NOSPACE"):
+                raise
     return completion

@@ -7,10 +7,14 @@ transactions that watch it fail.
 
 A deletion uses the fences of an undo (`gateway.retention.claims`), so a writer that relies on a deleted
 reading or chunk starts over. Retention and the imports' claims treat it like a client's deletion.
+
+A store with full disks accepts a transaction only if it writes nothing. Loose readings and whole blocks can
+then be deleted, with the same fences. A block that must keep some of its rows stays as it is.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from itertools import compress
 
 import numpy as np
@@ -24,28 +28,23 @@ from gateway.import_handling.undo import unused_chunks
 from gateway.retention.claims import fenced_undo
 from gateway.retention.eviction import DELETED_KEYS
 from gateway.retention.pages import OBSERVATION_KEY, kind_of, series_of
+from gateway.series.block import Block
 from gateway.series.codec import decode_block
 from gateway.series.editing import REPLACED_BLOCKS_MAX, replacement
 from gateway.series.ends import time_ms
-from gateway.series.keys import PREFIX as BLOCKS
 from gateway.series.keys import after, end_of
+from gateway.series.listing import device_prefix, next_series
 from gateway.series.reader import SeriesPage, SeriesReader
 from gateway.storage.large_observations import Manifest
-from gateway.storage.script import ROUTE_BY_KEY, Script
+from gateway.storage.script import ROUTE_BY_KEY, CommandFailed, Script
 
 
 def preview_page(selection: Selection, now_s: float) -> Script[PreviewPage]:
-    series = yield from _next_series(selection)
+    series = yield from next_series(_prefix(selection), selection.start)
     if not series:
         return PreviewPage(part=None, next=b"", at_s=now_s)
-    start = max(series, selection.start)
-    end = end_of(series)
-    # Keys have their event time in this fixed-width format, so a time range is a key range.
-    if selection.since_s:
-        start = max(start, b"%b%017.3f" % (series, selection.since_s))
-    if selection.until_s is not None:
-        end = b"%b%017.3f" % (series, selection.until_s)
-    page = yield from _read_page(SeriesReader(), start, end)
+    start, end = _key_range(selection, series)
+    page = yield from _read_page(SeriesReader(), max(start, selection.start), end)
 
     bounds = list(page.loose)
     digests = loose_digests(page.loose).tobytes()
@@ -62,23 +61,51 @@ def preview_page(selection: Selection, now_s: float) -> Script[PreviewPage]:
     return PreviewPage(part, next=next_start, at_s=now_s)
 
 
+def count_selected(selection: Selection, keys: Iterable[bytes]) -> int:
+    """Count the keys of readings that belong to the selection."""
+    prefix = _prefix(selection)
+    count = 0
+    for key in keys:
+        if key.startswith(prefix):
+            start, end = _key_range(selection, series_of(key))
+            if start <= key < end:
+                count += 1
+    return count
+
+
 def delete_some(part: PreviewPart) -> Script[DeletionProgress]:
     """Try to delete the part's first readings, in one transaction."""
+    try:
+        return (yield from _delete_some(part, rewrites_blocks=True))
+    except CommandFailed as error:
+        if not error.has_code("NOSPACE"):
+            raise
+    return (yield from _delete_some(part, rewrites_blocks=False))
+
+
+def _delete_some(part: PreviewPart, *, rewrites_blocks: bool) -> Script[DeletionProgress]:
     reader = SeriesReader()
     previewed = np.frombuffer(part.digests, DIGEST)
     page = yield from _read_page(reader, part.first, after(part.last))
     assert reader.revision is not None
     loose, manifests, end = _choose_loose(page, previewed)
 
-    deleted = len(loose)
-    remaining_rows = {}
+    deleted = blocked = 0
+    remaining_rows: dict[bytes, Block] = {}
     for key, value in page.stored_blocks.items():
         block = decode_block(key, value)
-        is_chosen = np.isin(block_digests(block), previewed)
         is_hidden = block.has(loose)  # a packed copy would reappear once its loose key is deleted
-        deleted += int((is_chosen & ~is_hidden).sum())
-        if is_chosen.any() or is_hidden.any():
-            remaining_rows[key] = block.take(~is_chosen & ~is_hidden)
+        is_chosen = np.isin(block_digests(block), previewed) & ~is_hidden
+        is_removed = is_chosen | is_hidden
+        if is_removed.all() or (is_removed.any() and rewrites_blocks):
+            deleted += int(is_chosen.sum())
+            remaining_rows[key] = block.take(~is_removed)
+        else:
+            # The block stays, so the next page may have it again. Count only this page's rows.
+            blocked += len(block.take(is_removed).between(page.start, end))
+            hiding_keys = block.take(is_hidden).entries()
+            loose = [loose_key for loose_key in loose if loose_key not in hiding_keys]
+    deleted += len(loose)
 
     removed_keys = [*loose, *remaining_rows]
     watched = list(removed_keys)
@@ -94,29 +121,23 @@ def delete_some(part: PreviewPart) -> Script[DeletionProgress]:
             return DeletionProgress(deleted=0, next=part.first)
     if loose:
         yield from forget_pictures(part.device, part.kind, time_ms(loose[0]), time_ms(loose[-1]))
-    return DeletionProgress(deleted, next=end if end <= part.last else b"")
+    return DeletionProgress(deleted, next=end if end <= part.last else b"", blocked=blocked)
 
 
-def _next_series(selection: Selection) -> Script[bytes]:
-    """Return the prefix of the first selected series with a key from `selection.start` on, or `b""`."""
-    prefix = f"obs:{{{selection.device}}}:".encode()
-    if selection.kind is not None:
-        prefix = series_prefix(selection.device, selection.kind)
-    candidates = []
-    for space in (b"", BLOCKS):  # in this order, a series that is being packed cannot be missed
-        start = space + max(prefix, selection.start)
-        end = end_of(space + prefix)
-        while start < end:
-            _, keys, _, _ = yield (b"BH.RANGE", start, end, b"1"), ROUTE_BY_KEY
-            if not keys:
-                break
-            series = series_of(keys[0].removeprefix(space))
-            if series:
-                candidates.append(series)
-                break
-            # This key belongs to no series. Adding a zero byte gives the next possible key.
-            start = keys[0] + b"\0"
-    return min(candidates, default=b"")
+def _prefix(selection: Selection) -> bytes:
+    if selection.kind is None:
+        return device_prefix(selection.device)
+    return series_prefix(selection.device, selection.kind)
+
+
+def _key_range(selection: Selection, series: bytes) -> tuple[bytes, bytes]:
+    """Keys have their event time in a fixed-width format, so a time range is a key range."""
+    start, end = series, end_of(series)
+    if selection.since_s:
+        start = b"%b%017.3f" % (series, selection.since_s)
+    if selection.until_s is not None:
+        end = b"%b%017.3f" % (series, selection.until_s)
+    return start, end
 
 
 def _read_page(reader: SeriesReader, start: bytes, end: bytes) -> Script[SeriesPage]:

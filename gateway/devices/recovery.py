@@ -36,6 +36,7 @@ from gateway.series.reader import read_value
 from gateway.storage.identity import says_the_same
 from gateway.storage.large_observations import Manifest, stored_observation
 from gateway.storage.script import ROUTE_BY_KEY, Script, SlotsMissing, run_script
+from gateway.storage.slots import WINDOW_SLOTS, count_slots
 from kv.client import Client
 from kv.slots import SLOTS, slot_of
 from underlay.node import Context, Timer
@@ -50,7 +51,6 @@ PAUSE_S_PER_SERIES = 0.02
 FULL_ROUNDS = 20
 """All slots are visited this often, because deletions can hide new keys from a count."""
 SERIES_MAX = 100_000
-_WINDOW_SLOTS = 2048
 _COMPLETE = b"n:registry-complete"
 """Present once the registry includes what was stored before it began."""
 _ENDS = b"n:ends:"
@@ -120,6 +120,10 @@ class Recovery:
         self._waiting.append(then)
         if not self._running:
             ctx.set_timer(RECOVER, 0.0)
+
+    def forget(self, device: str, deleted_s: float) -> None:
+        """Act as if the device's tombstone had been found. Call after a `refresh`."""
+        self._registry.forget(device, deleted_s)
 
     def run(self, ctx: Context) -> None:
         """Call at the start, and when the timer `RECOVER` fires."""
@@ -194,10 +198,10 @@ class Recovery:
         served_slots = 0
         for group in list(self._client.directory.groups):
             deletions = yield from self._last_deletions(group)
-            for first in range(0, SLOTS, _WINDOW_SLOTS):
-                command = b"BH.SLOTS", b"%d" % first, b"%d" % (first + _WINDOW_SLOTS - 1)
+            for first in range(0, SLOTS, WINDOW_SLOTS):
+                command = b"BH.SLOTS", b"%d" % first, b"%d" % (first + WINDOW_SLOTS - 1)
                 _, range_ends, slots, counts = yield command, group
-                served_slots += _count_slots(range_ends)
+                served_slots += count_slots(range_ends)
                 for slot, count in zip(slots, counts, strict=True):
                     slot_entries = entries.pop(slot, [])
                     version = count, deletions.get(slot, 0)
@@ -317,13 +321,6 @@ class Recovery:
             return False
         packed_value = yield from read_value(latest.key, has_blocks=True)
         return packed_value is not None
-
-
-def _count_slots(range_ends: list[int]) -> int:
-    """Count the slots of ranges that are listed as first, last, first, last, ..., both included."""
-    firsts = range_ends[0::2]
-    lasts = range_ends[1::2]
-    return sum(last - first + 1 for first, last in zip(firsts, lasts, strict=True))
 
 
 def _has_payload(stored: Observation, payload: bytes) -> bool:

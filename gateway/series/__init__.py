@@ -12,7 +12,7 @@ two forms, `values` says what the rows mean, and `editing` changes blocks. Only 
 can be imported without NumPy, which experiments do not load.
 
 `provenance` records which imports brought a row, and so which rows an undo may remove. `ends` finds where a
-series ends.
+series ends, and `listing` which series exist.
 """
 
 from underlay.errors import BirdhouseError

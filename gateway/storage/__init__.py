@@ -2,6 +2,7 @@
 
 - How are dependent commands written? Start with `script`.
 - How is an observation read? `reader`. `large_observations` handles those that need several commands.
+- How are keys found in all slots? `slots`.
 - When are two observations one record? `identity`.
 - Is the store available? `monitor`.
 """

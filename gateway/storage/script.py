@@ -41,6 +41,7 @@ def run_script(
     *,
     try_s: float | None = None,
     reserved: bool = False,
+    waits_for_space: bool = True,
 ) -> None:
     """Call `done` with the script's result, or with None after `CommandFailed`. See `Client.call`."""
 
@@ -58,7 +59,14 @@ def run_script(
             done(ctx, None)
         else:
             client.call(
-                ctx, command, answered, deadline_s=DEADLINE_S, group=group, try_s=try_s, reserved=reserved
+                ctx,
+                command,
+                answered,
+                deadline_s=DEADLINE_S,
+                group=group,
+                try_s=try_s,
+                reserved=reserved,
+                waits_for_space=waits_for_space,
             )
 
     def answered(ctx: Context, reply: Reply) -> None:

@@ -99,7 +99,7 @@ class Client(Generic[Ctx]):
         self.patience = patience or RetryPolicy()
         self._name = name
         self._free_lanes = deque(_Lane() for _ in range(lanes))
-        self._reserved_lane = _Lane()
+        self._free_reserved_lanes: list[_Lane] = []
         self._queue: deque[_Call[Ctx]] = deque()
         self._calls: dict[int, _Call[Ctx]] = {}
         self._asked: dict[int, _Call[Ctx]] = {}
@@ -128,6 +128,7 @@ class Client(Generic[Ctx]):
         to: Address = "",
         try_s: float | None = None,
         reserved: bool = False,
+        waits_for_space: bool = True,
     ) -> None:
         """Submit a command. `done(ctx, reply)` is called by the deadline, and never synchronously.
 
@@ -137,7 +138,8 @@ class Client(Generic[Ctx]):
             group: the group to ask, for a command without keys.
             to: ask only this replica, even if it is not the leader.
             try_s: timeout of one attempt; defaults to the retry policy's.
-            reserved: write in an extra lane, which others cannot occupy. Only one call at a time may do so.
+            reserved: write at once in an extra lane, which others cannot occupy.
+            waits_for_space: retry after NOSPACE. Otherwise that error is the outcome.
         """
         if command and command[0] in COMMANDS and len(command) > 1:
             keys = keys_of(command)
@@ -148,6 +150,8 @@ class Client(Generic[Ctx]):
         call.try_s = try_s or self.patience.try_s * (1 + sum(map(len, command)) // BYTES_PER_TRY)
         call.try_s *= self.patience.stretch
         call.began_s = ctx.now
+        call.reserved = reserved
+        call.waits_for_space = waits_for_space
         self._calls[call.number] = call
         if deadline_s is None:
             deadline_s = self.patience.deadline_s
@@ -162,7 +166,8 @@ class Client(Generic[Ctx]):
         if call.is_read:
             self._ask(ctx, call)
         elif reserved:
-            self._start_write(ctx, self._reserved_lane, call)
+            lane = self._free_reserved_lanes.pop() if self._free_reserved_lanes else _Lane()
+            self._start_write(ctx, lane, call)
         else:
             self._queue.append(call)
             self._fill_lanes(ctx)
@@ -266,6 +271,8 @@ class Client(Generic[Ctx]):
         if code in ("MOVED", "ASK") and len(where) == 2:
             slot, replica = where
             self._redirected(ctx, call, int(slot), replica, asking=code == "ASK")
+        elif code == "NOSPACE" and not call.waits_for_space and not call.in_doubt:
+            self._fail(ctx, call, outcome.failure)
         else:
             self._retry_later(ctx, call)
 
@@ -484,7 +491,9 @@ class Client(Generic[Ctx]):
             ctx.cancel_timer((self._name, kind, call.number))
         if reply.replica and not call.stale:
             self._leaders[group_of(reply.replica)] = reply.replica
-        if call.lane is not None and call.lane is not self._reserved_lane:
+        if call.lane is not None and call.reserved:
+            self._free_reserved_lanes.append(call.lane)
+        elif call.lane is not None:
             self._free_lanes.append(call.lane)
             self._fill_lanes(ctx)
         elif call in self._queue:
@@ -516,6 +525,8 @@ class _Call(Generic[Ctx]):
     slot: int | None
     began_s: float = 0.0
     try_s: float = 0.0
+    reserved: bool = False
+    waits_for_space: bool = True
     lane: _Lane | None = None
     session: int = 0
     sequence: int = 0

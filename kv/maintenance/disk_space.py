@@ -32,6 +32,7 @@ from kv.operations import Command, Outcome
 from kv.paxos import messages as paxos
 from kv.primary_backup import messages as primary_backup
 from kv.replication import Replication
+from kv.transactions import Transaction
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer, device_of
 
@@ -143,11 +144,9 @@ class DiskSpace:
         """The NOSPACE error for a write while the group needs a full disk, or None. Deletions are allowed."""
         if not self.space and not self._reports:
             return None
-        if command[0] in _DELETIONS:
-            return None
         spaces = {peer: report.space for peer, report in self._recent(ctx).items()}
         spaces[ctx.address] = self.space
-        if Space.NEEDED not in spaces.values():
+        if Space.NEEDED not in spaces.values() or _only_deletes(command):
             return None
         devices = [device_of(peer) for peer, space in spaces.items() if space is not Space.ENOUGH]
         full = ", ".join(sorted(devices))
@@ -254,3 +253,24 @@ class DiskSpace:
 
     def _describe(self) -> dict[str, Any]:
         return self._replication.describe()
+
+
+def _only_deletes(command: Command) -> bool:
+    """Whether the command is a deletion, or a transaction that deletes every key that it writes.
+
+    Such a transaction may set a key to an empty value before it deletes it. That stores nothing, but fails
+    the transactions that watch the key.
+    """
+    transaction = Transaction.of(command)
+    if transaction is None:
+        return command[0] in _DELETIONS
+    created: set[bytes] = set()
+    for queued in transaction.commands:
+        match queued:
+            case (b"SET", key, b""):
+                created.add(key)
+            case (b"DEL" | b"UNLINK", *keys):
+                created.difference_update(keys)
+            case _ if not queued or queued[0] not in _DELETIONS:
+                return False
+    return not created
