@@ -148,6 +148,13 @@ class StoredRange(Question, frozen=True, array_like=True, tag=True):
     end: bytes
 
 
+class StoredSeries(Question, frozen=True, array_like=True, tag=True):
+    """A `SeriesList` of one device, or without `device` a page of all series from `first_slot` on."""
+
+    device: str = ""
+    first_slot: int = 0
+
+
 class Fetch(Question, frozen=True, array_like=True, tag=True):
     """One observation by its storage key: an `Observation`, or None."""
 
@@ -190,7 +197,9 @@ class Clocks(Question, frozen=True, array_like=True, tag=True):
 
 MergedQuestion = Devices | RouteStates | DestinationStates | DeadLetters | IgnoredTopics | Clocks
 """Queries whose results are merged across peer gateways."""
-AnyQuestion = MergedQuestion | TimeRange | StoredRange | Fetch | StorageState | Readiness | HealthCheck
+AnyQuestion = (
+    MergedQuestion | TimeRange | StoredRange | StoredSeries | Fetch | StorageState | Readiness | HealthCheck
+)
 
 
 class Ask(Message, frozen=True, array_like=True, tag=4):

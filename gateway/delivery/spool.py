@@ -113,6 +113,10 @@ class Spool:
     def __len__(self) -> int:
         return len(self._fingerprints)
 
+    def __iter__(self) -> Iterator[bytes]:
+        """Iterate over the storage keys of the spooled observations."""
+        return iter(self._keys)
+
     def __contains__(self, key: object) -> bool:
         return key in self._keys
 
