@@ -7,8 +7,10 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Coroutine, Iterable, Mapping
+from collections import defaultdict
+from collections.abc import Callable, Coroutine, Iterable, Mapping
 from contextlib import suppress
+from itertools import count
 from pathlib import Path
 from time import monotonic, time
 from typing import Any, BinaryIO, TypeVar
@@ -36,11 +38,14 @@ T = TypeVar("T")
 _decode_items = msgspec.msgpack.Decoder(list[Item]).decode
 
 
-def backup(where: Where, path: Path, *, deadline_s: float = DEADLINE_S) -> Backup:
+def backup(
+    where: Where, path: Path, *, deadline_s: float = DEADLINE_S, say: Callable[[str], None] | None = None
+) -> Backup:
     """Write all keys of a running store to a file, which appears or replaces an older backup when complete.
 
     The file has every write acknowledged before one instant during the call, and none sent after it. A backup
-    that loses a host starts again, until `deadline_s` after it first failed. Raises InputError or RunFailed.
+    that lacks a leader or loses a host starts again, for `deadline_s` after it first failed. Time spent
+    copying does not count. `say` is told when the waiting begins. Raises InputError or RunFailed.
     """
     try:
         _check_target(path)
@@ -51,7 +56,7 @@ def backup(where: Where, path: Path, *, deadline_s: float = DEADLINE_S) -> Backu
         raise InputError(f"cannot be written: {error.strerror}", file=path) from error
     try:
         with replacing(path, partial=partial), file:
-            return asyncio.run(_write(where, file, deadline_s))
+            return asyncio.run(_Attempts(where, file).run(deadline_s, say))
     except OSError as error:
         raise RunFailed(f"{path}: cannot be written: {error.strerror}") from error
 
@@ -86,76 +91,122 @@ def _check_target(path: Path) -> None:
         raise InputError("exists and is not a backup", file=path, hint="choose another file name")
 
 
-async def _write(where: Where, file: BinaryIO, deadline_s: float) -> Backup:
-    until_s = None
-    while True:
-        # Each attempt connects anew, because groups and hosts may have changed since the last.
-        async with connect(where, lanes=2 * GROUPS_MAX) as client:
-            status = await fetch_status(client)
-            failed_before = until_s is not None
-            if failed_before and all(replica.role == "silent" for replica in status.replicas):
-                hint = "`birdhouse kv serve` starts the store, or `birdhouse serve` if that created it"
-                causes = refusals(status.replicas) or [f"no host answers ({hint})"]
-                raise RunFailed(f"no backup was written: {causes[0]}")
-            try:
-                return await _attempt(client, status, file)
-            except StoreFailed as error:
-                if until_s is None:
-                    until_s = monotonic() + deadline_s
-                if monotonic() > until_s:
-                    raise RunFailed(
-                        "; ".join([f"no backup was written: {error}", *outages(status)])
-                    ) from error
-        file.seek(0)
-        file.truncate()
-        await asyncio.sleep(_RETRY_S)
+class _Attempts:
+    """The attempts at one backup. Each takes new snapshots and writes the whole file."""
 
+    def __init__(self, where: Where, file: BinaryIO) -> None:
+        self._where = where
+        self._file = file
+        self._copying_s = 0.0
+        """The time that all attempts have spent receiving pages."""
+        self._abandoned: defaultdict[Address, list[bytes]] = defaultdict(list)
+        """The names of earlier attempts' snapshots, which each replica may still have."""
 
-async def _attempt(client: Connection, status: StoreStatus, file: BinaryIO) -> Backup:
-    """Try one backup: pause all leaders, take their snapshots, and copy these into the file."""
-    name = os.urandom(8)
-    data_groups = [group for group in status.groups if group.group != CONTROLLER]
-    leaders = [address(group.leader, group.group) for group in data_groups if group.leader]
-
-    async def ask(leader: Address, step: bytes, *arguments: bytes, within_s: float | None = PAUSE_S) -> Any:
-        return value_of(
-            await client.store.do((SNAPSHOT, step, name, *arguments), to=leader, deadline_s=within_s)
-        )
-
-    async def copy(leader: Address) -> None:
-        received = bytearray()
-        page = 1
+    async def run(self, deadline_s: float, say: Callable[[str], None] | None) -> Backup:
+        until_s = None
         while True:
-            data = await ask(leader, b"READ", b"%d" % page, within_s=None)
-            if data is None:
-                return
-            page += 1
-            received += data
-            # A length-prefixed list of items may span several pages. Decode it once it is complete.
-            if len(received) == LENGTH_BYTES + int.from_bytes(received[:LENGTH_BYTES]):
-                items = _decode_items(received[LENGTH_BYTES:])
-                # Keep only the slots that are read from this leader.
-                writer.add(
-                    [
-                        (key, value, expires_ms)
-                        for slot, key, value, expires_ms in items
-                        if source[slot] == leader
-                    ]
-                )
-                received.clear()
+            status = None
+            try:
+                # Each attempt connects anew, because groups and hosts may have changed since the last.
+                async with connect(self._where, lanes=2 * GROUPS_MAX) as client:
+                    status = await fetch_status(client)
+                    if outages(status):  # On a busy machine, connecting can use up the time for an answer.
+                        status = await fetch_status(client)
+                    return await self._attempt(client, status)
+            except (StoreFailed, RunFailed) as error:
+                cause = _cause(error, status)
+                # Silence may be a busy machine or a restart. A refused certificate is neither.
+                all_refuse = status is not None and all(replica.refusal for replica in status.replicas)
+                now_s = monotonic() - self._copying_s
+                if all_refuse or (until_s is not None and now_s > until_s):
+                    raise RunFailed(f"no backup was written: {cause}") from error
+                if until_s is None:
+                    until_s = now_s + deadline_s
+                    if say:
+                        say(f"waiting up to {deadline_s:g} s: {cause}")
+            self._file.seek(0)
+            self._file.truncate()
+            await asyncio.sleep(_RETRY_S)
 
-    try:
-        await _together(ask(leader, b"PAUSE") for leader in leaders)
-        unix_s = time()
-        encoded_extents = await _together(ask(leader, b"TAKE") for leader in leaders)
-        extents = [msgspec.msgpack.decode(data, type=Extent) for data in encoded_extents]
-        source = sources(dict(zip(leaders, extents, strict=True)))
-        writer = Writer(file, _header(client.tier, status, unix_s, extents))
-        await _together(map(copy, leaders))
-        return writer.finish()
-    finally:
-        with suppress(StoreFailed):
-            await _together(ask(leader, b"CLOSE") for leader in leaders)
+    async def _attempt(self, client: Connection, status: StoreStatus) -> Backup:
+        """Try one backup: pause all leaders, take their snapshots, and copy these into the file."""
+        name = os.urandom(8)
+        data_groups = [group for group in status.groups if group.group != CONTROLLER]
+        leaders = [address(group.leader, group.group) for group in data_groups if group.leader]
+        await _together(self._close_abandoned(client, leader) for leader in leaders)
+        try:
+            await _together(_ask(client, leader, b"PAUSE", name) for leader in leaders)
+            unix_s = time()
+            encoded_extents = await _together(_ask(client, leader, b"TAKE", name) for leader in leaders)
+            extents = [msgspec.msgpack.decode(data, type=Extent) for data in encoded_extents]
+            source = sources(dict(zip(leaders, extents, strict=True)))
+            writer = Writer(self._file, _header(client.tier, status, unix_s, extents))
+            await self._copy(client, name, source, writer)
+            return writer.finish()
+        finally:
+            for leader in leaders:
+                self._abandoned[leader].append(name)
+            with suppress(StoreFailed):
+                await _together(_ask(client, leader, b"CLOSE", name) for leader in leaders)
+
+    async def _close_abandoned(self, client: Connection, leader: Address) -> None:
+        """Close the snapshots of earlier attempts once more.
+
+        A stalled replica can miss a CLOSE, or handle a repeated PAUSE after it. It keeps such a snapshot for
+        longer than a backup waits, and it has room for only a few.
+        """
+        names = self._abandoned[leader]
+        while names:
+            await _ask(client, leader, b"CLOSE", names[-1])
+            names.pop()
+
+    async def _copy(
+        self, client: Connection, name: bytes, source: Mapping[int, Address], writer: Writer
+    ) -> None:
+        """Write the keys of each slot, from the snapshot of that slot's `source`."""
+        began_s = monotonic()
+        copying_before_s = self._copying_s
+
+        async def copy_from(leader: Address) -> None:
+            received = bytearray()
+            for page in count(1):
+                data = await _ask(client, leader, b"READ", name, b"%d" % page, within_s=None)
+                self._copying_s = copying_before_s + monotonic() - began_s
+                if data is None:
+                    return
+                received += data
+                # A length-prefixed list of items may span several pages. Decode it once it is complete.
+                if len(received) == LENGTH_BYTES + int.from_bytes(received[:LENGTH_BYTES]):
+                    items = _decode_items(received[LENGTH_BYTES:])
+                    writer.add(
+                        [
+                            (key, value, expires_ms)
+                            for slot, key, value, expires_ms in items
+                            if source[slot] == leader
+                        ]
+                    )
+                    received.clear()
+
+        await _together(map(copy_from, dict.fromkeys(source.values())))
+
+
+async def _ask(
+    client: Connection, leader: Address, *arguments: bytes, within_s: float | None = PAUSE_S
+) -> Any:
+    return value_of(await client.store.do((SNAPSHOT, *arguments), to=leader, deadline_s=within_s))
+
+
+def _cause(error: StoreFailed | RunFailed, status: StoreStatus | None) -> str:
+    """Why an attempt failed. `status` is None if it could not connect."""
+    if status is None:
+        return str(error)
+    if any(replica.role != "silent" for replica in status.replicas):
+        return "; ".join([str(error), *outages(status)])
+    refused = refusals(status.replicas)
+    if refused:
+        return refused[0]
+    hint = "`birdhouse kv serve` starts the store, or `birdhouse serve` if that created it"
+    return f"no host answers ({hint})"
 
 
 async def _together(calls: Iterable[Coroutine[None, None, T]]) -> list[T]:

@@ -31,6 +31,7 @@ BatchWriter = Callable[[Store, list[Command]], Awaitable[None]]
 BATCH_KEYS = 256
 _LANES = 16
 _DEADLINE_S = 30.0
+"""How long each command waits for a leader."""
 
 
 def restore_online(
@@ -49,7 +50,7 @@ def restore_online(
     """
     backup = verify(path)
     try:
-        use(where, lambda client: _check(client.store, ignored, merge=merge))
+        use(where, lambda client: _check(client.store, ignored, merge=merge), _DEADLINE_S)
     except StoreFailed as error:
         hint = "start it with `birdhouse serve`"
         raise RunFailed(f"nothing was restored: the store does not answer ({hint})") from error

@@ -17,7 +17,7 @@ from kv.service.connection import use
 from kv.service.recovery.backup import sources
 from kv.service.recovery.offline import OfflineReplica
 from tests import waiting
-from tests.kv.service.running import PATIENCE_S, contents, do, running, until, write_backup
+from tests.kv.service.running import PATIENCE_S, contents, do, running, write_backup
 from underlay.errors import InputError, RunFailed
 
 pytestmark = pytest.mark.timeout(180)
@@ -113,10 +113,9 @@ def test_a_backup_is_taken_by_address_and_checked(tmp_path):
     folder = tmp_path / "store"
     service.restore(write_backup(tmp_path / "file", ITEMS[:3]), folder)
     with running(folder) as hosts:
-        until(folder, lambda now: now.slots)
         addresses = [f"--at={host}={hosts.site.addresses[host]}" for host in hosts.running]
-        while (taken := kv("backup", *addresses)).exit_code:  # a stalled host misses the discovery
-            assert "answer" in taken.output, taken.output
+        taken = kv("backup", *addresses)
+        assert taken.exit_code == 0, taken.output
     assert (tmp_path / "taken").stat().st_mode & 0o077 == 0
     assert "is intact: 3 keys" in kv("restore", "--check").output
 
