@@ -17,6 +17,7 @@ from birdhouse.cli.group import Commands
 from birdhouse.cli.kv_test import check_store
 from birdhouse.cli.options import argument_bytes, log
 from birdhouse.cli.sudo import owned_by_caller
+from birdhouse.cli.tokens import DEFAULT_FOLDER as SERVICE_FOLDER
 from underlay.errors import InputError, RunFailed
 from underlay.wording import counted
 
@@ -42,7 +43,24 @@ class KindName(StrEnum):
     sharded = "sharded"
 
 
-DirOption = Annotated[Path, typer.Option("--dir", metavar="DIR", help="The store's folder.")]
+def _existing_store(ctx: typer.Context, folder: Path) -> Path:
+    """Without `--dir`, use the folder of `birdhouse serve` if only that one exists."""
+    source = ctx.get_parameter_source("folder")
+    is_given = source is not None and source.name != "DEFAULT"
+    if is_given or os.path.lexists(folder) or not os.path.isdir(SERVICE_FOLDER):
+        return folder
+    return SERVICE_FOLDER
+
+
+DirOption = Annotated[
+    Path,
+    typer.Option(
+        "--dir",
+        metavar="DIR",
+        help=f"The store's folder. {SERVICE_FOLDER} replaces the default if only that exists.",
+        callback=_existing_store,
+    ),
+]
 AtOption = Annotated[
     list[str] | None,
     typer.Option(
@@ -71,7 +89,9 @@ def serve(
         int | None,
         typer.Option(metavar="N", min=1, help="Replicas per group. Default: 3, or 2 for primary-backup."),
     ] = None,
-    folder: DirOption = DEFAULT_FOLDER,
+    folder: Annotated[
+        Path, typer.Option("--dir", metavar="DIR", help="The store's folder.")
+    ] = DEFAULT_FOLDER,
     port: Annotated[
         int | None, typer.Option(help="First of the hosts' consecutive Redis ports. Default: 7001.")
     ] = None,
@@ -275,7 +295,7 @@ def backup(
     deadline_s: Annotated[
         float,
         typer.Option(
-            "--deadline", metavar="S", min=0.1, max=3600.0, help="Seconds to retry after a failure."
+            "--deadline", metavar="S", min=0.1, max=3600.0, help="Seconds to wait for hosts and leaders."
         ),
     ] = 30.0,
 ) -> None:
@@ -283,12 +303,13 @@ def backup(
     from kv import service
 
     with owned_by_caller(file):
-        new_backup = service.backup(_where(folder, at), file, deadline_s=deadline_s)
+        new_backup = service.backup(_where(folder, at), file, deadline_s=deadline_s, say=log)
         print(f"{file}: {_contents(new_backup)}")
 
 
 @app.command()
 def restore(
+    ctx: typer.Context,
     file: Annotated[Path, typer.Argument(metavar="FILE", help="A file from `birdhouse kv backup`.")],
     folder: Annotated[
         Path,
@@ -306,12 +327,15 @@ def restore(
     """Create a store from a backup, by default of the same kind and size as the original.
 
     With a folder of `birdhouse serve` or `birdhouse cluster init`, write the keys to that running store.
+    --merge finds birdhouse-data as the other commands do.
     """
     from kv import service
 
     if check:
         print(f"{file} is intact: {_contents(service.verify_backup(file))}")
         return
+    if merge:  # Otherwise the default folder is that of a new store.
+        folder = _existing_store(ctx, folder)
     if _is_cluster(folder):
         from gateway.service import cluster_admin
 
