@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from tools.mutation.mutants import Mutant, mutants_of
+from tools.mutation.mutants import Mutant, mutants_of, planted
 from tools.mutation.runner import Runner
 
 AREAS = Path(__file__).parent / "areas"
@@ -25,7 +25,7 @@ def main() -> int:
     parser.add_argument("area", choices=sorted(path.stem for path in AREAS.glob("*.toml")))
     parser.add_argument("--sample", type=int, help="try only this many mutants")
     parser.add_argument("--seed", type=int, default=0, help="the seed of the sample")
-    parser.add_argument("--only", default="", help="a regular expression for FILE:FUNCTION")
+    parser.add_argument("--only", default="", help="a regular expression for FILE:FUNCTION, or planted")
     parser.add_argument("--survivors", action="store_true", help="try only the survivors of earlier runs")
     options = parser.parse_args()
     area = tomllib.loads((AREAS / f"{options.area}.toml").read_text())
@@ -33,6 +33,9 @@ def main() -> int:
     enter_copy(copy)
 
     mutants = generate(area["sources"], ignore=area.get("ignore", []))
+    for bug in area.get("planted", []):
+        mutant = planted(Path(bug["file"]), bug["old"], bug["new"])
+        mutants[f"{mutant.path}:{mutant.function}:planted: {bug['title']}"] = mutant
     record = copy.with_suffix(".json")
     survived = json.loads(record.read_text()) if record.exists() else {}
     names = [name for name in mutants if re.search(options.only, name)]

@@ -66,6 +66,34 @@ def mutants_of(path: Path) -> Iterator[Mutant]:
                 )
 
 
+def planted(path: Path, old: str, new: str) -> Mutant:
+    """The mutant that has the text `new` in place of `old`."""
+    text = path.read_text()
+    if text.count(old) != 1:
+        raise SystemExit(f"planted: {path} must contain this text exactly once: {old}")
+    line = text[: text.index(old)].count("\n") + 1
+    wrapper = MetadataWrapper(cst.parse_module(text))
+    positions = wrapper.resolve(PositionProvider)
+    changed_functions = _functions(cst.parse_module(text.replace(old, new)))
+    for (name, function, definition), (_, changed, _) in zip(
+        _functions(wrapper.module), changed_functions, strict=True
+    ):
+        if not function.deep_equals(changed):
+            first = function.decorators[0] if function.decorators else function
+            span = positions[function]
+            return Mutant(
+                path=path,
+                line=line,
+                statement_lines=range(span.start.line, span.end.line + 1),
+                function=name,
+                function_line=positions[first].start.line,
+                definition=definition,
+                original=function,
+                replacement=changed,
+            )
+    raise SystemExit(f"planted: no function of {path} is changed by replacing: {old}")
+
+
 def _functions(module: cst.Module) -> Iterator[tuple[str, cst.FunctionDef, cst.CSTNode]]:
     for node in module.body:
         if isinstance(node, cst.FunctionDef):
