@@ -53,6 +53,7 @@ from kv.slots import SLOTS
 
 if TYPE_CHECKING:
     from gateway.retention.block_spans import BlockSpan
+    from gateway.retention.preview import PreviewSpan
 
 SPAN_PAGES_MAX = 32
 """A span with more pages is merged. A merge rewrites up to a full page, so it should be infrequent."""
@@ -76,7 +77,7 @@ class Series(NamedTuple):
 
     prefix: bytes
     slot: SlotAccess
-    spans: Sequence[Span | BlockSpan]
+    spans: Sequence[Span | BlockSpan | PreviewSpan]
 
     @property
     def kind(self) -> str:

@@ -32,6 +32,7 @@ from gateway.storage.script import ROUTE_BY_KEY, Script
 
 if TYPE_CHECKING:
     from gateway.retention.block_spans import BlockSpan
+    from gateway.retention.preview import PreviewSpan
 
 DELETED_KEYS = 500
 """A command takes no further observation beyond this many keys. With the 2731 chunks of the largest one and
@@ -143,7 +144,7 @@ class _Cursor:
 
 
 def _delete(
-    series: Series, span: Span | BlockSpan, *, cutoff_s: float = -inf, last_key: bytes = b""
+    series: Series, span: Span | BlockSpan | PreviewSpan, *, cutoff_s: float = -inf, last_key: bytes = b""
 ) -> Script[None]:
     """Delete observations of a span in key order, each in one command with its chunks."""
     slot = series.slot

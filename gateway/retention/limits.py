@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Mapping
 from math import inf
-from typing import Annotated
+from typing import Annotated, TypeVar
 
 import msgspec
 
-from edge.observation import Observation
+from edge.observation import Observation, ObservationId
 from gateway.retention.pages import Row
 from gateway.storage.large_observations import stored_value
 
@@ -21,6 +22,7 @@ _DAY_S = 86_400
 
 KeepDays = Annotated[float, msgspec.Meta(gt=0, le=1e6)]
 KeepBytes = Annotated[int, msgspec.Meta(ge=1)]
+_Limit = TypeVar("_Limit", int, float)
 
 
 class KindLimits(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -49,6 +51,45 @@ class Retention(msgspec.Struct, frozen=True):
     @property
     def limits_size(self) -> bool:
         return bool(self.keep_bytes or any(kind.keep_bytes for kind in self.kinds.values()))
+
+    @property
+    def code(self) -> str:
+        """A short name of exactly these limits."""
+        return hashlib.sha256(self.describe().encode()).hexdigest()[:8]
+
+    def settings(self) -> dict[str, float]:
+        """The limits that are set, by their key within `[storage]`."""
+        limits = {"keep_days": self.keep_days, "keep_bytes": self.keep_bytes}
+        for kind, own in sorted(self.kinds.items()):
+            limits |= {f"kinds.{kind}.keep_days": own.keep_days, f"kinds.{kind}.keep_bytes": own.keep_bytes}
+        return {key: value for key, value in limits.items() if value is not None}
+
+    def describe(self) -> str:
+        """The limits as settings.
+
+        >>> Retention(30.0, kinds={"wind": KindLimits(keep_bytes=20_000)}).describe()
+        'keep_days = 30, kinds.wind.keep_bytes = 20_000'
+        """
+        settings = [f"{key} = {value:_}".removesuffix(".0") for key, value in self.settings().items()]
+        return ", ".join(settings) or "none"
+
+    def loosened_to(self, previous: Retention) -> Retention:
+        """The looser value of each limit. Results that mean the same are equal."""
+        keep_days = _looser(self.keep_days, previous.keep_days)
+        kinds = {}
+        for kind in sorted(self.kinds.keys() | previous.kinds.keys()):
+            own = self.kinds.get(kind, KindLimits())
+            before = previous.kinds.get(kind, KindLimits())
+            kind_days = _looser(own.keep_days or self.keep_days, before.keep_days or previous.keep_days)
+            kind_bytes = _looser(own.keep_bytes, before.keep_bytes)
+            if kind == DEAD_LETTER_KIND and self.keep_bytes and not own.keep_bytes:
+                kind_bytes = before.keep_bytes  # Without it, they get a part of the general limit.
+            limits = KindLimits(None if kind_days == keep_days else kind_days, kind_bytes)
+            if limits != KindLimits():
+                kinds[kind] = limits
+        return Retention(
+            keep_days, _looser(self.keep_bytes, previous.keep_bytes), kinds, self.dead_letter_bytes_min
+        )
 
     def keep_s(self, kind: str) -> float:
         """How long a kind stays after it was stored."""
@@ -111,3 +152,15 @@ class Budget(msgspec.Struct, frozen=True):
 
     def admits(self, new_bytes: Mapping[str, int]) -> bool:
         return self.needed_bytes(new_bytes) <= max(0, self.keep_bytes - self.used_bytes)
+
+
+def reading_bytes_min(kind: str = "t") -> int:
+    """The size of the smallest reading of a kind. A lower `keep_bytes` keeps nothing."""
+    smallest = Observation(ObservationId("a", 0), kind, t_event=0.0, t_gen=0.0, payload=b"0")
+    return Row.of(smallest.key(), smallest.encode(), stored_s=0).size_bytes
+
+
+def _looser(limit: _Limit | None, other: _Limit | None) -> _Limit | None:
+    if limit is None or other is None:
+        return None
+    return max(limit, other)

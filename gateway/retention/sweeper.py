@@ -17,6 +17,8 @@ from gateway.retention import ledger
 from gateway.retention.census import Census, Series, reading_bytes
 from gateway.retention.clocks import cutoff_s
 from gateway.retention.eviction import enforce
+from gateway.retention.guard import Guard
+from gateway.retention.holds import LimitsRequest, LimitsState, LimitStatus
 from gateway.retention.limits import Retention
 from gateway.retention.pages import encode_pages
 from gateway.retention.recording import Recorder
@@ -41,7 +43,10 @@ _Asker = tuple[Address, int]
 
 
 class Sweeper:
-    """One gateway's retention. It runs one sweep at a time."""
+    """One gateway's retention. It runs one sweep at a time.
+
+    With a `status`, changed limits may be held (`guard`). An experiment has none, because it starts empty.
+    """
 
     def __init__(
         self,
@@ -52,7 +57,10 @@ class Sweeper:
         slack_s: float = 0.0,
         *,
         has_blocks: bool = True,
+        status: LimitStatus | None = None,
     ) -> None:
+        self._status = status or LimitStatus(retention)
+        self._guard = Guard(retention, status, log) if status else None
         self._has_blocks = has_blocks
         self._idle_s = max(IDLE_S, slack_s)
         self._read_clocks = read_clocks
@@ -70,10 +78,11 @@ class Sweeper:
         self._asking: list[_Asker] = []
 
     def on_start(self, ctx: Context) -> None:
-        if self._retention.enabled:
-            self.sweep(ctx)
-        else:
+        if self._guard:
+            self._guard.on_start(ctx)
+        if not self._retention.enabled:
             ledger.discard(ctx.store)
+        self.sweep(ctx)
 
     def is_busy(self) -> bool:
         """Whether a sweep is running, or the ages in an earlier release's ledger are not yet in the store."""
@@ -96,8 +105,24 @@ class Sweeper:
         if not self._running:
             ctx.set_timer(SWEEP, 0.0)
 
+    def on_limits_request(self, ctx: Context, sender: Address, request: LimitsRequest) -> None:
+        """Confirm held limits if the request has their code, and report their state."""
+        state = LimitsState(self._retention.describe(), self._retention.code, "applied")
+        if self._guard:
+            if self._guard.confirm(request.code):
+                self._guard.publish(ctx)
+                self._has_new_data = True  # A running sweep may be past its decision, so another follows.
+                if not self._running:
+                    ctx.set_timer(SWEEP, 0.0)
+            state = self._guard.state
+        ctx.send(sender, Answer(request.token, state))
+
     def sweep(self, ctx: Context) -> None:
         """Call when the timer `SWEEP` fires. An earlier release's ledger moves to the store first."""
+        if not self._retention.enabled:
+            if self._guard:
+                self._run(ctx, self._guard.record_no_limits(), partial(self._on_recorded, self._guard))
+            return
         self._running = True
         records, rows = ledger.first_part(ctx.store)
         self._has_ledger = bool(records)
@@ -105,6 +130,11 @@ class Sweeper:
             self._run(ctx, _set_all(encode_pages(rows, ctx.rng)), partial(self._on_moved, records))
         else:
             self._read_clocks(ctx, self._begin)
+
+    def _on_recorded(self, guard: Guard, ctx: Context, is_recorded: bool | None) -> None:
+        guard.publish(ctx)
+        if not is_recorded:
+            ctx.set_timer(SWEEP, self._idle_s)
 
     def _on_moved(self, records: list[bytes], ctx: Context, moved: bool | None) -> None:
         if not moved:  # the disks may be full, and only a sweep can change that
@@ -119,13 +149,15 @@ class Sweeper:
         self._asking = []
         self._has_new_data = False
         sweep = Sweep(ctx.unix_now, ctx.rng, clocks, has_blocks=self._has_blocks)
-        script = count_and_delete(self._census, self._retention, sweep)
+        script = count_and_delete(self._census, self._retention, sweep, self._guard)
         self._run(ctx, script, partial(self._on_swept, sweep, askers))
 
     def _on_swept(
         self, sweep: Sweep, askers: list[_Asker], ctx: Context, remaining_series: list[Series] | None
     ) -> None:
         self._running = False
+        if self._guard:
+            self._guard.publish(ctx)
         if sweep.deleted.total():
             ctx.emit(Expired(sweep.deleted.total(), sweep.deleted_bytes))
         self._log.deleted(ctx, sweep.deleted)
@@ -133,7 +165,8 @@ class Sweeper:
             if remaining_series is None:
                 ctx.send(sender, Answer(token, problem="retention could not count the store"))
             else:
-                ctx.send(sender, Answer(token, self._retention.budgets(reading_bytes(remaining_series))))
+                budgets = self._status.in_force.budgets(reading_bytes(remaining_series))
+                ctx.send(sender, Answer(token, budgets))
         pause_s = max(INTERVAL_S, PAUSE_S_PER_KEY * sweep.listed_keys)
         self._not_before_s = ctx.now + min(PAUSE_S_MAX, pause_s)
         if self._asking:
@@ -149,7 +182,8 @@ class Sweeper:
         left_s = inf
         for series in all_series:
             stored_s = min((span.earliest_stored_s for span in series.spans), default=inf)
-            left_s = min(left_s, stored_s - cutoff_s(sweep.clocks, self._retention.keep_s(series.kind)))
+            keep_s = self._status.in_force.keep_s(series.kind)
+            left_s = min(left_s, stored_s - cutoff_s(sweep.clocks, keep_s))
         return sweep.unix_s + left_s
 
     def _schedule(self, ctx: Context, delay_s: float) -> None:
@@ -161,11 +195,19 @@ class Sweeper:
         run_script(ctx, self._client, script, done, try_s=_TRY_S, reserved=True)
 
 
-def count_and_delete(census: Census, retention: Retention, sweep: Sweep) -> Script[list[Series]]:
-    """One sweep. Returns what is left."""
+def count_and_delete(
+    census: Census, retention: Retention, sweep: Sweep, guard: Guard | None = None
+) -> Script[list[Series]]:
+    """One sweep. Returns what is left. A `guard` may choose looser limits."""
+    if guard:
+        yield from guard.before_census()
     all_series = yield from census.take(sweep)
     try:
-        yield from enforce(retention, all_series)
+        if guard:
+            retention = yield from guard.decide(all_series, sweep)
+        # While all limits are held, undated blocks stay so: they show that no limit has applied to them.
+        if retention.enabled or not guard:
+            yield from enforce(retention, all_series)
     except Conflict as conflict:
         census.invalidate(conflict.slot)
         raise

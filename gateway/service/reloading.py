@@ -3,8 +3,8 @@
 Each setting is judged on its own. If one bad file made the machine ignore all changes, it would keep a stolen
 token or certificate alive. So what replaces a rejected setting never grants access that was withdrawn:
 
-- The cluster file: the previous one, but with the newest generation of each other host, and without the access
-  that the rejected one withdraws (`cluster_withdrawals`).
+- The cluster file: the previous one, but with the newest generation of each other host, and without the
+  access that the rejected one withdraws (`cluster_withdrawals`).
 - A token: nobody has its role.
 - The user's certificate: a process that starts presents the cluster's certificate.
 - The host's certificate or key: no process starts. One with outdated credentials is still stopped.
