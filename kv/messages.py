@@ -3,7 +3,8 @@
 The client chooses the request `number` and the reply echoes it. A retry may use any replica and any number.
 
 Tags are unique within `kv`, so one node can handle all messages: 1-19 here, 20-49 `kv.paxos`, 50-69
-`kv.primary_backup`, 70-89 `kv.sharding`, 90-99 `kv.objects`, 100-119 `kv.redis`.
+`kv.primary_backup`, 70-89 `kv.sharding`, 90-99 `kv.objects`, 100-119 `kv.redis`,
+120-129 `kv.maintenance`, 130-139 `kv.integrity`.
 """
 
 from __future__ import annotations
@@ -94,6 +95,24 @@ LEADS = ("leader", "primary")
 """The roles of a replica that serves its group."""
 
 CLIENT_MESSAGES = (Submit, Answered, NotHere, AskStatus, Status)
+
+
+def absent_status(number: int, group: str, role: str) -> Status:
+    """The status of a replica that takes no part in its group."""
+    return Status(
+        number=number,
+        group=group,
+        role=role,
+        leader="",
+        ballot="",
+        members=(),
+        chosen=0,
+        applied=0,
+        stored_from=0,
+        revision=0,
+        keys=0,
+        slots=(),
+    )
 
 
 def group_of(replica: Address) -> str:

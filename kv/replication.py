@@ -13,7 +13,7 @@ peers and the disk. A `Machine` executes operations. Any machine runs on any rep
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from typing import Protocol
 
 from kv.operations import Operation, Outcome
@@ -89,6 +89,12 @@ class Replication(Protocol):
 
     def read(self, ctx: Context, token: Token) -> None:
         """Confirm leadership for a read. `Owner.readable` (maybe at once) or `stepped_down` follows."""
+
+    def when_applied(self, position: int, then: Callable[[], None]) -> None:
+        """Call `then` between the execution of that position and the next. It replaces any earlier one.
+
+        There is no call if the position is executed already, or arrives in a snapshot.
+        """
 
     def describe(self) -> dict[str, object]:
         """The `Status` fields role, leader, ballot, members, chosen, applied, stored_from and details."""

@@ -17,7 +17,7 @@ from rich.text import Text
 from birdhouse.cli.tables import console, fitted, print_json
 from gateway.host_report import Reports
 from kv.service import GroupStatus, ReplicaStatus, StoreStatus, Where, status
-from kv.service.diagnosis import disk_reports, outages, refusals, utc
+from kv.service.diagnosis import differences, disk_reports, outages, refusals, utc
 from kv.slots import SLOTS
 from underlay.wording import abridged_list
 
@@ -29,6 +29,8 @@ _STYLES = {
     "silent": "red",
     "fenced": "red",
     "suspended": "red",
+    "diverged": "red",
+    "disputed": "red",
     "candidate": "yellow",
 }
 
@@ -58,12 +60,12 @@ def full_status(where: Where, cluster_folder: Path | None) -> StoreStatus:
 
 
 def show(now: StoreStatus, *, as_json: bool) -> bool:
-    """Print the status once; return whether all slots are served."""
+    """Print the status once; return whether all slots are served and no replicas differ."""
     if as_json:
         print_json(now)
     else:
         console().print(picture(now))
-    return now.slots == SLOTS
+    return now.slots == SLOTS and not any(replica.differs for replica in now.replicas)
 
 
 def watch_live(fetch: Callable[[], StoreStatus], every_s: float) -> None:
@@ -83,6 +85,7 @@ def watch_lines(fetch: Callable[[], StoreStatus], every_s: float) -> None:
 
 def picture(now: StoreStatus) -> RenderableType:
     notes = [Text(note) for note in (*refusals(now.replicas), *disk_reports(now.replicas), *outages(now))]
+    notes += [Text(note, "yellow") for note in differences(now.replicas)]
     silent_hosts = sorted({replica.host for replica in now.replicas if replica.role == "silent"})
     silence_warning: list[Text] = []
     if silent_hosts:
@@ -135,6 +138,7 @@ def _replicas(store_status: StoreStatus) -> Table:
         table.add_column(heading)
     for heading in ("chosen", "applied", "log from", "lag", "keys"):
         table.add_column(heading, justify="right")
+    table.add_column("state")
     previous_group = ""
     for replica in store_status.replicas:
         starts_group = replica.group != previous_group
@@ -148,11 +152,12 @@ def _replicas(store_status: StoreStatus) -> Table:
 
 def _cells(replica: ReplicaStatus) -> list[str | Text]:
     role = Text(replica.role, _STYLES.get(replica.role, ""))
-    if replica.role in ("silent", "fenced"):
+    if replica.role in ("silent", "fenced", "diverged"):
         return [replica.host, role]
     numbers = (replica.chosen, replica.applied, replica.log_from)
     counts = [f"{number:,}" for number in numbers]
-    return [replica.host, role, replica.ballot, *counts, _or_dash(replica.lag), f"{replica.keys:,}"]
+    verdict = Text(replica.verdict or "-", _STYLES.get(replica.verdict or "", ""))
+    return [replica.host, role, replica.ballot, *counts, _or_dash(replica.lag), f"{replica.keys:,}", verdict]
 
 
 def _ranges(group: GroupStatus) -> str:

@@ -8,6 +8,7 @@ Start at `machine`. It looks a command up in `commands`, and runs it on a `slot`
 - Why is a repeated write safe? `sessions`
 - When does a write skip reading the old value? `overwrites`
 - How does a long command survive a checkpoint? `progress`
+- What must be the same on all replicas? `contents`
 - How do a slot's records leave and arrive? `moving`
 """
 

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Iterator
 from copy import copy
 
 from kv.limits import KEY_BYTES_MAX
-from kv.machine import moving
+from kv.machine import contents, moving
 from kv.machine.commands import COMMANDS, CommandSpec, Refused, malformed, slot_of_keys
 from kv.machine.indexes import References
 from kv.machine.keyspace import HISTORY, Keyspace
@@ -22,7 +22,7 @@ from kv.machine.records import Value, newest_key
 from kv.machine.slot import Slot
 from kv.operations import OK, Command, Operation, Outcome
 from kv.slots import SLOTS, slot_of
-from kv.state.machine import StepwiseMachine
+from kv.state.machine import Fact, StepwiseMachine
 from kv.state.records import Records
 from kv.steps import Steps
 
@@ -215,6 +215,10 @@ class KeyValueMachine(StepwiseMachine):
             for number, key, version in frozen.walk(0, b"", SLOTS - 1)
             if version.value is not None
         )
+
+    def contents(self, includes: Callable[[int], bool] = lambda slot: True) -> Iterator[Fact]:
+        """See `Machine.contents`. `includes` selects the slots, and must not change later."""
+        return contents.facts(_frozen(self._space), includes)
 
     def skip_to(self, revision: int) -> None:
         """In a stopped store, continue at a much later revision. Earlier ones become unreadable."""

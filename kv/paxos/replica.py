@@ -178,6 +178,9 @@ class Paxos:
         else:
             self._answer_reads(ctx)
 
+    def when_applied(self, position: int, then: Callable[[], None]) -> None:
+        self.execution.when_applied(position, then)
+
     def describe(self) -> dict[str, object]:
         acceptor = self.acceptor
         return {

@@ -140,6 +140,9 @@ class PrimaryBackup:
         if self._primary.read(ctx, token):
             self._owner.readable(ctx, token)
 
+    def when_applied(self, position: int, then: Callable[[], None]) -> None:
+        self.journal.when_applied(position, then)
+
     def describe(self) -> dict[str, object]:
         primary = self._primary
         journal = self.journal

@@ -6,11 +6,13 @@ applies it.
 - How do commands reach a running store? `connection`, `data`
 - Is it healthy, and if not, why? `status`, `diagnosis`
 - What guards against damaged or outdated disks? `hosting`, `scrubbing`, `view_copy`
+- Do its replicas agree, and where is the data of one that did not? `checking`, `archive`
 - How is it backed up and restored? `recovery`
 """
 
 from kv.client.tcp_client import OutcomeUnknown, StoreFailed
 from kv.service.changes import join, leave, move, replace
+from kv.service.checking import GroupCheck, check
 from kv.service.connection import SecureStore, Where
 from kv.service.data import delete, get, put, range_, scan
 from kv.service.recovery.backup import backup
@@ -24,6 +26,7 @@ from kv.service.status import GroupStatus, ReplicaStatus, StoreStatus, status
 
 __all__ = [
     "Backup",
+    "GroupCheck",
     "GroupStatus",
     "OutcomeUnknown",
     "Refounding",
@@ -33,6 +36,7 @@ __all__ = [
     "StoreStatus",
     "Where",
     "backup",
+    "check",
     "delete",
     "get",
     "join",

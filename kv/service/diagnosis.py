@@ -1,4 +1,4 @@
-"""Explains a store's status in sentences: which disks are damaged or full, and why a group is not served."""
+"""Explains a store's status in sentences: damaged or full disks, replicas that differ, and outages."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ def disk_reports(replicas: Iterable[ReplicaStatus]) -> list[str]:
     reports = []
     for replica in replicas:
         name = f"{replica.host}/{replica.group}"
-        if replica.damage_count:
+        if replica.damage_count > len(replica.kept):  # A rebuilding is recorded as damage too.
             reports.append(f"{name} {_damage(replica)}")
         if replica.role == "suspended":
             reports.append(f"{name} has a full disk; its group serves without it until there is room")
@@ -29,6 +29,33 @@ def disk_reports(replicas: Iterable[ReplicaStatus]) -> list[str]:
                 f"stop {replica.host} and empty its folder"
             )
     return list(dict.fromkeys(reports))
+
+
+def differences(replicas: Sequence[ReplicaStatus]) -> list[str]:
+    """One sentence for each replica that differs or differed from a majority, and for each disputed group."""
+    reports = []
+    disputed: dict[str, list[str]] = {}
+    for replica in replicas:
+        name = f"{replica.host}/{replica.group}"
+        if replica.verdict == "disputed":
+            disputed.setdefault(replica.group, []).append(replica.host)
+        if replica.verdict == "diverged":
+            waits_for = replica.waits_for or "a copy of its data"
+            reports.append(
+                f"{name} differs from the majority and serves nothing; its rebuilding waits for {waits_for}"
+            )
+        elif replica.kept:
+            state = "is being rebuilt" if replica.role == "joining" else "was rebuilt"
+            reports.append(
+                f"{name} differed from the majority and {state}; its old data is in "
+                f"{', '.join(replica.kept)}, which you may delete"
+            )
+    for group, hosts in disputed.items():
+        reports.append(
+            f"{group}: the replicas differ and no majority agrees, so nothing is repaired; compared were "
+            f'{", ".join(hosts)}; see "Replicas that differ" in docs/storage.md'
+        )
+    return reports
 
 
 def refusals(replicas: Iterable[ReplicaStatus]) -> list[str]:
@@ -93,7 +120,7 @@ def _cause(replicas: Sequence[ReplicaStatus]) -> str:
             f"{count}, and none is primary: that needs the view service and an up-to-date replica; {remedy}"
         )
     majority = len(replicas) // 2 + 1
-    joining = [replica.host for replica in answering if replica.role in ("joining", "fenced")]
+    joining = [replica.host for replica in answering if replica.role in ("joining", "fenced", "diverged")]
     if len(answering) - len(joining) >= majority:
         return f"{count}, and no leader is elected yet"
     if not joining:

@@ -1,10 +1,10 @@
-"""What `birdhouse kv serve` adds to a replica: scrubbing, a record of damage, and a fence against old data.
+"""What `birdhouse kv serve` adds to a replica: comparisons, scrubbing, a record of damage, and a fence.
 
 Damage is recorded beside the store, because the store itself is discarded. Each refounding raises the group's
 *epoch* in `service.json`. A replica with data of another epoch is *fenced*: it only reports its status.
 
 A *refounding* rebuilds a group from one replica's disk (`kv.service.recovery.refound`). *Scrubbing* reads all
-data slowly to find damage early (`scrubbing`).
+data slowly to find damage early (`scrubbing`). *Comparisons* find a replica that differs (`kv.integrity`).
 """
 
 from __future__ import annotations
@@ -18,11 +18,13 @@ from typing import Annotated
 
 import msgspec
 
+from kv.integrity.replica import CheckedReplica
 from kv.maintenance.disk_space import Space
-from kv.messages import AskStatus, NotHere, Status, Submit
+from kv.messages import AskStatus, NotHere, Submit, absent_status
 from kv.primary_backup.views import ViewService
 from kv.records import ChecksummedStore
 from kv.server import Server
+from kv.service.archive import FolderArchive
 from kv.service.scrubbing import SCRUB, Scrubber
 from kv.service.view_copy import CopiedViews
 from underlay.messages import Message
@@ -87,7 +89,8 @@ def record_damage(folder: Path, damage: Damage) -> None:
 
 class _HostedReplica(Node):
     def __init__(self, server: Server, folder: Path, epoch: int, *, only_copy: bool) -> None:
-        self.protocol = server.protocol  # type: ignore[misc]  # it depends on the server's replication
+        self._replica = CheckedReplica(server, FolderArchive(folder, server.group))
+        self.protocol = self._replica.protocol  # type: ignore[misc]  # it depends on the server's replication
         self._server = server
         self._folder = folder
         self._epoch = epoch
@@ -107,47 +110,31 @@ class _HostedReplica(Node):
             stored_epoch = None
         self._fenced = stored_epoch not in (None, self._epoch)
         if not self._fenced:
-            self._server.on_start(ctx)
+            self._replica.on_start(ctx)
             self._scrubber.schedule(ctx)
             set_epoch(ChecksummedStore(ctx.store), self._epoch)
             self._note_damage(ctx)
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         if not self._fenced:
-            self._server.on_message(ctx, sender, message)
+            self._replica.on_message(ctx, sender, message)
             self._note_damage(ctx)
         elif isinstance(message, Submit):
             ctx.send(sender, NotHere(message.number))
         elif isinstance(message, AskStatus):
-            ctx.send(
-                sender,
-                Status(
-                    number=message.number,
-                    group=self._server.group,
-                    role="fenced",
-                    leader="",
-                    ballot="",
-                    members=(),
-                    chosen=0,
-                    applied=0,
-                    stored_from=0,
-                    revision=0,
-                    keys=0,
-                    slots=(),
-                ),
-            )
+            ctx.send(sender, absent_status(message.number, self._server.group, "fenced"))
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
         if timer == SCRUB:
             self._scrubber.step(ctx)
         else:
-            self._server.on_timer(ctx, timer)
+            self._replica.on_timer(ctx, timer)
         self._note_damage(ctx)
         self._log_shortage()
 
     def on_peer_down(self, ctx: Context, peer: Address) -> None:
         if not self._fenced:
-            self._server.on_peer_down(ctx, peer)
+            self._replica.on_peer_down(ctx, peer)
             self._note_damage(ctx)
 
     def _log_shortage(self) -> None:

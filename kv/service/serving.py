@@ -230,4 +230,5 @@ def wait_for_status(where: Where, done: Callable[[StoreStatus], bool], within_s:
 def has_rejoined(now: StoreStatus, host: str, groups: Collection[str]) -> bool:
     """Whether the host has rejoined its earlier `groups`. New groups may need hosts that restart later."""
     replicas = [replica for replica in now.replicas if replica.host == host and replica.group in groups]
-    return all(replica.role not in ("silent", "joining") and replica.lag is not None for replica in replicas)
+    absent_roles = ("silent", "joining", "diverged")
+    return all(replica.role not in absent_roles and replica.lag is not None for replica in replicas)

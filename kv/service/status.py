@@ -7,6 +7,7 @@ from pathlib import Path
 
 import msgspec
 
+from kv.integrity.messages import Findings, Verdict
 from kv.messages import LEADS, Status, group_of
 from kv.service.connection import Connection, Where, fetch_statuses, use
 from kv.service.hosting import read_damage
@@ -21,7 +22,7 @@ class ReplicaStatus(msgspec.Struct, frozen=True):
     group: str
     role: str
     """"leader", "follower", "candidate", "joining", "primary", "backup", "idle"; "suspended" while its
-    disk is full; "fenced" with data from before a refounding; or "silent".
+    disk is full; "fenced" with data from before a refounding; "diverged" until it is rebuilt; or "silent".
     """
     ballot: str = ""
     """Ballot, or number of the view."""
@@ -48,6 +49,21 @@ class ReplicaStatus(msgspec.Struct, frozen=True):
     """Why the TLS connection to a silent replica failed, if that is known."""
     disk_low: bool = False
     """Its disk is nearly full, but it still takes writes."""
+    verdict: Verdict | None = None
+    """The result of its latest comparison with the other replicas: "equal"; "diverged" from a majority; or
+    "disputed" if they differ and no majority agrees. None if it was not compared since it started.
+    """
+    compared_unix_s: float | None = None
+    """The Unix time of that comparison."""
+    waits_for: str = ""
+    """What delays the rebuilding of a diverged replica."""
+    kept: tuple[str, ...] = ()
+    """The folders on its host that have the data with which it diverged."""
+
+    @property
+    def differs(self) -> bool:
+        """Whether its state is known to differ from another replica's."""
+        return self.verdict in ("diverged", "disputed")
 
 
 class GroupStatus(msgspec.Struct, frozen=True):
@@ -159,6 +175,7 @@ def _replica(replica: Address, statuses: Mapping[Address, Status | None], refusa
     if reported is None:
         return ReplicaStatus(host, group, "silent", refusal=refusal)
     leader = _leader(group, statuses)
+    findings = Findings.of(reported)
     return ReplicaStatus(
         host,
         group,
@@ -172,6 +189,10 @@ def _replica(replica: Address, statuses: Mapping[Address, Status | None], refusa
         damaged=bool(reported.details.get("damaged")),
         disk_full=bool(reported.details.get("disk_full")),
         disk_low=bool(reported.details.get("disk_low")),
+        verdict=findings.verdict,
+        compared_unix_s=findings.compared_unix_s,
+        waits_for=findings.waits_for,
+        kept=findings.kept,
     )
 
 

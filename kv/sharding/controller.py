@@ -12,14 +12,14 @@ A group with slots applies configurations one at a time, so the history reaches 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 
 import msgspec
 
 from kv.machine.indexes import References
 from kv.operations import OK, Command, Operation, Outcome
 from kv.sharding.config import Configuration, join, leave, move, read_ranges
-from kv.state.machine import Machine
+from kv.state.machine import Fact, Machine
 from kv.state.records import Records
 from underlay.errors import InputError
 
@@ -98,6 +98,9 @@ class ControllerMachine(Machine):
     def wakes_at_s(self) -> float | None:
         oldest = min((session.used_s for session in self._sessions.values()), default=None)
         return None if oldest is None else oldest + SESSION_S
+
+    def contents(self) -> Iterator[Fact]:
+        return _facts(self.records.frozen())
 
     def save(self) -> None:
         """Do nothing: every change is already in the records."""
@@ -254,6 +257,17 @@ class ControllerMachine(Machine):
     def _bump_revision(self) -> None:
         self._revision += 1
         self._put(_REVISION, self._revision)
+
+
+def _facts(records: Records) -> Iterator[Fact]:
+    for key, value in records.scan():
+        prefix = key[:1]
+        if prefix == _CONFIGURATION:
+            yield key, Configuration.decode(value).encode()
+        elif prefix == _SESSION:  # Its outcome may be an error in the words of another release.
+            yield key, msgspec.msgpack.decode(value, type=_Session).sequence
+        else:
+            yield key, value
 
 
 def _unknown(command: Command) -> Outcome:

@@ -20,9 +20,9 @@ harmless.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import IntEnum
-from itertools import compress
+from itertools import chain, compress
 from typing import Any
 
 import msgspec
@@ -33,7 +33,7 @@ from kv.replication import Referenced
 from kv.sharding.config import UNASSIGNED, Configuration, Range, compact, expand, reassigned
 from kv.sharding.messages import SlotPart
 from kv.slots import SLOTS
-from kv.state.machine import StepwiseMachine
+from kv.state.machine import Fact, StepwiseMachine
 from kv.state.records import Records
 from kv.steps import Steps
 from underlay.store import prefix_end
@@ -146,6 +146,12 @@ class ShardMachine(StepwiseMachine):
 
     def proceed(self) -> None:
         self.inner.proceed()
+
+    def contents(self) -> Iterator[Fact]:
+        # Replicas differ in how much of a dropping slot is left (see `_configure`), so it counts as absent.
+        states = bytes(self._states).replace(bytes([SlotState.DROPPING]), bytes([SlotState.ABSENT]))
+        own: Fact = (self.configuration.encode(), states, sorted(self._cursors.items()))
+        return chain([own], self.inner.contents(lambda slot: states[slot] != SlotState.ABSENT))
 
     def save(self) -> None:
         if self._states_changed:

@@ -9,6 +9,12 @@ from kv.operations import Command, Operation, Outcome
 from kv.state.records import Records
 from kv.steps import Steps, finish
 
+Fact = tuple[object, ...]
+"""A part of a machine's state, in values that MessagePack encodes. A large object's reference comes last.
+
+An empty one stands for a record that was read and left out, so that the reader can count its work.
+"""
+
 
 class Referenced(Protocol):
     """A set of digests of large objects, which may be too large for memory."""
@@ -83,6 +89,14 @@ class Machine(Protocol):
     @property
     def references(self) -> Referenced:
         """The large objects that values, old versions and session outcomes refer to."""
+
+    def contents(self) -> Iterator[Fact]:
+        """The state as of this call, which must be between two operations. It reads the records lazily.
+
+        Replicas that have executed the same log yield the same facts, apart from empty ones. That must hold
+        whenever they wrote checkpoints, and whichever release wrote their records (`kv.integrity`).
+        """
+        return iter([(self.revision,)])
 
     def open(self, records: Records) -> None:
         """Forget the present state, and read and write these records from now on."""

@@ -54,6 +54,7 @@ class StoredMachine(ABC):
         self._entry: Steps[None] | None = None
         self._outcomes: list[Outcome] = []
         self._prefetched = 0
+        self._awaited: tuple[int, Callable[[], None]] | None = None
 
     @property
     def prefix(self) -> bytes:
@@ -88,6 +89,10 @@ class StoredMachine(ABC):
         """Whether `step` has work left up to that position."""
         return self.applied < position or self.machine.loading
 
+    def when_applied(self, position: int, then: Callable[[], None]) -> None:
+        """Implements `Replication.when_applied`."""
+        self._awaited = (position, then)
+
     def prefetch(self, last: int, entry_at: Callable[[int], bytes]) -> None:
         """Tell the store what the next entries up to `last` will read. They need not be chosen yet."""
         last = min(last, self.applied + _PREFETCHED_ENTRIES)
@@ -121,6 +126,10 @@ class StoredMachine(ABC):
             self.applied += 1
             self.offset = 0
             self._entry = None
+            if self._awaited is not None and self._awaited[0] == self.applied:
+                _, then = self._awaited
+                self._awaited = None
+                then()
             yield outcomes
 
     def checkpoint(self) -> None:

@@ -1,10 +1,12 @@
 """Simulated clusters with random clients and seeded fault schedules.
 
-The clients' clocks are exact, so the times in a history are global.
+The clients' clocks are exact, so the times in a history are global. The replicas compare their states often,
+and any difference fails the run.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Generator, Sequence
 from contextlib import suppress
 from functools import partial
@@ -19,6 +21,7 @@ from kv.checking.history import Call
 from kv.checking.linearizability import find_violation
 from kv.client import Client, Directory, Reply, RetryPolicy, Sharded, Static
 from kv.machine import KeyValueMachine
+from kv.machine.keyspace import HISTORY
 from kv.messages import CLIENT_MESSAGES, Answered, NotHere, Submit
 from kv.operations import Command, Outcome
 from kv.paxos import Settings, paxos
@@ -28,6 +31,7 @@ from kv.sharding.config import Configuration, join
 from kv.sharding.machine import ShardMachine
 from kv.sharding.server import ControllerServer, ShardServer
 from kv.slots import slot_of
+from tests.kv.integrity.comparing import CountingReplica
 from tests.kv.solo import Solo
 from tests.kv.transacting import PAIR, Step, as_recorded, transact
 from underlay.clock import DeviceClock
@@ -97,6 +101,25 @@ def mixed(rng: Random, atom: bytes) -> Command:
 def reads(rng: Random, atom: bytes) -> Command:
     """Only reads. A client that is cut off with a former leader then keeps asking it."""
     return b"GET", rng.choice(HOT_KEYS)
+
+
+def churn(rng: Random, atom: bytes) -> Command:
+    """Writes that expire, large values, deletions and compactions. The checker has no model of them."""
+    keys = [b"{%b}%d" % (rng.choice(HOT_KEYS), rng.randrange(8))]
+    keys += [keys[0] + b"a", keys[0] + b"b"]
+    key = keys[0]
+    if rng.random() < 0.01:
+        return rng.choice([(b"FLUSHALL",), (b"SET", key, atom.ljust(33_000))])
+    kinds: list[Command] = [
+        (b"SET", key, atom),
+        (b"SET", key, atom.ljust(600)),
+        (b"SET", key, atom, b"PX", b"%d" % rng.randint(1, 2000)),
+        (b"PEXPIRE", rng.choice(keys), b"%d" % rng.randint(1, 2000)),
+        (b"MSET", keys[0], atom, keys[1], atom, keys[2], atom),
+        (b"DEL", *keys),
+        (b"BH.COMPACT", b"%d" % rng.randrange(1000)),
+    ]
+    return rng.choice(kinds)
 
 
 class RandomClient(Node):
@@ -299,6 +322,7 @@ class Cluster:
         lossy: whether clients' messages are lost, doubled and late above the transport as well.
         replicate: makes the replication of a group from its members' addresses; a broken one for example.
         shard: the class of a group's server, where `kind` is "sharded".
+        history: how many past revisions stay readable.
     """
 
     def __init__(
@@ -313,8 +337,12 @@ class Cluster:
         draw: Draw = mixed,
         replicate: Callable[[Sequence[Address]], Replicate] | None = None,
         shard: type[ShardServer] = ShardServer,
+        history: int = HISTORY,
     ) -> None:
+        self._history = history
         self.seed = seed
+        self.verdicts: Counter[str] = Counter()
+        self._kind = kind
         rng = seeded(seed, "cluster", kind)
         self.hosts = [f"s{number}" for number in range(1, (1 if kind == "solo" else hosts) + 1)]
         self.clients = [f"c{number}" for number in range(1, clients + 1)]
@@ -331,8 +359,11 @@ class Cluster:
                 devices["v"] = {"views": lambda: ViewService(members)}
                 group = primary_backup("v/views")
             for host in self.hosts:
-                devices[host]["g1"] = lambda: Server("g1", group, KeyValueMachine())
+                devices[host]["g1"] = lambda: Server("g1", group, KeyValueMachine(history))
             directory = partial(Static, members)
+        if kind != "solo":
+            for host in self.hosts:
+                devices[host] = {name: partial(self._checked, make) for name, make in devices[host].items()}
         patience = RetryPolicy(
             deadline_s=rng.choice([4.0, 20.0]), try_s=0.05 if lossy else 0.2, pause_s_max=0.2
         )
@@ -386,7 +417,13 @@ class Cluster:
         assert violation is None, f"seed {self.seed}: {violation}"
         for client_node in self.client_nodes():
             assert client_node.last_reply_s > END_S - 3 * CALM_PAUSE_S, f"{client_node.pending} waits still"
+        assert set(self.verdicts) == (set() if self._kind == "solo" else {"equal"}), self.verdicts
         return history
+
+    def _checked(self, make: Callable[[], Node]) -> Node:
+        server = make()
+        assert isinstance(server, Server)
+        return CountingReplica(server, self.verdicts)
 
     def _add_shards(
         self,
@@ -404,7 +441,10 @@ class Cluster:
             for host in chosen:
                 devices[host][name] = partial(
                     lambda name, members: shard(
-                        name, replicate(members), ShardMachine(name, KeyValueMachine()), controller
+                        name,
+                        replicate(members),
+                        ShardMachine(name, KeyValueMachine(self._history)),
+                        controller,
                     ),
                     name,
                     members,

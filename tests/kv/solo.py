@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 import msgspec
 
@@ -64,6 +64,9 @@ class Solo:
 
     def read(self, ctx: Context, token: Token) -> None:
         self._owner.readable(ctx, token)
+
+    def when_applied(self, position: int, then: Callable[[], None]) -> None:
+        """It has no peers to compare its state with."""
 
     logged = 0
 

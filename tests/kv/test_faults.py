@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kv.checking.history import Call
-from tests.kv.cluster import BEGIN_S, CALM_S, Cluster, FaultWindow, Mover, fault_exposure
+from tests.kv.cluster import BEGIN_S, CALM_S, Cluster, FaultWindow, Mover, churn, fault_exposure
 from underlay.faults import Pause
 
 
@@ -58,6 +58,21 @@ def test_shards_that_move_are_linearizable_though_requests_and_replies_are_lost(
 def test_commands_that_take_several_handlers_are_linearizable(kind, seed, slow_steps, monkeypatch) -> None:
     monkeypatch.setattr("kv.paxos.group_commit.BUSY_OPERATIONS", 2)
     Cluster(kind, seed, hosts=5 if kind == "sharded" else 3).check()
+
+
+@pytest.mark.sweep(2, fresh=1)
+@pytest.mark.parametrize("kind", ["paxos", "primary-backup", "sharded"])
+def test_replicas_stay_equal_while_keys_expire_and_are_compacted(kind, seed, slow_steps, monkeypatch) -> None:
+    monkeypatch.setattr("kv.machine.keyspace.EXPIRE_BATCH_MAX", 2)
+    monkeypatch.setattr("kv.machine.sessions.SESSION_TTL_MS", 1000)
+    monkeypatch.setattr("kv.machine.contents.SESSION_TTL_MS", 1000)
+    monkeypatch.setattr("kv.machine.sessions._MINUTE_MS", 500)
+    monkeypatch.setattr("kv.sharding.machine.DROPPED_RECORDS_MAX", 4)
+    monkeypatch.setattr("kv.integrity.digest.STEP_WORK", 8)
+    monkeypatch.setattr("kv.integrity.replica.STEP_WORK", 8)
+    cluster = Cluster(kind, seed, hosts=5 if kind == "sharded" else 3, draw=churn, history=8)
+    cluster.run()
+    assert set(cluster.verdicts) == {"equal"}
 
 
 def test_the_same_seed_is_the_same_history() -> None:

@@ -13,6 +13,7 @@ from secrets import randbits
 
 import msgspec
 
+from kv.integrity.quarantine import MARK
 from kv.machine import KeyValueMachine, Reference
 from kv.messages import group_of
 from kv.objects.blob_store import BlobStore, cut
@@ -148,6 +149,7 @@ class OfflineReplica:
             stored.founders = tuple(paxos.Member(member, disk=0) for member in sorted(members))
         else:
             self.store.delete(KNOWN_VIEW)
+        self.store.delete(MARK)
         stored.checkpoint()
         set_epoch(self.store, epoch)
         disks.commit(self.address)

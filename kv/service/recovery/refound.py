@@ -14,6 +14,7 @@ from time import time
 
 import msgspec
 
+from kv.integrity.quarantine import MARK
 from kv.machine import KeyValueMachine, Reference
 from kv.objects.blob_store import BlobStore
 from kv.operations import Command, Operation
@@ -47,6 +48,8 @@ class Copy(msgspec.Struct, frozen=True):
     """The time of its last write; 0 if unknown."""
     keys: int = 0
     votes: bool = False
+    diverged: bool = False
+    """Whether its state differed from a majority's."""
 
     def __str__(self) -> str:
         if self.problem:
@@ -57,6 +60,8 @@ class Copy(msgspec.Struct, frozen=True):
             text += f", {self.keys:,} {noun}"
         if self.unix_s:
             text += f", last write at {utc(self.unix_s)}"
+        if self.diverged:
+            text += ", but it differed from the majority"
         return text
 
 
@@ -158,7 +163,7 @@ class _Survey:
                 file=self._folder,
                 hint="name an intact one with --from, or use `birdhouse kv restore`",
             )
-        source = max(usable, key=_recency)
+        source = max(usable, key=lambda copy: (not copy.diverged, _recency(copy)))
         if group == CONTROLLER:
             # The result is not needed yet. This raises if the history has a gap that strands a group.
             controller_history(self._known, list(self._shards.values()))
@@ -216,7 +221,8 @@ class _Survey:
             elif isinstance(replica.machine, ShardMachine):
                 self._shards[name] = _slot_states(replica)
             keys = replica.machine.query((b"DBSIZE",)).value or 0
-            votes = replica.votes and not self._service.refounding
+            diverged = store.get(MARK) is not None
+            votes = replica.votes and not self._service.refounding and not diverged
             return Copy(
                 host,
                 problem="",
@@ -224,6 +230,7 @@ class _Survey:
                 unix_s=replica.stored.time_s,
                 keys=keys,
                 votes=votes,
+                diverged=diverged,
             )
         except Damaged:
             return Copy(host, _DAMAGED)

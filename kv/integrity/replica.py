@@ -1,0 +1,306 @@
+"""Wraps a server, compares its state with the other replicas', and stops it if it differs from a majority.
+
+1. The leader names the next log position, and proposes a tick so that the position is reached. The request
+   travels on the same stream as the entry, so it arrives first. The log gets no new kind of command.
+2. Each member freezes its state when it has executed that position, and hashes it while it goes on serving.
+3. The leader collects the digests and sends its verdicts to all members. It may condemn itself.
+
+Each replica asks for a comparison when it starts, and again after a period. One that misses the position, for
+example because it gets a snapshot, is not compared and asks again. A lost message never causes a verdict.
+
+Source: etcd's corruption check, which also compares hashes at one revision.
+"""
+
+from __future__ import annotations
+
+from functools import cache, partial
+from typing import Any
+
+import msgspec
+
+from kv.integrity.comparison import Collection
+from kv.integrity.digest import METHOD, Digest
+from kv.integrity.messages import (
+    CHECK,
+    INTEGRITY_MESSAGES,
+    AskDigest,
+    Compared,
+    DigestProgress,
+    Findings,
+    Point,
+    WantComparison,
+)
+from kv.integrity.quarantine import Archive, Mark, Quarantine, read_mark, write_mark
+from kv.integrity.settings import Settings
+from kv.messages import Answered, AskStatus, NotHere, Status, Submit, absent_status
+from kv.operations import Outcome
+from kv.server import Server
+from kv.steps import STEP_WORK
+from underlay.messages import Message, Protocol
+from underlay.node import Address, Context, Node, Timer
+from underlay.store import Damaged
+
+_DUE: Timer = ("integrity", "due")
+_POLL: Timer = ("integrity", "poll")
+_DIGEST: Timer = ("integrity", "digest")
+_QUARANTINE: Timer = ("integrity", "quarantine")
+_TIMERS = frozenset((_DUE, _POLL, _DIGEST, _QUARANTINE))
+_MESSAGES = frozenset((*INTEGRITY_MESSAGES, AskStatus))
+
+
+class CheckedReplica(Node):
+    """A `server` that takes part in comparisons. If it diverges, `archive` keeps its data."""
+
+    def __init__(self, server: Server, archive: Archive, settings: Settings | None = None) -> None:
+        self.protocol = _protocol(server.protocol)  # type: ignore[misc]  # it depends on the replication
+        self.server = server
+        self.findings = Findings()
+        self.quarantine: Quarantine | None = None
+        self._archive = archive
+        self._settings = settings or Settings()
+        self._rest_s = self._settings.period_s
+        self._retry_s = self._settings.retry_s
+        self._damages = 0
+        """How many of the server's `damages` have been noticed."""
+        self._collection: Collection | None = None
+        self._requested = False
+        """Whether a client asked for a comparison after the running one began."""
+        self._point: Point | None = None
+        """The latest point for which the digest was asked."""
+        self._digest: Digest | None = None
+        """None until the point is reached."""
+        self._asked_s = 0.0
+
+    def on_start(self, ctx: Context) -> None:
+        try:
+            mark = read_mark(ctx)
+        except Damaged as damage:
+            self.server.heal(ctx, damage)
+        else:
+            if mark is None:
+                self.server.on_start(ctx)
+            else:
+                self._enter_quarantine(ctx, mark)
+        ctx.set_timer(_DUE, self._retry_s)
+
+    def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
+        if self.quarantine is not None:
+            self._on_message_in_quarantine(ctx, sender, message, self.quarantine)
+        elif type(message) in _MESSAGES or (type(message) is Submit and _is_check(message)):
+            self._notice_damage(ctx)
+            try:
+                self._handle_message(ctx, sender, message)
+            except Damaged as damage:
+                self._rebuild(ctx, damage)
+        else:
+            self.server.on_message(ctx, sender, message)
+
+    def on_timer(self, ctx: Context, timer: Timer) -> None:
+        if timer in _TIMERS:
+            self._notice_damage(ctx)
+            try:
+                self._handle_timer(ctx, timer)
+            except Damaged as damage:
+                self._rebuild(ctx, damage)
+        elif self.quarantine is None:
+            self.server.on_timer(ctx, timer)
+        else:  # The server counts on its timers, so they fire after the quarantine.
+            ctx.set_timer(timer, self._settings.retry_s)
+
+    def on_peer_down(self, ctx: Context, peer: Address) -> None:
+        if self.quarantine is None:
+            self.server.on_peer_down(ctx, peer)
+
+    def _handle_message(self, ctx: Context, sender: Address, message: Message) -> None:
+        server = self.server
+        match message:
+            case AskStatus():
+                findings = msgspec.structs.replace(self.findings, kept=self._archive.kept)
+                status = server.disk.annotate(server.status(message.number))
+                ctx.send(sender, findings.added_to(status))
+            case Submit():
+                self._on_check(ctx, sender, message)
+            case WantComparison():
+                self._begin(ctx)
+            case AskDigest() if sender == server.replication.leader:
+                self._on_ask_digest(ctx, sender, message)
+            case DigestProgress() if self._collection is not None:
+                self._collection.on_progress(sender, message, ctx.now)
+            case Compared() if message.point == self._point:
+                self._on_compared(ctx, message)
+
+    def _handle_timer(self, ctx: Context, timer: Timer) -> None:
+        if self.quarantine is not None:
+            if timer == _QUARANTINE:
+                ctx.set_timer(_QUARANTINE, self.quarantine.step(ctx))
+        elif timer == _DUE:
+            self._ask_for_comparison(ctx)
+        elif timer == _POLL:
+            self._poll(ctx)
+        elif timer == _DIGEST:
+            self._hash_more(ctx)
+
+    # The leader.
+
+    def _on_check(self, ctx: Context, sender: Address, submit: Submit) -> None:
+        replication = self.server.replication
+        if not replication.leading:
+            ctx.send(sender, NotHere(submit.number, replication.leader or ""))
+        elif self.server.disk.space:
+            failure = "NOSPACE the leader's disk is full"
+            ctx.send(sender, Answered(submit.number, (Outcome(failure=failure),)))
+        else:
+            ctx.send(sender, Answered(submit.number, (Outcome(replication.logged),)))
+            self._requested = True
+            self._begin(ctx)
+
+    def _begin(self, ctx: Context) -> None:
+        server = self.server
+        if self._collection is not None or not server.replication.leading or server.disk.space:
+            return
+        self._requested = False
+        state: dict[str, Any] = server.replication.describe()
+        point = Point(state["ballot"], server.replication.logged + 1)
+        self._collection = Collection(point, state["members"], ctx.now, self._settings.patience_s)
+        self._on_ask_digest(ctx, ctx.address, AskDigest(point, METHOD))
+        self._poll(ctx)
+        if self._collection is not None:
+            server.order(ctx, (b"@tick",))
+
+    def _poll(self, ctx: Context) -> None:
+        collection = self._collection
+        if collection is None:
+            return
+        if not self.server.replication.leading or self._ballot() != collection.point.ballot:
+            self._collection = None
+            return
+        awaited = collection.awaited(ctx.now)
+        if awaited:
+            for member in awaited:
+                self._send(ctx, member, AskDigest(collection.point, METHOD))
+            ctx.set_timer(_POLL, self._settings.poll_s)
+            return
+        self._collection = None
+        compared = collection.result(ctx)
+        for member in collection.members:
+            self._send(ctx, member, compared)
+        if self._requested and self.quarantine is None:
+            self._begin(ctx)
+
+    def _send(self, ctx: Context, peer: Address, message: Message) -> None:
+        if peer == ctx.address:
+            self._handle_message(ctx, peer, message)
+        else:
+            ctx.send(peer, message)
+
+    # Every member.
+
+    def _ask_for_comparison(self, ctx: Context) -> None:
+        replication = self.server.replication
+        state: dict[str, Any] = replication.describe()
+        if not replication.is_member or not replication.leader or len(state["members"]) < 2:
+            ctx.set_timer(_DUE, self._settings.retry_s)
+            return
+        self._retry_s = min(2 * self._retry_s, self._rest_s)
+        ctx.set_timer(_DUE, self._retry_s)
+        self._send(ctx, replication.leader, WantComparison())
+
+    def _on_ask_digest(self, ctx: Context, leader: Address, ask: AskDigest) -> None:
+        if ask.method != METHOD:
+            return
+        self._asked_s = ctx.now
+        if ask.point != self._point:
+            self._point = ask.point
+            self._digest = None
+            self.server.replication.when_applied(ask.point.position, partial(self._freeze, ask.point))
+            ctx.set_timer(_DIGEST, self._settings.pause_s)
+            ctx.set_timer(_DUE, self._retry_s)  # in case no verdict comes
+        elif self._digest is not None:
+            self._send(ctx, leader, DigestProgress(ask.point, self._digest.value))
+
+    def _freeze(self, point: Point) -> None:
+        if point == self._point and point.ballot == self._ballot() and self.server.replication.is_member:
+            self._digest = Digest(self.server.machine.contents())
+
+    def _hash_more(self, ctx: Context) -> None:
+        if self._point is None:
+            return
+        # A frozen state keeps deleted data on the disk, so it is given up as soon as it is of no use.
+        is_abandoned = ctx.now - self._asked_s > self._settings.patience_s
+        if is_abandoned or self.server.disk.space:
+            self._point = self._digest = None
+        elif self._digest is None:
+            ctx.set_timer(_DIGEST, self._settings.poll_s / 2)
+        else:
+            work = self._digest.step(ctx.store)
+            if not self._digest.value:
+                ctx.set_timer(_DIGEST, self._settings.pause_s * work / STEP_WORK)
+
+    def _on_compared(self, ctx: Context, compared: Compared) -> None:
+        settings = self._settings
+        comparison = compared.comparison
+        verdict = comparison.verdicts.get(ctx.address)
+        self._point = self._digest = None
+        self._rest_s = max(settings.period_s, settings.rest_ratio * compared.duration_s)
+        if verdict is None:
+            self.findings = msgspec.structs.replace(self.findings, comparison=comparison)
+            return
+        self.findings = Findings(verdict, comparison.unix_s, comparison)
+        if verdict == "equal":
+            self._retry_s = settings.retry_s
+            ctx.set_timer(_DUE, self._rest_s)
+        elif verdict == "diverged":
+            mark = Mark(comparison.position, comparison.unix_s, comparison.members)
+            write_mark(ctx, mark)
+            self.server.replication.abandon(ctx)
+            self._enter_quarantine(ctx, mark)
+
+    def _ballot(self) -> object:
+        return self.server.replication.describe()["ballot"]
+
+    # A replica that has diverged.
+
+    def _enter_quarantine(self, ctx: Context, mark: Mark) -> None:
+        self.quarantine = Quarantine(mark, self._archive, self._settings)
+        self.findings = Findings("diverged", mark.unix_s, self.findings.comparison)
+        ctx.set_timer(_QUARANTINE, 0.0)
+
+    def _on_message_in_quarantine(
+        self, ctx: Context, sender: Address, message: Message, quarantine: Quarantine
+    ) -> None:
+        if isinstance(message, Submit):
+            ctx.send(sender, NotHere(message.number))
+        elif isinstance(message, AskStatus):
+            status = absent_status(message.number, self.server.group, "diverged")
+            findings = msgspec.structs.replace(
+                self.findings, waits_for=quarantine.waits_for, kept=self._archive.kept
+            )
+            ctx.send(sender, findings.added_to(status))
+        elif isinstance(message, Status):
+            quarantine.on_status(sender, message)
+            if quarantine.dispensable:
+                position = quarantine.mark.position
+                self._rebuild(ctx, Damaged(f"the state differed from the majority's at position {position}"))
+
+    def _rebuild(self, ctx: Context, damage: Damaged) -> None:
+        self.server.heal(ctx, damage)
+        self._notice_damage(ctx)
+
+    def _notice_damage(self, ctx: Context) -> None:
+        """If the server has discarded its data, forget all that concerned it."""
+        if self._damages == len(self.server.damages):
+            return
+        self._damages = len(self.server.damages)
+        self.quarantine = self._collection = self._point = self._digest = None
+        self.findings = Findings(comparison=self.findings.comparison)
+        self._retry_s = self._settings.retry_s
+        ctx.set_timer(_DUE, self._retry_s)
+
+
+def _is_check(submit: Submit) -> bool:
+    return len(submit.operations) == 1 and submit.operations[0].command == CHECK
+
+
+@cache
+def _protocol(server_protocol: Protocol) -> Protocol:
+    return Protocol(server_protocol.name, *server_protocol.types, *INTEGRITY_MESSAGES)

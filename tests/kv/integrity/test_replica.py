@@ -1,0 +1,208 @@
+"""A replica that is altered behind the store's back is found, stopped and rebuilt."""
+
+import pytest
+
+from kv.integrity.messages import INTEGRITY_MESSAGES, Findings
+from kv.integrity.replica import CheckedReplica
+from kv.integrity.settings import Settings
+from kv.machine.records import Version, encode, newest_key
+from kv.messages import AskStatus, NotHere, Submit
+from kv.operations import Operation
+from kv.records import ChecksummedStore
+from kv.server import Server
+from kv.slots import slot_of
+from tests.kv.integrity.comparing import MemoryArchive
+from tests.kv.small import Ask
+from tests.kv.state.group import Group
+from underlay.faults import Crash, Restart
+
+KEYS = [b"k%d" % number for number in range(1500)]
+LARGE = b"large".ljust(40_000)
+RECORD = newest_key(slot_of(b"k7"), b"k7")
+
+
+class OldReplica(CheckedReplica):
+    """Drops the messages that earlier releases do not know."""
+
+    def on_start(self, ctx):
+        self.server.on_start(ctx)
+
+    def on_message(self, ctx, sender, message):
+        if not isinstance(message, INTEGRITY_MESSAGES):
+            self.server.on_message(ctx, sender, message)
+
+
+class CheckedGroup(Group):
+    def __init__(self, protocol="paxos", period_s=600.0):
+        self.archive = MemoryArchive()
+        self.replica_type = CheckedReplica
+
+        def make(*arguments):
+            return self.replica_type(Server(*arguments), self.archive, Settings(period_s=period_s))
+
+        super().__init__(protocol, server=make)
+        self.do((b"SET", b"large", LARGE))
+        self.do(*[(b"SET", key, b"right") for key in KEYS])
+        self.run(3.0)
+
+    def replica(self, name):
+        return self.world.node(f"{name}/g1")
+
+    def server(self, name):
+        return self.replica(name).server
+
+    def stored(self, name):
+        replication = self.server(name).replication
+        stored = getattr(replication, "execution", None) or replication.journal
+        stored.checkpoint()
+        return stored
+
+    def alter(self, name, value=b"wrong"):
+        stored = self.stored(name)
+        stored.store.put(stored.prefix + RECORD, encode(Version(9, 0, value)))
+
+    def check(self):
+        self.do((b"BH.CHECK",))
+        self.run(1.0)
+
+    def ask(self, name, question):
+        self.world.inject("c/asker", Ask(f"{name}/g1", question))
+        self.run(0.1)
+        return self.world.node("c/asker").answers.pop(question.number)[0]
+
+    def verdicts(self):
+        return [Findings.of(self.ask(name, AskStatus(0))).verdict for name in self.up()]
+
+    def restart(self, name):
+        self.world.apply(Crash(name))
+        self.world.apply(Restart(name))
+
+    def holds(self, name, key):
+        return self.server(name).machine.query((b"GET", key)).value
+
+
+@pytest.mark.parametrize("altered", ["s1", "s3"], ids=["leader", "follower"])
+def test_an_altered_replica_is_rebuilt_without_losing_a_write(altered):
+    group = CheckedGroup(period_s=5.0)
+    assert (group.leader(), group.verdicts()) == ("s1", ["equal"] * 3)
+    old_identity = group.server(altered).replication.me
+    group.alter(altered)
+    written = [b"during%d" % number for number in range(100)]
+    for key in written:
+        group.do((b"SET", key, b"right"))
+        group.run(0.15)
+    group.settle()
+    assert group.verdicts() == ["equal"] * 3
+    assert group.server(altered).replication.me != old_identity
+    assert any(b"wrong" in value for value in group.archive.records.values())
+    for name in group.names:
+        assert {group.holds(name, key) for key in KEYS + written} == {b"right"}
+        assert len(group.server(name).damages) == (name == altered)
+
+
+def drop_key(stored):
+    stored.store.delete(stored.prefix + RECORD)
+
+
+def add_key(stored):
+    stored.store.put(stored.prefix + newest_key(0, b"new"), encode(Version(9, 0, b"")))
+
+
+def garble_record(stored):
+    stored.store.put(stored.prefix + RECORD, b"nonsense")
+
+
+def change_large_value(stored):
+    key, chunk = next(stored.store.scan(b"o", b"p"))
+    stored.store.put(key, chunk.replace(b"large", b"LARGE"))
+
+
+@pytest.mark.parametrize("change", [drop_key, add_key, garble_record, change_large_value])
+def test_a_change_with_a_valid_checksum_is_found_after_a_start(change):
+    group = CheckedGroup()
+    group.archive.is_full = True
+    stored = group.stored("s2")
+    change(stored)
+    group.do((b"SET", b"commits", b"the change"))
+    group.run(1.0)
+    group.restart("s2")
+    group.run(3.0)
+    assert group.verdicts() == ["equal", "diverged", "equal"]
+
+
+def test_a_diverged_leader_serves_nothing_even_after_a_restart():
+    group = CheckedGroup()
+    group.archive.is_full = True
+    group.alter("s1")
+    group.check()
+    for _ in range(2):
+        for stale in (False, True):
+            assert isinstance(group.ask("s1", Submit(0, (Operation((b"GET", b"k7")),), stale)), NotHere)
+        status = group.ask("s1", AskStatus(0))
+        assert status.role == "diverged"
+        assert "the disk is full" in Findings.of(status).waits_for
+        assert group.do((b"GET", b"k7")) == [b"right"]
+        group.restart("s1")
+        group.run(3.0)
+    group.archive.is_full = False
+    group.run(65.0)
+    assert group.verdicts() == ["equal"] * 3
+
+
+def test_the_data_stays_until_a_majority_serves_without_it():
+    group = CheckedGroup()
+    group.archive.is_full = True
+    group.alter("s3")
+    group.check()
+    group.world.apply(Crash("s2"))
+    group.archive.is_full = False
+    group.run(70.0)
+    assert (group.verdicts(), group.server("s3").damages) == (["equal", "diverged"], [])
+    group.world.apply(Restart("s2"))
+    group.run(10.0)
+    assert group.verdicts() == ["equal"] * 3
+
+
+@pytest.mark.parametrize("protocol", ["paxos", "primary-backup"])
+def test_nothing_is_repaired_without_an_agreeing_majority(protocol):
+    group = CheckedGroup(protocol)
+    for name in group.names[1:]:
+        group.alter(name, name.encode())
+    group.check()
+    group.run(10.0)
+    assert group.verdicts() == ["disputed"] * len(group.names)
+    assert (group.holds("s2", b"k7"), group.archive.kept) == (b"s2", ())
+    assert group.do((b"INCR", b"n")) == [1]
+
+
+def test_a_member_of_an_earlier_release_is_not_compared_and_decides_nothing():
+    group = CheckedGroup()
+    group.replica_type = OldReplica
+    group.restart("s3")
+    group.check()
+    group.run(6.0)
+    assert group.verdicts() == ["equal", "equal", None]
+    group.alter("s2")
+    group.check()
+    group.run(6.0)
+    assert group.verdicts() == ["disputed", "disputed", None]
+    group.replica_type = CheckedReplica
+    group.restart("s3")
+    group.run(30.0)
+    assert (group.verdicts(), group.holds("s2", b"k7")) == (["equal"] * 3, b"right")
+
+
+def test_a_digest_takes_many_short_steps(monkeypatch):
+    group = CheckedGroup()
+    reads = []
+    scan = ChecksummedStore.scan
+
+    def counted(*arguments):
+        for record in scan(*arguments):
+            reads.append(group.world.now)
+            yield record
+
+    monkeypatch.setattr("kv.records._ChecksummedReader.scan", counted)
+    group.check()
+    assert len(reads) >= 3 * len(KEYS)
+    assert max(map(reads.count, set(reads))) <= 3 * 200

@@ -1,0 +1,57 @@
+"""Real hosts find a replica that was altered while they were stopped, keep its data and rebuild it."""
+
+import shutil
+
+import pytest
+
+from birdhouse.cli.kv_tables import show
+from kv import service
+from kv.operations import Operation
+from kv.service.diagnosis import differences, disk_reports
+from kv.service.recovery.offline import Disks, OfflineReplica
+from kv.service.service import load
+from kv.service.status import GroupStatus, ReplicaStatus, StoreStatus
+from kv.slots import SLOTS
+from tests.kv.service.running import contents, running, until, write_backup
+
+
+@pytest.mark.integration
+def test_an_altered_folder_is_kept_and_rebuilt(tmp_path):
+    folder = tmp_path / "store"
+    items = [(b"%04d" % number, b"right", 0) for number in range(1500)]
+    service.restore(write_backup(tmp_path / "file", items), folder)
+    with Disks(folder, load(folder)) as disks:
+        replica = OfflineReplica(disks, "store1/g1")
+        replica.keys.execute(Operation((b"SET", b"0007", b"wrong")), 0.0)
+        replica.stored.checkpoint()
+        disks.commit("store1/g1")
+    with running(folder):
+        now = until(folder, lambda now: now.replicas[0].kept and now.replicas[0].verdict == "equal")
+        (group,) = service.check(folder)
+        assert group.passed
+        assert contents(folder) == items
+    (kept,) = now.replicas[0].kept
+    assert [replica.kept for replica in now.replicas[1:]] == [(), ()]
+    assert disk_reports(now.replicas) == []
+    assert kept in differences(now.replicas)[0]
+    shutil.rmtree(folder / "store1" / "store")
+    shutil.move(f"{kept}/store", folder / "store1")
+    with Disks(folder, load(folder)) as disks:
+        old_values = {key: value for _, key, value, _ in OfflineReplica(disks, "store1/g1").keys.export()}
+    assert (len(old_values), old_values[b"0007"]) == (len(items), b"wrong")
+
+
+@pytest.mark.parametrize(
+    ("verdict", "healthy", "sentence"),
+    [
+        ("equal", True, ""),
+        (None, True, ""),
+        ("diverged", False, "store1/g1 differs from the majority"),
+        ("disputed", False, "g1: the replicas differ"),
+    ],
+)
+def test_status_fails_while_replicas_differ(verdict, healthy, sentence, capsys):
+    replica = ReplicaStatus("store1", "g1", "follower", verdict=verdict)
+    group = GroupStatus("g1", "store2", ("store1", "store2"), SLOTS, ((0, SLOTS - 1),), {}, 0, None)
+    assert show(StoreStatus((replica,), (group,)), as_json=False) is healthy
+    assert sentence in capsys.readouterr().out
