@@ -4,6 +4,7 @@ import shutil
 
 import pytest
 
+from birdhouse.cli.kv_check import show_checks
 from birdhouse.cli.kv_tables import show
 from kv import service
 from kv.operations import Operation
@@ -55,3 +56,18 @@ def test_status_fails_while_replicas_differ(verdict, healthy, sentence, capsys):
     group = GroupStatus("g1", "store2", ("store1", "store2"), SLOTS, ((0, SLOTS - 1),), {}, 0, None)
     assert show(StoreStatus((replica,), (group,)), as_json=False) is healthy
     assert sentence in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("verdicts", "passed", "text"),
+    [
+        ({"a": "equal", "b": "equal"}, True, "g1 at log position 7: equal on a, b\n"),
+        ({"a": None}, True, "only one replica"),
+        ({"a": "equal", "b": "equal", "c": None}, False, "equal on a, b; not compared on c"),
+        ({"a": "diverged", "b": "equal", "c": "equal"}, False, "differs from the majority on a,"),
+        ({"a": "disputed", "b": "disputed"}, False, "differs among a, b;"),
+    ],
+)
+def test_a_check_passes_only_if_all_replicas_are_equal(verdicts, passed, text, capsys):
+    assert show_checks([service.GroupCheck("g1", verdicts, 7)], as_json=False) is passed
+    assert text in capsys.readouterr().out
