@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 import time
 from datetime import timedelta
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -21,7 +21,6 @@ if TYPE_CHECKING:
 
 app = typer.Typer(name="device", cls=Commands, help="Add, revoke and list devices.", no_args_is_help=True)
 
-_BATTERY_CHARACTERS_MAX = 40
 _Name = Annotated[str, typer.Argument(metavar="NAME", help="The name under which its readings are stored.")]
 
 
@@ -77,7 +76,7 @@ def list_(gateway: GatewayOptions, as_json: JsonOption = False) -> None:
             "device": device.name,
             "token": device.token,
             "last heard": _ago(device.last_heard),
-            "battery": _battery_text(device.battery),
+            "battery": device.battery_text or None,
         }
         for device in devices
     ]
@@ -96,16 +95,3 @@ def _ago(unix_s: float | None) -> str:
         return "-"
     age_s = max(0, round(time.time() - unix_s))
     return f"{timedelta(seconds=age_s)} ago"
-
-
-def _battery_text(value: Any) -> str:
-    """Format a battery reading. The text comes from the device, so it is shortened and sanitized."""
-    from birdhouse.cli.tables import cell_text
-    from topologies.reporting.network_sketch import printable
-
-    text = cell_text(value)
-    if isinstance(value, dict) and "percent" in value:
-        text = f"{cell_text(value['percent'])} %"
-    elif isinstance(value, dict) and "value" in value:
-        text = f"{cell_text(value['value'])} {value.get('unit', '')}"
-    return printable(text.strip()[:_BATTERY_CHARACTERS_MAX])

@@ -46,16 +46,11 @@ const CALENDAR = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeSty
 
 export const dateTime = (seconds) => CALENDAR.format(seconds * 1000);
 
-const UNITS = { celsius: "°C", percent: "%", seconds: "s" };
-
-// Formats a number, a string, or an object keyed by unit or name.
-export function reading(value) {
-  if (typeof value === "number") return figures(value);
-  if (value === null || value === undefined) return "";
-  if (typeof value !== "object") return String(value);
-  const { value: amount, unit = "", ...others } = value;
-  if (amount !== undefined && !Object.keys(others).length) return `${reading(amount)} ${reading(unit)}`.trim();
-  return Object.entries(value)
-    .map(([name, part]) => Object.hasOwn(UNITS, name) ? `${reading(part)} ${UNITS[name]}` : `${name.replaceAll("_", " ")} ${reading(part)}`)
-    .join(", ");
+// Lists all fields of a reading that has several. The reading's value is the `text` that the server sends.
+export function fields(reading) {
+  if (Array.isArray(reading)) return JSON.stringify(reading);
+  if (reading === null || typeof reading !== "object") return "";
+  const entries = Object.entries(reading);
+  if (entries.filter(([name]) => name !== "unit").length < 2) return "";
+  return entries.map(([name, part]) => `${name} ${typeof part === "string" ? part : JSON.stringify(part)}`).join(", ");
 }

@@ -4,7 +4,7 @@ import { inject } from "./api.js";
 import { armedButton } from "./armed.js";
 import { Keyed, byId, factsIn, put, set } from "./dom.js";
 import { wordsOf } from "./elections.js";
-import { bytes, counted, duration, figures, reading } from "./format.js";
+import { bytes, counted, duration, figures } from "./format.js";
 import { failures, ledBy, linkKey, linkState, linkWords, sends, standing } from "./map.js";
 
 export class Panel {
@@ -74,7 +74,7 @@ function deviceFacts(device) {
     ["duplicates", counted(device.duplicates, "observation")],
     ...reused,
     ["dead letters", counted(device.dead_letters, "message")],
-    ...device.latest.filter(({ value }) => value !== null).map(({ kind, value }) => [kind, reading(value)]),
+    ...device.latest.filter(({ text }) => text).map(({ kind, text }) => [kind, text]),
   ];
 }
 

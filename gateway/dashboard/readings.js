@@ -3,7 +3,7 @@
 import { askChart } from "./api.js";
 import { chart } from "./chart.js";
 import { Keyed, byId, make, put } from "./dom.js";
-import { counted, dateTime, duration, reading } from "./format.js";
+import { counted, dateTime, duration, fields } from "./format.js";
 
 const REFRESH_MS_MIN = 3000;
 const UNCHANGED_REFRESH_MS = 60_000; // an import can add old readings without changing the latest
@@ -42,15 +42,16 @@ export class Readings {
 }
 
 function build({ kind }) {
-  const [value, when, note] = ["value", "counts", "counts"].map((name) => make("p", { class: name }));
+  const [value, all, when, note] = ["value", "counts fields", "counts", "counts"].map((name) => make("p", { class: name }));
   const plot = make("div", { class: "plot" });
-  const node = make("li", {}, make("h3", {}, kind), value, when, plot, note);
-  return { node, value, when, plot, note, loaded: null };
+  const node = make("li", {}, make("h3", {}, kind), value, all, when, plot, note);
+  return { node, value, all, when, plot, note, loaded: null };
 }
 
 function show(part, series, now) {
   part.series = series;
-  put(part.value, reading(series.value) || "no value");
+  put(part.value, series.text || "no value");
+  put(part.all, fields(series.value));
   const age = now - series.t_event;
   const when = [dateTime(series.t_event)];
   if (now >= 1e9) when.push(age < -60 ? `${duration(-age)} ahead` : `${duration(age)} ago`); // an emulated clock has no date

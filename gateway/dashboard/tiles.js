@@ -1,7 +1,7 @@
 // One tile for each device that sends: its latest picture, values and age. Silent devices come first.
 
 import { Keyed, byId, factsIn, make, put, set } from "./dom.js";
-import { duration, reading } from "./format.js";
+import { duration } from "./format.js";
 import { sends, standing } from "./map.js";
 import { Thumbnail } from "./thumbnail.js";
 
@@ -63,6 +63,6 @@ function show(part, device, now) {
   showAge(part.age, device, now);
   part.thumbnail.show(latestPicture(device)?.object_key ?? null);
   const values = device.latest.filter(({ object_key }) => !object_key);
-  part.values.show(values.slice(0, VALUES_MAX).map(({ kind, value }) => [kind, reading(value)]));
+  part.values.show(values.slice(0, VALUES_MAX).map(({ kind, text }) => [kind, text || "no value"]));
   put(part.more, values.length > VALUES_MAX ? `and ${values.length - VALUES_MAX} more` : "");
 }

@@ -7,5 +7,5 @@ takes batches from one spool and gives them to a driver in `destinations`.
 - How does a retry without a time get the same key at every gateway? `undated`.
 - In which order do one device's entries leave? `device_queue`.
 - How is a reading stored among imported and packed ones? `device_write`.
-- Which value does a route's condition see? `reading_values`.
+- Which value of a reading is shown, and which does a route's condition see? `reading_values`.
 """

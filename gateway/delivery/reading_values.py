@@ -1,21 +1,66 @@
-"""Gives route conditions and metrics the value that a job sees, by using a job's `Record`."""
+"""The value and the unit of a reading, as a job sees them.
+
+The dashboard, `device list`, alerts, metrics and route conditions all get them here. This module has no rule
+of its own for choosing the value: it asks a job's `Record`.
+"""
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NamedTuple
+
+import msgspec
 
 from gateway.formats.reading import is_temperature
 from gateway.mapreduce.model.payload_units import stated_unit, value_field
 from gateway.mapreduce.model.records import Record
-from underlay.data.meaning import base_unit, convert, plain_names
+from underlay.data.meaning import base_unit, convert, key_of, plain_names
+
+TEXT_CHARACTERS_MAX = 200
+_DIGITS_MAX = 10
 
 
-def main_value(kind: str, payload: bytes) -> tuple[Any, str]:
-    """Return `Record.value`, and the unit that the reading states, which may be empty."""
+class MainValue(NamedTuple):
+    """A reading's value. It is None for a photograph, a list or a failed reading."""
+
+    value: Any = None
+    unit: str = ""
+    """Empty unless the reading states one."""
+    field: str = ""
+    """The value's field, if the reading has several and neither the kind nor the unit tells which it is."""
+
+    @property
+    def text(self) -> str:
+        """One short, printable line for people. A fraction has at most ten significant digits.
+
+        >>> MainValue(0.1 + 0.2, "V").text, MainValue(True).text, MainValue(3.0, field="seconds").text
+        ('0.3 V', 'true', '3 (seconds)')
+        """
+        if self.value is None:
+            return ""
+        text = f"{_value_text(self.value)} {self.unit}"
+        if self.field:
+            text += f" ({self.field})"
+        return one_line(text)
+
+
+def main_value(kind: str, payload: bytes) -> MainValue:
+    """Return `Record.value`, and the unit that the reading states."""
     record = _record(kind, payload)
     if not record.fields:
-        return None, ""
-    return record.fields[value_field(record)], stated_unit(record) or ""
+        return MainValue()
+    field = value_field(record)
+    unit = stated_unit(record) or ""
+    is_obvious = unit or len(record.fields) == 1 or key_of(str(field)) in plain_names(kind)
+    return MainValue(record.fields[field], unit, "" if is_obvious else str(field))
+
+
+def one_line(text: str) -> str:
+    """Shorten text that comes from a device, and replace its control characters."""
+    printable = "".join(character if character.isprintable() else " " for character in text)
+    line = " ".join(printable.split())
+    if len(line) > TEXT_CHARACTERS_MAX:
+        return line[: TEXT_CHARACTERS_MAX - 1] + "…"
+    return line
 
 
 def condition_fields(kind: str, payload: bytes) -> dict[str, Any]:
@@ -42,3 +87,14 @@ def condition_fields(kind: str, payload: bytes) -> dict[str, Any]:
 
 def _record(kind: str, payload: bytes) -> Record:
     return Record(device="", sequence=0, kind=kind, t_event=0.0, t_gen=0.0, payload=payload)
+
+
+def _value_text(value: Any) -> str:
+    if isinstance(value, str):
+        return value
+    if not isinstance(value, float):
+        return msgspec.json.encode(value).decode()
+    has_many_whole_digits = 10**_DIGITS_MAX <= abs(value) < 2**63
+    if has_many_whole_digits:
+        return str(round(value))
+    return f"{value:.{_DIGITS_MAX}g}"

@@ -128,6 +128,11 @@ class LatestReading(msgspec.Struct):
     size_bytes: int
     value: Any
     object_key: str | None
+    main_value: Any
+    """The part of `value` that jobs, metrics and alerts take for the reading's value."""
+    unit: str
+    text: str
+    """`main_value` and `unit` as the dashboard shows them."""
 
 
 class Device(msgspec.Struct):

@@ -68,7 +68,7 @@ def reading_metrics(devices: Sequence[DeviceState], unix_now: float) -> Iterator
     for device in devices:
         for latest in device.latest:
             labels = {"device": device.name, "kind": latest.kind}
-            value, unit = main_value(latest.kind, latest.payload)
+            value, unit, _ = main_value(latest.kind, latest.payload)
             if isinstance(value, int | float):
                 values.append((labels | {"unit": unit}, value))
             if latest.t_kept >= UNIX_S_MIN:  # An emulated network has a clock of its own.

@@ -7,6 +7,7 @@ from typing import Any
 
 import msgspec
 
+from gateway.delivery.reading_values import main_value
 from gateway.http.answers import DashboardDeadLetter
 from gateway.http.node_client import NodeClient, NodeError, NodeUnavailable
 from gateway.http.pictures import may_be_picture
@@ -128,6 +129,7 @@ def group_document(group: GroupState) -> dict[str, Any]:
 
 def latest_document(latest: Latest) -> dict[str, Any]:
     """A device's newest observation of a kind in JSON: a reading's value, or the key to fetch it by."""
+    main = main_value(latest.kind, latest.payload)
     return {
         "kind": latest.kind,
         "id": latest.id,
@@ -136,6 +138,9 @@ def latest_document(latest: Latest) -> dict[str, Any]:
         "size_bytes": latest.size_bytes,
         "value": decode_reading(latest.kind, latest.payload) if latest.payload else None,
         "object_key": latest.key.decode() if may_be_picture(latest) else None,
+        "main_value": main.value,
+        "unit": main.unit,
+        "text": main.text,
     }
 
 

@@ -103,7 +103,7 @@ def _message(observation: Observation) -> dict[str, Any]:
         return {"event": change, "text": text, "device": device, "t_event": observation.t_event}
     if len(observation.payload) > PAYLOAD_BYTES_MAX:
         observation = msgspec.structs.replace(observation, payload=msgspec.msgpack.encode(None))
-    value, unit = main_value(kind, observation.payload)
+    value, unit, _ = main_value(kind, observation.payload)
     text = f"{device}: {kind}"
     if value is not None:
         text = f"{text} {value} {unit}".rstrip()

@@ -38,6 +38,7 @@ def network(birdhouses: int = 6, *, strange: str = "") -> dict[str, Any]:
                 "t_event": 8.0,
                 "t_gen": 99.0,
                 "value": reading,
+                "text": "12.34 °C",
                 "object_key": None,
             },
         ]

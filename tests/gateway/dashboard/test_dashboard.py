@@ -58,7 +58,7 @@ def test_it_shows_every_part_of_the_state(browser: Browser, gateway: StandIn) ->
         "21.3 kB/s on the links",
         "at most 1.5 observations/s",
         "3 entries",
-        "12.3 °C, humidity 81",
+        "12.34 °C",
         "store1/kv",
         "8,192",
         "readings",
@@ -94,8 +94,8 @@ def test_it_follows_changes_without_rebuilding(browser: Browser, gateway: StandI
                 window.made += [...addedNodes].filter((node) => node.nodeType === 1).length;
         }).observe(document.querySelector("main"), { childList: true, subtree: true }))"""
     )
-    for _ in range(4):
-        gateway.device("cam1")["latest"][1]["value"]["celsius"] += 7
+    for step in range(4):
+        gateway.device("cam1")["latest"][1]["text"] = f"40.{step} °C"
         gateway.state["routes"][0]["written"] += 7
         gateway.state["links"][0]["bytes_per_s"] += 500.0
         gateway.change()

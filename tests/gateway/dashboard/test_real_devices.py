@@ -56,6 +56,8 @@ def test_the_page_shows_old_readings_and_follows_the_health_of_the_store(cluster
         text = browser.value("document.body.innerText")
         browser.click("#tiles a")
         browser.wait('document.querySelector(".plot svg")?.ariaLabel.includes("Mar 2004")')
+        assert browser.value('document.querySelector("#series .value").innerText') == "47.9 °C"
+        assert "note xxx" in browser.value('document.querySelector("#series .fields").innerText')
         browser.wait('document.body.innerText.includes("service is healthy")')
         assert not [word for word in ("Network", "crash", "Routes", "Log end", "kept") if word in text]
         assert browser.value(DRAW_PEAK_AND_GAP) == [2, 2, "10.0"]
