@@ -22,15 +22,17 @@ from edge.sink import BrokerState, Unreadable
 from gateway.auditing.audit import AUDIT, Audit
 from gateway.deletion.messages import DeletionRequest
 from gateway.deletion.requests import answer_deletion_request
+from gateway.delivery.condition_changes import APPLY_CHANGES, ConditionChanges
 from gateway.delivery.confirmation import CHECK, Confirmations
 from gateway.delivery.destinations.dispatch import LANES, Destinations, bounds_of, paced
 from gateway.delivery.destinations.parts import NextPart, Part
 from gateway.delivery.destinations.store import StoreDestination
 from gateway.delivery.destinations.upstream import TIMEOUT_S
-from gateway.delivery.destinations.webhook import SPOOL_SUFFIX, notice
+from gateway.delivery.destinations.webhook import SPOOL_SUFFIX
+from gateway.delivery.destinations.webhook_messages import notice
 from gateway.delivery.device_queue import Entry
 from gateway.delivery.routing.config import Routing
-from gateway.delivery.routing.routes import DEAD_LETTER, STORE, Counts
+from gateway.delivery.routing.routes import DEAD_LETTER, STORE, Counts, Route
 from gateway.delivery.routing.targets import type_of
 from gateway.delivery.spool import END, PREFIX, Bounds, Spool
 from gateway.delivery.undated import SharedDates
@@ -174,13 +176,15 @@ class Gateway(Node):
             self._log,
             whole=self._config.keep_dead_letters,
         )
-        admitter = Admitter(
+        self._changes = ConditionChanges(self._client, self._table.alerts, self._report_change)
+        self._admitter = Admitter(
             self._config.limits,
             self._table,
             self._writers,
             self._counters,
             self._registry,
             self._dead_letters,
+            self._changes,
             self._on_abandoned,
             acknowledge_stored=self._config.acknowledge_stored,
             audited=self._config.read_back_at_s is not None,
@@ -214,7 +218,7 @@ class Gateway(Node):
         self._tokens = TokenFollower(self._client, tokens) if tokens else None
         self._audit = Audit(self._client, self._config.read_back_at_s)
         self._replier = Replier(
-            admitter=admitter,
+            admitter=self._admitter,
             confirmations=self._confirmations,
             dead_letters=self._dead_letters,
             writers=self._writers,
@@ -237,6 +241,7 @@ class Gateway(Node):
             self._packer.run(ctx)
         self._destinations.on_start(ctx)
         self._pump(ctx)
+        self._changes.on_start(ctx)
         self._audit.on_start(ctx)
         if self._config.durable_registry:
             routes = (*self._table.routes, self._table.unmatched)
@@ -318,6 +323,8 @@ class Gateway(Node):
             self._tokens.run(ctx)
         elif self._silence and timer == WATCH:
             self._silence.run(ctx)
+        elif timer == APPLY_CHANGES:
+            self._changes.run(ctx)
         elif timer == RECOVER:
             self._recovery.run(ctx)
         elif timer == REGISTER:
@@ -428,6 +435,10 @@ class Gateway(Node):
             if self._config.routing.webhooks[route.to].report_silence:
                 self._counters[route.name].matched += 1
                 self._writers[route.to].spool.add(ctx.store, message, message.encode(), ctx.now, route.name)
+        self._pump(ctx)
+
+    def _report_change(self, ctx: Context, route: Route, message: Observation) -> None:
+        self._admitter.spool_alert(ctx, route, message)
         self._pump(ctx)
 
     def _on_failed(self, name: str, trouble: str) -> None:

@@ -13,7 +13,8 @@ entries is in exactly one state: ready, throttled by a rate limit, or in flight.
 
 An entry's route sets its priority, rate limit and overflow policy, but a device's order comes first. If cam1
 has two temperatures queued before an urgent alarm, all three leave with the alarm's priority. Likewise, a
-rate-limited entry blocks the device's later ones.
+rate-limited entry blocks the device's later ones. The exception is an `URGENT` route: its entries queue as if
+they came from another device, so they overtake.
 
 Observations are in the node's store; only their metadata is in memory.
 """
@@ -29,7 +30,7 @@ import msgspec
 from edge.observation import Observation
 from gateway.delivery.device_queue import DeviceQueue, Entry, Queue
 from gateway.delivery.routing.rate import TokenBucket
-from gateway.delivery.routing.routes import STORE, UNMATCHED, Route
+from gateway.delivery.routing.routes import STORE, UNMATCHED, URGENT, Route
 from underlay.store import Store
 
 OVER_SHARE = " has more waiting than its share"
@@ -361,6 +362,8 @@ class Spool:
     def _index(self, entry: Entry) -> None:
         if entry.route not in self._routes:
             entry = msgspec.structs.replace(entry, route=UNMATCHED)
+        if self._policy(entry.route).priority == URGENT:
+            entry = msgspec.structs.replace(entry, device=f"{entry.device} (urgent)")
         backlog = self._backlogs.get(entry.device)
         if backlog is None:
             backlog = self._backlogs[entry.device] = DeviceQueue(entry.device)

@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping
 import msgspec
 
 from edge.observation import Observation
+from gateway.delivery.condition_changes import ConditionChanges
 from gateway.delivery.confirmation import Admission
 from gateway.delivery.destinations.upstream import HOPS_MAX
 from gateway.delivery.device_queue import Entry
@@ -54,6 +55,7 @@ class Admitter:
         counters: Mapping[str, Counts],
         registry: Registry,
         dead: DeadLetterRouter,
+        changes: ConditionChanges,
         on_abandoned: Callable[[Context, str, Entry, str], None],
         *,
         acknowledge_stored: bool,
@@ -65,6 +67,7 @@ class Admitter:
         self._counters = counters
         self._registry = registry
         self._dead = dead
+        self._changes = changes
         self._on_abandoned = on_abandoned
         self._acknowledge_stored = acknowledge_stored
         self._audited = audited
@@ -121,7 +124,10 @@ class Admitter:
             return Admission(Decision(observation_id, "duplicate"), fingerprint)
 
         for route in self._table.match_alerts(observation, len(data), now - made_s):
-            self._spool_alert(ctx, route, observation, data, fingerprint)
+            self.spool_alert(ctx, route, observation)
+        for route, holds in self._table.judge_conditions(observation, len(data), now - made_s):
+            if not self._changes.add(ctx, route, observation, fingerprint, holds=holds):
+                self._counters[route.name].dropped += 1
         for_tier = any(route.to == STORE for route in routes)
         if not hops and not for_tier:
             ctx.emit(RoutedElsewhere(observation_id, tuple(route.to for route in routes)))
@@ -129,6 +135,15 @@ class Admitter:
         reused = self._registry.kept(observation, len(data), now, made_s, for_tier=for_tier)
         reason = _REUSED if reused else ""
         return Admission(Decision(observation_id, "kept", reason), fingerprint)
+
+    def spool_alert(self, ctx: Context, route: Route, alert: Observation) -> None:
+        """Spool an alert, or drop it if there is no room: a dead webhook must not stall ingest."""
+        data = alert.encode()
+        self._counters[route.name].matched += 1
+        if self._refusal(ctx, (route,), alert.id.device, len(data)):
+            self._counters[route.name].dropped += 1
+        else:
+            self._spool(ctx, route, alert, data, alert.exact_fingerprint())
 
     def _validate(
         self, observation: Observation, size: int, made_s: float, now: float, hops: int
@@ -139,16 +154,6 @@ class Admitter:
         if not problem and hops > HOPS_MAX:
             return f"forwarded through {hops} gateways: their routes form a loop"
         return problem
-
-    def _spool_alert(
-        self, ctx: Context, route: Route, observation: Observation, data: bytes, fingerprint: bytes
-    ) -> None:
-        """Spool an alert, or drop it if there is no room: a dead webhook must not stall ingest."""
-        self._counters[route.name].matched += 1
-        if self._refusal(ctx, (route,), observation.id.device, len(data)):
-            self._counters[route.name].dropped += 1
-        else:
-            self._spool(ctx, route, observation, data, fingerprint)
 
     def _routes_of_retry(self, routes: tuple[Route, ...], fingerprint: bytes) -> tuple[Route, ...]:
         """Return the routes that a retry takes again: at most the route to the store.

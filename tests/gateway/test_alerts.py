@@ -2,108 +2,20 @@
 
 from __future__ import annotations
 
-import json
-from functools import partial
-
-import msgspec
 import pytest
 
-from edge.observation import Observation, ObservationId
-from gateway.delivery.destinations.webhook import ENDPOINT, Posted
 from gateway.delivery.routing.config import Routing
+from gateway.delivery.routing.rate import TokenBucket
 from gateway.delivery.routing.routes import Condition, Route
-from gateway.delivery.routing.targets import Webhook
 from gateway.devices.recovery import tombstone_key
 from gateway.devices.tokens import TokenRequest
 from gateway.import_records.readings import Import, Imported
-from gateway.messages import Ask, DeadLetters, Devices, Fetch, Offered, RouteStates
-from gateway.node import Gateway, GatewayConfig
-from kv.tiers import tier
-from tests.gateway.scene import READY_S, WIRE, Endpoint, Execute, StoreClient, ToGateway, client_of
+from gateway.messages import DeadLetters, Devices, Fetch, RouteStates
+from tests.gateway.alert_site import AFTER_S, LONG_S, Site
+from tests.gateway.scene import ToGateway
 from underlay.faults import Crash, Restart
-from underlay.network import Device, Link, Network
-from underlay.node import Node
-from underlay.plan import BindingPlan, DevicePlan, NodePlan, Plan
-from underlay.security.credentials import DeviceTokens
-from underlay.simulation import World, every_pair
 
-AFTER_S, LONG_S = 20.0, 40.0
 SILENT, BACK = "nest has gone silent", "nest is back"
-HOT = Route("phone", where={"celsius": Condition(above=30)}, spool_max_observations=2)
-
-
-class Receiver(Node):
-    def __init__(self, site):
-        self._site = site
-
-    def on_message(self, ctx, sender, message):
-        if self._site.outcome == "written":
-            self._site.texts.append(json.loads(message.body)["text"])
-        ctx.send(sender, Posted(message.token, self._site.outcome))
-
-
-class Site:
-    def __init__(self, *gateways, report_silence=True, are_peers=True):
-        self.texts, self.outcome = [], "written"
-        self.routing = Routing((HOT,), {"phone": Webhook("unused", report_silence)})
-        self._sequence = 0
-        self._store = tier("paxos", ("store",), 1, 1)
-        devices = {name: DevicePlan(nodes) for name, nodes in self._store.nodes().items()}
-        devices["client"] = DevicePlan((NodePlan("client", partial(StoreClient, self._store), 7002),))
-        for name in gateways:
-            make = partial(self._gateway, tuple(peer for peer in gateways if are_peers and peer != name))
-            nodes = NodePlan("gateway", make, 7000), NodePlan("endpoint", Endpoint, 7001)
-            devices[name] = DevicePlan(nodes, (BindingPlan(ENDPOINT, partial(Receiver, self), None, 0),))
-        links = tuple(Link(a, b, WIRE, WIRE) for a, b in every_pair(devices))
-        network = Network(tuple(map(Device, devices)), links)
-        self.world = World(Plan(seed=1, duration_s=1000.0, network=network, devices=devices))
-        self.run(READY_S)
-
-    def _gateway(self, peers):
-        config = GatewayConfig(
-            routing=self.routing,
-            peers=peers,
-            durable_registry=True,
-            acknowledge_stored=True,
-            follow_store=True,
-            takes_imports=True,
-            silent_after_s=AFTER_S,
-        )
-        return Gateway(partial(client_of, self._store), config, DeviceTokens())
-
-    def run(self, for_s):
-        self.world.run_until(self.world.now + for_s)
-
-    def reading(self, value=20, device="nest"):
-        self._sequence += 1
-        now, payload = self.world.now, msgspec.msgpack.encode(value)
-        return Observation(ObservationId(device, self._sequence), "temperature", now, now, payload)
-
-    def send(self, gateway="a", value=20, device="nest"):
-        reading = self.reading(value, device)
-        self.world.inject(f"{gateway}/endpoint", ToGateway(Offered(0, "http", (reading,))))
-        self.run(0.5)
-        assert self.world.node(f"{gateway}/endpoint").decisions.pop(0)[0].outcome == "kept"
-        return reading
-
-    def ask(self, question):
-        self.world.inject("a/endpoint", ToGateway(Ask(0, question)))
-        self.run(0.2)
-        return self.world.node("a/endpoint").answers.pop().body
-
-    def do(self, *command):
-        self.world.inject("client/client", Execute(command))
-        self.run(0.2)
-        return self.world.node("client/client").replies.pop().outcome.value
-
-    def restart(self, *devices, down_s=1.0):
-        for fault, for_s in ((Crash, down_s), (Restart, 1.0)):
-            for device in devices:
-                self.world.apply(fault(device))
-            self.run(for_s)
-
-    def silence(self):
-        return {state.name: state.silent for state in self.ask(Devices())}
 
 
 def test_three_gateways_report_each_change_once_across_restarts():
@@ -202,7 +114,7 @@ def test_a_dead_webhook_neither_stalls_ingest_nor_keeps_readings_from_the_store(
     site.restart("a")
     site.outcome = "written"
     site.run(5)
-    assert site.texts == ["nest: temperature 41", "nest: temperature 42", "nest: temperature 43", SILENT]
+    assert site.texts == [SILENT, "nest: temperature 41", "nest: temperature 42", "nest: temperature 43"]
 
 
 def test_silence_is_posted_only_on_request():
@@ -232,3 +144,29 @@ def test_the_messages_of_a_removed_webhook_are_discarded():
     site.run(5)
     assert [record["id"] for record in site.world.records() if record["event"] == "stored"] == ["nest:1"]
     assert not any(key.startswith(b"s:") for key in site.world.durable("a/gateway"))
+
+
+@pytest.mark.parametrize("devices", [1, 6])
+@pytest.mark.parametrize("states_retry_after", [False, True], ids=["ntfy", "Discord and Slack"])
+def test_a_hot_spell_does_not_hold_up_a_notice_of_silence(devices, states_retry_after):
+    site = Site("a", routes=(Route("phone", where={"celsius": Condition(above=30)}),))
+    site.limit, site.states_retry_after = TokenBucket(0.2, 5), states_retry_after
+    names = ["nest", *(f"nest{n}" for n in range(1, devices))]
+    site.offer("a", *(site.reading(31 + n, names[n % devices]) for n in range(30)))
+    site.run(LONG_S + 5 * devices)
+    assert sum(text.endswith("has gone silent") for text in site.texts) == devices
+
+    site.run(160)
+    values = [int(text.split()[-1]) for text in site.texts if text.startswith("nest:")]
+    assert (values, len(site.texts)) == (list(range(31, 61, devices)), 30 + devices)
+
+
+def test_no_message_is_posted_before_the_time_that_a_webhook_has_stated():
+    site = Site("a", report_silence=False)
+    site.limit, site.states_retry_after = TokenBucket(1 / 100, 1), True
+    for device in ("one", "two", "three"):
+        site.send(value=45, device=device)
+    site.run(90)
+    assert (len(site.texts), len(site.refused_s)) == (1, 1)
+    site.run(120)
+    assert site.texts == [f"{device}: temperature 45" for device in ("one", "two", "three")]

@@ -1,16 +1,18 @@
-"""The driver for webhooks, and their messages. The `@webhooks` binding (`webhook_binding`) posts them."""
+"""The driver for webhooks. `webhook_messages` writes the messages, and `webhook_binding` posts them.
+
+A failed message is retried on its own. A rate limit, however, applies to the whole webhook: then all its
+messages wait for the pause to end, and leave one at a time. Notices of silence go first, so that readings
+cannot use up the few requests that are allowed.
+"""
 
 from __future__ import annotations
 
-from typing import Any
-
 import msgspec
 
-from edge.observation import Observation, ObservationId
+from edge.observation import Observation
+from gateway.delivery.destinations.webhook_messages import is_notice, message_of
 from gateway.delivery.device_queue import Entry
-from gateway.delivery.reading_values import main_value
 from gateway.delivery.writer import RETRY_S, Driver, Failed, Finish, Outcome, Write
-from gateway.observations.readings import document
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer
 
@@ -18,10 +20,8 @@ ENDPOINT = "@webhooks"
 SPOOL_SUFFIX = ".webhook"
 """Ends the name of a webhook's spool. If the webhook is removed, its messages must not go to the store."""
 RETRY_S_MAX = 60.0
-PAYLOAD_BYTES_MAX = 4096
-"""A larger payload, such as a photograph, is announced without its content."""
-_NOTICES = {"$silent": "has gone silent", "$back": "is back"}
-"""By kind. No device can send these kinds."""
+PAUSE_S = 5.0
+"""The first pause for a rate limit that states no time. ntfy allows one request in this time."""
 
 
 class Post(Message, frozen=True, array_like=True, tag=1):
@@ -40,13 +40,26 @@ class Posted(Message, frozen=True, array_like=True, tag=2):
     token: int
     outcome: Outcome
     problem: str = ""
+    is_limited: bool = False
+    """Whether the webhook asked for a pause."""
+    retry_after_s: float | None = None
+    """How long that should be, if it said so."""
 
 
 class _Pending(msgspec.Struct):
     post: Post
     finish: Finish
     failed: Failed
+    is_notice: bool
     retry_s: float = RETRY_S
+
+
+class _RateLimit(msgspec.Struct):
+    """A webhook that has asked for a pause. Unless it is paused, one of its messages is in flight."""
+
+    held: list[_Pending] = []
+    paused_until_s: float | None = None
+    pause_s: float = PAUSE_S
 
 
 class Webhooks(Driver):
@@ -55,6 +68,7 @@ class Webhooks(Driver):
     def __init__(self) -> None:
         self._number = 0
         self._pending: dict[int, _Pending] = {}
+        self._limits: dict[str, _RateLimit] = {}
 
     def write_to(self, name: str, failed: Failed) -> Write:
         """Return the write function for the named webhook. A batch has one observation."""
@@ -62,10 +76,9 @@ class Webhooks(Driver):
         def write(ctx: Context, batch: tuple[Entry, ...], data: list[bytes], finish: Finish) -> None:
             self._number += 1
             observation = Observation.decode(data[0])
-            body = {"id": batch[0].fingerprint.hex(), **_message(observation)}
-            post = Post(self._number, name, msgspec.json.encode(body))
-            self._pending[post.token] = _Pending(post, finish, failed)
-            ctx.send(ENDPOINT, post)
+            post = Post(self._number, name, msgspec.json.encode(message_of(observation)))
+            self._pending[post.token] = _Pending(post, finish, failed, is_notice(observation))
+            self._send(ctx, self._pending[post.token])
 
         return write
 
@@ -73,6 +86,10 @@ class Webhooks(Driver):
         if not isinstance(message, Posted):
             return False
         pending = self._pending[message.token]
+        if message.is_limited:
+            pending.failed(message.problem)
+            self._pause(ctx, pending, message.retry_after_s)
+            return True
         if message.outcome == "again":
             pending.failed(message.problem)
             ctx.set_timer((ENDPOINT, message.token), pending.retry_s)
@@ -80,31 +97,48 @@ class Webhooks(Driver):
         else:
             del self._pending[message.token]
             pending.finish(ctx, message.outcome, message.problem)
+        limit = self._limits.get(pending.post.destination)
+        if limit and limit.paused_until_s is None:
+            limit.pause_s = PAUSE_S
+            self._release_one(ctx, pending.post.destination)
         return True
 
     def on_timer(self, ctx: Context, timer: Timer) -> bool:
         if not (isinstance(timer, tuple) and timer[0] == ENDPOINT):
             return False
-        _, token = timer
-        ctx.send(ENDPOINT, self._pending[token].post)
+        match timer[1]:
+            case int(token):
+                self._send(ctx, self._pending[token])
+            case str(name):
+                self._limits[name].paused_until_s = None
+                self._release_one(ctx, name)
         return True
 
+    def _send(self, ctx: Context, pending: _Pending) -> None:
+        limit = self._limits.get(pending.post.destination)
+        if limit:
+            limit.held.append(pending)
+        else:
+            ctx.send(ENDPOINT, pending.post)
 
-def notice(device: str, change: str, unix_s: float) -> Observation:
-    """Wrap the news that a device is `silent` or `back` in an observation, so that it can be spooled."""
-    return Observation(ObservationId(device, 0), f"${change}", t_event=unix_s, t_gen=unix_s, payload=b"")
+    def _pause(self, ctx: Context, pending: _Pending, retry_after_s: float | None) -> None:
+        name = pending.post.destination
+        limit = self._limits.setdefault(name, _RateLimit())
+        limit.held.append(pending)
+        if retry_after_s is not None:
+            until_s = ctx.now + max(RETRY_S, retry_after_s)
+        elif limit.paused_until_s is None:
+            until_s = ctx.now + limit.pause_s
+            limit.pause_s = min(2 * limit.pause_s, RETRY_S_MAX)
+        else:
+            return  # The message was already in flight when the pause began.
+        limit.paused_until_s = max(until_s, limit.paused_until_s or 0.0)
+        ctx.set_timer((ENDPOINT, name), limit.paused_until_s - ctx.now)
 
-
-def _message(observation: Observation) -> dict[str, Any]:
-    device, kind = observation.id.device, observation.kind
-    if kind in _NOTICES:
-        text = f"{device} {_NOTICES[kind]}"
-        change = kind.removeprefix("$")
-        return {"event": change, "text": text, "device": device, "t_event": observation.t_event}
-    if len(observation.payload) > PAYLOAD_BYTES_MAX:
-        observation = msgspec.structs.replace(observation, payload=msgspec.msgpack.encode(None))
-    value, unit, _ = main_value(kind, observation.payload)
-    text = f"{device}: {kind}"
-    if value is not None:
-        text = f"{text} {value} {unit}".rstrip()
-    return {"event": "reading", "text": text, **document(observation)}
+    def _release_one(self, ctx: Context, name: str) -> None:
+        held = self._limits[name].held
+        if not held:
+            del self._limits[name]
+            return
+        held.sort(key=lambda pending: (not pending.is_notice, pending.post.token))
+        ctx.send(ENDPOINT, held.pop(0).post)

@@ -8,15 +8,18 @@ from __future__ import annotations
 
 import asyncio
 import ssl
+import time
 from base64 import b64encode
 from collections.abc import Mapping
 from contextlib import closing, suppress
+from email.utils import parsedate_to_datetime
 from functools import partial
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from threading import Thread
-from urllib.parse import unquote_to_bytes, urlsplit, urlunsplit
+from urllib.parse import parse_qs, unquote_to_bytes, urlsplit, urlunsplit
 
 from gateway.delivery.destinations.webhook import ENDPOINT, Post, Posted
+from gateway.delivery.destinations.webhook_messages import NTFY_HEADERS
 from gateway.delivery.routing.targets import Webhook
 from underlay.messages import Message
 from underlay.node import Node
@@ -25,6 +28,10 @@ from underlay.plan import BindingHost, BindingPlan
 TIMEOUT_S = 10.0
 _BAD_MESSAGE = (400, 413, 422)
 """Statuses that reject a message for good. Others are retried: the owner may fix the URL or the server."""
+_TOO_MANY_REQUESTS = 429
+RETRY_AFTER_S_MAX = 3600.0
+_NTFY_TEMPLATE_PARAMETERS = {"x-template", "template", "tpl"}
+"""With one of these, a URL has a template of its own, which our headers would override."""
 
 
 class WebhookBinding:
@@ -63,7 +70,7 @@ def webhooks_binding(webhooks: Mapping[str, Webhook]) -> BindingPlan:
 def post(url: str, message: Post) -> Posted:
     """Make one attempt. Blocks."""
     try:
-        status = _request(url, message.body)
+        status, retry_after = _request(url, message.body)
     except ssl.SSLError as error:
         return Posted(message.token, "again", f"TLS with the webhook failed: {error.reason}")
     except (OSError, HTTPException, ValueError) as error:
@@ -74,12 +81,29 @@ def post(url: str, message: Post) -> Posted:
     problem = f"the webhook answered with status {status}"
     if status in _BAD_MESSAGE:
         return Posted(message.token, "refused", problem)
-    return Posted(message.token, "again", problem)
+    retry_after_s = _delay_s(retry_after)
+    is_limited = status == _TOO_MANY_REQUESTS or retry_after_s is not None
+    return Posted(message.token, "again", problem, is_limited, retry_after_s)
 
 
-def _request(url: str, body: bytes) -> int:
+def _delay_s(retry_after: str) -> float | None:
+    """Read a Retry-After header, which has seconds or a date (RFC 9110, 10.2.3). None if it has neither."""
+    try:
+        delay_s = float(retry_after)
+    except ValueError:
+        try:
+            delay_s = parsedate_to_datetime(retry_after).timestamp() - time.time()
+        except (ValueError, OverflowError):
+            return None
+    return min(delay_s, RETRY_AFTER_S_MAX) if delay_s >= 0 else None
+
+
+def _request(url: str, body: bytes) -> tuple[int, str]:
+    """Return the answer's status, and its Retry-After header or an empty string."""
     parts = urlsplit(url)
     headers = {"Content-Type": "application/json", "User-Agent": "birdhouse"}
+    if _NTFY_TEMPLATE_PARAMETERS.isdisjoint(parse_qs(parts.query)):
+        headers |= NTFY_HEADERS
     if parts.username is not None:
         credentials = unquote_to_bytes(f"{parts.username}:{parts.password or ''}")
         headers["Authorization"] = f"Basic {b64encode(credentials).decode()}"
@@ -89,4 +113,4 @@ def _request(url: str, body: bytes) -> int:
     with closing(connect(host_and_port, timeout=TIMEOUT_S)) as connection:
         connection.request("POST", path_and_query, body, headers)
         with connection.getresponse() as response:
-            return response.status
+            return response.status, response.getheader("Retry-After", "")

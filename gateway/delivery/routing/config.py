@@ -97,6 +97,8 @@ class Routing(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
             route_key = f"{key}.route[{number}]"
             self._check_name(route.to, f"{route_key}.to")
             _check_terms(route, route_key)
+            if route.on_change:
+                self._check_on_change(route, f"{route_key}.on_change")
             if not route.name:
                 continue
             is_taken = route.name in (*names, UNMATCHED, DEAD_LETTER)
@@ -107,6 +109,15 @@ class Routing(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
                     hint=f"use letters, digits, - and _; {UNMATCHED} and {DEAD_LETTER} are reserved",
                 )
             names[route.name] = None
+
+    def _check_on_change(self, route: Route, key: str) -> None:
+        if route.to not in self.webhooks:
+            raise InputError(
+                f"applies only to webhooks, and {route.to} is not one", key=key, hint="remove it"
+            )
+        if not route.where:
+            hint = "add one, such as `where = { celsius = { above = 30 } }`"
+            raise InputError("requires a condition", key=key, hint=hint)
 
     def _check_fallbacks(self, key: str) -> None:
         """Check the destinations of unmatched observations and of dead letters."""

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from fnmatch import fnmatchcase
 from math import isnan
-from typing import Annotated, Literal
+from typing import Annotated, Literal, TypeGuard
 
 import msgspec
 
 from edge.observation import Observation
-from gateway.delivery.reading_values import condition_fields
+from gateway.delivery.reading_values import MainValue, condition_fields
 
 STORE = "store"
 """The built-in destination for the storage tier."""
@@ -23,6 +23,9 @@ DEAD_LETTER = "dead-letter"
 """The name of the route for dead letters."""
 TABLE = "table"
 """The default destination of dead letters (`gateway.intake.dead_letters`)."""
+
+URGENT = 101
+"""The priority of notices of silence, above any that a spec can set. See `gateway.delivery.spool`."""
 
 Overflow = Literal["spool", "block", "drop-oldest"]
 Names = str | tuple[str, ...]
@@ -50,14 +53,30 @@ class Condition(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
             return f"is not one of {', '.join(map(str, self.one_of))}"
         if self.below is None and self.above is None:
             return ""
-        is_nan = isinstance(value, float) and isnan(value)
-        if is_nan or isinstance(value, bool) or not isinstance(value, int | float):
+        if not _is_number(value):
             return "is not a number"
         if self.below is not None and value >= self.below:
             return f"is not below {self.below:g}"
         if self.above is not None and value <= self.above:
             return f"is not above {self.above:g}"
         return ""
+
+    def can_judge(self, value: object) -> bool:
+        """Whether a value shows if the condition holds. That of a failed reading does not."""
+        if self.below is None and self.above is None:
+            return value is not None
+        return _is_number(value)
+
+    def __str__(self) -> str:
+        parts = []
+        if self.equals is not None:
+            parts.append(f"is {MainValue(self.equals).text}")
+        if self.one_of:
+            parts.append("is " + " or ".join(MainValue(value).text for value in self.one_of))
+        for word, bound in (("above", self.above), ("below", self.below)):
+            if bound is not None:
+                parts.append(f"{word} {MainValue(bound).text}")
+        return " and ".join(parts)
 
 
 class Route(
@@ -101,6 +120,13 @@ class Route(
     """
     spool_max_observations: Annotated[int, msgspec.Meta(ge=1, le=10**9)] | None = None
     """The maximum number of queued observations, not counting those being written."""
+    on_change: bool = False
+    """For a route to a webhook: alert only when `where` begins or ceases to hold for a device and kind."""
+
+    @property
+    def condition_text(self) -> str:
+        """`where` in words, such as `celsius above 30`."""
+        return " and ".join(f"{field} {condition}".strip() for field, condition in self.where.items())
 
 
 class Step(msgspec.Struct, frozen=True):
@@ -139,7 +165,7 @@ class Table:
         routes = _named(routes)
         self.routes = tuple(route for route in routes if route.to not in webhooks)
         self.alerts = tuple(route for route in routes if route.to in webhooks)
-        self.notices = tuple(Route(to=name, name=f"{name}:silence") for name in webhooks)
+        self.notices = tuple(Route(to=name, name=f"{name}:silence", priority=URGENT) for name in webhooks)
         """One route per webhook for the reports of `gateway.devices.silence`. No observation matches it."""
         self.unmatched = Route(to=unmatched, name=UNMATCHED)
         self.dead_letter = Route(to=dead_letter, name=DEAD_LETTER)
@@ -176,13 +202,36 @@ class Table:
         return tuple(by_destination.values())
 
     def match_alerts(self, observation: Observation, size_bytes: int, age_s: float) -> tuple[Route, ...]:
-        """Return the matching alerts, only the first for each webhook."""
+        """Return the matching alerts without `on_change`, only the first for each webhook."""
         by_destination: dict[str, Route] = {}
         for route in self.alerts:
-            names_match = _has_names(route, observation.kind, observation.id.device)
-            if names_match and not _problem_of_values(route, observation, size_bytes, age_s):
+            if route.on_change or not _has_names(route, observation.kind, observation.id.device):
+                continue
+            if not _problem_of_values(route, observation, size_bytes, age_s):
                 by_destination.setdefault(route.to, route)
         return tuple(by_destination.values())
+
+    def judge_conditions(
+        self, observation: Observation, size_bytes: int, age_s: float
+    ) -> Iterator[tuple[Route, bool]]:
+        """Yield each alert with `on_change` that selects the observation, and whether its `where` holds.
+
+        An alert is left out if the reading cannot tell, as when it has failed or lacks the field.
+        """
+        for route in self.alerts:
+            if not route.on_change or not _has_names(route, observation.kind, observation.id.device):
+                continue
+            if _problem_of_bounds(route, size_bytes, age_s):
+                continue
+            reading = condition_fields(observation.kind, observation.payload)
+            results = [
+                not condition.problem(reading[field])
+                for field, condition in route.where.items()
+                if condition.can_judge(reading.get(field))
+            ]
+            # One condition that fails is enough to tell, even if another cannot be judged.
+            if not all(results) or len(results) == len(route.where):
+                yield route, all(results)
 
     def explain(self, observation: Observation, size_bytes: int, age_s: float) -> tuple[Step, ...]:
         """Return one step for each route that is tested."""
@@ -253,8 +302,18 @@ def _fits(names: Names, name: str) -> bool:
     return not globs or any(fnmatchcase(name, glob) for glob in globs)
 
 
+def _is_number(value: object) -> TypeGuard[float]:
+    if isinstance(value, float):
+        return not isnan(value)
+    return isinstance(value, int) and not isinstance(value, bool)
+
+
 def _problem_of_values(route: Route, observation: Observation, size_bytes: int, age_s: float) -> str:
     """Describe the first failed condition on size, age or value; empty if all hold."""
+    return _problem_of_bounds(route, size_bytes, age_s) or _problem_of_fields(route, observation)
+
+
+def _problem_of_bounds(route: Route, size_bytes: int, age_s: float) -> str:
     if route.size_min_bytes is not None and size_bytes < route.size_min_bytes:
         return f"it has {size_bytes} bytes, less than {route.size_min_bytes}"
     if route.size_max_bytes is not None and size_bytes > route.size_max_bytes:
@@ -263,6 +322,10 @@ def _problem_of_values(route: Route, observation: Observation, size_bytes: int, 
         return f"it is {age_s:.1f} s old, less than {route.age_min_s:g} s"
     if route.age_max_s is not None and age_s > route.age_max_s:
         return f"it is {age_s:.1f} s old, more than {route.age_max_s:g} s"
+    return ""
+
+
+def _problem_of_fields(route: Route, observation: Observation) -> str:
     if route.where:
         reading = condition_fields(observation.kind, observation.payload)
         for field, condition in route.where.items():

@@ -76,7 +76,10 @@ class UpstreamGateway(
 
 
 class Webhook(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="webhook", tag_field="type"):
-    """An HTTP endpoint that gets a POST with JSON for each observation. Only for `birdhouse serve`."""
+    """An HTTP endpoint that gets a POST with JSON for each alert. Only for `birdhouse serve`.
+
+    The URL of a Discord or Slack webhook, or of an ntfy topic, needs no further setting.
+    """
 
     url: str = ""
     """An http or https URL, which must be given. It is treated as a secret."""

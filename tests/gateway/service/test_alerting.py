@@ -30,6 +30,7 @@ silent_after_s = 1
 [[gateway.route]]
 where = {{ celsius = {{ above = 30 }} }}
 to = "phone"
+on_change = true
 [gateway.destination.phone]
 type = "webhook"
 url = "{url}"
@@ -137,9 +138,10 @@ def test_a_service_alerts_and_keeps_the_url_secret(folder):
             until(lambda: len(server.texts) == 2)
             metrics = service.request("/metrics")
             service.request(topic, b"20")
-            until(lambda: len(server.texts) > 2)
+            until(lambda: len(server.texts) > 3)
 
-    assert server.texts[:3] == ["nest: temperature 45", "nest has gone silent", "nest is back"]
+    assert set(server.texts[:2]) == {"nest: temperature 45 (alert: celsius above 30)", "nest has gone silent"}
+    assert set(server.texts[2:4]) == {"nest: temperature 20 (resolved: celsius above 30)", "nest is back"}
     assert "SECRET" not in service.said()
     assert b'birdhouse_device_silent{device="nest"} 1\n' in metrics
     for name in re.findall(rb"birdhouse_\w+", (EXAMPLES / "rules.yml").read_bytes()):
