@@ -294,7 +294,16 @@ class Gateway(Node):
             case TokenRequest() if self._tokens:
                 self._tokens.on_request(ctx, sender, message)
             case DeletionRequest():
-                answer_deletion_request(ctx, self._client, self._recovery, sender, message)
+                spool = self._writers[STORE].spool
+                answer_deletion_request(
+                    ctx,
+                    self._client,
+                    self._recovery,
+                    sender,
+                    message,
+                    peers=self._config.peers,
+                    spooled=spool,
+                )
             case RefreshLatest(token):
                 self._recovery.refresh(ctx, lambda ctx: ctx.send(sender, Answer(token)))
             case Ask():

@@ -98,7 +98,12 @@ export async function firstRows(id, most) {
 }
 
 export async function askPictures(device, query, signal) {
-  return (await ask(`/api/v1/devices/${encodeURIComponent(device)}/pictures?${new URLSearchParams(query)}`, { signal })).json();
+  const path = `/api/v1/devices/${encodeURIComponent(device)}/pictures`;
+  for (;;) {
+    const page = await (await ask(`${path}?${new URLSearchParams(query)}`, { signal })).json();
+    if (page.pictures.length || !page.next) return page;
+    query = { ...query, after: page.next }; // a long search is answered in parts
+  }
 }
 
 // Returns a blob: URL, because <img> cannot send the token. The caller revokes it.
