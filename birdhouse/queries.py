@@ -28,6 +28,7 @@ from underlay.data.times import zone_of
 from underlay.diagnostics import Diagnostic, collecting, report, visible
 from underlay.errors import BirdhouseError, InputError, unknown
 from underlay.kernel.system import POSIX
+from underlay.kernel.temporary import temporary_folder
 from underlay.security.credentials import Role
 from underlay.support.packages import explaining_imports
 from underlay.support.pool import process_pool, send_note
@@ -69,7 +70,7 @@ def query(
         executor = "dask"
     time_limits = {"since": since, "until": until}
     bounds = {name: str(time) for name, time in time_limits.items() if time is not None}
-    with explaining_imports(), tempfile.TemporaryDirectory(prefix="birdhouse-query-") as folder:
+    with explaining_imports(), temporary_folder("birdhouse-query-") as folder:
         casts = {}
         if job_frames.is_frame(data):
             frame = data

@@ -12,6 +12,7 @@ from multiprocessing.process import BaseProcess
 import pytest
 
 from tests.stages import marks_of, stage_of
+from underlay.kernel.temporary import CLEANER
 from underlay.simulation import World
 
 _FORBIDDEN = {"short": ("integration", "experiment"), "compute": ("integration",)}
@@ -32,7 +33,8 @@ class MissingMarks:
 
         @wraps(start_program)
         def program(popen, args, *rest, **options):
-            if _FONT_SEARCH not in str(args):
+            is_cleaner = CLEANER in str(args)  # it only waits beside a temporary folder
+            if _FONT_SEARCH not in str(args) and not is_cleaner:
                 self._needed["integration"] = f"runs {args}"
             start_program(popen, args, *rest, **options)
 

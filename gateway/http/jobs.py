@@ -98,7 +98,7 @@ def add_jobs(app: FastAPI, coordinator: JobClient, node: NodeClient, bodies: Bod
 
     @app.delete("/api/v1/jobs/{id_}")
     async def cancel(id_: str) -> Response:
-        """Cancel a job unless it has ended. It stays in the list."""
+        """Cancel a job unless it has ended. It stays in the list. An SQL query's result is discarded."""
         await _known(coordinator, id_)
         return json_response(await coordinator.cancel(id_))
 

@@ -7,6 +7,7 @@ Each module wraps one interface. Start at `system`, which every platform can imp
 - How does Mininet run without root? `user_namespace`
 - How does a job give up root? `privileges`, `users`
 - How are processes tied to their run, limited and prioritised? `processes`, `cgroups`, `realtime`
+- How is a killed process's folder removed? `temporary`
 - How is time slowed down? `dilation`, `syn_timeout`
 - How does a process wait? `reactor`, `timerfd`, `inotify`
 - Who owns a connection? `sock_diag`

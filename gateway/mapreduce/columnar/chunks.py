@@ -13,7 +13,6 @@ from __future__ import annotations
 import csv
 import glob
 import re
-import tempfile
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import cache, partial
@@ -30,6 +29,7 @@ from underlay.data.tables.containers import ParquetRows, parquet_errors, parquet
 from underlay.data.tables.copies import WHOLE_ROW
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.rows import aligned_cells, fitted
+from underlay.kernel.temporary import temporary_folder
 
 _TEXT_BYTES_MAX = 1 << 22
 """DuckDB's buffer must hold a row. A block that is longer than this goes to the row reader."""
@@ -109,7 +109,7 @@ def text_chunks(
     table_blocks = ((table, block) for table in tables for block in _blocks_of(table))
     # Both loops take from one iterator. The outer loop starts a chunk, and the inner loop fills it.
     for first in table_blocks:
-        with tempfile.NamedTemporaryFile(prefix="birdhouse-chunk-", suffix=".csv") as file:
+        with temporary_folder("birdhouse-chunk-") as folder, open(f"{folder}/chunk.csv", "wb") as file:
             file.write(separator.join(columns).encode() + b"\n")
             stretches = []
             rows = size_bytes = 0

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import tempfile
 from collections.abc import Iterable, Sequence
 from functools import partial
 from pathlib import Path
@@ -14,12 +13,13 @@ from gateway.mapreduce.compute.tasks import MapRequest, fingerprint_task
 from gateway.mapreduce.model.inputs import BadFile, FileSplit
 from gateway.mapreduce.model.job import JobSource
 from underlay.kernel.system import cores
+from underlay.kernel.temporary import temporary_folder
 from underlay.support.pool import process_pool
 
 
 def examine(source: JobSource, splits: Sequence[FileSplit]) -> Findings:
     """Read and profile files without running the job. Raises BadFile."""
-    with tempfile.TemporaryDirectory(prefix="birdhouse-job-") as folder:
+    with temporary_folder("birdhouse-job-") as folder:
         tables = {number: split for number, split in enumerate(splits) if split.layout}
         _write_profiles(source, tables, Path(folder))
         return findings_in(Path(folder), splits)

@@ -266,15 +266,20 @@ class ScratchBinding:
 
     def __init__(self, allow_root: bool = True) -> None:
         self._user = job_user(allow_root)
+        self._folders: set[Path] = set()
 
     async def start(self, host: BindingHost) -> None:
         self._host = host
 
     def send(self, node: str, message: Message) -> None:
-        self._host.deliver(node, ScratchIs(str(self._host.folder / "scratch" / node), self._user))
+        folder = self._host.folder / "scratch" / node
+        self._folders.add(folder)
+        self._host.deliver(node, ScratchIs(str(folder), self._user))
 
     async def close(self) -> None:
-        """Leave the files in place. The next start removes them."""
+        """Remove the files. After a crash, the next start does so."""
+        for folder in self._folders:
+            shutil.rmtree(folder, ignore_errors=True)
 
 
 def scratch_binding(*, allow_root: bool = True) -> BindingPlan:

@@ -11,7 +11,6 @@ import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
 from msgspec.structs import replace
 
@@ -33,6 +32,7 @@ from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.views import Wanted
 from underlay.errors import RunFailed
+from underlay.kernel.temporary import temporary_folder
 
 
 def plan_job(source: JobSource, inputs: Inputs) -> InputPlan:
@@ -122,7 +122,7 @@ def _skipping(file: FileSplit, copies: Copies | None) -> FileSplit:
 @contextmanager
 def _workspace(plan: InputPlan) -> Iterator[Workspace]:
     try:
-        with TemporaryDirectory(prefix="birdhouse-copies-") as folder:
+        with temporary_folder("birdhouse-copies-") as folder:
             yield Workspace(Path(folder), plan.may_fork)
     except (OSError, MemoryError, RunFailed) as error:
         raise JobFailed(f"the input files could not be compared: {error}") from error

@@ -8,5 +8,6 @@ Start with `messages`, then read `coordinator` and `worker`. `deployment` places
 - Which task runs next, and where? `schedule`, from `job_state` and `workers`.
 - What does a worker do? `attempts`. Its input comes from `split_reader` and `series_scan`, or `shuffle`.
 - How are the status and the result read? `queries` and `chunks`.
+- When are results deleted? `query_copies` for those of SQL, and `leftovers` for what failures leave.
 - What if there is no storage tier? `sink_store`.
 """

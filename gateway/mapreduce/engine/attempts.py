@@ -47,6 +47,7 @@ from gateway.mapreduce.engine.messages import (
     Watermark,
     result_key,
 )
+from gateway.mapreduce.engine.query_copies import EXPIRY_S, is_query
 from gateway.mapreduce.engine.shuffle import Fetcher
 from gateway.mapreduce.engine.split_reader import SplitReader
 from gateway.mapreduce.model.facts import Facts
@@ -55,6 +56,7 @@ from gateway.mapreduce.model.job import JobSource
 from gateway.storage.reader import problem_of
 from gateway.storage.script import Script, run_script
 from kv.client import Client, Reply
+from kv.operations import Command
 from kv.slots import slot_of
 from underlay.node import Address, Context, Work, device_of
 from underlay.support.bounded import BoundedMap
@@ -310,7 +312,10 @@ class ReduceAttempt:
             elif (chunk + LANES) * CHUNK_BYTES < reduced.size_bytes:
                 self._write(ctx, client, reduced, chunk + LANES)
 
-        client.call(ctx, (b"SET", key, data), on_written, deadline_s=WRITE_DEADLINE_S)
+        command: Command = b"SET", key, data
+        if self._source is not None and is_query(self._source):
+            command += b"EX", b"%d" % EXPIRY_S
+        client.call(ctx, command, on_written, deadline_s=WRITE_DEADLINE_S)
 
     def _done(self, ctx: Context, reduced: Reduced) -> ReduceDone:
         return ReduceDone(

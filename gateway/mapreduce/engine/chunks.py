@@ -1,7 +1,7 @@
 """Reads and deletes the chunks of job results in the storage tier.
 
 Each reduce attempt writes under its own keys (`messages.result_key`). The job log records which attempt was
-committed.
+committed. Deletions are tried once, and `leftovers` removes what they miss.
 """
 
 from __future__ import annotations
@@ -14,10 +14,13 @@ from gateway.mapreduce.engine.job_state import JobRun
 from gateway.mapreduce.engine.messages import Attempt, ReduceDone, result_key
 from gateway.mapreduce.events import JobRows
 from kv.client import Client, Reply
+from kv.operations import Command
 from underlay.node import Context
 
 UNKNOWN_CHUNKS = 8
 """The number of chunks to delete for an attempt that did not report its count."""
+DELETED_CHUNKS_MAX = 500
+"""The most keys in one `DEL`."""
 
 OnChunk = Callable[[Context, bytes | None, str], None]
 """Called with the chunk, or with None and an error."""
@@ -65,16 +68,34 @@ class ResultStore:
             committed_attempts = set()
         for attempt in job.reduce_attempts:
             if attempt not in committed_attempts:
-                self._remove(ctx, attempt, UNKNOWN_CHUNKS)
+                self._execute(ctx, _deletions(attempt, UNKNOWN_CHUNKS), then=lambda _: None)
         if job.log.state != "done":
             self.remove(ctx, job)
 
-    def remove(self, ctx: Context, job: JobRun) -> None:
-        """Delete a job's committed result."""
+    def remove(self, ctx: Context, job: JobRun, then: Callable[[Context], None] = lambda _: None) -> None:
+        """Delete a job's committed result. `then` is called afterwards, even if that has failed."""
+        commands: list[Command] = []
         for done in job.commits.values():
-            self._remove(ctx, done.attempt, done.chunks)
+            commands += _deletions(done.attempt, done.chunks)
+        self._execute(ctx, commands, then)
 
-    def _remove(self, ctx: Context, attempt: Attempt, chunks: int) -> None:
-        if self._client is not None and chunks:
-            keys = [result_key(attempt.job, attempt.task, attempt.number, chunk) for chunk in range(chunks)]
-            self._client.call(ctx, (b"DEL", *keys), lambda ctx, reply: None)
+    def _execute(self, ctx: Context, commands: list[Command], then: Callable[[Context], None]) -> None:
+        if self._client is None or not commands:
+            then(ctx)
+            return
+        unanswered = len(commands)
+
+        def on_reply(ctx: Context, _reply: Reply) -> None:
+            nonlocal unanswered
+            unanswered -= 1
+            if unanswered == 0:
+                then(ctx)
+
+        for command in commands:
+            self._client.call(ctx, command, on_reply)
+
+
+def _deletions(attempt: Attempt, chunks: int) -> list[Command]:
+    keys = [result_key(attempt.job, attempt.task, attempt.number, chunk) for chunk in range(chunks)]
+    starts = range(0, chunks, DELETED_CHUNKS_MAX)
+    return [(b"DEL", *keys[start : start + DELETED_CHUNKS_MAX]) for start in starts]

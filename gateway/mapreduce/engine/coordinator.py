@@ -23,6 +23,7 @@ from gateway.mapreduce.compute.scratch import AskScratch, ScratchIs
 from gateway.mapreduce.engine.chunks import ResultStore
 from gateway.mapreduce.engine.job_log import JobStore
 from gateway.mapreduce.engine.job_state import JobRun
+from gateway.mapreduce.engine.leftovers import SWEEP, LeftoverSweeper
 from gateway.mapreduce.engine.messages import (
     TO_COORDINATOR,
     TO_WORKER,
@@ -42,9 +43,11 @@ from gateway.mapreduce.engine.messages import (
     Here,
     JobIs,
     JobState,
+    JobsTold,
     JobTold,
     MapDone,
     Noted,
+    NotThere,
     Places,
     ReduceDone,
     Rest,
@@ -55,6 +58,7 @@ from gateway.mapreduce.engine.messages import (
 )
 from gateway.mapreduce.engine.planning import plan
 from gateway.mapreduce.engine.queries import QueryHandler
+from gateway.mapreduce.engine.query_copies import lease_s
 from gateway.mapreduce.engine.range_planning import plan_ranges, relocated
 from gateway.mapreduce.engine.schedule import Policy, RunningAttempt, Task, choose
 from gateway.mapreduce.engine.submission import Loaded, inspect_job, new_log_entry
@@ -98,6 +102,8 @@ class CoordinatorConfig(msgspec.Struct, frozen=True):
     """Jobs to submit automatically, with their times on the coordinator's clock."""
     workers_on_demand: bool = False
     """Whether workers send heartbeats only while a job runs. They must have no other coordinator."""
+    inherits_store: bool = False
+    """Whether the store may have results of jobs that are not in the log, as after a restore."""
 
 
 class Coordinator(Node):
@@ -112,6 +118,7 @@ class Coordinator(Node):
         self._workers = WorkerRegistry(config.workers, config.hops)
         self._results = ResultStore(self._client)
         self._queries = QueryHandler(self._jobs, self._workers, self._results, self._client)
+        self._leftovers = None if self._client is None else LeftoverSweeper(self._client, self._jobs)
         self._incarnation = 0
         self._loading: dict[int, tuple[Address, Submit]] = {}
         self._comparing: dict[int, JobRun] = {}
@@ -130,6 +137,9 @@ class Coordinator(Node):
         for job in self._jobs:
             if job.log.state == "planning":
                 self._plan(ctx, job)
+        has_clients_jobs = any(not job.log.trace for job in self._jobs)
+        if self._leftovers and (has_clients_jobs or self._config.inherits_store):
+            self._leftovers.request(ctx, delay_s=0.0)
         for number, (at_s, _) in enumerate(self._config.scheduled):
             if ctx.now <= at_s:
                 ctx.set_timer(("scheduled", number), at_s - ctx.now)
@@ -164,7 +174,11 @@ class Coordinator(Node):
             case WorkFailed(key, reason):
                 self._on_loaded(ctx, Loaded(int(key), f"its process {reason}"))
             case AskJobs() | AskOne() | AskPlan() | AskRows():
+                if isinstance(message, AskRows):
+                    self._renew_lease(ctx, message.job)
                 self._queries.on_query(ctx, sender, message)
+            case JobsTold() | NotThere() if self._leftovers:
+                self._leftovers.on_jobs(ctx, message)
             case Stop(number, job):
                 self._on_stop(ctx, sender, number, job)
             case _:
@@ -186,6 +200,10 @@ class Coordinator(Node):
                 job = self._jobs.get_active(job_id)
                 if job is not None:
                     self._plan_moved(ctx, job, job.work.maps[number])
+            case ("lease", str(job_id)):
+                self._discard_query_copy(ctx, job_id)
+            case _ if timer == SWEEP and self._leftovers:
+                self._leftovers.run(ctx)
             case ("scheduled", int(number)):
                 _, source = self._config.scheduled[number]
                 self._on_submit(ctx, _NO_SENDER, Submit(number=0, source=source, trace=True))
@@ -244,7 +262,31 @@ class Coordinator(Node):
         job = self._jobs.get_active(job_id)
         if job is not None:
             self._end(ctx, job, "cancelled", problem="")
-        self._queries.send_status(ctx, sender, number, job_id)
+        self._discard_query_copy(
+            ctx, job_id, lambda ctx: self._queries.send_status(ctx, sender, number, job_id)
+        )
+
+    def _renew_lease(self, ctx: Context, job_id: str) -> None:
+        job = self._jobs.get(job_id)
+        if job is not None and job.holds_query_copy:
+            ctx.set_timer(("lease", job_id), lease_s(job.summary()["result_bytes"]))
+
+    def _discard_query_copy(
+        self, ctx: Context, job_id: str, then: Callable[[Context], None] = lambda _: None
+    ) -> None:
+        job = self._jobs.get(job_id)
+        if job is None or not job.holds_query_copy:
+            then(ctx)
+            return
+        job.is_discarded = True
+        ctx.cancel_timer(("lease", job_id))
+        self._results.remove(ctx, job, then)
+        self._sweep_after(ctx, job)
+
+    def _sweep_after(self, ctx: Context, job: JobRun | None) -> None:
+        # An experiment's job is exempt, because replaying a stored run needs the same messages.
+        if self._leftovers and job is not None and not job.log.trace:
+            self._leftovers.request(ctx)
 
     # ----------------------------------------------------------------------------------------------- planning
 
@@ -374,6 +416,8 @@ class Coordinator(Node):
         job = self._jobs.get_active(report.attempt.job)
         if job is None:
             ctx.send(worker, Forget(report.attempt.job))
+            # A worker that was cut off may have stored its rows long after the job ended.
+            self._sweep_after(ctx, self._jobs.get(report.attempt.job))
             return
         problem = ""
         match report:
@@ -504,6 +548,8 @@ class Coordinator(Node):
         self._plans.pop(job.id, None)
         for old_job in forgotten:
             self._results.remove(ctx, old_job)
+        self._renew_lease(ctx, job.id)
+        self._sweep_after(ctx, job)
 
 
 def _ended(info: JobState) -> JobEnded:

@@ -24,6 +24,7 @@ from gateway.mapreduce.engine.messages import (
     counters_of,
     facts_of,
 )
+from gateway.mapreduce.engine.query_copies import is_query
 from gateway.mapreduce.engine.schedule import JobTasks, RunningAttempt, Task
 from gateway.mapreduce.model.counters import sum_counters
 from gateway.mapreduce.model.errors import bad_records_problem
@@ -122,6 +123,8 @@ class JobRun:
         self.backups = 0
         self.units: Targets = ()
         """The units chosen for the job. Not logged, because the same choice is made after a restart."""
+        self.is_discarded = is_query(log.source) and not self.runs
+        """Whether a query's result is gone. A restart discards it."""
         if log.splits:
             self.plan(log.splits, log.submitted_s)
 
@@ -137,6 +140,17 @@ class JobRun:
     def runs(self) -> bool:
         """Whether the job has not ended."""
         return self.log.state in ("planning", "running")
+
+    @property
+    def holds_query_copy(self) -> bool:
+        return is_query(self.source) and self.log.state == "done" and not self.is_discarded
+
+    def needs_output_of(self, attempt: Attempt) -> bool:
+        """Whether the chunks of a reduce attempt are part of the result, or may still become so."""
+        if self.runs:
+            return True
+        is_committed = any(done.attempt == attempt for done in self.commits.values())
+        return is_committed and self.log.state == "done" and not self.is_discarded
 
     def plan(self, splits: Sequence[Split], now: float) -> None:
         """Create a map task for each split and start the job."""

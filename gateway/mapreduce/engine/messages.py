@@ -11,6 +11,7 @@ Tags: 300-330 here, 340 `rpc`, 350-352 `in_network`, 370-371 `tasks`, 380 `submi
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from math import inf
 from typing import Any, Literal
@@ -36,6 +37,9 @@ PORTS = {JOBS: 7093, WORKER: 7094}
 
 PIECE_BYTES = 48 * 1024
 """The most intermediate data that one message carries."""
+RESULTS = b"job:{"
+"""The prefix of every `result_key`."""
+_RESULT_KEY = re.compile(rb"job:\{(j[0-9a-f]{8})/(\d{1,9})\}:([0-9a-f]{12}):\d{6,}")
 
 
 class Attempt(msgspec.Struct, frozen=True, array_like=True, order=True):
@@ -304,7 +308,7 @@ class AskOne(Message, frozen=True, array_like=True, tag=322):
 
 
 class Stop(Message, frozen=True, array_like=True, tag=323):
-    """Cancels a job. The reply is `JobTold`."""
+    """Cancels a job, or discards the result of a finished query (`query_copies`). The reply is `JobTold`."""
 
     transport = "local"
     number: int
@@ -470,3 +474,12 @@ TO_WORKER = (Welcome, Rest, JobIs, DoMap, DoConvertingMap, DoReduce, Places, Wat
 def result_key(job: str, part: int, attempt: int, chunk: int) -> bytes:
     """Return the storage key of a result chunk. A partition's keys share a slot and sort in order."""
     return f"job:{{{job}/{part}}}:{attempt:012x}:{chunk:06d}".encode()
+
+
+def attempt_of_key(key: bytes) -> Attempt | None:
+    """Return the attempt that wrote a `result_key`, or None for any other key."""
+    parts = _RESULT_KEY.fullmatch(key)
+    if parts is None:
+        return None
+    job, part, number = parts.groups()
+    return Attempt(job.decode(), "reduce", int(part), int(number, 16))

@@ -23,6 +23,7 @@ from underlay.node import Address, Context
 
 _COUNT_FOR_S = 5.0
 """A plan must be ready before its HTTP request times out."""
+_DISCARDED = "the readings that an SQL query has read are not kept; run the query again"
 
 
 class QueryHandler:
@@ -60,6 +61,9 @@ class QueryHandler:
         job = self._jobs.get(ask.job)
         if job is None:
             ctx.send(sender, RowsTold(ask.number, b"", "no such rows: the job is not known", unknown=True))
+            return
+        if job.is_discarded:
+            ctx.send(sender, RowsTold(ask.number, b"", _DISCARDED))
             return
         done = job.commits.get(ask.part) if job.log.state == "done" else None
         if done is not None and done.chunks == 0:  # an empty partition is not an error

@@ -4,6 +4,10 @@ It resends each outcome until the coordinator acknowledges it. It has no durable
 coordinator reschedules its work. An *attempt* is one execution of a task; its steps are in `attempts`.
 
 A worker may serve several coordinators. Each hears only of its own jobs, because it would cancel any other.
+
+A job's files hold copies of stored readings, so they must go even if `Forget` is lost or the coordinator has
+died. The worker therefore asks regularly whether the job still runs, and forgets it without an answer. If the
+job does continue, the coordinator has the lost tasks redone.
 """
 
 from __future__ import annotations
@@ -53,6 +57,8 @@ _RESEND_S = 2.0
 _RESEND: Timer = "again"
 _RECONNECT_S = 0.2
 """Delay before resending after the stream to the coordinator was reset."""
+_CHECK_S = 30.0
+_UNANSWERED_CHECKS_MAX = 4
 _NO_SUCH_OUTPUT = -1
 """The size in a `Piece` if this worker does not have the requested output."""
 
@@ -95,6 +101,7 @@ class Worker(Node):
         """The coordinator of each job."""
         self._jobs: dict[str, JobIs | None] = {}
         """None while the definition has been requested."""
+        self._unanswered_checks: dict[str, int] = {}
         self._attempts: dict[Attempt, MapAttempt | ReduceAttempt] = {}
         self._finished_maps: dict[Attempt, MapDone] = {}
         """Map attempts whose output is on this worker."""
@@ -136,6 +143,8 @@ class Worker(Node):
             case ("piece", int(number)):
                 for reduce in self._reduces():
                     reduce.fetcher.on_timeout(ctx, number)
+            case ("check", str(job)):
+                self._check(ctx, job)
             case ("deadline", Attempt() as attempt):
                 if attempt in self._attempts:
                     died_at = self._attempts[attempt].died_at
@@ -249,6 +258,12 @@ class Worker(Node):
             attempt.begin(ctx, job)
 
     def _on_job(self, ctx: Context, job: JobIs) -> None:
+        if job.job not in self._owners:  # it was forgotten meanwhile
+            return
+        # An experiment's job has a pattern. It is exempt, because a replay needs the same messages.
+        if not job.pattern:
+            self._unanswered_checks[job.job] = 0
+            ctx.set_timer(("check", job.job), _CHECK_S)
         if self._jobs.get(job.job) is not None:
             return
         self._jobs[job.job] = job
@@ -256,7 +271,17 @@ class Worker(Node):
         for attempt in waiting_attempts:
             attempt.begin(ctx, job)
 
+    def _check(self, ctx: Context, job: str) -> None:
+        if self._unanswered_checks[job] == _UNANSWERED_CHECKS_MAX:
+            self._forget(ctx, job)
+            return
+        self._unanswered_checks[job] += 1
+        ctx.send(self._owners[job], AskJob(job))
+        ctx.set_timer(("check", job), _CHECK_S)
+
     def _forget(self, ctx: Context, job: str) -> None:
+        if self._unanswered_checks.pop(job, None) is not None:
+            ctx.cancel_timer(("check", job))
         for attempt_id in _attempts_of(job, self._attempts):
             self._drop(ctx, attempt_id)
         for attempt_id in _attempts_of(job, self._finished_maps):

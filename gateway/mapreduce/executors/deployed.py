@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
@@ -12,6 +13,7 @@ import msgspec
 
 from gateway.api_client import ApiClient, ApiError
 from gateway.mapreduce.engine.messages import JobState, SplitPlan
+from gateway.mapreduce.engine.query_copies import is_query
 from gateway.mapreduce.model.errors import JobFailed, NoOutput
 from gateway.mapreduce.model.inputs import BadFile
 from gateway.mapreduce.model.job import JobSource
@@ -111,14 +113,21 @@ def run_deployed(
     paths: Sequence[Path] = (),
     on_progress: Callable[[JobState], None] = lambda _: None,
 ) -> tuple[JobState, Result]:
-    """Submit a job, wait for it, and download its result. Ctrl-C cancels the job."""
+    """Submit a job, wait for it, and download its result. Ctrl-C cancels the job.
+
+    The result of a query's job is then removed from the store.
+    """
     job_id = gateway.submit(source, paths).id
     try:
         state = gateway.follow(job_id, on_progress)
+        return state, gateway.result(state)
     except KeyboardInterrupt:
         gateway.cancel(job_id)
         raise
-    return state, gateway.result(state)
+    finally:
+        if is_query(source):
+            with suppress(JobFailed):  # the result is then discarded when its lease ends
+                gateway.cancel(job_id)
 
 
 def _failure(error: ApiError) -> JobFailed:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import tempfile
 from collections.abc import Sequence
 from functools import partial
 from math import ceil, inf
@@ -28,6 +27,7 @@ from gateway.mapreduce.model.job import JobSource, load
 from gateway.mapreduce.model.units import Targets
 from gateway.mapreduce.output.results import Result
 from underlay.kernel.system import cores
+from underlay.kernel.temporary import temporary_folder
 
 SMALL_BYTES = 1 << 16
 """Reducing less than this takes no longer than starting another process."""
@@ -46,7 +46,7 @@ def run_local(
     job = load(source)
     plan = plan_job(source, paths)
     splits = plan.splits(split_bytes or _split_bytes(source, plan))
-    with tempfile.TemporaryDirectory(prefix="birdhouse-job-") as folder:
+    with temporary_folder("birdhouse-job-") as folder:
         scratch = DiskScratch(Path(folder), isolated=False)
 
         def run(numbers: Sequence[int], units: Targets) -> list[Mapped]:

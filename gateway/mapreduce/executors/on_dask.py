@@ -6,7 +6,6 @@ Input files must be in S3, or at the same paths on all workers.
 
 from __future__ import annotations
 
-import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from math import inf
@@ -42,6 +41,7 @@ from gateway.mapreduce.output.results import Result
 from underlay.data.tables.locations import InputName, input_files, input_path
 from underlay.data.tables.s3 import S3Path
 from underlay.errors import Unavailable
+from underlay.kernel.temporary import temporary_folder
 from underlay.support.dask_cluster import ClusterFailed, DaskCluster, dask_cluster
 
 Runs = tuple[Mapped, tuple[bytes, ...], bytes]
@@ -134,7 +134,7 @@ def _outcomes(cluster: DaskCluster, map_futures: Sequence[object]) -> list[Mappe
 
 
 def _map(source: JobSource, split: FileSplit, checks: bool, units: Targets = ()) -> Runs:
-    with tempfile.TemporaryDirectory(prefix="birdhouse-job-") as folder:
+    with temporary_folder("birdhouse-job-") as folder:
         scratch = DiskScratch(Path(folder), isolated=False)
         try:
             load(source)  # before the fork, so that a worker imports the job's modules once
@@ -156,7 +156,7 @@ def _part(map_output: Runs, part: int) -> bytes:
 
 
 def _reduce(source: JobSource, watermark_s: float, runs: list[bytes]) -> tuple[Reduced, bytes]:
-    with tempfile.TemporaryDirectory(prefix="birdhouse-job-") as folder:
+    with temporary_folder("birdhouse-job-") as folder:
         scratch = DiskScratch(Path(folder), isolated=False)
         names = tuple(f"m{number}" for number in range(len(runs)))
         for name, data in zip(names, runs, strict=True):

@@ -7,7 +7,6 @@ values. DuckDB's own detection samples only the first rows and converts text tha
 from __future__ import annotations
 
 import json
-import tempfile
 from base64 import b64encode
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -23,6 +22,7 @@ import msgspec
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.output.results import Table
 from underlay.data.database import connect
+from underlay.kernel.temporary import temporary_folder
 from underlay.support.files import replacing
 
 _MEMORY_MB = 4096
@@ -51,7 +51,7 @@ def write_parquet(
     if metadata:
         entries = ", ".join(f"{literal(key)}: {literal(text)}" for key, text in metadata.items())
         options += f", KV_METADATA {{{entries}}}"
-    with tempfile.TemporaryDirectory(prefix="birdhouse-parquet-") as folder:
+    with temporary_folder("birdhouse-parquet-") as folder:
         lines = Path(folder, "rows.jsonl")
         try:
             with lines.open("wb") as file:

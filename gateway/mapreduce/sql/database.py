@@ -8,7 +8,6 @@ from contextlib import contextmanager
 from datetime import UTC
 from io import BytesIO
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import Any
 from zoneinfo import ZoneInfo
 
@@ -24,6 +23,7 @@ from gateway.mapreduce.sql.zone_rules import check_zone_rules
 from underlay.data.database import connect
 from underlay.data.times import zone_of
 from underlay.errors import InputError
+from underlay.kernel.temporary import temporary_folder
 
 _SELECTING = ("select", "from", "with", "pivot", "pivot_wider", "describe", "summarize", "(")
 _RESULT_TYPES = {
@@ -58,7 +58,7 @@ def check_query(query: str) -> None:
 @contextmanager
 def open_database(timezone: str = "") -> Iterator[tuple[duckdb.DuckDBPyConnection, Path]]:
     """Yield a connection and a temporary folder. Until `run_query` it has no threads, so forking is safe."""
-    with TemporaryDirectory(prefix="birdhouse-sql-") as folder:
+    with temporary_folder("birdhouse-sql-") as folder:
         config: dict[str, Any] = {"threads": 1, "async_threads": 0, "temp_directory": folder}
         config |= {"autoinstall_known_extensions": False, "python_enable_replacements": False}
         with duckdb.connect(config=config) as connection:

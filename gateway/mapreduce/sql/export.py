@@ -1,7 +1,7 @@
 """A job that returns the selected records themselves, as compressed batches.
 
 As a job, it reads each group of the store at one revision. A batch is gzipped JSON lines, or columns of
-`plain_readings`. Both are compressed, because the store keeps the results of recent jobs.
+`plain_readings`. Both are compressed, because they pass through the store (`engine.query_copies`).
 
 A *plain* reading is one number and perhaps its unit. A *remainder* is a record with the cells of an imported
 row that its readings do not hold (`gateway.import_records.tables`).
