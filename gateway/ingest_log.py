@@ -65,6 +65,9 @@ class IngestLog:
                 count = self._unreported.pop(kind)
                 self._print(f"retention: deleted {counted(count, 'observation')} of the kind {kind}")
 
+    def retention(self, message: str) -> None:
+        self._print(f"retention: {message}")
+
     def packing(self, progress: str) -> None:
         self._print(f"packing: {progress}")
 

@@ -71,6 +71,7 @@ from gateway.observations.times import gateway_time
 from gateway.observations.validation import Limits
 from gateway.queries import QueryHandler
 from gateway.retention.clocks import ClockHistory
+from gateway.retention.holds import LimitsRequest, LimitStatus
 from gateway.retention.limits import LETTERS_MIN, Retention
 from gateway.retention.sweeper import SWEEP, OnClocks, Sweeper
 from gateway.storage.monitor import StoreMonitor
@@ -93,6 +94,8 @@ class GatewayConfig(msgspec.Struct, frozen=True):
     read_back_at_s: float | None = None
     """When to audit all acknowledged writes, on the device's clock. None disables the audit."""
     retention: Retention = Retention()
+    limit_status: LimitStatus | None = None
+    """With it, changed limits of retention may be held. It shows which are in force."""
     upstream_timeout_s: float = TIMEOUT_S
     durable_registry: bool = False
     """Whether the devices and their latest values survive a restart. It costs a write per observation."""
@@ -278,6 +281,8 @@ class Gateway(Node):
                 self._log.skipped(ctx, topic, reason)
             case AskBudgets(token):
                 self._sweeper.on_ask_budgets(ctx, sender, token)
+            case LimitsRequest():
+                self._sweeper.on_limits_request(ctx, sender, message)
             case Import():
                 ImportWriter(
                     self._client,
@@ -381,6 +386,7 @@ class Gateway(Node):
             self._log,
             self._config.slack_s,
             has_blocks=self._config.takes_imports,
+            status=self._config.limit_status,
         )
 
     def _spool_bounds(self) -> Bounds:
