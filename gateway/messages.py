@@ -366,6 +366,11 @@ class ReplicaHealth(msgspec.Struct, frozen=True):
     lag: int | None = None
     """Chosen log entries that it has not applied."""
     disk_full: bool | None = None
+    differs: bool | None = None
+    """Whether its state differs from another replica's. None if it was not compared since it started."""
+    compared_unix_s: float | None = None
+    kept_copies: int | None = None
+    """How many copies its host keeps of data that differed from a majority's."""
 
 
 class GroupHealth(msgspec.Struct, frozen=True):

@@ -37,11 +37,14 @@ export class Health {
 const host = (address) => address.split("/")[0];
 const isDegraded = (group) => group.replicas.some(trouble);
 
-function trouble({ up, role, lag, disk_full }) {
+function trouble({ up, role, lag, disk_full, differs }) {
   if (!up) return "(unreachable)";
+  if (differs) return "(data differs)";
   if (disk_full) return "(disk full)";
   return role === "joining" || lag >= LAG_SHOWN_MIN ? "(catching up)" : "";
 }
+
+const remark = (replica) => trouble(replica) || (replica.kept_copies ? "(differed, rebuilt)" : "");
 
 function showGroup(cells, group) {
   put(cells.name, group.name === "ctl" ? "controller" : group.name);
@@ -49,5 +52,5 @@ function showGroup(cells, group) {
   const state = !group.has_quorum ? outage : !group.leader ? "no leader" : isDegraded(group) ? "degraded" : "healthy";
   alerting(cells.state, state, state !== "healthy");
   put(cells.leader, host(group.leader) || "none");
-  put(cells.replicas, group.replicas.map((each) => `${host(each.address)} ${trouble(each)}`.trim()).join(", "));
+  put(cells.replicas, group.replicas.map((each) => `${host(each.address)} ${remark(each)}`.trim()).join(", "));
 }

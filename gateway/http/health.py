@@ -109,6 +109,9 @@ _REPLICA: tuple[_Figure, ...] = (
     ("up", "up", "Whether the replica answers this gateway."),
     ("lag", "lag_entries", "Chosen log entries that the replica has not applied."),
     ("disk_full", "disk_full", "Whether the replica is out of disk space."),
+    ("differs", "differs", "Whether the replica's state differs from another's."),
+    ("compared_unix_s", "compared_timestamp_seconds", "When the replica's state was last compared."),
+    ("kept_copies", "kept_copies", "Copies of the replica's data from before it was rebuilt."),
 )
 
 

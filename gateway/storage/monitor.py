@@ -14,6 +14,7 @@ from functools import partial
 from gateway.messages import GroupHealth, ReplicaHealth
 from kv.client import Client
 from kv.client.directory import CONTROLLER
+from kv.integrity.messages import Findings
 from kv.messages import LEADS, AskStatus, Status
 from kv.slots import slot_of
 from underlay.messages import Message
@@ -225,6 +226,14 @@ def _replica_health(replica: Address, status: Status | None, log_end: int) -> Re
     if status is None:
         return ReplicaHealth(replica, up=False)
     full = bool(status.details.get("disk_full"))
+    findings = Findings.of(status)
     return ReplicaHealth(
-        replica, up=True, role=status.role, lag=max(0, log_end - status.applied), disk_full=full
+        replica,
+        up=True,
+        role=status.role,
+        lag=max(0, log_end - status.applied),
+        disk_full=full,
+        differs=None if findings.verdict is None else findings.verdict != "equal",
+        compared_unix_s=findings.compared_unix_s,
+        kept_copies=len(findings.kept),
     )

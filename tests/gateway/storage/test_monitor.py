@@ -5,6 +5,7 @@ import pytest
 from edge.sink import BrokerState
 from gateway.messages import HealthCheck, Readiness
 from gateway.storage import monitor as store_monitor
+from kv.integrity.messages import Findings
 from kv.messages import Status
 from tests.gateway.scene import HOSTS, Scene
 from underlay.faults import Crash, Heal, Partition
@@ -80,6 +81,19 @@ def test_full_disks_are_named_if_room_would_end_the_outage(answering, expected):
     full = Status(0, "g1", "follower", "a", "", (), 9, 9, 1, 0, 0, (), {"disk_full": True})
     reports = {f"{host}/g1": full for host in answering}
     assert expected in store_monitor.group_health("g1", ["a/g1", "b/g1", "c/g1"], reports).problem
+
+
+def test_a_diverged_replica_is_shown_and_does_not_count():
+    follower = Status(0, "g1", "follower", "a", "", (), 9, 9, 1, 0, 0, ())
+    diverged = Status(0, "g1", "diverged", "", "", (), 0, 0, 0, 0, 0, ())
+    reports = {
+        "a": Findings("equal", 5.0, kept=("copy",)).added_to(follower),
+        "b": Findings("diverged", 5.0).added_to(diverged),
+    }
+    group = store_monitor.group_health("g1", "abc", reports)
+    assert not group.has_quorum
+    shown = [(replica.differs, replica.kept_copies) for replica in group.replicas]
+    assert shown == [(False, 1), (True, 0), (None, None)]
 
 
 def test_a_replaced_host_does_not_count_towards_the_majority():
