@@ -36,12 +36,14 @@ from gateway.messages import (
     RouteStates,
     StorageState,
     StoredRange,
+    StoredSeries,
     TimeRange,
 )
 from gateway.observations.validation import PAYLOAD_LIMIT_DEFAULT
 from gateway.peers import Peers
 from gateway.retention.clocks import ClockHistory
 from gateway.series import DamagedBlock
+from gateway.series.listing import series_of_device, series_page
 from gateway.series.reader import read_page, read_value
 from gateway.storage.large_observations import Manifest
 from gateway.storage.monitor import ANSWER_S, StoreMonitor, current_members
@@ -111,6 +113,11 @@ class QueryHandler:
             case StoredRange(start, end):
                 script = read_page(start, end, has_blocks=self._has_blocks)
                 self._run(ctx, script, then=respond, respond=respond)
+            case StoredSeries(device) if device:
+                self._run(ctx, series_of_device(device), then=respond, respond=respond)
+            case StoredSeries(first_slot=first_slot):
+                page = series_page(self._client.directory, first_slot)
+                self._client.refresh(ctx, lambda ctx: self._run(ctx, page, then=respond, respond=respond))
             case StorageState():
                 self._storage(ctx, respond)
             case Readiness():

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Callable
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -19,6 +21,7 @@ from underlay.wording import counted
 if TYPE_CHECKING:
     from gateway.admin.deletion import Preview, Unstored
 
+_ParseBound = Callable[[str, str], float]
 _SinceOption = Annotated[
     str | None,
     typer.Option(metavar="TIME", help="From this time: ISO 8601, in UTC by default, or Unix seconds."),
@@ -43,19 +46,21 @@ def delete(
     """
     with loading():
         from gateway.admin.deletion import preview_deletion, run_deletion, visit_gateways
-        from gateway.admin.photograph_export import device_names
+        from gateway.admin.inventory import kinds_by_device
         from gateway.deletion.messages import Selection
         from gateway.importing.results import Progress
         from gateway.service.devices import sensors_of
+        from underlay.data.times import parse_deletion_bound
 
-    since_s, until_s = _time_range(since, until)
+    parse = partial(parse_deletion_bound, now_s=datetime.now(UTC).timestamp())
+    since_s, until_s = _time_range(since, until, parse)
     if time is not None:
         if since is not None or until is not None:
             raise InputError("cannot be combined with --since or --until", key="--time")
-        since_s = round(_seconds("time", time), 3)
+        since_s = round(_seconds("time", time, parse), 3)
         until_s = since_s + 0.001
     client = gateway.client()
-    devices = device_names(client)
+    devices = list(kinds_by_device(client))
     names = [device, *sensors_of(client, device, devices)]
     selections = [Selection(name, kind, since_s, until_s) for name in names]
     previews = []
@@ -110,8 +115,9 @@ def export(
     """
     with loading():
         from gateway.admin.photograph_export import export_photographs
+        from underlay.data.times import parse_bound
 
-    since_s, until_s = _time_range(since, until)
+    since_s, until_s = _time_range(since, until, parse_bound)
     client = gateway.client(read_only=True)
     with owned_by_caller(folder):
         counts = export_photographs(client, folder, device or (), since_s=since_s, until_s=until_s)
@@ -122,20 +128,21 @@ def _user_confirms_deletion() -> bool:
     return sys.stdin.isatty() and typer.confirm("Delete this permanently?", err=True)
 
 
-def _time_range(since: str | None, until: str | None) -> tuple[float | None, float | None]:
-    since_s = None if since is None else _seconds("since", since)
-    until_s = None if until is None else _seconds("until", until)
+def _time_range(
+    since: str | None, until: str | None, parse: _ParseBound
+) -> tuple[float | None, float | None]:
+    since_s = None if since is None else _seconds("since", since, parse)
+    until_s = None if until is None else _seconds("until", until, parse)
     if since_s is not None and until_s is not None and until_s <= since_s:
         raise InputError("must be later than --since", key="--until", hint="the range excludes its end")
     return since_s, until_s
 
 
-def _seconds(name: str, text: str) -> float:
+def _seconds(name: str, text: str, parse: _ParseBound) -> float:
     from gateway.deletion.messages import END_S
-    from underlay.data.times import parse_bound
 
     try:
-        return min(max(0.0, parse_bound(name, text)), END_S)
+        return min(max(0.0, parse(name, text)), END_S)
     except ValueError as error:
         # The message starts with `name`, so the dashes turn that into the option.
         raise InputError(f"--{error}") from error

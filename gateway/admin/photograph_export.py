@@ -6,17 +6,19 @@ from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 from hashlib import blake2b
 from http import HTTPStatus
+from itertools import chain
 from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import quote, urlencode
 
 import msgspec
 
+from gateway.admin.inventory import kinds_by_device
 from gateway.api_client import ApiClient, ApiError
 from gateway.http.answers import Picture, PicturePage
 from gateway.importing.upload import request_patiently
 from gateway.observations.readings import JPEG_START
-from gateway.observations.validation import EVENT_S_MAX, NAME
+from gateway.observations.validation import EVENT_S_MAX
 from underlay.errors import RunFailed, unknown
 from underlay.support.files import replacing, writing
 
@@ -37,14 +39,15 @@ def export_photographs(
 
     Without `devices`, it takes all. Existing files stay as they are. Raises InputError or RunFailed.
     """
-    names = device_names(client)
+    kinds = kinds_by_device(client)
     for device in devices:
-        if device not in names:
-            raise unknown("device", device, names, key="--device")
+        if device not in kinds:
+            raise unknown("device", device, list(kinds), key="--device")
     new = known = 0
     try:
-        for device in dict.fromkeys(devices or names):
-            for picture in _pictures(client, device, since_s, until_s):
+        for device in dict.fromkeys(devices or kinds):
+            listings = (_pictures(client, device, kind, since_s, until_s) for kind in kinds[device])
+            for picture in chain.from_iterable(listings):
                 path = folder / device / _file_name(picture)
                 with writing(path):
                     if path.exists():
@@ -56,22 +59,10 @@ def export_photographs(
     return ExportCounts(new, known)
 
 
-def device_names(client: ApiClient) -> list[str]:
-    """Return the names of the service's devices. Raises RunFailed.
-
-    Invalid names are skipped, so a name is safe to use in a path.
-    """
-    try:
-        devices = msgspec.json.decode(client.request("GET", "/api/v1/devices"))
-    except ApiError as error:
-        raise RunFailed(str(error)) from error
-    return [device["name"] for device in devices if NAME.match(device["name"])]
-
-
 def _pictures(
-    client: ApiClient, device: str, since_s: float | None, until_s: float | None
+    client: ApiClient, device: str, kind: str, since_s: float | None, until_s: float | None
 ) -> Iterator[Picture]:
-    query = {"limit": str(PAGE_PICTURES)}
+    query = {"kind": kind, "limit": str(PAGE_PICTURES)}
     for name, bound_s in (("since", since_s), ("until", until_s)):
         if bound_s is not None:
             query[name] = f"{min(bound_s, EVENT_S_MAX):.3f}"

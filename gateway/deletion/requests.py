@@ -24,8 +24,8 @@ def answer_deletion_request(
     sender: Address,
     request: DeletionRequest,
     *,
-    peers: Sequence[str] = (),
-    spooled: Iterable[bytes] = (),
+    peers: Sequence[str],
+    spooled: Iterable[bytes],
 ) -> None:
     """`peers` are the other gateways, and `spooled` has the keys that are on their way to the store."""
     from gateway.deletion import scripts  # noqa: PLC0415 (it loads NumPy)

@@ -46,9 +46,16 @@ def _validate(step: DeletionStep) -> None:
         raise Problem(422, f"invalid device name {step.device!r:.80}", where="device")
     if isinstance(step, Selection) and step.kind is not None and not KIND.match(step.kind):
         raise Problem(422, f"invalid kind {step.kind!r:.80}", where="kind")
+    if isinstance(step, Selection) and step.since_s is not None and step.until_s is not None:
+        _validate_range(step.since_s, step.until_s)
     if isinstance(step, PreviewPart):
         series = series_prefix(step.device, step.kind)
         is_in_series = step.first.startswith(series) and step.last.startswith(series)
         has_whole_digests = len(step.digests) % DIGEST_BYTES == 0
         if not is_in_series or not has_whole_digests:
             raise Problem(422, "the body must be the `part` of a preview")
+
+
+def _validate_range(since_s: float, until_s: float) -> None:
+    if until_s <= since_s:
+        raise Problem(422, "until_s must be later than since_s", where="until_s")

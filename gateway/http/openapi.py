@@ -26,6 +26,7 @@ from gateway.import_records.readings import ImportCounts
 from gateway.mapreduce.engine.messages import SplitPlan
 from gateway.messages import DeadLetter, DestinationState, IgnoredTopic, RouteState
 from gateway.retention.limits import Budget
+from gateway.series.listing import SeriesList
 from underlay.faults import KINDS
 from underlay.faults.requests import FaultRequest
 
@@ -69,6 +70,7 @@ _ANSWERS: dict[str, Content] = {
     "DELETE /imports/{id_}": {JSON: UndoProgress},
     "GET /retention": {JSON: list[Budget]},
     "POST /refresh": {JSON: None},
+    "GET /series": {JSON: SeriesList},
     "GET /devices": {JSON: list[answers.Device]},
     "GET /devices/{device}": {JSON: answers.Device},
     "GET /devices/{device}/{kind}/latest": {JSON: answers.StoredObservation},

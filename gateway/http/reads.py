@@ -24,7 +24,7 @@ from gateway.http.answers import DeadLetterPage, StoredDeadLetter, StoredObserva
 from gateway.http.charts import read_chart
 from gateway.http.errors import Problem, json_response, tagged_response
 from gateway.http.node_client import NodeClient
-from gateway.http.pictures import list_pictures, picture_kinds
+from gateway.http.pictures import list_pictures, stored_kinds
 from gateway.http.thumbnails import Thumbnails
 from gateway.intake.dead_letters import Wrapped
 from gateway.messages import (
@@ -37,12 +37,14 @@ from gateway.messages import (
     Page,
     RouteStates,
     StorageState,
+    StoredSeries,
     TimeRange,
 )
 from gateway.observations.readings import JPEG_START, to_cell
 from gateway.observations.validation import EVENT_S_MAX
 from gateway.queries import PAGE_MAX
 from gateway.storage.large_observations import stored_observation
+from kv.slots import SLOTS
 from underlay.data.times import parse_bound
 from underlay.kernel.dilation import unix_s
 
@@ -61,6 +63,11 @@ def add_reads(app: FastAPI, node: NodeClient) -> None:
     async def devices() -> Response:
         """List the devices seen since the gateway started."""
         return json_response([state.device_document(device) for device in await node.ask(Devices())])
+
+    @app.get("/api/v1/series")
+    async def series(start: Annotated[int, Query(ge=0, lt=SLOTS)] = 0) -> Response:
+        """List a page of the devices and kinds that the store has readings of."""
+        return json_response(await node.ask(StoredSeries(first_slot=start)))
 
     @app.post("/api/v1/refresh")
     async def refresh() -> Response:
@@ -185,7 +192,7 @@ def _add_gallery(app: FastAPI, node: NodeClient) -> None:
         kind: str = "",
     ) -> Response:
         """List a page of a device's pictures by `t_event`, without their contents."""
-        kinds = [kind] if kind else await picture_kinds(node, device)
+        kinds = [kind] if kind else await stored_kinds(node, device)
         ranges = [_time_range(device, name, since, until, limit, after="") for name in kinds]
         page = await _while_connected(request, list_pictures(node, ranges, limit=limit, after=after))
         return json_response(page)

@@ -11,6 +11,7 @@ _READ = (
     "GET /api/v1/network",
     "GET /api/v1/state",
     "GET /api/v1/events",
+    "GET /api/v1/series",
     "GET /api/v1/devices",
     "GET /api/v1/devices/{device}",
     "GET /api/v1/devices/{device}/{kind}/latest",

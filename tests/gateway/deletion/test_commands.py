@@ -9,6 +9,7 @@ from typer.testing import CliRunner
 
 from birdhouse.cli.app import app
 from gateway.admin import photograph_export
+from gateway.api_client import ApiError
 from gateway.importing.upload import request_patiently
 from gateway.service.client import client_of
 from tests.gateway.service.served import served
@@ -72,7 +73,12 @@ def test_a_device_with_a_token_is_deleted_with_its_sensors(service):
 
 @pytest.mark.parametrize(
     "options",
-    ["--kind=", "--kind=*", "--since=", "--until=", "--time=", "--since=2 --until=1", "--time=1 --until=2"],
+    [
+        *("--kind=", "--kind=*", "--since=", "--until=", "--time="),
+        *("--until=2020010112", "--since=202001", "--since=14", "--until=inf"),
+        "--since=2024-05-02 --until=2024-05-01",
+        "--time=2024-05-01 --until=2024-05-02",
+    ],
 )
 def test_a_bad_option_does_not_select_everything(service, options):
     run(service, "delete", "shed", *options.split(), "--yes", exit_code=2)
@@ -90,3 +96,19 @@ def test_an_export_saves_each_photograph_once(service, tmp_path, monkeypatch):
     assert export() == f"saved 1 photograph in {tmp_path}; 2 already there\n"
     assert sorted(path.read_bytes() for path in tmp_path.glob("*/*/*")) == sorted(pictures)
     assert "there is no device" in export("--device", "../nest", exit_code=2)
+
+
+def test_pictures_of_any_kind_are_found_after_a_text(service, tmp_path):
+    for payload in (b"\xff\xd8 picture", b"capture failed"):
+        service.patiently("/api/v1/topics/birdhouse/roof/snapshot", payload)
+    assert len(json.loads(service.request("/api/v1/devices/roof/pictures"))["pictures"]) == 1
+    assert "saved 1 photograph " in run(service, "export", tmp_path, "--device", "roof")
+    run(service, "delete", "roof", "--yes")
+
+
+def test_a_query_releases_its_copy_of_the_readings(service):
+    service.patiently("/api/v1/topics/birdhouse/gate/visitor", b"heron")
+    assert "heron" in run(service, "job", "sql", "select text from readings", "--format", "csv")
+    (job,) = json.loads(service.request("/api/v1/jobs"))["jobs"]
+    with pytest.raises(ApiError, match="run the query again"):
+        client_of(service.folder, Role.ADMIN).request("GET", f"/api/v1/jobs/{job['id']}/result")
