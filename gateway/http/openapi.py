@@ -25,6 +25,7 @@ from gateway.import_records.catalogue import ImportDescription, ImportEntry, Sta
 from gateway.import_records.readings import ImportCounts
 from gateway.mapreduce.engine.messages import SplitPlan
 from gateway.messages import DeadLetter, DestinationState, IgnoredTopic, RouteState
+from gateway.retention.holds import Confirmation, LimitsState
 from gateway.retention.limits import Budget
 from gateway.series.listing import SeriesList
 from underlay.faults import KINDS
@@ -52,6 +53,7 @@ _BODIES: dict[str, Content] = {
     "POST /imports/size": {MSGPACK: "The same as for /imports."},
     "PUT /imports/{id_}": {JSON: ImportDescription},
     "POST /imports/{id_}/readings": {MSGPACK: "The same as for /imports."},
+    "POST /retention/limits": {JSON: Confirmation},
     "POST /deletions/preview": {JSON: Selection},
     "POST /deletions": {JSON: PreviewPart},
     "POST /deletions/complete": {JSON: Completion},
@@ -69,6 +71,8 @@ _ANSWERS: dict[str, Content] = {
     "POST /imports/{id_}/complete": {JSON: State},
     "DELETE /imports/{id_}": {JSON: UndoProgress},
     "GET /retention": {JSON: list[Budget]},
+    "GET /retention/limits": {JSON: LimitsState},
+    "POST /retention/limits": {JSON: LimitsState},
     "POST /refresh": {JSON: None},
     "GET /series": {JSON: SeriesList},
     "GET /devices": {JSON: list[answers.Device]},
