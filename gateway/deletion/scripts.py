@@ -23,6 +23,7 @@ from msgspec.structs import replace
 from edge.observation import series_prefix
 from gateway.deletion.digests import DIGEST, Digests, block_digests, loose_digests
 from gateway.deletion.messages import DeletionProgress, PreviewPage, PreviewPart, Selection
+from gateway.delivery.condition_changes import forget_conditions
 from gateway.delivery.undated import forget_pictures
 from gateway.import_handling.undo import unused_chunks
 from gateway.retention.claims import fenced_undo
@@ -119,6 +120,8 @@ def _delete_some(part: PreviewPart, *, rewrites_blocks: bool) -> Script[Deletion
         if not committed:
             # The transaction met a concurrent change, so the client must send the same part again.
             return DeletionProgress(deleted=0, next=part.first)
+    if deleted:
+        yield from forget_conditions(part.device, part.kind, time_ms(part.first), time_ms(part.last))
     if loose:
         yield from forget_pictures(part.device, part.kind, time_ms(loose[0]), time_ms(loose[-1]))
     return DeletionProgress(deleted, next=end if end <= part.last else b"", blocked=blocked)
