@@ -69,6 +69,10 @@ class Replication(Protocol):
     def logged(self) -> int:
         """The last position in this replica's log, whether it is chosen or not."""
 
+    @property
+    def generation(self) -> int:
+        """How many snapshots have replaced the machine's state on this disk."""
+
     def on_start(self, ctx: Context) -> None:
         """Recover from the disk and start."""
 

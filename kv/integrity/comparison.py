@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 
 from kv.integrity.messages import Compared, Comparison, DigestProgress, Point, Verdict
 from kv.paxos.quorum import majority
@@ -20,12 +20,15 @@ class Collection:
         self._patience_s = patience_s
         self._heard_s = dict.fromkeys(members, now_s)
         self._digests: dict[Address, bytes] = {}
+        self._copies: set[Address] = set()
 
     def on_progress(self, sender: Address, progress: DigestProgress, now_s: float) -> None:
         if progress.point == self.point and sender in self.members:
             self._heard_s[sender] = now_s
             if progress.digest:
                 self._digests[sender] = progress.digest
+            if progress.is_copy:
+                self._copies.add(sender)
 
     def awaited(self, now_s: float) -> list[Address]:
         """The members whose digests are worth waiting for. A single digest is of no use."""
@@ -39,13 +42,19 @@ class Collection:
         return working
 
     def result(self, ctx: Context) -> Compared:
-        verdicts = judge(self._digests, len(self.members))
+        verdicts = judge(self._digests, len(self.members), self._copies)
         comparison = Comparison(self.point.position, ctx.unix_now, tuple(self.members), verdicts)
-        return Compared(self.point, comparison, duration_s=ctx.now - self._began_s)
+        equal = {member for member, verdict in verdicts.items() if verdict == "equal"}
+        confirms = len(equal) == len(self.members) or len(equal - self._copies) >= majority(len(self.members))
+        return Compared(self.point, comparison, duration_s=ctx.now - self._began_s, confirms=confirms)
 
 
-def judge(digests: Mapping[Address, bytes], members: int) -> dict[Address, Verdict]:
+def judge(
+    digests: Mapping[Address, bytes], members: int, copies: Container[Address] = ()
+) -> dict[Address, Verdict]:
     """The verdict on each digest. The majority is one of all members, including those without a digest.
+
+    `copies` get a verdict, but do not count towards the majority.
 
     >>> judge({"a": b"1", "b": b"1", "c": b"2"}, members=3)
     {'a': 'equal', 'b': 'equal', 'c': 'diverged'}
@@ -54,7 +63,10 @@ def judge(digests: Mapping[Address, bytes], members: int) -> dict[Address, Verdi
     """
     if len(digests) < 2:
         return {}
-    commonest, count = Counter(digests.values()).most_common(1)[0]
-    if count < len(digests) and count < majority(members):
-        return dict.fromkeys(digests, "disputed")
-    return {member: "equal" if digest == commonest else "diverged" for member, digest in digests.items()}
+    if len(set(digests.values())) == 1:
+        return dict.fromkeys(digests, "equal")
+    votes = Counter(digest for member, digest in digests.items() if member not in copies)
+    for right, count in votes.items():
+        if count >= majority(members):
+            return {member: "equal" if digest == right else "diverged" for member, digest in digests.items()}
+    return dict.fromkeys(digests, "disputed")

@@ -80,6 +80,8 @@ class DigestProgress(Message, frozen=True, array_like=True, tag=132):
     transport = "stream"
     point: Point
     digest: bytes
+    is_copy: bool
+    """Whether the state is an unconfirmed snapshot (`kv.integrity.provenance`)."""
 
 
 class Compared(Message, frozen=True, array_like=True, tag=133):
@@ -89,6 +91,8 @@ class Compared(Message, frozen=True, array_like=True, tag=133):
     point: Point
     comparison: Comparison
     duration_s: float
+    confirms: bool
+    """Whether the equal replicas count as evidence from now on, even if they were copies."""
 
 
 INTEGRITY_MESSAGES: tuple[type[Message], ...] = (WantComparison, AskDigest, DigestProgress, Compared)

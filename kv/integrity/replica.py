@@ -5,8 +5,8 @@
 2. Each member freezes its state when it has executed that position, and hashes it while it goes on serving.
 3. The leader collects the digests and sends its verdicts to all members. It may condemn itself.
 
-Each replica asks for a comparison when it starts, and again after a period. One that misses the position, for
-example because it gets a snapshot, is not compared and asks again. A lost message never causes a verdict.
+Each replica asks for a comparison after a start or a snapshot, and again after a period. One that misses the
+position is not compared, and asks again. A lost message never causes a verdict.
 
 Source: etcd's corruption check, which also compares hashes at one revision.
 """
@@ -18,6 +18,7 @@ from typing import Any
 
 import msgspec
 
+from kv.integrity import provenance
 from kv.integrity.comparison import Collection
 from kv.integrity.digest import METHOD, Digest
 from kv.integrity.messages import (
@@ -62,6 +63,8 @@ class CheckedReplica(Node):
         self._retry_s = self._settings.retry_s
         self._damages = 0
         """How many of the server's `damages` have been noticed."""
+        self._generation = 0
+        """The last `Replication.generation` that has been noticed."""
         self._collection: Collection | None = None
         self._requested = False
         """Whether a client asked for a comparison after the running one began."""
@@ -74,20 +77,20 @@ class CheckedReplica(Node):
     def on_start(self, ctx: Context) -> None:
         try:
             mark = read_mark(ctx)
-        except Damaged as damage:
-            self.server.heal(ctx, damage)
-        else:
             if mark is None:
                 self.server.on_start(ctx)
+                provenance.confirm_if_unknown(ctx, self.server.replication.generation)
             else:
                 self._enter_quarantine(ctx, mark)
+        except Damaged as damage:
+            self.server.heal(ctx, damage)
         ctx.set_timer(_DUE, self._retry_s)
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
+        self._notice_new_state(ctx)
         if self.quarantine is not None:
             self._on_message_in_quarantine(ctx, sender, message, self.quarantine)
         elif type(message) in _MESSAGES or (type(message) is Submit and _is_check(message)):
-            self._notice_damage(ctx)
             try:
                 self._handle_message(ctx, sender, message)
             except Damaged as damage:
@@ -96,8 +99,8 @@ class CheckedReplica(Node):
             self.server.on_message(ctx, sender, message)
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
+        self._notice_new_state(ctx)
         if timer in _TIMERS:
-            self._notice_damage(ctx)
             try:
                 self._handle_timer(ctx, timer)
             except Damaged as damage:
@@ -216,7 +219,8 @@ class CheckedReplica(Node):
             ctx.set_timer(_DIGEST, self._settings.pause_s)
             ctx.set_timer(_DUE, self._retry_s)  # in case no verdict comes
         elif self._digest is not None:
-            self._send(ctx, leader, DigestProgress(ask.point, self._digest.value))
+            is_copy = provenance.is_copy(ctx, self._generation)
+            self._send(ctx, leader, DigestProgress(ask.point, self._digest.value, is_copy))
 
     def _freeze(self, point: Point) -> None:
         if point == self._point and point.ballot == self._ballot() and self.server.replication.is_member:
@@ -247,6 +251,8 @@ class CheckedReplica(Node):
             return
         self.findings = Findings(verdict, comparison.unix_s, comparison)
         if verdict == "equal":
+            if compared.confirms:
+                provenance.confirm(ctx, self._generation)
             self._retry_s = settings.retry_s
             ctx.set_timer(_DUE, self._rest_s)
         elif verdict == "diverged":
@@ -284,17 +290,27 @@ class CheckedReplica(Node):
 
     def _rebuild(self, ctx: Context, damage: Damaged) -> None:
         self.server.heal(ctx, damage)
-        self._notice_damage(ctx)
+        self._notice_new_state(ctx)
 
-    def _notice_damage(self, ctx: Context) -> None:
-        """If the server has discarded its data, forget all that concerned it."""
-        if self._damages == len(self.server.damages):
+    def _notice_new_state(self, ctx: Context) -> None:
+        """If the server has discarded its data or installed a snapshot, forget all about the old state."""
+        server = self.server
+        was_wiped = self._damages != len(server.damages)
+        if not was_wiped and self._generation == server.replication.generation:
             return
-        self._damages = len(self.server.damages)
-        self.quarantine = self._collection = self._point = self._digest = None
-        self.findings = Findings(comparison=self.findings.comparison)
-        self._retry_s = self._settings.retry_s
-        ctx.set_timer(_DUE, self._retry_s)
+        self._damages = len(server.damages)
+        self._generation = server.replication.generation
+        self._collection = self._point = self._digest = None
+        if was_wiped:
+            self.quarantine = None
+            try:
+                provenance.confirm(ctx, generation=0)
+            except Damaged as damage:
+                self._rebuild(ctx, damage)
+        if self.quarantine is None:
+            self.findings = Findings(comparison=self.findings.comparison)
+            self._retry_s = self._settings.retry_s
+            ctx.set_timer(_DUE, self._retry_s)
 
 
 def _is_check(submit: Submit) -> bool:

@@ -115,6 +115,10 @@ class Paxos:
     def logged(self) -> int:
         return self.acceptor.log.last
 
+    @property
+    def generation(self) -> int:
+        return self.execution.generation
+
     def on_start(self, ctx: Context) -> None:
         store = self.disk(ctx)
         disk = store.get(DISK)

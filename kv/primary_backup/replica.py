@@ -85,6 +85,10 @@ class PrimaryBackup:
     def logged(self) -> int:
         return self.journal.last
 
+    @property
+    def generation(self) -> int:
+        return self.journal.generation
+
     def on_start(self, ctx: Context) -> None:
         store = ChecksummedStore(ctx.store)
         identity = store.get(DISK)

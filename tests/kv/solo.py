@@ -68,7 +68,7 @@ class Solo:
     def when_applied(self, position: int, then: Callable[[], None]) -> None:
         """It has no peers to compare its state with."""
 
-    logged = 0
+    logged = generation = 0
 
     def describe(self) -> dict[str, object]:
         return {

@@ -14,7 +14,7 @@ from kv.slots import slot_of
 from tests.kv.integrity.comparing import MemoryArchive
 from tests.kv.small import Ask
 from tests.kv.state.group import Group
-from underlay.faults import Crash, Restart
+from underlay.faults import Crash, LoseDisk, Restart
 
 KEYS = [b"k%d" % number for number in range(1500)]
 LARGE = b"large".ljust(40_000)
@@ -173,6 +173,28 @@ def test_nothing_is_repaired_without_an_agreeing_majority(protocol):
     assert group.verdicts() == ["disputed"] * len(group.names)
     assert (group.holds("s2", b"k7"), group.archive.kept) == (b"s2", ())
     assert group.do((b"INCR", b"n")) == [1]
+
+
+def test_a_snapshot_of_an_altered_leader_does_not_outvote_the_correct_replica():
+    group = CheckedGroup()
+    group.alter("s1")
+    group.world.apply(Crash("s3"))
+    group.world.apply(LoseDisk("s3"))
+    group.world.apply(Restart("s3"))
+    for _ in range(2):
+        group.run(10.0)
+        assert group.verdicts() == ["disputed"] * 3
+        assert [group.holds(name, b"k7") for name in group.names] == [b"wrong", b"right", b"wrong"]
+        group.restart("s3")
+
+
+def test_a_rebuilt_replica_counts_once_it_is_confirmed():
+    group = CheckedGroup()
+    for name in ("s3", "s2"):
+        group.alter(name)
+        group.check()
+        group.run(10.0)
+        assert (group.verdicts(), group.holds(name, b"k7")) == (["equal"] * 3, b"right")
 
 
 def test_a_member_of_an_earlier_release_is_not_compared_and_decides_nothing():

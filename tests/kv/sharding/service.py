@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from random import Random
 
@@ -16,10 +17,11 @@ from kv.sharding.machine import ShardMachine, SlotState
 from kv.sharding.moves import Timings
 from kv.sharding.server import ControllerServer, ShardServer
 from kv.slots import slot_of
+from tests.kv.integrity.comparing import CountingReplica
 from tests.kv.sharding.clerk import Clerk, Go, Script
 from tests.kv.solo import Solo
 from underlay.links.link import LinkSpec
-from underlay.node import Address
+from underlay.node import Address, Node
 from underlay.simulation import Rule, World, every_pair, plan_of
 
 WIRE = LinkSpec(rate_kbps=100_000.0, delay_ms=1.0)
@@ -39,6 +41,7 @@ class Service:
         groups: their hosts. A group of one is `Solo`, the others are replicated by Paxos.
         joined: the groups of the first configuration; the others wait to be let in. None: all.
         tamper: what becomes of messages.
+        compares: whether the replicas compare their states. `verdicts` counts the results.
     """
 
     def __init__(
@@ -52,7 +55,9 @@ class Service:
         link: LinkSpec = WIRE,
         pause_s: float = 0.005,
         tamper: Sequence[Rule] = (),
+        compares: bool = False,
     ) -> None:
+        self.verdicts: Counter[str] = Counter()
         self.groups = {group: [f"{host}/{group}" for host in hosts] for group, hosts in groups.items()}
         self.controller = [f"{host}/ctl" for host in controllers]
         self.seed = seed
@@ -61,16 +66,19 @@ class Service:
             initial = join(initial, group, self.groups[group])
         initial = Configuration(1, initial.groups, initial.runs)
 
+        def hosted(server: Server) -> Node:
+            return CountingReplica(server, self.verdicts) if compares else server
+
         def shard(group: str) -> Server:
             machine = ShardMachine(group, KeyValueMachine())
             return ShardServer(group, replication(self.groups[group]), machine, self.controller, timings)
 
         devices: dict[str, dict[str, object]] = {host: {} for host in controllers}
         for host in controllers:
-            devices[host]["ctl"] = lambda: ControllerServer(replication(self.controller), initial)
+            devices[host]["ctl"] = lambda: hosted(ControllerServer(replication(self.controller), initial))
         for group, hosts in groups.items():
             for host in hosts:
-                devices.setdefault(host, {})[group] = lambda group=group: shard(group)
+                devices.setdefault(host, {})[group] = lambda group=group: hosted(shard(group))
         for number, script in enumerate((None, *scripts)):
             devices[f"clerk{number}"] = {
                 "clerk": lambda script=script: Clerk(self.controller, script, pause_s=pause_s)
@@ -107,7 +115,7 @@ class Service:
 
     def replica(self, address: Address) -> ShardServer:
         """A running replica."""
-        server = self.world.node(address)
+        server = self._server(address)
         assert isinstance(server, ShardServer)
         return server
 
@@ -125,7 +133,7 @@ class Service:
         known = [Configuration()]
         for address in self.controller:
             if self.world.endpoints[address].live is not None:
-                server = self.world.node(address)
+                server = self._server(address)
                 assert isinstance(server, ControllerServer)
                 known.append(server.controller.latest)
         return max(known, key=lambda configuration: configuration.number)
@@ -180,6 +188,10 @@ class Service:
             for slot in shards.slots_in(SlotState.ABSENT):
                 assert not list(shards.inner.slot_records(slot)), f"{group} keeps records of slot {slot}"
         assert set(served) == {1}
+
+    def _server(self, address: Address) -> Node:
+        node = self.world.node(address)
+        return node.server if isinstance(node, CountingReplica) else node
 
     def _settled(self, group: str, number: int) -> bool:
         leader = self.leader(group)

@@ -27,6 +27,7 @@ def service(seed: int, **options: object) -> Service:
         controllers=CONTROLLERS,
         seed=seed,
         pause_s=0.02,
+        compares=True,
         **options,  # type: ignore[arg-type]
     )
 
@@ -81,7 +82,7 @@ def inject_faults(rng: Random, service: Service, until_s: float) -> None:
 
 
 def check_all(service: Service, number: int) -> None:
-    """After the faults, the moves settle, each slot has one owner, and the history is linearizable."""
+    """After the faults, the moves settle, each slot has one owner, and no check has failed."""
     service.settle(number, wait_s=120.0)
     service.run(3.0)
     while any(clerk.pending for clerk in map(service.clerk, range(1, 6))):
@@ -89,6 +90,7 @@ def check_all(service: Service, number: int) -> None:
         assert service.world.now < 300.0, service.describe()
     service.check_slots()
     service.check()
+    assert set(service.verdicts) == {"equal"}
 
 
 @pytest.mark.sweep(3)
