@@ -2,15 +2,43 @@
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Callable
+from typing import Any, TypeVar
 
 import msgspec
+
+from underlay.errors import RunFailed
 
 Command = tuple[bytes, ...]
 """Upper-case name and arguments. Names that start with `@` are internal and refused from clients."""
 
+_T = TypeVar("_T")
 
-class Operation(msgspec.Struct, frozen=True, array_like=True):
+
+class UnknownFormat(RunFailed):
+    """The log has something that a later release wrote. The replica stops, and keeps its data."""
+
+    def __init__(self, what: str) -> None:
+        super().__init__(f"the store's log has {what}, which this release does not know: upgrade this host")
+
+
+def log_decoder(type_: type[_T]) -> Callable[[bytes], _T]:
+    """Make a decoder for a part of the log. It raises `UnknownFormat` if the data has another shape.
+
+    The structs in `type_` must set `forbid_unknown_fields`, or additional fields are ignored.
+    """
+    decoder = msgspec.msgpack.Decoder(type_)
+
+    def decode(data: bytes) -> _T:
+        try:
+            return decoder.decode(data)
+        except msgspec.ValidationError as error:
+            raise UnknownFormat(f"an entry in a new format ({error})") from error
+
+    return decode
+
+
+class Operation(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """A command with an optional session for deduplication.
 
     With a session, the command executes at most once and a retry gets the first outcome. A session has one

@@ -14,9 +14,10 @@ from typing import Any, ClassVar
 
 from kv.admission import LargeProposals, parsing_work, prepared
 from kv.events import DamageFound, LeftOffice, TookOffice
+from kv.features import ALL_FEATURES, Features
 from kv.limits import INLINE_BYTES_MAX
 from kv.machine import Reference
-from kv.machine.commands import beyond_limits
+from kv.machine.commands import SYNTAX, beyond_limits
 from kv.machine.strings import VALUE_POSITIONS
 from kv.maintenance.disk_space import DiskSpace, LowOnRoom, Space, SpaceReport
 from kv.maintenance.snapshots import Extent, Snapshots
@@ -27,6 +28,7 @@ from kv.replication import Machine, Owner, Replication, Token
 from kv.replies import PendingRequest, Replies
 from kv.slots import SLOTS
 from kv.steps import WORK_BYTES, Steps, Tasks
+from kv.transactions import has_unknown_fields
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer
 from underlay.store import Damaged
@@ -52,6 +54,8 @@ class Server(Node):
 
     messages: ClassVar[tuple[type[Message], ...]] = ()
     """Additional message types of a subclass."""
+    features: Features = ALL_FEATURES
+    """A cluster's host sets its own."""
 
     def __init__(self, group: str, replicate: Replicate, machine: Machine, idle_stretch: float = 1.0) -> None:
         self.group = group
@@ -194,7 +198,9 @@ class Server(Node):
         command = operation.command
         if not command or command[0].startswith(b"@"):
             return Outcome(failure="ERR unknown command")
-        failure = beyond_limits(command)
+        if has_unknown_fields(command):  # It would stop every replica.
+            return Outcome(failure=SYNTAX)
+        failure = beyond_limits(command) or self.features.refusal(command)
         if failure:
             return Outcome(failure=failure)
         no_space = self.disk.refusal(ctx, command)

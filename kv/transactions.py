@@ -15,7 +15,7 @@ from kv.operations import Command, Outcome
 EXEC = b"BH.EXEC"
 
 
-class Transaction(msgspec.Struct, frozen=True, array_like=True):
+class Transaction(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """Commands on the keys of one slot."""
 
     commands: tuple[Command, ...]
@@ -45,6 +45,25 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True):
 
 
 _DECODER = msgspec.msgpack.Decoder(Transaction)
+_FIELDS = msgspec.msgpack.Decoder(list[msgspec.Raw])
+
+
+def has_unknown_fields(command: Command) -> bool:
+    """Whether this is a transaction with more fields than this release knows."""
+    if len(command) != 3 or command[0] != EXEC:
+        return False
+    try:
+        return len(_FIELDS.decode(command[2])) > len(Transaction.__struct_fields__)
+    except (msgspec.DecodeError, RecursionError):
+        return False
+
+
+def without_ranges(command: Command) -> Command:
+    """The same command, but a transaction no longer watches ranges."""
+    transaction = Transaction.of(command)
+    if transaction is None:
+        return command
+    return Transaction(transaction.commands, transaction.watched).command(command[1])
 
 
 def joined(outcomes: Iterable[Outcome]) -> Outcome:

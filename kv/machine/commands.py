@@ -21,7 +21,7 @@ from kv.limits import (
     too_large,
 )
 from kv.machine.slot import Slot
-from kv.operations import Command, Outcome
+from kv.operations import Command, Outcome, UnknownFormat
 from kv.slots import slot_if_common, slot_of
 from kv.steps import Steps
 from kv.transactions import Transaction
@@ -106,6 +106,12 @@ def malformed(command: Command) -> Outcome | None:
     if arity_is_minimum and len(command) >= -spec.arity:
         return None
     return Outcome(failure=f"ERR wrong number of arguments for '{spec.name.lower()}' command")
+
+
+def stop_if_internal(command: Command) -> None:
+    """Raise `UnknownFormat` if an unknown command of the log is internal, and so is no client's mistake."""
+    if command and command[0].startswith(b"@"):
+        raise UnknownFormat(f"the command {command[0].decode(errors='replace')}")
 
 
 def _unknown_command(command: Command) -> Outcome:

@@ -15,7 +15,7 @@ from copy import copy
 
 from kv.limits import KEY_BYTES_MAX
 from kv.machine import contents, moving
-from kv.machine.commands import COMMANDS, CommandSpec, Refused, malformed, slot_of_keys
+from kv.machine.commands import COMMANDS, CommandSpec, Refused, malformed, slot_of_keys, stop_if_internal
 from kv.machine.indexes import References
 from kv.machine.keyspace import HISTORY, Keyspace
 from kv.machine.records import Value, newest_key
@@ -114,6 +114,8 @@ class KeyValueMachine(StepwiseMachine):
             space.tidy()
             outcome = OK
         elif spec is None or not spec.writes:
+            if spec is None:
+                stop_if_internal(command)
             outcome = yield from self.query_steps(command)
         else:
             outcome = malformed(command) or (yield from self._write(spec, operation))

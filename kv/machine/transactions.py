@@ -12,10 +12,10 @@ from kv.machine.commands import COMMANDS, CROSSSLOT, SYNTAX, Refused, command, k
 from kv.machine.draft import Draft
 from kv.machine.records import Reference
 from kv.machine.slot import Slot
-from kv.operations import Command, Outcome
+from kv.operations import Command, Outcome, UnknownFormat
 from kv.slots import slot_of
 from kv.steps import WORK_BYTES, Steps
-from kv.transactions import EXEC, Transaction, joined
+from kv.transactions import EXEC, Transaction, has_unknown_fields, joined
 
 NOT_ALLOWED = "ERR Command not allowed inside a transaction"
 
@@ -71,6 +71,8 @@ def exec_(slot: Slot, command: Command) -> Steps[Outcome]:
 def _validated(command: Command) -> Steps[Transaction]:
     transaction = Transaction.of(command)
     if transaction is None:
+        if has_unknown_fields(command):  # A leader of this release refuses it, so a later one has logged it.
+            raise UnknownFormat("a transaction with a new field")
         raise Refused(SYNTAX)
     yield len(transaction.commands) // 2
     keys = [key for key, _ in transaction.watched]

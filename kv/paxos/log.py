@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import msgspec
 
+from kv.operations import log_decoder
 from kv.paxos.messages import Ballot, PaxosEntry
 from underlay.store import Store, prefix_end
 
 _PREFIX = b"l"
 _encode = encode_entry = msgspec.msgpack.Encoder().encode
-decode_entry = msgspec.msgpack.Decoder(PaxosEntry).decode
+decode_entry = log_decoder(PaxosEntry)
 
 
 class LoggedVote(msgspec.Struct, frozen=True, array_like=True):

@@ -28,7 +28,7 @@ class Ballot(msgspec.Struct, frozen=True, array_like=True, order=True):
 NO_BALLOT = Ballot(0, 0)
 
 
-class Member(msgspec.Struct, frozen=True, array_like=True, order=True):
+class Member(msgspec.Struct, frozen=True, array_like=True, order=True, forbid_unknown_fields=True):
     """A voter: an address and a random disk id. A replica that loses its disk gets a new identity."""
 
     address: Address
@@ -38,7 +38,7 @@ class Member(msgspec.Struct, frozen=True, array_like=True, order=True):
 Members = tuple[Member, ...]
 
 
-class PaxosEntry(msgspec.Struct, frozen=True, array_like=True):
+class PaxosEntry(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """The value at one log position. Without operations and members it is a no-op."""
 
     time_s: float

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from kv.operations import Operation, Outcome
+from kv.operations import Operation, Outcome, log_decoder
 from kv.primary_backup.messages import PrimaryEntry
 from kv.replication import Machine
 from kv.state.stored import STATE, StoredMachine
@@ -20,7 +20,7 @@ from underlay.store import Store, delete_range, prefix_end
 _ENTRIES = b"l"
 
 _encode = encode_entry = msgspec.msgpack.Encoder().encode
-_decode_entry = msgspec.msgpack.Decoder(PrimaryEntry).decode
+_decode_entry = log_decoder(PrimaryEntry)
 
 
 class State(msgspec.Struct, frozen=True, array_like=True):

@@ -40,7 +40,7 @@ class View(msgspec.Struct, frozen=True, array_like=True):
         return f"{self.number} ({', '.join(names) or 'nobody'})"
 
 
-class PrimaryEntry(msgspec.Struct, frozen=True, array_like=True):
+class PrimaryEntry(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """The operations at one log position."""
 
     time_s: float

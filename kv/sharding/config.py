@@ -9,6 +9,7 @@ from typing import Annotated
 
 import msgspec
 
+from kv.operations import log_decoder
 from kv.slots import SLOTS
 from underlay.errors import InputError
 from underlay.node import Address
@@ -34,7 +35,7 @@ _NAME = re.compile(r"[a-z][a-z0-9-]{0,30}")
 _ADDRESS = re.compile(r"[A-Za-z0-9._-]{1,63}/[A-Za-z0-9._-]{1,63}")
 
 
-class Configuration(msgspec.Struct, frozen=True, array_like=True):
+class Configuration(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """An assignment of all slots to groups.
 
     >>> first = join(Configuration(), "g1", ["store1/g1"])
@@ -86,6 +87,7 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True):
 
 _ENCODER = msgspec.msgpack.Encoder()
 _DECODER = msgspec.msgpack.Decoder(Configuration)
+decode_logged_configuration = log_decoder(Configuration)
 
 
 def join(configuration: Configuration, group: str, replicas: Iterable[Address]) -> Configuration:

@@ -16,9 +16,10 @@ from collections.abc import Callable, Iterable, Iterator
 
 import msgspec
 
+from kv.machine.commands import stop_if_internal
 from kv.machine.indexes import References
 from kv.operations import OK, Command, Operation, Outcome
-from kv.sharding.config import Configuration, join, leave, move, read_ranges
+from kv.sharding.config import Configuration, decode_logged_configuration, join, leave, move, read_ranges
 from kv.state.machine import Fact, Machine
 from kv.state.records import Records
 from underlay.errors import InputError
@@ -148,10 +149,11 @@ class ControllerMachine(Machine):
                 return self._settle(group, number)
             case (b"@found", configuration):
                 if self.latest.number == 0:
-                    self._append(Configuration.decode(configuration))
+                    self._append(decode_logged_configuration(configuration))
                 return Outcome(self.latest.number)
             case (b"@tick",):
                 return self._forget_sessions(time_s)
+        stop_if_internal(command)
         return self.query(command)
 
     def _guarded(self, call: Callable[..., Outcome], *args: object) -> Outcome:

@@ -28,9 +28,17 @@ from typing import Any
 import msgspec
 
 from kv.machine import KeyValueMachine
-from kv.operations import OK, Command, Operation, Outcome
+from kv.operations import OK, Command, Operation, Outcome, log_decoder
 from kv.replication import Referenced
-from kv.sharding.config import UNASSIGNED, Configuration, Range, compact, expand, reassigned
+from kv.sharding.config import (
+    UNASSIGNED,
+    Configuration,
+    Range,
+    compact,
+    decode_logged_configuration,
+    expand,
+    reassigned,
+)
 from kv.sharding.messages import SlotPart
 from kv.slots import SLOTS
 from kv.state.machine import Fact, StepwiseMachine
@@ -224,7 +232,7 @@ class ShardMachine(StepwiseMachine):
 
     def _configure(self, data: bytes) -> Outcome:
         """Adopt the next configuration unless slots are in transit. The outcome is the current number."""
-        following = Configuration.decode(data)
+        following = decode_logged_configuration(data)
         if self._in_transit() or not self._follows(following):
             return Outcome(self.configuration.number)
         # Delete what remains of dropped slots. The leader has finished, but this replica may have a few more
@@ -279,7 +287,7 @@ class ShardMachine(StepwiseMachine):
         """
         if int(number) == self.configuration.number:
             records: list[tuple[bytes, bytes]] = []
-            for part in _PARTS.decode(parts):
+            for part in _decode_parts(parts):
                 if self._states[part.slot] == SlotState.ARRIVING and part.after == self.cursor(part.slot):
                     records += part.records
                     self._take_part(part)
@@ -349,7 +357,7 @@ _encode: Callable[[Any], bytes] = msgspec.msgpack.Encoder().encode
 _RUN = re.compile(b"|".join(b"%c+" % state for state in SlotState))
 _SERVED_RUN = re.compile(b"[%b]+" % bytes(SERVED))
 _RANGES = msgspec.msgpack.Decoder(tuple[Range, ...])
-_PARTS = msgspec.msgpack.Decoder(tuple[SlotPart, ...])
+_decode_parts = log_decoder(tuple[SlotPart, ...])
 
 _COMMANDS: dict[bytes, Callable[..., Outcome]] = {
     b"@config": ShardMachine._configure,

@@ -14,7 +14,7 @@ from underlay.messages import Message
 Records = tuple[tuple[bytes, bytes], ...]
 
 
-class SlotPart(msgspec.Struct, frozen=True, array_like=True):
+class SlotPart(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """Some records of one slot, in key order."""
 
     slot: SlotNumber
