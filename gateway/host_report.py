@@ -6,6 +6,8 @@ from collections.abc import Awaitable, Callable, Mapping
 
 import msgspec
 
+from kv.features import Levels
+
 
 class HostReport(msgspec.Struct, frozen=True):
     """The settings that one machine uses, and those that it cannot use."""
@@ -18,6 +20,8 @@ class HostReport(msgspec.Struct, frozen=True):
     """The ports in use, by protocol."""
     node_ports: dict[str, int] = {}
     """The port of each node. A node that gets only local messages does not listen."""
+    levels: Levels | None = None
+    """The feature levels, as this machine knows them. None in a report of release 0.4.0."""
 
 
 Reports = Mapping[str, HostReport | None]

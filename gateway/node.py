@@ -43,7 +43,6 @@ from gateway.devices.silence import WATCH, Change, SilenceWatch
 from gateway.devices.tokens import FOLLOW_TOKENS, TokenFollower, TokenRequest
 from gateway.events import DestinationWritten
 from gateway.import_handling.catalogue_requests import answer_catalogue_request
-from gateway.import_handling.undo_safety import REGISTER, register_gateway
 from gateway.import_handling.writer import ImportWriter
 from gateway.import_records.catalogue import CatalogueRequest
 from gateway.import_records.readings import AskBudgets, Import
@@ -257,8 +256,6 @@ class Gateway(Node):
             self._silence.on_start(ctx, self._registry.senders())
         if self._tokens:
             self._tokens.on_start(ctx)
-        if self._config.takes_imports and self._config.peers:
-            register_gateway(ctx, self._client)
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         self._registry.update_clock(ctx.now, ctx.unix_now)
@@ -293,9 +290,7 @@ class Gateway(Node):
                     pack=self._config.pack,
                 ).run(ctx)
             case CatalogueRequest():
-                answer_catalogue_request(
-                    ctx, self._client, self._recovery, self._config.peers, sender, message
-                )
+                answer_catalogue_request(ctx, self._client, self._recovery, sender, message)
             case TokenRequest() if self._tokens:
                 self._tokens.on_request(ctx, sender, message)
             case DeletionRequest():
@@ -341,8 +336,6 @@ class Gateway(Node):
             self._changes.run(ctx)
         elif timer == RECOVER:
             self._recovery.run(ctx)
-        elif timer == REGISTER:
-            register_gateway(ctx, self._client)
         elif timer == CHECK:
             self._confirmations.check(ctx)
         elif timer in self._writers_by_timer:

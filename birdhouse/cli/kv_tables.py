@@ -96,6 +96,9 @@ def picture(now: StoreStatus) -> RenderableType:
 
 
 def _host_notes(reports: Reports, silent_hosts: list[str]) -> Iterator[str]:
+    from gateway.service.feature_level import combined, upgrade_notes
+
+    yield from upgrade_notes(combined(reports))
     now_s = time()
     for host, report in reports.items():
         if report is None:

@@ -38,6 +38,7 @@ from gateway.storage.large_observations import Manifest, stored_observation
 from gateway.storage.script import ROUTE_BY_KEY, Script, SlotsMissing, run_script
 from gateway.storage.slots import WINDOW_SLOTS, count_slots
 from kv.client import Client
+from kv.features import Level
 from kv.slots import SLOTS, slot_of
 from underlay.node import Context, Timer
 from underlay.store import prefix_end
@@ -217,7 +218,7 @@ class Recovery:
         return True
 
     def _last_deletions(self, group: str) -> Script[dict[int, int]]:
-        if not self._takes_imports:
+        if not self._takes_imports or self._client.features.level < Level.BLOCKS:
             return {}
         _, slots, _, revisions = yield (b"BH.CHANGES",), group
         return dict(zip(slots, revisions, strict=True))

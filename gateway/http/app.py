@@ -28,7 +28,9 @@ from gateway.http.openapi import add_openapi_schemas
 from gateway.http.reads import add_reads
 from gateway.http.state import Feed
 from gateway.http.supervisor_client import SupervisorClient
+from gateway.http.upgrade import AwaitUpgrade
 from gateway.observations.validation import Limits
+from kv.features import ALL_FEATURES, Features
 from underlay.hosting.uploads import Uploads
 from underlay.security.credentials import Credentials
 
@@ -45,6 +47,7 @@ def make_app(
     credentials: Credentials | None = None,
     host_reports: FetchReports | None = None,
     uploads: Uploads | None = None,
+    features: Features = ALL_FEATURES,
 ) -> FastAPI:
     """Create the application.
 
@@ -59,12 +62,14 @@ def make_app(
         credentials: a service's tokens, instead of `token` and `trusted`.
         host_reports: a service's certificates and rejected settings, for the metrics.
         uploads: receives the bodies of requests.
+        features: the cluster's feature level, for which some requests must wait.
     """
     app = FastAPI(
         title="Birdhouse gateway", version="1", docs_url=None, redoc_url=None, openapi_url="/openapi.json"
     )
     feed = Feed(desk, running)
     bodies = BodyReader(uploads)
+    app.add_middleware(AwaitUpgrade, features=features)  # It runs after the authentication.
     add_auth(app, token, trusted, credentials)
     app.add_middleware(HeadAsGet)
     app.add_middleware(PacedResponses)

@@ -29,6 +29,7 @@ from gateway.http.supervisor_client import NetworkInfo, SupervisorClient
 from gateway.mapreduce.engine.messages import JOBS
 from gateway.messages import NODE
 from gateway.observations.validation import Limits
+from kv.features import ALL_FEATURES, Features
 from underlay.hosting.secure_listener import Caller, SecureListener
 from underlay.hosting.uploads import FREE_BYTES_MIN, STALL_S, Uploads
 from underlay.messages import Message
@@ -65,6 +66,7 @@ class HttpConfig(msgspec.Struct, frozen=True):
     stall_s: float = STALL_S
     """After the first headers, how long a client may pause in sending a request or reading a response."""
     free_bytes_min: int = FREE_BYTES_MIN
+    features: Features = ALL_FEATURES
 
 
 class HttpBinding:
@@ -91,6 +93,7 @@ class HttpBinding:
             sources=config.sources,
             credentials=config.access.credentials if config.access else None,
             host_reports=config.host_reports,
+            features=config.features,
             uploads=Uploads(host.folder, config.stall_s, free_bytes_min=config.free_bytes_min),
         )
         listener = socket.create_server((config.ip or host.ip, config.port), backlog=128)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from gateway.devices.recovery import Recovery
 from gateway.import_handling.undo import UndoProgress, undo_some
 from gateway.import_handling.undo_safety import begin_with_permit
@@ -21,7 +19,6 @@ def answer_catalogue_request(
     ctx: Context,
     client: Client[Context],
     recovery: Recovery,
-    peers: Sequence[str],
     sender: Address,
     request: CatalogueRequest,
 ) -> None:
@@ -44,7 +41,11 @@ def answer_catalogue_request(
         case "begin":
             identity = f"{ctx.unix_now} {ctx.rng.getrandbits(64):x}".encode()
             script = begin_with_permit(
-                request.id, request.description, ctx.unix_now, peers=peers, new_identity=identity
+                request.id,
+                request.description,
+                ctx.unix_now,
+                levels=client.features.levels(),
+                new_identity=identity,
             )
         case "complete":
             script = catalogue.complete(request.id)

@@ -4,8 +4,8 @@ An import *marks* each reading that it adds, and an undo deletes the marked read
 (`gateway.retention.claims`). If a device later sends the same reading live, the gateway clears the mark, so
 the undo keeps that reading. Two writers do not clear marks, and an undo could delete what they have written:
 
-- A gateway of release 0.3.0. Later releases register in the store when they start, so a gateway that has not
-  registered counts as outdated.
+- A gateway of release 0.3.0. Today's hosts refuse it (`kv.features`), but those of 0.4.0 do not. While
+  there may be one of those, a host that is not known to have 0.4.0 or later counts as outdated.
 - An online `kv restore`. It changes the store's *identity*, a unique value at the key `kv.history.IDENTITY`.
 
 When an import begins, it saves the identity and the outdated gateways as its *permit*. It can be undone if no
@@ -16,20 +16,14 @@ A `Script` yields `(command, group)` and receives the store's reply (`gateway.st
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 import msgspec
 
 from gateway.import_records.catalogue import State, begin, read_status
-from gateway.storage.script import ROUTE_BY_KEY, Script, read_existing, run_script
+from gateway.storage.script import ROUTE_BY_KEY, Script
 from kv import history
-from kv.client import Client
+from kv.features import Level, Levels
 from kv.transactions import Transaction
-from underlay.node import Context, Timer
 
-REGISTER: Timer = "register"
-_RETRY_S = 1.0
-_GATEWAY_PREFIX = history.PREFIX + b"gateway:"
 _PERMIT_PREFIX = history.PREFIX + b"permit:"
 
 
@@ -53,38 +47,20 @@ class _Permit(msgspec.Struct, frozen=True):
     outdated_gateways: tuple[str, ...] = ()
 
 
-def register_gateway(ctx: Context, client: Client[Context]) -> None:
-    """Record that this gateway clears marks. Call at its start, and when the timer `REGISTER` fires."""
-    key = _GATEWAY_PREFIX + ctx.device.encode()
-
-    def script() -> Script[bool]:
-        is_registered = yield (b"EXISTS", key), ROUTE_BY_KEY
-        if not is_registered:
-            yield (b"SET", key, b""), ROUTE_BY_KEY
-        return True
-
-    def done(ctx: Context, is_registered: bool | None) -> None:
-        if not is_registered:
-            ctx.set_timer(REGISTER, _RETRY_S)
-
-    run_script(ctx, client, script(), done)
-
-
 def begin_with_permit(
-    import_id: str, description: bytes, unix_s: float, *, peers: Sequence[str], new_identity: bytes
+    import_id: str, description: bytes, unix_s: float, *, levels: Levels, new_identity: bytes
 ) -> Script[Begun | None]:
     """Record the permit and call `gateway.import_records.catalogue.begin`.
 
     A resumed import gets no new permit. `new_identity` is used only if the store has no identity yet.
     """
-    outdated = yield from _unregistered_gateways(peers)
     yield (b"SET", history.IDENTITY, new_identity, b"NX"), ROUTE_BY_KEY
     identity = yield (b"GET", history.IDENTITY), ROUTE_BY_KEY
     # The order of these two reads matters. If a restore adds this import after the status is read, the permit
     # has the identity from before that restore, and the undo is refused.
     status = yield from read_status(import_id)
     if status is None:  # a new import
-        permit = _Permit(identity=identity or b"", outdated_gateways=outdated)
+        permit = _Permit(identity=identity or b"", outdated_gateways=_outdated_hosts(levels))
         yield (b"SET", _permit_key(import_id), msgspec.msgpack.encode(permit), b"NX"), ROUTE_BY_KEY
     state = yield from begin(import_id, description, unix_s)
     if state is None:
@@ -136,10 +112,11 @@ def release_restores(import_id: str) -> Script[None]:
     yield (b"DEL", history.HOLDS + import_id.encode()), ROUTE_BY_KEY
 
 
-def _unregistered_gateways(peers: Sequence[str]) -> Script[tuple[str, ...]]:
-    keys = {peer: _GATEWAY_PREFIX + peer.encode() for peer in peers}
-    registered = yield from read_existing(list(keys.values()))
-    return tuple(peer for peer, key in keys.items() if key not in registered)
+def _outdated_hosts(levels: Levels) -> tuple[str, ...]:
+    """The hosts that may still write with release 0.3.0. They need a peer that does not refuse them."""
+    if len(levels.below(Level.ANNOUNCED)) < 2:
+        return ()
+    return levels.below(Level.BLOCKS)
 
 
 def _permit_key(import_id: str) -> bytes:

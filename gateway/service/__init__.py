@@ -12,6 +12,7 @@ The cluster:
 
 - Which hosts are there? `cluster`. `cluster_text` edits that file.
 - What is in their folders? `cluster_folder` and `cluster_stamp`. `cluster_admin` creates the folders.
+- Which hosts run an older release? `feature_level`.
 - How is a machine replaced? `cluster_replacement`. How is it shut out? `cluster_revocation` and `probes`.
 - Where are the clients? `client` finds the gateways, and `devices` and `kv_commands` implement commands.
 

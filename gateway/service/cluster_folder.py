@@ -33,8 +33,9 @@ from gateway.service.cluster import (
     parse,
     read_text,
 )
-from gateway.service.cluster_stamp import STAMP, check_stamp, write_stamp
+from gateway.service.cluster_stamp import STAMP, check_stamp, read_levels, write_data_stamp
 from gateway.service.cluster_text import with_value
+from kv.features import ALL_FEATURES, Features
 from kv.service.connection import SecureStore
 from kv.service.hosting import hosted
 from kv.service.service import claim, exists, is_served
@@ -72,12 +73,12 @@ class Machine(msgspec.Struct, frozen=True):
     def tokens(self) -> Path:
         return self.folder / TOKENS
 
-    def store_nodes(self, host: str) -> tuple[NodePlan, ...]:
+    def store_nodes(self, host: str, features: Features = ALL_FEATURES) -> tuple[NodePlan, ...]:
         """The host's Redis router and replicas."""
         tier = self.cluster.tier
         ports = self.cluster.node_ports
         folder = self.data / host
-        make = partial(hosted, folder=folder, epoch=0, only_copy=tier.has_only_copy(host))
+        make = partial(hosted, folder=folder, epoch=0, only_copy=tier.has_only_copy(host), features=features)
         return tuple(
             msgspec.structs.replace(node, make=partial(make, node.make), port=ports[node.name])
             for node in (tier.router(), *tier.nodes()[host])
@@ -91,7 +92,7 @@ class Machine(msgspec.Struct, frozen=True):
                 check_stamp(self.data, self.cluster, self.hosts)
                 create_folder(self.data, mode=0o700)
                 self._restrict_access()
-                write_stamp(self.data, self.cluster, self.hosts)
+                write_data_stamp(self.data, self.cluster, self.hosts, read_levels(self.data))
                 for host in self.hosts:
                     claims.enter_context(claim(self.data, host))
                     # The majority check behind an old discard request is outdated.

@@ -8,6 +8,7 @@ from typing import Literal
 import msgspec
 
 from gateway.service.cluster import FILE, Cluster
+from kv.features import Levels
 from underlay.errors import InputError
 from underlay.support.files import replacing
 
@@ -28,19 +29,39 @@ class Stamp(msgspec.Struct, frozen=True):
 class _StampFile(msgspec.Struct, frozen=True):
     """The content of `stamp.json`. A file of version 1 holds only a `Stamp`, without this wrapper.
 
-    Release 0.3.0 cannot read version 2, so it does not start in an upgraded folder. Its gateway would not
-    record that an imported reading also came live, and a later undo would remove that reading.
+    The version of a data folder is the feature level of the release that last served it. No release reads a
+    later version than its own, so an older one does not start there.
     """
 
-    version: Literal[1, 2] = 1
+    version: Literal[1, 2, 3] = 1
     stamp: Stamp | None = None
+    levels: Levels | None = None
+    """Since version 3."""
 
 
-def write_stamp(folder: Path, cluster: Cluster, hosts: tuple[str, ...] = ()) -> None:
-    """Write the stamp if it has changed; a host must be able to restart on a full disk."""
+def write_stamp(folder: Path, cluster: Cluster) -> None:
+    """Stamp a folder that the administrator hands out. Hosts of release 0.4.0 must be able to read it."""
+    _write(folder, _StampFile(version=2, stamp=_stamp_of(cluster, hosts=())))
+
+
+def write_data_stamp(data: Path, cluster: Cluster, hosts: tuple[str, ...], levels: Levels) -> None:
+    """Stamp the folder in which these hosts keep their data."""
+    _write(data, _StampFile(version=3, stamp=_stamp_of(cluster, hosts), levels=levels))
+
+
+def read_levels(data: Path) -> Levels:
+    """The feature levels that a data folder has recorded, or that its former release has used."""
+    file = _read(data)
+    return file.levels or Levels(in_use=file.version)
+
+
+def _stamp_of(cluster: Cluster, hosts: tuple[str, ...]) -> Stamp:
     generations = {name: host.generation for name, host in cluster.hosts.items()}
-    stamp = Stamp(cluster.id, hosts, generations, cluster.storage.groups, cluster.storage.replicas)
-    current = _StampFile(version=2, stamp=stamp)
+    return Stamp(cluster.id, hosts, generations, cluster.storage.groups, cluster.storage.replicas)
+
+
+def _write(folder: Path, current: _StampFile) -> None:
+    """Write the stamp if it has changed; a host must be able to restart on a full disk."""
     if current != _read(folder):
         with replacing(folder / STAMP) as fresh:
             fresh.write_bytes(msgspec.json.encode(current))

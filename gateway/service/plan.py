@@ -28,11 +28,14 @@ from gateway.node import Gateway, GatewayConfig
 from gateway.service import mqtt
 from gateway.service.cluster import Cluster
 from gateway.service.cluster_folder import Machine
+from gateway.service.cluster_stamp import read_levels
+from gateway.service.feature_level import REPORTER, SharedLevels
 from gateway.service.mqtt_intake import NAME as MQTT_INGEST
 from gateway.service.options import Options
 from gateway.service.ports import Endpoint, client_endpoints
-from gateway.service.reporting import REPORTER, ReportBoard, reporter_plan, reporter_port, reports_for_metrics
+from gateway.service.reporting import ReportBoard, reporter_plan, reporter_port, reports_for_metrics
 from kv.client import Client
+from kv.features import Features
 from kv.redis.binding import Listener, redis_port
 from kv.tiers import Tier
 from underlay.hosting.loopback import Site
@@ -46,21 +49,24 @@ _PLACEHOLDER_PORT = 0
 """`_with_ports` replaces it with the node's real port."""
 
 
-def site_of(machine: Machine, options: Options, board: ReportBoard | None = None) -> Site:
+def site_of(
+    machine: Machine, options: Options, board: ReportBoard | None = None, levels: SharedLevels | None = None
+) -> Site:
     """Plan this machine's devices. They serve the report on `board`. Writes nothing."""
     cluster = machine.cluster
     access = Access(machine.credentials, machine.identity, options.certificate)
     board = board or ReportBoard()
-    jobs = _jobs(cluster)
+    levels = levels or saved_levels(machine)
+    jobs = _jobs(cluster, _connect(cluster, levels))
     ports = node_ports(cluster)
     devices = {}
     for device, host in cluster.devices.items():
         if host in machine.hosts:
             # A storage device has its host's name.
             if device == host:
-                device_plan = _storage(machine, host, access, board)
+                device_plan = _storage(machine, host, access, board, levels)
             else:
-                device_plan = _gateway(machine, device, access, options, board)
+                device_plan = _gateway(machine, device, access, options, board, features=levels)
             devices[device] = _with_ports(merge_plans(device_plan, jobs[device]), ports)
     return Site(
         machine.data,
@@ -69,7 +75,13 @@ def site_of(machine: Machine, options: Options, board: ReportBoard | None = None
         ports=ports,
         identity=machine.identity,
         hosts=cluster.certificate_names,
+        membership=None if cluster.local else levels,
     )
+
+
+def saved_levels(machine: Machine) -> SharedLevels:
+    """The feature levels with which this machine starts."""
+    return SharedLevels(machine.cluster, machine.hosts, read_levels(machine.data))
 
 
 def node_ports(cluster: Cluster) -> dict[str, int]:
@@ -85,21 +97,23 @@ def all_endpoints(cluster: Cluster, hosts: tuple[str, ...], options: Options) ->
     return [*client_endpoints(cluster, hosts, options), *nodes]
 
 
-def _jobs(cluster: Cluster) -> dict[str, DevicePlan]:
+def _jobs(cluster: Cluster, connect: Connect) -> dict[str, DevicePlan]:
     first, *others = cluster.gateways
-    engine = jobs_plan(first, cluster.tier.hosts, _connect(cluster), other_coordinators=others)
+    engine = jobs_plan(first, cluster.tier.hosts, connect, other_coordinators=others)
     return with_unprivileged_jobs(engine)
 
 
-def _storage(machine: Machine, host: str, access: Access, board: ReportBoard) -> DevicePlan:
+def _storage(
+    machine: Machine, host: str, access: Access, board: ReportBoard, levels: SharedLevels
+) -> DevicePlan:
     advertised = machine.cluster.redis_endpoints
     listener = Listener(*advertised[host], advertised=advertised, access=access)
-    nodes = (*machine.store_nodes(host), reporter_plan(machine.cluster, board))
+    nodes = (*machine.store_nodes(host, levels), reporter_plan(machine.cluster, board, levels))
     return DevicePlan(nodes, (redis_port(advertised, [listener]),))
 
 
 def _gateway(
-    machine: Machine, device: str, access: Access, options: Options, board: ReportBoard
+    machine: Machine, device: str, access: Access, options: Options, board: ReportBoard, *, features: Features
 ) -> DevicePlan:
     cluster = machine.cluster
     routing = machine.cluster.gateway
@@ -121,7 +135,8 @@ def _gateway(
         keep_dead_letters=True,
         silent_after_s=cluster.ingest.silent_after_s,
     )
-    make_gateway = partial(Gateway, _connect(cluster), config, access.credentials.devices)
+    connect = _connect(cluster, features)
+    make_gateway = partial(Gateway, connect, config, access.credentials.devices)
     node = NodePlan(NODE, make_gateway, _PLACEHOLDER_PORT)
     if cluster.storage.replicas == 1:
         # This spares a small computer's disk. A sender keeps its reading until the store has it
@@ -138,6 +153,7 @@ def _gateway(
             sources=direct_sources,
             access=access,
             host_reports=reports,
+            features=features,
         ),
         NetworkInfo(title, storage=cluster.tier.kind),
     )
@@ -148,7 +164,7 @@ def _gateway(
     # the slow start of mosquitto would refuse valid tokens meanwhile.
     return merge_plans(
         DevicePlan((node,), tuple(destination_bindings(routing.destination))),
-        _mqtt(cluster, endpoints.get("mqtt"), access, options, sources),
+        _mqtt(cluster, endpoints.get("mqtt"), access, options, sources, connect=connect),
         coap_ingest_plan(
             limits=cluster.limits, port=endpoints["coap"].port, sources=direct_sources, access=coap
         ),
@@ -165,16 +181,22 @@ def _spool_bytes(cluster: Cluster) -> int:
 
 
 def _mqtt(
-    cluster: Cluster, local: Endpoint | None, access: Access, options: Options, sources: tuple[Source, ...]
+    cluster: Cluster,
+    local: Endpoint | None,
+    access: Access,
+    options: Options,
+    sources: tuple[Source, ...],
+    *,
+    connect: Connect,
 ) -> DevicePlan | None:
     if options.broker is not None:
         client_id = f"birdhouse-{cluster.id}"
         return mqtt.remote_plan(
-            options.broker, client_id, _connect(cluster), sources, _PLACEHOLDER_PORT, cluster.limits
+            options.broker, client_id, connect, sources, _PLACEHOLDER_PORT, cluster.limits
         )
     if local is not None:
         listener = mqtt.Listener(local.ip, local.port, access, cluster.limits)
-        return mqtt.local_plan(listener, (*sources, *ESPHOME), _PLACEHOLDER_PORT, _connect(cluster))
+        return mqtt.local_plan(listener, (*sources, *ESPHOME), _PLACEHOLDER_PORT, connect)
     return None
 
 
@@ -183,9 +205,9 @@ def _with_ports(plan: DevicePlan, ports: Mapping[str, int]) -> DevicePlan:
     return msgspec.structs.replace(plan, nodes=nodes)
 
 
-def _connect(cluster: Cluster) -> Connect:
-    return partial(_client, cluster.tier)
+def _connect(cluster: Cluster, features: Features) -> Connect:
+    return partial(_client, cluster.tier, features)
 
 
-def _client(tier: Tier, lanes: int) -> Client[Context]:
-    return Client(tier.directory(), lanes=lanes)
+def _client(tier: Tier, features: Features, lanes: int) -> Client[Context]:
+    return Client(tier.directory(), lanes=lanes, features=features)

@@ -21,7 +21,8 @@ import msgspec
 from edge.mqtt.client_packets import CONNECT, packet, string
 from gateway.messages import NODE
 from gateway.service.cluster import Cluster
-from gateway.service.reporting import REPORTER, connect_to_host, fetch_report
+from gateway.service.feature_level import REPORTER
+from gateway.service.reporting import connect_to_host, fetch_report
 from underlay.security.credentials import Credentials, Role
 from underlay.security.tls import Identity, client_context
 

@@ -1,7 +1,8 @@
 """Carries a machine's `HostReport` from its supervisor to `kv status`, `/metrics` and `cluster revoke`.
 
 The supervisor posts the report on a `ReportBoard`. A node of the storage process serves it over mutual TLS.
-So a host without a gateway has a report too, and reading it needs no token.
+So a host without a gateway has a report too, and reading it needs no token. While the cluster is being
+upgraded, that node also asks the other hosts for their reports, to learn their levels (`feature_level`).
 """
 
 from __future__ import annotations
@@ -15,20 +16,25 @@ from functools import partial
 from typing import ClassVar
 
 import msgspec
+from msgspec.structs import replace
 
 from gateway.host_report import HostReport, Reports
 from gateway.service.cluster import NODE_PORTS, Cluster
+from gateway.service.feature_level import REPORTER, SharedLevels
+from kv.features import NEWEST
 from underlay.errors import InputError
 from underlay.hosting.streams import Hello, framed
 from underlay.messages import MalformedMessage, Message, Protocol, Transport
-from underlay.node import Address, Context, Node
+from underlay.node import Address, Context, Node, Timer, address, device_of
 from underlay.plan import NodePlan
 from underlay.security.tls import Identity, common_name
 
-REPORTER = "report"
 ANSWER_S = 2.0
 """How long a host has to send its report."""
 _BOARD_BYTES = 64 * 1024
+_POLL: Timer = "poll"
+_POLL_S = 0.5
+_RESET_S = 5.0
 
 
 class WrongHost(ConnectionError):
@@ -64,16 +70,49 @@ class _Response(Message, frozen=True, array_like=True, tag=2):
 class _Reporter(Node):
     protocol = Protocol(REPORTER, _Request, _Response)
 
-    def __init__(self, board: ReportBoard) -> None:
+    def __init__(self, board: ReportBoard, levels: SharedLevels) -> None:
         self._board = board
+        self._levels = levels
+        self._asked_s: dict[Address, float] = {}
+        """When each reporter that has not yet answered was asked."""
+
+    def on_start(self, ctx: Context) -> None:
+        self.on_timer(ctx, _POLL)
+
+    def on_timer(self, ctx: Context, timer: Timer) -> None:
+        ctx.set_timer(_POLL, _POLL_S)
+        levels = self._levels.levels()
+        # Until the level is the newest, any host may know a higher one.
+        hosts = levels.below(NEWEST) if levels.in_use == NEWEST else levels.hosts
+        for host in hosts:
+            if host != ctx.device:
+                self._ask(ctx, address(host, REPORTER))
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         if isinstance(message, _Request):
-            ctx.send(sender, _Response(self._board.read()))
+            report = self._board.read()
+            ctx.send(sender, _Response(report and replace(report, levels=self._levels.levels())))
+        elif isinstance(message, _Response) and sender in self._asked_s:
+            del self._asked_s[sender]
+            if message.report is not None:
+                self._levels.on_report(device_of(sender), message.report.levels)
+
+    def on_peer_down(self, ctx: Context, peer: Address) -> None:
+        self._asked_s.pop(peer, None)
+        if peer.endswith(f"/{REPORTER}"):
+            self._levels.on_reporter_down(device_of(peer))
+
+    def _ask(self, ctx: Context, reporter: Address) -> None:
+        if reporter in self._asked_s:
+            if ctx.now < self._asked_s[reporter] + _RESET_S:
+                return
+            ctx.reset_stream(reporter)  # TCP may still back off after the host has returned.
+        self._asked_s[reporter] = ctx.now
+        ctx.send(reporter, _Request())
 
 
-def reporter_plan(cluster: Cluster, board: ReportBoard) -> NodePlan:
-    return NodePlan(REPORTER, partial(_Reporter, board), reporter_port(cluster))
+def reporter_plan(cluster: Cluster, board: ReportBoard, levels: SharedLevels) -> NodePlan:
+    return NodePlan(REPORTER, partial(_Reporter, board, levels), reporter_port(cluster))
 
 
 def reporter_port(cluster: Cluster) -> int:

@@ -18,10 +18,11 @@ from gateway.service.announcement import announcement, waiting_for
 from gateway.service.client import client_of
 from gateway.service.cluster import FILE, Cluster, Ingest, Storage
 from gateway.service.cluster_folder import Machine, secure_store
-from gateway.service.cluster_stamp import STAMP, write_stamp
+from gateway.service.cluster_stamp import STAMP, read_levels, write_data_stamp
+from gateway.service.feature_level import UpgradeLog
 from gateway.service.log_relay import LogRelay
 from gateway.service.options import Options
-from gateway.service.plan import all_endpoints, site_of
+from gateway.service.plan import all_endpoints, saved_levels, site_of
 from gateway.service.ports import check_free, client_endpoints
 from gateway.service.reloading import HOST_CERTIFICATE, Settings, SettingsReader
 from gateway.service.reporting import ReportBoard
@@ -62,6 +63,9 @@ class MachineSupervisor(Supervisor[_Config]):
         self._reader = SettingsReader(machine, options)
         self._version = self._reader.version()
         self._board = ReportBoard()
+        self._levels = saved_levels(machine)
+        self._stamped_levels = read_levels(machine.data)
+        self._upgrade_log = UpgradeLog(say)
         super().__init__(self._adopt(self._reader.read()), say)
         self._options = options
         self._ready = ready
@@ -78,6 +82,7 @@ class MachineSupervisor(Supervisor[_Config]):
         for host in self._machine.discard_requests():
             self.say(f"{host} restarts with an empty store")
             self.restart(host, partial(self._machine.discard, host))
+        self._follow_levels()
         if not self._was_ready:
             self._check_readiness()
 
@@ -147,12 +152,22 @@ class MachineSupervisor(Supervisor[_Config]):
 
     def _stamped(self, settings: Settings) -> Settings:
         """Record the generations, so that an older cluster file cannot undo a revocation at a restart."""
-        machine = settings.machine
         try:
-            write_stamp(machine.data, machine.cluster, machine.hosts)
+            self._write_stamp(settings.machine)
         except (OSError, InputError) as error:
             return replace(settings, rejected={**settings.rejected, STAMP: f"cannot save {STAMP}: {error}"})
         return settings
+
+    def _follow_levels(self) -> None:
+        levels = self._levels.levels()
+        self._upgrade_log.update(levels, monotonic())
+        if levels != self._stamped_levels:
+            with suppress(OSError, InputError):  # `reload` tries again, and reports a failure.
+                self._write_stamp(self._machine)
+
+    def _write_stamp(self, machine: Machine) -> None:
+        self._stamped_levels = self._levels.levels()
+        write_data_stamp(machine.data, machine.cluster, machine.hosts, self._stamped_levels)
 
     def _adopt(self, settings: Settings) -> Site:
         machine = settings.machine
@@ -170,7 +185,7 @@ class MachineSupervisor(Supervisor[_Config]):
                 device_cluster = for_storage if is_storage else cluster
                 configs[device] = _Config(device_cluster, machine.credentials, settings.digests)
         self._wanted = configs
-        site = site_of(machine, settings.options, self._board)
+        site = site_of(machine, settings.options, self._board, self._levels)
         self._board.post(_report(settings, site))
         return site
 

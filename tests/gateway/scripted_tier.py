@@ -4,6 +4,7 @@ from collections import deque
 
 from kv.client import Reply
 from kv.client.directory import Static
+from kv.features import ALL_FEATURES
 from kv.machine import KeyValueMachine
 from kv.machine.attachments import attached, must_be_wrapped
 from kv.operations import Operation, Outcome
@@ -11,6 +12,8 @@ from kv.operations import Operation, Outcome
 
 class ScriptedTier:
     """Several nodes may share it."""
+
+    features = ALL_FEATURES
 
     def __init__(self):
         self.directory = Static(["store1/g1"])

@@ -8,6 +8,7 @@ Start at `process`. It runs a `driver`, which gives each node a `node_context`.
 - How does a process start? `incarnation`, `preload`, and without Mininet `loopback`
 - Who restarts a service's process? `supervisor`
 - How do hosts authenticate each other? `mutual_tls`, `tls_datagrams`
+- Which hosts are too old to talk to? `membership`
 - Which clients are accepted, and who gets file descriptors? `secure_listener`, `descriptors`
 - How long may an upload take, and where does it wait? `uploads`
 - What does a process write down? `logs`, `notices`, `trace_file`, `recording`

@@ -8,6 +8,7 @@ from pathlib import Path
 import msgspec
 
 from underlay.clock import DeviceClock
+from underlay.hosting.membership import Membership
 from underlay.plan import DevicePlan
 from underlay.security.tls import Identity
 from underlay.tracing.message_log import Describe
@@ -49,3 +50,5 @@ class Incarnation(msgspec.Struct, frozen=True):
     """None: node traffic is plain TCP and UDP."""
     hosts: Mapping[str, str] = {}
     """The certificate name of each member device. Used only with an `identity`."""
+    membership: Membership | None = None
+    """None: all devices run the same code."""

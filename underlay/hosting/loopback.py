@@ -25,6 +25,7 @@ from underlay.clock import UNIX_S_MIN, DeviceClock
 from underlay.errors import RunFailed, unknown
 from underlay.hosting.incarnation import Incarnation
 from underlay.hosting.logs import last_lines
+from underlay.hosting.membership import Membership
 from underlay.hosting.preload import preload
 from underlay.hosting.process import (
     DiskState,
@@ -62,6 +63,8 @@ class Site(msgspec.Struct, frozen=True):
     """With it, all node traffic uses mutual TLS, and devices may share an address or be remote."""
     hosts: Mapping[str, str] = {}
     """The name in the certificate of each member's device. By default, every device has its own name."""
+    membership: Membership | None = None
+    """Decides which remote devices are too old. It needs an `identity`."""
 
     def store(self, device: str) -> Path:
         """Return the path of the device's store."""
@@ -99,6 +102,7 @@ class Site(msgspec.Struct, frozen=True):
             on_loopback=True,
             identity=self.identity,
             hosts=self.hosts or {name: name for name in self.addresses},
+            membership=self.membership,
         )
 
 

@@ -46,11 +46,12 @@ class NodeContext:
         self.switch: NetworkSwitch | None = None
         """Set by the device's process."""
         self._datagrams: Datagrams | None = None
+        membership = incarnation.membership
         self._streams = Streams(
             device_loop.loop,
             incarnation.addresses[incarnation.device],
-            Hello(self.address, incarnation.number),
-            locate=device_loop.locate,
+            Hello(self.address, incarnation.number, level=membership.own_level if membership else 0),
+            locate=self._locate,
             on_frame=self._arrived,
             on_down=lambda peer: device_loop.call(plan.name, self.node.on_peer_down, self, peer),
             on_malformed=lambda sender, reason: device_loop.trace(Malformed(sender, reason), plan.name),
@@ -58,6 +59,7 @@ class NodeContext:
             tls=device_loop.tls,
             on_refused=device_loop.notify,
             on_datagram=self._datagram_from,
+            membership=membership,
         )
         self._tls_datagrams: TlsDatagrams | None = None
         if device_loop.tls is not None:
@@ -65,7 +67,7 @@ class NodeContext:
                 device_loop.loop,
                 incarnation.addresses[incarnation.device],
                 self._streams.hello,
-                locate=device_loop.locate,
+                locate=self._locate,
                 tls=device_loop.tls,
                 on_refused=device_loop.notify,
             )
@@ -173,6 +175,13 @@ class NodeContext:
         """Fire a due timer, unless an earlier handler of this turn has cancelled or moved it."""
         if self._device_loop.timers.take((self.plan.name, key), token):
             self.node.on_timer(self, key)
+
+    def _locate(self, peer: Address) -> tuple[str, int] | None:
+        """The peer's IP address and port, or None if it is unknown or refused."""
+        membership = self._device_loop.incarnation.membership
+        if membership is not None and not membership.may_contact(peer):
+            return None
+        return self._device_loop.locate(peer)
 
     def _transmit(self, peer: Address, message: Message, data: bytes) -> None:
         device_loop = self._device_loop

@@ -25,6 +25,7 @@ from typing import cast
 import msgspec
 
 from underlay.hosting import descriptors
+from underlay.hosting.membership import Membership
 from underlay.hosting.mutual_tls import PEER_NAME, MutualTls, OnRefused
 from underlay.kernel.dilation import real_s
 from underlay.kernel.sockets import detect_dead_peer
@@ -57,6 +58,8 @@ class Hello(msgspec.Struct, frozen=True, array_like=True):
     incarnation: int = 1
     datagrams: bool = False
     """Whether the connection carries the sender's datagrams (`tls_datagrams`) instead of a stream."""
+    level: int = 0
+    """The sender's `Membership.own_level`. Releases up to 0.4.0 send none, and ignore it."""
 
 
 class Streams:
@@ -71,6 +74,7 @@ class Streams:
         tls: secures all connections.
         on_refused: called when either side refuses a TLS connection.
         on_datagram: replaces `on_frame` for datagram messages.
+        membership: learns the peers' levels, and decides whose messages are delivered.
     """
 
     def __init__(
@@ -87,8 +91,10 @@ class Streams:
         tls: MutualTls | None = None,
         on_refused: OnRefused = lambda _: None,
         on_datagram: Callable[[Address, memoryview], None] | None = None,
+        membership: Membership | None = None,
     ) -> None:
         self.hello = hello
+        self.membership = membership
         self.busy = busy
         self.locate = locate
         self.on_frame = on_frame
@@ -187,6 +193,8 @@ class Streams:
         problem = self._check_sender(connection, ip, hello.address)
         if problem:
             return problem
+        if self.membership is not None:
+            self.membership.on_hello(hello.address, hello.level)
         if hello.incarnation > self._incarnations.get(hello.address, 1):
             self._incarnations[hello.address] = hello.incarnation
             older_connections = [other for other in self._all if other.peer == hello.address]
@@ -380,8 +388,12 @@ class _Connection(asyncio.Protocol):
 
     def _take(self, frame: memoryview) -> None:
         if self.peer is not None:
-            handle = self._streams.on_datagram if self.datagrams else self._streams.on_frame
-            handle(self.peer, frame)
+            membership = self._streams.membership
+            if membership is None or membership.accepts(self.peer):
+                handle = self._streams.on_datagram if self.datagrams else self._streams.on_frame
+                handle(self.peer, frame)
+            elif not self.datagrams:  # A stream may end, but must not skip a message.
+                self.reset()
             return
         try:
             hello = msgspec.msgpack.decode(frame, type=Hello)

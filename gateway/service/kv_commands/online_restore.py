@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from kv import service
+from kv.features import Level
 from kv.service import Backup, SecureStore, Where
-from underlay.errors import RunFailed
+from underlay.errors import InputError, RunFailed
+
+if TYPE_CHECKING:
+    from gateway.service.cluster import Cluster
 
 
 def restore_online(
@@ -20,17 +26,32 @@ def restore_online(
     """
     from gateway.service.kv_commands.restorer import Restorer  # it loads NumPy
 
-    restorer = Restorer(pack=_packs(where))
+    cluster = _cluster_at(where)
+    if cluster is not None and not cluster.local:
+        assert isinstance(where, SecureStore)
+        _check_level(cluster, where)
+    restorer = Restorer(pack=cluster is not None and cluster.storage.pack)
     backup = service.restore_online(path, where, merge=merge, ignored=ignored, writer=restorer.write)
     if restorer.damage is not None:
         raise RunFailed(f"some readings were not restored: {restorer.damage}")
     return backup
 
 
-def _packs(where: Where) -> bool:
+def _cluster_at(where: Where) -> Cluster | None:
     from gateway.service.cluster import FILE, load
 
     if not isinstance(where, SecureStore) or where.data is None:
-        return False
+        return None
     folder = where.data.parent
-    return (folder / FILE).exists() and load(folder).storage.pack
+    return load(folder) if (folder / FILE).exists() else None
+
+
+def _check_level(cluster: Cluster, store: SecureStore) -> None:
+    """Raise InputError during an upgrade from 0.3.0, because a restore's transactions watch ranges."""
+    from gateway.service.feature_level import combined
+    from gateway.service.reporting import fetch_reports
+
+    reports = asyncio.run(fetch_reports(cluster, store.identity, cluster.hosts))
+    obstacle = combined(reports).obstacle(Level.BLOCKS)
+    if obstacle:
+        raise InputError(obstacle)

@@ -1,7 +1,6 @@
 """After any sequence of imports, live readings, undos and crashes, the store has what a simple model has."""
 
 import asyncio
-from functools import partial
 from random import Random
 from types import SimpleNamespace
 
@@ -9,19 +8,18 @@ import pytest
 
 from gateway.delivery.device_write import UPLOAD_EXPIRY_S
 from gateway.import_handling import undo
-from gateway.import_handling.undo_safety import register_gateway
 from gateway.import_records.catalogue import CatalogueRequest
 from gateway.import_records.readings import Import, Imported
 from gateway.messages import Devices
-from gateway.node import Gateway, GatewayConfig
+from gateway.node import GatewayConfig
 from gateway.series import codec
 from kv import history
 from kv.client import Reply
+from kv.features import Levels
 from kv.operations import Outcome
 from kv.service.recovery import online_restore
 from kv.service.recovery.backup_file import Keys
 from kv.slots import slot_of
-from kv.tiers import tier
 from kv.transactions import Transaction
 from tests.gateway.interleaving import (
     DESCRIPTION,
@@ -32,9 +30,8 @@ from tests.gateway.interleaving import (
     overtakings,
     reading,
 )
-from tests.gateway.scene import HOSTS, Scene, ToGateway, client_of
+from tests.gateway.scene import Scene, ToGateway
 from underlay.errors import InputError, RunFailed
-from underlay.plan import DevicePlan, NodePlan
 
 
 @pytest.mark.parametrize("packing", ["off", "on", "concurrent"])
@@ -286,23 +283,21 @@ def test_a_restore_at_any_step_of_an_undo_is_refused_or_kept(restore):
         store.assert_holds(reading(1))
 
 
-def test_only_imports_after_the_upgrade_of_an_absent_gateway_can_be_undone():
+@pytest.mark.parametrize(
+    ("hosts", "can_undo"),
+    [
+        ({"a": 3, "b": 2, "c": 1}, False),  # b lets c write
+        ({"a": 3, "b": 2, "c": 0}, False),
+        ({"a": 3, "b": 0, "c": 0}, False),
+        ({"a": 3, "b": 3, "c": 1}, True),  # a and b refuse c
+        ({"a": 3, "b": 3, "c": 0}, True),
+        ({"a": 3, "b": 2, "c": 2}, True),
+    ],
+)
+def test_an_import_cannot_be_undone_if_a_gateway_of_0_3_0_may_have_written(hosts, can_undo):
     gateways = Gateways()
-    gateways.import_("1", [Imported(reading(1))], peers=["north"]).run()
-    register_gateway(gateways, gateways.tier)
-    gateways.run()
-    gateways.import_("1", [], peers=["north"]).import_("2", [Imported(reading(2))], peers=["north"]).run()
+    gateways.import_("1", [Imported(reading(1))], levels=Levels(2, hosts)).run()
+    # Resuming it after the upgrade changes nothing.
+    gateways.import_("1", []).import_("2", [Imported(reading(2))]).run()
     gateways.undo("1").undo("2").run()
-    gateways.assert_holds(reading(1))
-
-
-def test_an_import_learns_which_gateways_do_not_protect_live_readings():
-    peers = {}
-    for name in ("new", "old"):
-        config = GatewayConfig(peers=("sink",), takes_imports=name == "new")
-        make = partial(Gateway, partial(client_of, tier("paxos", HOSTS)), config)
-        peers[name] = DevicePlan((NodePlan("gateway", make, 7000),))
-    scene = Scene(config=GatewayConfig(peers=tuple(peers), takes_imports=True), more=peers)
-    scene.world.inject("sink/endpoint", ToGateway(CatalogueRequest(0, "begin", "1", DESCRIPTION)))
-    scene.run(0.5)
-    assert "before old had run" in scene.world.node("sink/endpoint").answers.pop().body.undo_refusal.reason
+    gateways.assert_holds(*([] if can_undo else [reading(1)]))

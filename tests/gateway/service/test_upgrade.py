@@ -1,0 +1,214 @@
+"""A cluster is upgraded one host at a time from the real code of a release, while readings arrive."""
+
+import json
+import re
+import shutil
+import subprocess
+import sys
+import threading
+from contextlib import ExitStack, closing, contextmanager, suppress
+from http import HTTPStatus
+from http.client import HTTPConnection, HTTPException
+from itertools import count
+from pathlib import Path
+
+import pytest
+
+from gateway.service.cluster import load
+from gateway.service.cluster_folder import store_of
+from gateway.service.cluster_stamp import read_levels
+from gateway.service.ports import chosen_ports
+from kv import service
+from kv.features import NEWEST
+from tests.gateway.service.administration import admin_token, birdhouse
+from tests.gateway.service.model.clients import Client
+from tests.gateway.service.packing import blocks_in, eager_birdhouse
+from tests.gateway.service.served import Served
+from tests.ports import free_port
+from tests.waiting import PATIENCE_S, until
+
+pytestmark = [pytest.mark.integration, pytest.mark.linux]
+
+COMMITS = {"0.3.0": "9b1b428f", "0.4.0": "ff4af002"}
+PACKAGES = ("birdhouse", "edge", "gateway", "kv", "topologies", "underlay")
+REPOSITORY = Path(__file__).parents[3]
+HOSTS = "abc"
+POLL_S = 0.2
+
+
+def released_birdhouse(release, folder):
+    """The command line of a release, unpacked from this repository's history."""
+    git = ["git", "-c", f"safe.directory={REPOSITORY}", "-C", REPOSITORY]
+    if not shutil.which("git"):
+        pytest.skip("needs git")
+    archive = subprocess.run([*git, "archive", COMMITS[release], *PACKAGES], capture_output=True, check=False)
+    if archive.returncode:
+        pytest.skip(f"needs the repository's history: {archive.stderr.decode()}")
+    folder.mkdir()
+    subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
+    program = f"import sys; sys.path.insert(0, {str(folder)!r}); from birdhouse.cli import main; main()"
+    return sys.executable, "-c", program
+
+
+class Farm:
+    """Three machines that a release has set up, and a sensor that sends old readings to each in turn."""
+
+    def __init__(self, folder, release):
+        self.folder = folder
+        self.admin = folder / "admin"
+        self.old = released_birdhouse(release, folder / "release")
+        self.new = eager_birdhouse(folder / "never-crash")
+        self.machines = {}
+        self.acknowledged = []
+        port = free_port()
+        ports = chosen_ports(port, {"nodes": port + 6})
+        arguments = [f"{host}=127.{port >> 8}.{port & 255}.{last}" for last, host in enumerate(HOSTS, 1)]
+        arguments += [f"--port={name}={number}" for name, number in ports.items()]
+        init = [*self.old, "cluster", "init", self.admin, "--groups=1", *arguments]
+        subprocess.run(init, check=True, capture_output=True)
+        self.clients = {}
+        for host in HOSTS:
+            shutil.copytree(self.admin / host, folder / host)
+            self.clients[host] = Client(load(self.admin).hosts[host].address, ports, admin_token(self.admin))
+
+    def start(self, host, command):
+        self.machines[host] = Served(self.folder / host, "--host", host, command=command)
+        return self.machines[host]
+
+    def stop(self, host):
+        machine = self.machines.pop(host)
+        machine.process.terminate()
+        machine.process.wait(PATIENCE_S)
+        print(f"-- the log of {host}\n{machine.said()}")
+        assert "Traceback" not in machine.said()
+
+    def close(self):
+        with ExitStack() as stopping:
+            for host in list(self.machines):
+                stopping.callback(self.stop, host)
+
+    def upgrade(self, host):
+        """Restart a host with today's code and with packing, and wait until every gateway stores again."""
+        self.stop(host)
+        file = self.folder / host / "cluster.toml"
+        file.write_text(file.read_text().replace("[storage]\n", "[storage]\npack = true\n"))
+        self.start(host, self.new).until("ready; ")
+        goal = len(self.acknowledged) + 3 * len(HOSTS)
+        until(lambda: len(self.acknowledged) >= goal)
+
+    @contextmanager
+    def sending(self):
+        stop = threading.Event()
+
+        def send():
+            for number in count():
+                # The times jump back and forth, so that readings land among the blocks.
+                body = json.dumps({"time": 1_750_000_000 + number * 7919 % 30_000, "value": number}).encode()
+                client = self.clients[HOSTS[number % len(HOSTS)]]
+                while not accepts(client, "/api/v1/topics/birdhouse/nest/level", body):
+                    stop.wait(POLL_S)
+                    if has_failed.is_set():
+                        return
+                self.acknowledged.append(number)
+                if stop.wait(0.05):
+                    return
+
+        has_failed = threading.Event()
+        sensor = threading.Thread(target=send)
+        sensor.start()
+        try:
+            yield
+            stop.set()
+            sensor.join(PATIENCE_S)
+        finally:
+            stop.set()
+            has_failed.set()
+            sensor.join()
+
+    def status(self):
+        return birdhouse("kv", "status", "--dir", self.admin)
+
+    def run_sql(self, exit_code=0):
+        query = "select count(*) as readings from readings"
+        return birdhouse("job", "sql", query, "--format", "csv", "--dir", self.admin, exit_code=exit_code)
+
+    def count_by_sql(self):
+        return int(re.search(r"readings (\d+)", self.run_sql())[1])
+
+    def values_at(self, host):
+        return sorted(row.item.content for row in self.clients[host].observations("nest", "level"))
+
+
+def accepts(client, path, body):
+    """Any failure counts as no acknowledgement. A release that is being stopped may even answer 500."""
+    connection = HTTPConnection(client.address, client.ports["http"], timeout=PATIENCE_S)
+    with suppress(OSError, HTTPException), closing(connection):
+        connection.request("POST", path, body, {"Authorization": f"Bearer {client.token}"})
+        with connection.getresponse() as response:
+            return response.status == HTTPStatus.OK
+    return False
+
+
+def check_that_new_features_wait(farm):
+    advice = "upgrade c (release 0.3.0)"
+    farm.machines["a"].until(advice)
+    assert advice in farm.status()
+    assert advice in farm.run_sql(exit_code=1)
+    assert advice in birdhouse("device", "add", "pond", "--dir", farm.admin, exit_code=2)
+    backup = farm.folder / "backup"
+    birdhouse("kv", "backup", backup, "--dir", farm.admin)
+    assert advice in birdhouse("kv", "restore", backup, "--merge", "--dir", farm.admin, exit_code=2)
+    assert not blocks_in(farm.admin)
+
+
+def check_that_old_features_go_on(farm):
+    farm.machines["a"].until("the upgrade is not complete: upgrade c (release 0.4.0)")
+    before = len(farm.acknowledged)
+    assert farm.count_by_sql() >= before
+    until(lambda: blocks_in(farm.admin), POLL_S)
+
+
+def check_that_an_old_host_is_refused(farm, release):
+    farm.stop("c")
+    restart = [*farm.old, "serve", "--host", "c", "--dir", farm.folder / "c"]
+    (farm.folder / "c/cluster.toml").write_text((farm.admin / "cluster.toml").read_text())
+    refused = subprocess.run(restart, capture_output=True, text=True, check=False, timeout=PATIENCE_S)
+    assert (refused.returncode, "stamp.json" in refused.stderr) == (2, True)
+
+    # With an empty disk, only the other hosts can know better.
+    shutil.rmtree(farm.folder / "c/data")
+    farm.start("c", farm.old)
+    refusal = f"are refused: upgrade c (release {release})"
+    farm.machines["a"].until(refusal)
+    assert refusal in farm.status()
+    replicas = service.status(store_of(farm.admin)).replicas
+    assert {(replica.role, replica.keys) for replica in replicas if replica.host == "c"} == {("joining", 0)}
+    assert farm.values_at("a") == farm.acknowledged
+
+
+@pytest.mark.parametrize("release", COMMITS)
+def test_hosts_are_upgraded_one_at_a_time(tmp_path, release):
+    farm = Farm(tmp_path, release)
+    with ExitStack() as stack:
+        stack.callback(farm.close)
+        for host in HOSTS:
+            farm.start(host, farm.old)
+        for machine in farm.machines.values():
+            machine.until("ready; ")
+        with farm.sending():
+            until(lambda: len(farm.acknowledged) >= len(HOSTS))
+            farm.upgrade("a")
+            farm.upgrade("b")
+            if release == "0.3.0":
+                check_that_new_features_wait(farm)
+            else:
+                check_that_old_features_go_on(farm)
+            farm.upgrade("c")
+            until(lambda: blocks_in(farm.admin), POLL_S)
+
+        for host in HOSTS:
+            assert farm.values_at(host) == farm.acknowledged
+            until(lambda host=host: read_levels(farm.folder / host / "data").in_use == NEWEST)
+        assert farm.count_by_sql() == len(farm.acknowledged)
+        assert "upgrade" not in farm.status()
+        check_that_an_old_host_is_refused(farm, release)
