@@ -125,7 +125,7 @@ def status(
         bool, typer.Option("--json", help="Print JSON; with --watch, one document per line.")
     ] = False,
 ) -> None:
-    """Show leaders, log positions and slots. Exit code 1 if some slots are not served.
+    """Show leaders, log positions and slots. Exit code 1 if some slots are not served, or replicas differ.
 
     For `birdhouse serve`, also show rejected settings and expiring certificates.
     """
@@ -136,13 +136,31 @@ def status(
         cluster_folder = folder
     fetch = partial(full_status, _where(folder, at), cluster_folder)
     if not watch:
-        all_slots_served = show(fetch(), as_json=as_json)
-        if not all_slots_served:
+        is_healthy = show(fetch(), as_json=as_json)
+        if not is_healthy:
             raise typer.Exit(1)
     elif as_json:
         watch_lines(fetch, WATCH_S)
     else:
         watch_live(fetch, WATCH_S)
+
+
+@app.command()
+def check(
+    folder: DirOption = DEFAULT_FOLDER,
+    at: AtOption = None,
+    as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
+    deadline_s: DeadlineOption = 3600.0,
+) -> None:
+    """Compare the replicas' data now. Exit code 1 unless all were compared and are equal.
+
+    A replica that differs from a majority is rebuilt from the others, and its old data is kept.
+    """
+    from birdhouse.cli.kv_check import show_checks
+    from kv import service
+
+    if not show_checks(service.check(_where(folder, at), deadline_s=deadline_s), as_json=as_json):
+        raise typer.Exit(1)
 
 
 @app.command()

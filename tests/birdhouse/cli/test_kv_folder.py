@@ -10,6 +10,7 @@ from underlay.errors import InputError
 
 COMMANDS = [
     "status",
+    "check",
     "get k",
     "put k v",
     "delete k",
