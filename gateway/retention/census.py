@@ -43,7 +43,7 @@ from gateway.retention.pages import (
 )
 from gateway.retention.rebuilding import Rebuilder
 from gateway.retention.slot_access import Conflict, Listing, SlotAccess, Sweep, chunk_owners, pages_among
-from gateway.retention.spans import Span, spans_of
+from gateway.retention.spans import SelfDeletingSpan, Span, spans_of
 from gateway.series.keys import PREFIX as BLOCKS
 from gateway.series.keys import BlockKey, end_of
 from gateway.storage.script import ROUTE_BY_KEY, Script, SlotsMissing
@@ -53,7 +53,6 @@ from kv.slots import SLOTS
 
 if TYPE_CHECKING:
     from gateway.retention.block_spans import BlockSpan
-    from gateway.retention.preview import PreviewSpan
 
 SPAN_PAGES_MAX = 32
 """A span with more pages is merged. A merge rewrites up to a full page, so it should be infrequent."""
@@ -77,7 +76,7 @@ class Series(NamedTuple):
 
     prefix: bytes
     slot: SlotAccess
-    spans: Sequence[Span | BlockSpan | PreviewSpan]
+    spans: Sequence[Span | SelfDeletingSpan]
 
     @property
     def kind(self) -> str:

@@ -20,19 +20,14 @@ import heapq
 from collections import deque
 from collections.abc import Iterable
 from math import inf
-from typing import TYPE_CHECKING
 
 from gateway.retention import clocks
 from gateway.retention.census import Series
 from gateway.retention.limits import Retention
 from gateway.retention.pages import Row
 from gateway.retention.slot_access import chunk_owners
-from gateway.retention.spans import Span
+from gateway.retention.spans import SelfDeletingSpan, Span
 from gateway.storage.script import ROUTE_BY_KEY, Script
-
-if TYPE_CHECKING:
-    from gateway.retention.block_spans import BlockSpan
-    from gateway.retention.preview import PreviewSpan
 
 DELETED_KEYS = 500
 """A command takes no further observation beyond this many keys. With the 2731 chunks of the largest one and
@@ -144,7 +139,7 @@ class _Cursor:
 
 
 def _delete(
-    series: Series, span: Span | BlockSpan | PreviewSpan, *, cutoff_s: float = -inf, last_key: bytes = b""
+    series: Series, span: Span | SelfDeletingSpan, *, cutoff_s: float = -inf, last_key: bytes = b""
 ) -> Script[None]:
     """Delete observations of a span in key order, each in one command with its chunks."""
     slot = series.slot

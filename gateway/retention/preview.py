@@ -7,7 +7,6 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
 from math import inf
-from typing import TYPE_CHECKING
 
 from gateway.messages import ClockState
 from gateway.retention.census import Series
@@ -16,11 +15,8 @@ from gateway.retention.holds import Loss
 from gateway.retention.limits import Retention
 from gateway.retention.pages import Row
 from gateway.retention.slot_access import Conflict, SlotAccess, Sweep
+from gateway.retention.spans import SelfDeletingSpan, Span
 from gateway.storage.script import Script
-
-if TYPE_CHECKING:
-    from gateway.retention.block_spans import BlockSpan
-    from gateway.retention.spans import Span
 
 EXACT_SPANS_MAX = 100
 """A preview of more spans estimates those that change meanwhile. Other gateways keep sweeping and packing, so
@@ -108,7 +104,7 @@ class Preview:
 class PreviewSpan:
     """Stands in for a span, and only remembers what was deleted from it."""
 
-    def __init__(self, series: Series, span: Span | BlockSpan | PreviewSpan) -> None:
+    def __init__(self, series: Series, span: Span | SelfDeletingSpan) -> None:
         self.kind = series.kind
         self.start: bytes = span.start
         self.size_bytes: int = span.size_bytes

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from math import ceil, inf
+from typing import Protocol
 
 from gateway.retention.pages import OBSERVATION_KEY, PAGE_ROWS, Page, Row
 from gateway.retention.slot_access import Conflict, SlotAccess, read_batches
@@ -50,6 +51,18 @@ class Span:
         self.listed = pages is not None
         if pages is not None:
             self.pages = pages
+
+
+class SelfDeletingSpan(Protocol):
+    """A range that has no pages to update: a block (`block_spans`), or a span in a dry run (`preview`)."""
+
+    start: bytes
+    size_bytes: int
+    earliest_stored_s: float
+
+    def read(self, slot: SlotAccess) -> Script[list[Row]]: ...
+
+    def delete(self, slot: SlotAccess, *, cutoff_s: float, last_key: bytes) -> Script[None]: ...
 
 
 def spans_of(pages: Iterable[Page], revision: int) -> list[Span]:
