@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 import subprocess
+from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
@@ -68,14 +70,29 @@ class Cluster:
     def erase_disk(self, host: str) -> None:
         shutil.rmtree(self.folder / host / "data")
 
-    def configure(self, settings: Settings, *, wait: bool) -> None:
-        """Change every cluster file, and optionally wait until the running gateways have restarted."""
-        old_gateways = {host: machine.pid(f"{host}-gateway") for host, machine in self._running.items()}
-        for name in ("admin", *HOSTS):
+    def configure(self, settings: Settings, *, wait: bool, hosts: Sequence[str] = HOSTS) -> None:
+        """Change the cluster files, and optionally wait until the running gateways have restarted."""
+        old_gateways = {
+            host: machine.pid(f"{host}-gateway") for host, machine in self._running.items() if host in hosts
+        }
+        for name in ("admin", *hosts):
             (self.folder / name / "cluster.toml").write_text(_cluster_text(self._initial_text, settings))
         if wait:
             for host, pid in old_gateways.items():
                 self._await_new_gateway(host, pid)
+
+    def held_limits(self, host: str) -> str:
+        """Wait until the gateway has checked its limits. Return their code if it holds them."""
+
+        def checked() -> dict | None:
+            with suppress(Failure):
+                limits = json.loads(self.clients[host].request("/api/v1/retention/limits"))
+                if limits["state"] != "checking" and not limits["waits_for_restore"]:
+                    return limits
+            return None
+
+        limits = until(checked, _POLL_S)
+        return limits["code"] if limits["state"] == "held" else ""
 
     def close(self) -> None:
         with ExitStack() as cleanup:

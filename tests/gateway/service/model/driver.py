@@ -75,12 +75,19 @@ class Driver:
                 self.model.sent(row.item, acknowledged=True, t_event=row.t_event)
 
     def configure(self, *, wait: bool = True, **changes: object) -> None:
-        """Change fields of `Settings`."""
+        """Change fields of `Settings` on purpose, and confirm the limits if they are held."""
         settings = replace(self.model.settings, **changes)
         print(f"  {settings}")
         if settings != self.model.settings:
             self.model.configured(settings)
             self.cluster.configure(settings, wait=wait)
+            if wait:
+                self.confirm_limits()
+
+    def confirm_limits(self) -> None:
+        for code in {self.cluster.held_limits(host) for host in self.cluster.running} - {""}:
+            print(f"  confirming {code}")
+            self.cluster.command("cluster", "confirm", code)
 
     # -- comparisons
 

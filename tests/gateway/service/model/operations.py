@@ -10,6 +10,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
+from dataclasses import replace
 
 from tests.gateway.service.model.clients import PROTOCOLS
 from tests.gateway.service.model.cluster import HOSTS
@@ -148,6 +149,48 @@ def import_more_than_fits(driver: Driver) -> None:
     driver.import_rows(rows, refusal="keep_bytes")
     driver.check()
     driver.import_rows(rows, "--allow-deletions")
+
+
+# -- slips, which must delete nothing
+
+
+@operation
+def mistype_a_limit(driver: Driver) -> None:
+    """On one machine, which then restarts. The model keeps the previous settings."""
+    cluster, settings, kind = driver.cluster, driver.model.settings, driver.rng.choice(KINDS)
+    for message in driver.messages.readings(kind):
+        driver.send(message)
+    slip = driver.rng.choice(
+        [
+            {"keep_bytes": 200},
+            {"keep_bytes_by_kind": settings.keep_bytes_by_kind | {kind: 200}},
+            {"keep_days": SHORT_DAYS},
+            {"keep_days_by_kind": {kind: SHORT_DAYS}},
+        ]
+    )
+    cluster.start_all()
+    host = driver.any_host()
+    cluster.configure(replace(settings, **slip), wait=True, hosts=[host])
+    assert cluster.held_limits(host)
+    cluster.command("cluster", "confirm", "0123abcd", exit_code=2)
+    cluster.kill(host)
+    cluster.start_all()
+    code = cluster.held_limits(host)
+    assert f"cluster confirm {code}" in " ".join(cluster.command("kv", "status").stdout.split())
+    driver.send(driver.messages.picture(70_000), "http", host)
+    driver.check(host)
+    cluster.configure(settings, wait=True, hosts=[host])
+    assert not cluster.held_limits(host)
+
+
+@operation
+def delete_with_a_mistyped_bound(driver: Driver) -> None:
+    item = driver.messages.number()
+    driver.send(driver.messages.reading(item))
+    for bound in driver.rng.sample(["--until=2020010112", "--since=204001", "--since=14", "--until=inf"], 2):
+        driver.cluster.command("delete", item.device, bound, "--yes", exit_code=2)
+    bound = driver.rng.choice(["--until=20200101120000", "--until=202001011200", "--since=20900101000000"])
+    assert "nothing to delete" in driver.cluster.command("delete", item.device, bound, "--yes").stdout
 
 
 # -- failures
