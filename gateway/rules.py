@@ -19,6 +19,7 @@ BAD_ROWS = Rule("bad-rows", "warning", "An import left out rows that it could no
 UNNAMED_KIND = Rule("unnamed-kind", "warning", "An imported table does not say what its values measure.")
 PERMANENT_IMPORT = Rule("permanent-import", "warning", "An import cannot be undone.")
 TOKEN_READABLE = Rule("token-file-readable", "warning", "Every user of this machine can read the token file.")
+MISSPELLED_KIND = Rule("misspelled-kind", "warning", "A kind with limits looks like a misspelled usual kind.")
 
 ESTIMATE = Rule("approximate-result", "note", "A distinct count is an estimate.")
 COPIES_DROPPED = Rule("copies-dropped", "note", "Readings that occur several times are counted once.")

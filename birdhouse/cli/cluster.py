@@ -8,7 +8,9 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from birdhouse.cli.diagnostics import with_diagnostics
 from birdhouse.cli.group import Commands
+from birdhouse.cli.importing import GatewayOptions, with_gateway
 from birdhouse.cli.options import log
 from birdhouse.cli.sudo import owned_by_caller
 from underlay.errors import InputError
@@ -20,7 +22,7 @@ if TYPE_CHECKING:
 app = typer.Typer(
     name="cluster",
     cls=Commands,
-    help="Set up `birdhouse serve` on several machines, and replace or revoke them.",
+    help="Set up `birdhouse serve` on several machines, replace or revoke them, and confirm limits.",
     no_args_is_help=True,
 )
 
@@ -93,18 +95,50 @@ def init(
 
 
 @app.command()
+@with_diagnostics
 def check(
     folder: Annotated[Path, typer.Option("--dir", metavar="DIR", help="A folder with a cluster.toml.")],
 ) -> None:
     """Check a cluster file and list its hosts. Changes nothing."""
-    from gateway.service.cluster import load
+    from gateway.service.cluster import FILE, load
+    from gateway.service.cluster_limits import misspelled_kinds
     from gateway.service.cluster_stamp import check_stamp
+    from gateway.service.held_limits import held_in
+    from underlay.diagnostics import report
 
     cluster = load(folder)
     check_stamp(folder, cluster)
+    report(misspelled_kinds(cluster.retention, folder / FILE))
     print(_summary(cluster))
     for name, host in cluster.hosts.items():
         print(f"  {name}: {', '.join((host.address, *host.names))}")
+    preview = held_in(folder, cluster)
+    if preview:
+        print(f"In the running service, {preview}")
+
+
+@app.command()
+@with_gateway
+def confirm(
+    gateway: GatewayOptions,
+    code: Annotated[str, typer.Argument(metavar="CODE", help="From the preview. Omit it to see that.")] = "",
+) -> None:
+    """Apply changed limits of retention that are held because they would delete much."""
+    from shlex import join
+
+    from gateway.service.held_limits import confirm_limits, limit_states
+
+    client = gateway.client()
+    states = confirm_limits(client, code) if code else limit_states(client)
+    for url, state in states.items():
+        if isinstance(state, str):
+            print(f"{url}: {state}")
+        elif state.state == "held":
+            print(f"{url}: {state.preview(join(gateway.flags()))}")
+        elif state.state == "checking":
+            print(f"{url}: the limits are still being checked: {state.limits}")
+        else:
+            print(f"{url}: the limits apply: {state.limits}")
 
 
 @app.command()

@@ -26,6 +26,7 @@ from gateway.http.network import add_network
 from gateway.http.node_client import NodeClient
 from gateway.http.openapi import add_openapi_schemas
 from gateway.http.reads import add_reads
+from gateway.http.retention import add_retention
 from gateway.http.state import Feed
 from gateway.http.supervisor_client import SupervisorClient
 from gateway.http.upgrade import AwaitUpgrade
@@ -76,6 +77,7 @@ def make_app(
     add_error_handlers(app)
     add_ingest(app, desk, bodies, limits or Limits(), sources)
     add_imports(app, desk, bodies)
+    add_retention(app, desk, bodies)
     add_deletions(app, desk, bodies)
     if credentials is not None:
         add_device_tokens(app, desk)

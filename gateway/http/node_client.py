@@ -26,6 +26,7 @@ from gateway.messages import (
     StoredRange,
     TimeRange,
 )
+from gateway.retention.holds import LimitsRequest
 from underlay.messages import Message
 
 TIMEOUT_S = 15.0
@@ -127,6 +128,11 @@ class NodeClient(RequestTracker):
     async def budgets(self) -> Any:
         """Return the answer to `AskBudgets`. Raises NodeError."""
         answer: Answer = await self._request(AskBudgets)
+        return answer.body
+
+    async def limits(self, confirmed_code: str = "") -> Any:
+        """Return the answer to a `LimitsRequest`."""
+        answer: Answer = await self._request(lambda number: LimitsRequest(number, confirmed_code))
         return answer.body
 
     async def ask(self, question: AnyQuestion, *, alone: bool = False) -> Any:

@@ -69,7 +69,7 @@ class Guard:
 
     def confirm(self, code: str) -> bool:
         """Return whether that ends a hold, so that a sweep is due."""
-        if code != self.state.code or self.state.state == "applied":
+        if code != self.state.code or self.state.state == "applied" or not self._wanted.enabled:
             return False
         self._is_confirmed = True
         self._apply()

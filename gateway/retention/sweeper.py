@@ -13,12 +13,13 @@ from typing import TypeVar
 from gateway.events import Expired
 from gateway.ingest_log import IngestLog
 from gateway.messages import Answer, ClockState
-from gateway.retention import ledger
+from gateway.retention import ledger, limit_record
 from gateway.retention.census import Census, Series, reading_bytes
 from gateway.retention.clocks import cutoff_s
 from gateway.retention.eviction import enforce
 from gateway.retention.guard import Guard
 from gateway.retention.holds import LimitsRequest, LimitsState, LimitStatus
+from gateway.retention.limit_record import LimitRecord
 from gateway.retention.limits import Retention
 from gateway.retention.pages import encode_pages
 from gateway.retention.recording import Recorder
@@ -107,15 +108,21 @@ class Sweeper:
 
     def on_limits_request(self, ctx: Context, sender: Address, request: LimitsRequest) -> None:
         """Confirm held limits if the request has their code, and report their state."""
-        state = LimitsState(self._retention.describe(), self._retention.code, "applied")
-        if self._guard:
-            if self._guard.confirm(request.code):
-                self._guard.publish(ctx)
-                self._has_new_data = True  # A running sweep may be past its decision, so another follows.
-                if not self._running:
-                    ctx.set_timer(SWEEP, 0.0)
-            state = self._guard.state
-        ctx.send(sender, Answer(request.token, state))
+        guard = self._guard
+
+        def answer(ctx: Context, _is_recorded: bool | None = None) -> None:
+            unguarded = LimitsState(self._retention.describe(), self._retention.code, "applied")
+            ctx.send(sender, Answer(request.token, guard.state if guard else unguarded))
+
+        if guard is None or not guard.confirm(request.code):
+            answer(ctx)
+            return
+        guard.publish(ctx)
+        # Once the answer is sent, a restart must not hold the limits again. Full disks cannot promise that.
+        run_script(ctx, self._client, limit_record.write(LimitRecord(self._retention)), answer)
+        self._has_new_data = True  # A running sweep may be past its decision, so another must follow.
+        if not self._running:
+            ctx.set_timer(SWEEP, 0.0)
 
     def sweep(self, ctx: Context) -> None:
         """Call when the timer `SWEEP` fires. An earlier release's ledger moves to the store first."""

@@ -5,16 +5,16 @@ Start with `serving`, which checks everything and then runs the `supervisor`.
 One machine:
 
 - Which nodes run on it? `plan`, from the cluster file and its `options`. Where do they listen? `ports`.
-- Which changed files take effect? `reloading`.
+- Which changed files take effect? `reloading` and `cluster_withdrawals`.
 - What does it print and report? `announcement`, `log_relay` and `reporting`.
 
 The cluster:
 
-- Which hosts are there? `cluster`. `cluster_text` edits that file.
+- Which hosts are there? `cluster`. `cluster_text` edits that file, and `cluster_limits` checks its limits.
 - What is in their folders? `cluster_folder` and `cluster_stamp`. `cluster_admin` creates the folders.
 - Which hosts run an older release? `feature_level`.
 - How is a machine replaced? `cluster_replacement`. How is it shut out? `cluster_revocation` and `probes`.
-- Where are the clients? `client` finds the gateways, and `devices` and `kv_commands` implement commands.
+- Where are the clients? `client` finds the gateways. `devices`, `held_limits` and `kv_commands` use them.
 
 MQTT, starting with `mqtt`:
 

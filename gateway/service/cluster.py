@@ -21,12 +21,15 @@ from gateway.delivery.routing.config import Routing
 from gateway.delivery.routing.routes import STORE, Table
 from gateway.delivery.routing.targets import OnDisk, Webhook
 from gateway.observations.validation import KIND, PAYLOAD_LIMIT_MAX, Limits
+from gateway.retention.holds import LimitStatus
 from gateway.retention.limits import KeepBytes, KeepDays, KindLimits, Retention
+from gateway.service.cluster_limits import check_limits
 from kv.paxos import Settings
 from kv.redis.router import NODE as ROUTER
 from kv.sharding.config import REPLICAS_MAX
 from kv.tiers import CONTROLLER, Tier, tier
-from underlay.durations import with_numbers
+from underlay import sizes
+from underlay.durations import is_size, with_numbers
 from underlay.errors import InputError, unknown
 from underlay.support.text import decode
 
@@ -115,10 +118,14 @@ class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def limits(self) -> Limits:
-        """The limits of every gateway and its endpoints."""
+        """The limits of every gateway and its endpoints, unless those of retention are held."""
+        return self.limits_following(LimitStatus(self.retention))
+
+    def limits_following(self, status: LimitStatus) -> Limits:
+        """Like `limits`, with the limits of retention that are in force at each moment."""
         return msgspec.structs.replace(
             Limits.for_payloads(self.ingest.payload_bytes),
-            retention_error=partial(_retention_error, self.retention, self.gateway.table),
+            retention_error=partial(_retention_error, status, self.gateway.table),
         )
 
     @property
@@ -255,6 +262,7 @@ def from_tables(tables: dict[str, Any]) -> Cluster:
     for key, kind in (("ports", Ports), ("storage", Storage), ("gateway", Routing), ("ingest", Ingest)):
         _convert(tables.get(key, {}), kind, key)
     cluster: Cluster = _convert(tables, Cluster, "")
+    check_limits(cluster.retention)
     _check_addresses(cluster)
     _check_ports(cluster)
     _check_gateways(cluster)
@@ -273,12 +281,12 @@ def _offending_line(text: str, error: Exception) -> str:
     return re.sub(r"(\burl\b|://).*", r"\1...", line)  # A webhook's URL is a secret.
 
 
-def _retention_error(retention: Retention, routes: Table, observation: Observation, size_bytes: int) -> str:
+def _retention_error(status: LimitStatus, routes: Table, observation: Observation, size_bytes: int) -> str:
     """Why an observation is too large for the store's retention limits, or an empty string.
 
     The limits do not apply if the observation is also routed to another destination.
     """
-    problem = retention.size_error(observation, size_bytes)
+    problem = status.in_force.size_error(observation, size_bytes)
     if problem and all(route.to == STORE for route in routes.match(observation, size_bytes, age_s=0.0)):
         return problem
     return ""
@@ -286,9 +294,13 @@ def _retention_error(retention: Retention, routes: Table, observation: Observati
 
 def _convert(table: object, kind: type[msgspec.Struct], key: str) -> Any:
     if isinstance(table, dict):
-        for name in table:
+        for name, value in table.items():
             if name not in kind.__struct_fields__:
                 raise unknown("key", name, kind.__struct_fields__, key)
+            if isinstance(value, str) and is_size(name):
+                raise InputError(
+                    f"{value!r:.40} is not a size", key=f"{key}.{name}", hint=f"use {sizes.HINT}"
+                )
     try:
         return msgspec.convert(table, kind)
     except msgspec.ValidationError as error:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import partial
+from shlex import quote
 
 import msgspec
 
@@ -20,11 +21,14 @@ from gateway.http.server import HttpConfig, http_binding
 from gateway.http.supervisor_client import NetworkInfo
 from gateway.ingest.coap import NAME as COAP_INGEST
 from gateway.ingest.coap import coap_ingest_plan
+from gateway.mapreduce.engine.coordinator import CoordinatorConfig
 from gateway.mapreduce.engine.deployment import Connect, jobs_plan
 from gateway.mapreduce.engine.messages import JOBS, WORKER
 from gateway.mapreduce.engine.rpc import STUB
 from gateway.messages import NODE
 from gateway.node import Gateway, GatewayConfig
+from gateway.observations.validation import Limits
+from gateway.retention.holds import LimitStatus
 from gateway.service import mqtt
 from gateway.service.cluster import Cluster
 from gateway.service.cluster_folder import Machine
@@ -99,7 +103,8 @@ def all_endpoints(cluster: Cluster, hosts: tuple[str, ...], options: Options) ->
 
 def _jobs(cluster: Cluster, connect: Connect) -> dict[str, DevicePlan]:
     first, *others = cluster.gateways
-    engine = jobs_plan(first, cluster.tier.hosts, connect, other_coordinators=others)
+    config = CoordinatorConfig(workers=(), inherits_store=True)
+    engine = jobs_plan(first, cluster.tier.hosts, connect, config=config, other_coordinators=others)
     return with_unprivileged_jobs(engine)
 
 
@@ -122,11 +127,14 @@ def _gateway(
     sources = live_sources(routing.source, [routing])
     direct_sources = (*sources, *ESPHOME)
     access = msgspec.structs.replace(access, plain_text=cluster.ingest.plain_text)
+    limit_status = LimitStatus(cluster.retention, f"--dir {quote(str(machine.folder))}", board.post_hold)
+    limits = cluster.limits_following(limit_status)
     config = GatewayConfig(
-        limits=cluster.limits,
+        limits=limits,
         routing=msgspec.structs.replace(routing, spool_bytes=_spool_bytes(cluster)),
         peers=tuple(gateway for gateway in cluster.gateways if gateway != device),
         retention=cluster.retention,
+        limit_status=limit_status,
         durable_registry=True,
         acknowledge_stored=True,
         follow_store=True,
@@ -149,7 +157,7 @@ def _gateway(
         HttpConfig(
             endpoints["http"].port,
             endpoints["http"].ip,
-            limits=cluster.limits,
+            limits=limits,
             sources=direct_sources,
             access=access,
             host_reports=reports,
@@ -164,10 +172,8 @@ def _gateway(
     # the slow start of mosquitto would refuse valid tokens meanwhile.
     return merge_plans(
         DevicePlan((node,), tuple(destination_bindings(routing.destination))),
-        _mqtt(cluster, endpoints.get("mqtt"), access, options, sources, connect=connect),
-        coap_ingest_plan(
-            limits=cluster.limits, port=endpoints["coap"].port, sources=direct_sources, access=coap
-        ),
+        _mqtt(cluster, endpoints.get("mqtt"), access, options, sources, connect=connect, limits=limits),
+        coap_ingest_plan(limits=limits, port=endpoints["coap"].port, sources=direct_sources, access=coap),
         DevicePlan((), (http,)),
     )
 
@@ -188,14 +194,13 @@ def _mqtt(
     sources: tuple[Source, ...],
     *,
     connect: Connect,
+    limits: Limits,
 ) -> DevicePlan | None:
     if options.broker is not None:
         client_id = f"birdhouse-{cluster.id}"
-        return mqtt.remote_plan(
-            options.broker, client_id, connect, sources, _PLACEHOLDER_PORT, cluster.limits
-        )
+        return mqtt.remote_plan(options.broker, client_id, connect, sources, _PLACEHOLDER_PORT, limits)
     if local is not None:
-        listener = mqtt.Listener(local.ip, local.port, access, cluster.limits)
+        listener = mqtt.Listener(local.ip, local.port, access, limits)
         return mqtt.local_plan(listener, (*sources, *ESPHOME), _PLACEHOLDER_PORT, connect)
     return None
 

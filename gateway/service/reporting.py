@@ -31,7 +31,10 @@ from underlay.security.tls import Identity, common_name
 
 ANSWER_S = 2.0
 """How long a host has to send its report."""
+RETENTION = "retention"
+"""Held limits are reported as a rejected setting of this name."""
 _BOARD_BYTES = 64 * 1024
+_HOLD_BYTES = 8 * 1024
 _POLL: Timer = "poll"
 _POLL_S = 0.5
 _RESET_S = 5.0
@@ -46,16 +49,25 @@ class ReportBoard:
 
     def __init__(self) -> None:
         self._memory = mmap.mmap(-1, _BOARD_BYTES)
+        self._hold = mmap.mmap(-1, _HOLD_BYTES)
 
     def post(self, report: HostReport) -> None:
         self._memory[:] = msgspec.json.encode(report).ljust(_BOARD_BYTES)
 
+    def post_hold(self, preview: str) -> None:
+        """The gateway's process reports the limits that it holds, or none with an empty string."""
+        self._hold[:] = preview.encode(errors="replace")[-_HOLD_BYTES:].ljust(_HOLD_BYTES, b"\0")
+
     def read(self) -> HostReport | None:
         """Return None before the first report, and possibly while one is being posted."""
         try:
-            return msgspec.json.decode(self._memory[:], type=HostReport)
+            report = msgspec.json.decode(self._memory[:], type=HostReport)
         except (msgspec.DecodeError, UnicodeDecodeError):
             return None
+        preview = self._hold[:].rstrip(b"\0").decode(errors="replace")
+        if preview:
+            return msgspec.structs.replace(report, rejected={**report.rejected, RETENTION: preview})
+        return report
 
 
 class _Request(Message, frozen=True, array_like=True, tag=1):

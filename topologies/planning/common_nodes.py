@@ -17,10 +17,12 @@ from edge.sensors.sensor import Sensors
 from edge.sink import Sink
 from gateway.auditing.history import RecordingClient
 from gateway.delivery.destinations.dispatch import bindings as destination_bindings
+from gateway.delivery.routing.routes import STORE
 from gateway.intake.plain_sink import ValidatingSink
 from gateway.messages import NODE as GATEWAY
 from gateway.node import Gateway, GatewayConfig
 from gateway.observations.validation import PAYLOAD_LIMIT_DEFAULT, Limits
+from gateway.retention.holds import LimitStatus
 from kv.client import Client, RetryPolicy
 from kv.tiers import Tier
 from kv.workload.clients import NODE as CLIENTS
@@ -132,6 +134,9 @@ def _gateway_config(experiment: Experiment, device: str) -> GatewayConfig:
         durable_registry=experiment.unending,
         takes_imports=experiment.unending,
     )
+    # Only a live network can start with stored data.
+    if experiment.unending and routing.table.leading_to(STORE):
+        config = replace(config, limit_status=LimitStatus(config.retention))
     if device not in sinks:
         return config
     audit_s = _read_back_at_s(experiment, device, experiment.timing.retries(device).stretch)

@@ -19,6 +19,7 @@ from functools import partial
 from itertools import groupby
 from random import Random
 
+from gateway.retention import limit_record
 from gateway.retention.pages import Page, Row, decode_rows, encode_pages, series_of
 from gateway.series import DamagedBlock
 from gateway.series.block import Block
@@ -28,7 +29,7 @@ from gateway.series.keys import UNDATED, BlockKey, after
 from gateway.series.reader import SeriesReader
 from gateway.service.kv_commands.keys import commit, run_with_reader
 from gateway.storage.script import Script
-from kv.client.tcp_client import Store
+from kv.client.tcp_client import Store, value_of
 from kv.operations import Command
 from kv.service.recovery.online_restore import BATCH_KEYS, write_batch
 
@@ -45,9 +46,14 @@ class Restorer:
         self._pack = pack
         self._series_locks: defaultdict[bytes, asyncio.Lock] = defaultdict(asyncio.Lock)
         """One lock per series. Concurrent writes of neighbouring blocks would abort each other."""
+        self._has_reset_limits = False
 
     async def write(self, store: Store, batch: list[Command]) -> None:
         """Execute `SET NX` commands of one slot, which are in key order."""
+        if not self._has_reset_limits:
+            # The limits were accepted for other data, so the gateways must check them again.
+            value_of(await store.do(limit_record.RESET))
+            self._has_reset_limits = True
         for _, part in groupby(batch, _part_of):
             try:
                 await self._write_part(store, list(part))

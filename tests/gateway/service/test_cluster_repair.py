@@ -1,5 +1,6 @@
 """Replacement, backup and restore, with real services on loopback addresses and in separate folders."""
 
+import re
 import shutil
 from contextlib import ExitStack
 
@@ -80,7 +81,7 @@ def test_a_local_service_is_repaired_backed_up_and_restored(tmp_path):
     old, new, file = tmp_path / "old", tmp_path / "new", tmp_path / "backup"
     values = {b"{a}1": b"", b"{a}2": b"\xff", b"{a}3": bytes(1 << 20), b"b": b"old"}
     ensure_local(new, **chosen_ports(free_port(), {}))
-    save_text(new, with_value(read_text(new), "storage", "keep_bytes", 1))
+    save_text(new, with_value(read_text(new), "storage", "keep_bytes", 70))
     with Served(new) as target, served(old) as source:
         for key, value in values.items():
             service.put(store_of(old), key, value, deadline_s=PATIENCE_S)
@@ -97,7 +98,15 @@ def test_a_local_service_is_repaired_backed_up_and_restored(tmp_path):
         birdhouse("kv", "restore", file, "--dir", new)
         store = store_of(new)
         assert {key: service.get(store, key) for key in values} == values
-        target.patiently("/api/v1/retention")  # starts a sweep
+        target.patiently("/api/v1/retention")  # waits for a sweep
+        assert service.scan(store, b"obs:")
+        code = re.search(r"cluster confirm (\w+)", birdhouse("cluster", "check", "--dir", new))[1]
+        target.until(f"birdhouse cluster confirm {code} --dir {new}")
+        assert b'birdhouse_settings_rejected{host="store1"} 1' in target.patiently("/metrics")
+        target.patiently("/api/v1/topics/birdhouse/d/temperature", b"2")  # It exceeds the held limit.
+        assert "the limits apply" in birdhouse("cluster", "confirm", code, "--dir", new)
+        with pytest.raises(OSError, match="413"):
+            target.request("/api/v1/topics/birdhouse/d/temperature", b"3")
         until(lambda: not service.scan(store, b"obs:"), 0.2)
 
         with pytest.raises(InputError, match="cannot be undone"):

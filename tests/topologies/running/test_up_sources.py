@@ -121,6 +121,7 @@ def test_every_answer_matches_the_openapi_document(http):
     http.post("/api/v1/deletions", json=preview["part"])
     http.post("/api/v1/deletions/complete", json={"device": "door"})
     http.post("/api/v1/refresh")
+    http.post("/api/v1/retention/limits", json={"code": http.get("/api/v1/retention/limits").json()["code"]})
     assert not contract.unseen
 
 
