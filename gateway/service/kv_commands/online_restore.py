@@ -26,11 +26,8 @@ def restore_online(
     """
     from gateway.service.kv_commands.restorer import Restorer  # it loads NumPy
 
-    cluster = _cluster_at(where)
-    if cluster is not None and not cluster.local:
-        assert isinstance(where, SecureStore)
-        _check_level(cluster, where)
-    restorer = Restorer(pack=cluster is not None and cluster.storage.pack)
+    _check_level(where)
+    restorer = Restorer(pack=_packs(where))
     backup = service.restore_online(path, where, merge=merge, ignored=ignored, writer=restorer.write)
     if restorer.damage is not None:
         raise RunFailed(f"some readings were not restored: {restorer.damage}")
@@ -46,12 +43,21 @@ def _cluster_at(where: Where) -> Cluster | None:
     return load(folder) if (folder / FILE).exists() else None
 
 
-def _check_level(cluster: Cluster, store: SecureStore) -> None:
+def _packs(where: Where) -> bool:
+    cluster = _cluster_at(where)
+    return cluster is not None and cluster.storage.pack
+
+
+def _check_level(where: Where) -> None:
     """Raise InputError during an upgrade from 0.3.0, because a restore's transactions watch ranges."""
     from gateway.service.feature_level import combined
     from gateway.service.reporting import fetch_reports
 
-    reports = asyncio.run(fetch_reports(cluster, store.identity, cluster.hosts))
+    cluster = _cluster_at(where)
+    if cluster is None or cluster.local:
+        return
+    assert isinstance(where, SecureStore)
+    reports = asyncio.run(fetch_reports(cluster, where.identity, cluster.hosts))
     obstacle = combined(reports).obstacle(Level.BLOCKS)
     if obstacle:
         raise InputError(obstacle)

@@ -20,6 +20,7 @@ from gateway.service.cluster_stamp import read_levels
 from gateway.service.ports import chosen_ports
 from kv import service
 from kv.features import NEWEST
+from kv.service.checking import check
 from tests.gateway.service.administration import admin_token, birdhouse
 from tests.gateway.service.model.clients import Client
 from tests.gateway.service.packing import blocks_in, eager_birdhouse
@@ -128,6 +129,9 @@ class Farm:
     def status(self):
         return birdhouse("kv", "status", "--dir", self.admin)
 
+    def replicas(self):
+        return service.status(store_of(self.admin)).replicas
+
     def run_sql(self, exit_code=0):
         query = "select count(*) as readings from readings"
         return birdhouse("job", "sql", query, "--format", "csv", "--dir", self.admin, exit_code=exit_code)
@@ -181,7 +185,7 @@ def check_that_an_old_host_is_refused(farm, release):
     refusal = f"are refused: upgrade c (release {release})"
     farm.machines["a"].until(refusal)
     assert refusal in farm.status()
-    replicas = service.status(store_of(farm.admin)).replicas
+    replicas = farm.replicas()
     assert {(replica.role, replica.keys) for replica in replicas if replica.host == "c"} == {("joining", 0)}
     assert farm.values_at("a") == farm.acknowledged
 
@@ -211,4 +215,6 @@ def test_hosts_are_upgraded_one_at_a_time(tmp_path, release):
             until(lambda host=host: read_levels(farm.folder / host / "data").in_use == NEWEST)
         assert farm.count_by_sql() == len(farm.acknowledged)
         assert "upgrade" not in farm.status()
+        until(lambda: all(group.passed for group in check(store_of(farm.admin))), POLL_S)
+        assert not any(replica.damage_count for replica in farm.replicas())  # none had to be rebuilt
         check_that_an_old_host_is_refused(farm, release)
