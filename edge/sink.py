@@ -144,14 +144,15 @@ def _place_of(ctx: Context, observation: Observation) -> tuple[bytes, bool]:
     key = observation.key()
     if ctx.store.get(key) is None:
         return key, True
-    for candidate in (key, *alternate_keys(key, observation.fingerprint(), observation.t_event)):
+    candidates = [key, *alternate_keys(key, observation.fingerprint(), observation.t_event)]
+    for candidate in candidates:
         stored = ctx.store.get(candidate)
         if stored is None:
-            break
+            return candidate, True
         is_same_time = Observation.decode(stored).t_event == observation.t_event
         if is_same_time and _copy(candidate, stored) == Copy.of(candidate, observation):
-            break
-    return candidate, stored is None
+            return candidate, False
+    return candidates[-1], False
 
 
 def _observations(ctx: Context) -> Iterator[tuple[bytes, bytes]]:
