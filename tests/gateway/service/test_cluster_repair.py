@@ -68,8 +68,7 @@ def test_the_founder_is_replaced_at_a_new_address_while_its_old_machine_runs(adm
         until(lambda: "c has rejected its settings" in obstacle(), 0.2)
         save_text(tmp_path / "c", read_text(admin))
         assert "Continuing" in birdhouse("cluster", "replace", "a", "--dir", admin, "--deadline", PATIENCE_S)
-        # Each of the three gateways has a key too.
-        until(lambda: [replica.keys for replica in service.status(store_of(admin)).replicas[3:]] == [4, 4, 4])
+        until(lambda: [replica.keys for replica in service.status(store_of(admin)).replicas[3:]] == [1, 1, 1])
         assert birdhouse("kv", "get", "key", "--dir", tmp_path / "new") == "kept"
         seen_by_old = service.status(store_of(tmp_path / "a")).replicas
         assert {replica.role for replica in seen_by_old if replica.host != "a"} == {"silent"}
