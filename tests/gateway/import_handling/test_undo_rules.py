@@ -10,12 +10,13 @@ from kv import history
 from tests.gateway.interleaving import PHOTOGRAPH, Gateways, as_blocks, overtakings, reading
 
 
-def test_a_value_that_a_client_writes_at_any_step_of_an_undo_is_kept():
+@pytest.mark.parametrize("others", [[], [Imported(PHOTOGRAPH)]], ids=["alone", "beside a photograph"])
+def test_a_value_that_a_client_writes_at_any_step_of_an_undo_is_kept(others):
     def overwrite(gateways):
         gateways.tier.do(b"SET", reading(2).key(), reading(2).encode())
         return gateways
 
-    rows = [Imported(reading(1))]
+    rows = [Imported(reading(1)), *others]
     for gateways in overtakings(
         lambda store: store.import_("1", rows), lambda store: store.undo("1"), overwrite
     ):
