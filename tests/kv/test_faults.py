@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from kv.checking.history import Call
 from tests.kv.cluster import BEGIN_S, CALM_S, Cluster, FaultWindow, Mover, churn, fault_exposure
+from tests.kv.integrity import comparing
 from underlay.faults import Pause
 
 
@@ -60,7 +62,7 @@ def test_commands_that_take_several_handlers_are_linearizable(kind, seed, slow_s
     Cluster(kind, seed, hosts=5 if kind == "sharded" else 3).check()
 
 
-@pytest.mark.sweep(2, fresh=1)
+@pytest.mark.sweep(1, fresh=2)
 @pytest.mark.parametrize("kind", ["paxos", "primary-backup", "sharded"])
 def test_replicas_stay_equal_while_keys_expire_and_are_compacted(kind, seed, slow_steps, monkeypatch) -> None:
     monkeypatch.setattr("kv.machine.keyspace.EXPIRE_BATCH_MAX", 2)
@@ -70,6 +72,7 @@ def test_replicas_stay_equal_while_keys_expire_and_are_compacted(kind, seed, slo
     monkeypatch.setattr("kv.sharding.machine.DROPPED_RECORDS_MAX", 4)
     monkeypatch.setattr("kv.integrity.digest.STEP_WORK", 8)
     monkeypatch.setattr("kv.integrity.replica.STEP_WORK", 8)
+    monkeypatch.setattr(comparing, "FREQUENT", replace(comparing.FREQUENT, period_s=0.3))
     cluster = Cluster(kind, seed, hosts=5 if kind == "sharded" else 3, draw=churn, history=8)
     cluster.run()
     assert set(cluster.verdicts) == {"equal"}
