@@ -25,11 +25,17 @@ class BodyReader:
 
     @asynccontextmanager
     async def read(
-        self, request: Request, bytes_max: int, form_fields: dict[str, str] | None = None
+        self,
+        request: Request,
+        bytes_max: int,
+        form_fields: dict[str, str] | None = None,
+        *,
+        in_memory: bool = False,
     ) -> AsyncIterator[bytes]:
         """Yield the body, which uses the memory budget until the block ends. Raises Problem.
 
         With `form_fields`, the body of a form is its file, and its other fields are added there.
+        For `in_memory`, see `Uploads.receive`.
         """
         length = request.headers.get("content-length", "0")
         if not length.isdecimal() or int(length) > bytes_max:
@@ -39,7 +45,7 @@ class BodyReader:
         if is_form and form_fields is not None:
             content = form.file_in_form(_bounded(content, bytes_max), form_fields)
         try:
-            async with self._uploads.receive(content, bytes_max) as body:
+            async with self._uploads.receive(content, bytes_max, in_memory=in_memory) as body:
                 yield body
         except TooLarge as error:
             raise Problem(413, str(error)) from error

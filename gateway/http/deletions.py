@@ -17,7 +17,7 @@ def add_deletions(app: FastAPI, node: NodeClient, bodies: BodyReader) -> None:
     """Register the endpoints."""
 
     async def handle(request: Request, step_type: type[DeletionStep]) -> Response:
-        async with bodies.read(request, BATCH_BYTES_MAX) as body:
+        async with bodies.read(request, BATCH_BYTES_MAX, in_memory=True) as body:
             try:
                 step: DeletionStep = msgspec.json.decode(body, type=step_type)
             except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:

@@ -66,11 +66,17 @@ class Uploads:
         self._released = asyncio.Event()
 
     @asynccontextmanager
-    async def receive(self, chunks: AsyncIterator[bytes], bytes_max: int) -> AsyncIterator[bytes]:
-        """Yield the whole body, which uses the memory budget until the block ends. Raises UploadError."""
-        file = SpooledTemporaryFile(SMALL_BYTES, dir=str(self._folder))  # noqa: SIM115 - closing can fail
+    async def receive(
+        self, chunks: AsyncIterator[bytes], bytes_max: int, *, in_memory: bool = False
+    ) -> AsyncIterator[bytes]:
+        """Yield the whole body, which uses the memory budget until the block ends. Raises UploadError.
+
+        `in_memory` is for a trusted client whose request must work on a full disk.
+        """
+        memory_bytes = bytes_max if in_memory else SMALL_BYTES
+        file = SpooledTemporaryFile(memory_bytes, dir=str(self._folder))  # noqa: SIM115 - closing can fail
         try:
-            await self._copy(chunks, file, bytes_max)
+            await self._copy(chunks, file, bytes_max, memory_bytes)
             async with self._reserved(file.tell()):
                 file.seek(0)
                 body = file.read()
@@ -80,7 +86,9 @@ class Uploads:
             with suppress(OSError):  # Closing flushes again, which fails on a full disk.
                 file.close()
 
-    async def _copy(self, chunks: AsyncIterator[bytes], file: IO[bytes], bytes_max: int) -> None:
+    async def _copy(
+        self, chunks: AsyncIterator[bytes], file: IO[bytes], bytes_max: int, memory_bytes: int
+    ) -> None:
         loop = asyncio.get_running_loop()
         deadline_s = loop.time() + self._stall_s
         try:
@@ -88,16 +96,16 @@ class Uploads:
                 async for chunk in chunks:
                     if file.tell() + len(chunk) > bytes_max:
                         raise TooLarge(bytes_max)
-                    self._append(file, chunk)
+                    self._append(file, chunk, memory_bytes)
                     earned_s = len(chunk) / RATE_MIN_BYTES_PER_S
                     deadline_s = min(deadline_s + earned_s, loop.time() + self._stall_s)
                     timeout.reschedule(deadline_s)
         except TimeoutError as error:
             raise Stalled from error
 
-    def _append(self, file: IO[bytes], chunk: bytes) -> None:
+    def _append(self, file: IO[bytes], chunk: bytes, memory_bytes: int) -> None:
         try:
-            needs_disk = file.tell() + len(chunk) > SMALL_BYTES
+            needs_disk = file.tell() + len(chunk) > memory_bytes
             if needs_disk and shutil.disk_usage(self._folder).free < self._free_bytes_min:
                 raise NoSpace("the gateway's disk is full")
             file.write(chunk)

@@ -1,10 +1,25 @@
 """Deletions on a simulated store whose disks are all full."""
 
+import asyncio
 from math import inf
+from types import SimpleNamespace
 
+import httpx
+import msgspec
 import pytest
+from fastapi import FastAPI
 
-from gateway.deletion.messages import Completion, DeletionRequest, Selection
+from gateway.deletion.messages import (
+    DIGEST_BYTES,
+    ROUTE,
+    Completion,
+    DeletionProgress,
+    DeletionRequest,
+    PreviewPart,
+    Selection,
+)
+from gateway.http.body_reader import BodyReader
+from gateway.http.deletions import add_deletions
 from gateway.messages import Devices, TimeRange
 from gateway.node import GatewayConfig
 from gateway.series.codec import encode_blocks
@@ -12,6 +27,7 @@ from kv.transactions import Transaction
 from tests.gateway.interleaving import PHOTOGRAPH, block_of, reading
 from tests.gateway.scene import HOSTS, Scene, ToGateway
 from tests.kv.maintenance.group import Group
+from underlay.hosting.uploads import Uploads
 
 CONFIG = GatewayConfig(durable_registry=True, follow_store=True, takes_imports=True)
 PACKED = [reading(n, 60.0 * n) for n in range(1, 7)]
@@ -82,6 +98,22 @@ def test_a_loose_reading_stays_if_its_packed_copy_would_reappear():
     resize_disks(scene, FULL_BYTES)
     assert delete(scene, Selection("a", until_s=61.0)) == (0, 1)
     assert stored(scene) == [corrected, *PACKED[1:]]
+
+
+def test_a_large_part_is_received_without_the_disk(tmp_path):
+    async def count_digests(part):
+        return DeletionProgress(len(part.digests) // DIGEST_BYTES, next=b"")
+
+    app = FastAPI()
+    bodies = BodyReader(Uploads(tmp_path, free_bytes_min=1 << 60))
+    add_deletions(app, SimpleNamespace(deletion=count_digests), bodies)
+    part = PreviewPart("a", "level", LOOSE.key(), LOOSE.key(), digests=bytes(30_000 * DIGEST_BYTES))
+
+    async def post():
+        async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://gateway") as http:
+            return await http.post(ROUTE, content=msgspec.json.encode(part))
+
+    assert asyncio.run(post()).json()["deleted"] == 30_000
 
 
 @pytest.mark.parametrize(
