@@ -5,7 +5,7 @@ from itertools import count, islice
 import pytest
 
 from gateway.packing import moving
-from gateway.retention import pages
+from gateway.retention import pages, rebuilding
 from gateway.retention.limits import Retention
 from gateway.series import codec
 from tests.gateway.retention.model import items_of, observed
@@ -83,3 +83,15 @@ def test_small_blocks_are_merged_with_all_their_readings():
         store.pack()
         assert len(store.backup()) == 1
     assert readings_in(store) == items_of(*readings)
+
+
+def test_the_reading_at_which_a_window_ends_keeps_its_time_of_storing(monkeypatch):
+    monkeypatch.setattr(rebuilding, "_WINDOW_PAGES_MAX", 1)
+    store = Store()
+    for t_s in (1, 2, 3):
+        store.unix_now = STORED_S + t_s
+        store.add(observed(t_s))
+    before = stored_times(store)
+    store.pack()
+    assert stored_times(store) == before
+    assert not store.do(b"KEYS", b"obs:*")
