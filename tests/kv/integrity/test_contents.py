@@ -5,7 +5,7 @@ from kv.operations import Operation
 from kv.sharding.config import Configuration, join, move
 from kv.sharding.machine import ShardMachine, SlotState, config_command, drop_command, release_command
 from kv.slots import slot_of
-from tests.kv.state.test_released_layout import IN_SESSION, LAYOUT_1
+from tests.kv.state.layout_1 import IN_SESSION, LAYOUT_1
 from tests.kv.stored import restore
 
 

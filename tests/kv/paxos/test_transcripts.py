@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from kv.operations import Operation
+from kv.operations import Operation, UnknownFormat
 from kv.paxos import Settings
 from kv.paxos.log import LoggedVote, decode_entry, encode_entry
 from kv.paxos.messages import PEER_MESSAGES, Ballot, PaxosEntry
@@ -66,7 +66,7 @@ class Transcript:
             case bytes():
                 try:
                     return self.told(decode_entry(value))
-                except msgspec.DecodeError:
+                except (msgspec.DecodeError, UnknownFormat):
                     return f"{len(value)} B"
             case int() if value in self.names:
                 return self.names[value]
