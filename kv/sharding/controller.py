@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterable, Iterator
 
 import msgspec
 
+from kv.machine import COMMANDS
 from kv.machine.commands import stop_if_internal
 from kv.machine.indexes import References
 from kv.operations import OK, Command, Operation, Outcome
@@ -153,7 +154,9 @@ class ControllerMachine(Machine):
                 return Outcome(self.latest.number)
             case (b"@tick",):
                 return self._forget_sessions(time_s)
-        stop_if_internal(command)
+        # Every server may log the keyspace's internal commands, such as `@COMPACT` on a full disk.
+        if command and command[0] not in COMMANDS:
+            stop_if_internal(command)
         return self.query(command)
 
     def _guarded(self, call: Callable[..., Outcome], *args: object) -> Outcome:

@@ -8,9 +8,10 @@ import pytest
 from kv.checking.linearizability import find_violation
 from kv.messages import Submit
 from kv.operations import OK, Operation
+from kv.tiers import tier
 from tests.kv.cluster import CALM_S, END_S, Cluster
 from tests.kv.maintenance.group import Group
-from tests.kv.simulated_tier import ask, leader, status
+from tests.kv.simulated_tier import HOSTS, ask, leader, running, status
 from tests.kv.small import submit
 from underlay.faults import Crash
 from underlay.node import device_of
@@ -33,6 +34,20 @@ def test_one_full_disk_costs_its_replica_until_there_is_room(kind, leads):
     group.resize(inf, full)
     back = status(group.world, full)
     assert (back.role in ("follower", "backup"), back.keys, back.details.get("disk_full")) == (True, 9, None)
+
+
+def test_the_controller_survives_full_disks_and_a_misdirected_large_write():
+    store = tier("sharded", HOSTS[:3], groups=1)
+    world = running(store)
+    world.run_until(3.0)
+    large_write = submit(1, (b"SET", b"k", bytes(40_000)))
+    (outcome,) = ask(world, leader(world, store.controller).leader, large_write).outcomes
+    assert outcome.failure.startswith("ERR the shard controller does not know")
+    before = leader(world, store.controller)
+    for host in store.hosts:
+        world.hosts[host].disk.size_bytes = SMALL_BYTES
+    world.run_until(world.now + 4.0)
+    assert leader(world, store.controller).applied > before.applied
 
 
 @pytest.mark.parametrize("kind", KINDS)
