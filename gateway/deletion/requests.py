@@ -13,8 +13,11 @@ from gateway.import_handling.writer import TRY_S
 from gateway.messages import Answer
 from gateway.observations.times import gateway_time
 from gateway.storage.script import ROUTE_BY_KEY, CommandFailed, Script, run_script
-from kv.client import Client
+from kv.client import Client, Directory
+from kv.operations import Command
 from underlay.node import Address, Context
+
+_DISCARD_PAST_REVISIONS = (b"BH.COMPACT", b"%d" % (2**63 - 1))
 
 
 def answer_deletion_request(
@@ -59,19 +62,30 @@ def answer_deletion_request(
         case PreviewPart():
             script = scripts.delete_some(step)
         case Completion():
-            script = _complete(step)
+            script = _complete(step, client.directory)
     # On full disks, the writes that wait for space occupy all ordinary lanes.
     answering = as_answer(request.token, script)
     run_script(ctx, client, answering, done, try_s=TRY_S, reserved=True, waits_for_space=False)
 
 
-def _complete(completion: Completion) -> Script[Completion]:
+def _complete(completion: Completion, directory: Directory) -> Script[Completion]:
+    """Write the tombstone, and make the past revisions unreadable, because they still have the readings.
+
+    A full disk refuses both, and needs neither. Only absent gateways need the tombstone, and the client names
+    those. The store discards the past revisions by itself.
+    """
     if completion.forget_before_s is not None:
         key = tombstone_key(completion.device, completion.forget_before_s)
-        try:
-            yield (b"SET", key, b""), ROUTE_BY_KEY
-        except CommandFailed as error:
-            # Only absent gateways need the tombstone, and the client names those.
-            if not error.has_code("NOSPACE"):
-                raise
+        yield from _unless_full((b"SET", key, b""), ROUTE_BY_KEY)
+    # The copy that a query once made of the readings may be in any group.
+    for group in list(directory.groups):
+        yield from _unless_full(_DISCARD_PAST_REVISIONS, group)
     return completion
+
+
+def _unless_full(command: Command, group: str) -> Script[None]:
+    try:
+        yield command, group
+    except CommandFailed as error:
+        if not error.has_code("NOSPACE"):
+            raise

@@ -81,6 +81,19 @@ def test_a_device_is_deleted_with_its_chunks_and_leaves_the_list(scene):
     assert scene.do(b"KEYS", b"*{a}*") == []
 
 
+@pytest.mark.parametrize("size_bytes", [FULL_BYTES, inf])
+@pytest.mark.parametrize("kind", ["paxos", "sharded"])
+def test_a_deleted_reading_cannot_be_read_at_an_earlier_revision(kind, size_bytes):
+    scene = Scene(kind, CONFIG)
+    scene.offer(LOOSE)
+    read_earlier = (b"BH.GETAT", LOOSE.key(), b"%d" % scene.do(b"BH.REVISION", LOOSE.key()))
+    assert scene.do(*read_earlier) == LOOSE.encode()
+    resize_disks(scene, size_bytes)
+    assert delete(scene, Selection("a")) == (1, 0)
+    request(scene, Completion("a", forget_before_s=None))
+    assert scene.do(*read_earlier) is None
+
+
 def test_a_block_that_must_keep_other_rows_stays_until_there_is_room(scene):
     selection = Selection("a", until_s=301.0)
     assert delete(scene, selection) == (4, 2)
