@@ -101,7 +101,7 @@ class Guard:
     def before_census(self) -> Script[None]:
         """The census dates what was stored without limits, so the time of the upgrade is recorded first."""
         recorded = yield from limit_record.read()
-        if recorded.record is None:
+        if recorded.record is None and self.state.state != "applied":
             first = LimitRecord(unknown_before_s=self._started_s)
             self._is_first = yield from limit_record.write(first, only_first=True)
             recorded = yield from limit_record.read()
