@@ -10,7 +10,8 @@ so gateways whose settings differ do not overwrite each other for ever.
 
 Releases up to 0.4.0 recorded no limits, but their stores show whether a limit was in force. Only a gateway
 with limits records times of storing, and it left nothing beyond its limits when it last stored something. So
-a limit counts as unchanged if it would have deleted little at that time, however long ago that is.
+a limit counts as unchanged if it would have deleted little at that time, however long ago that is. The
+settings must not have been edited since: a mistyped age that exceeds the stored history would pass too.
 """
 
 from __future__ import annotations
@@ -175,10 +176,11 @@ class Guard:
             return ()
         if had_limits:
             last_run_s = yield from Preview(all_series, sweep, now_s).last_stored_s(upgraded_s)
-            last_run = Preview(all_series, sweep, last_run_s)
-            earlier_losses = yield from last_run.losses(looser, self._wanted, by_event_time=False)
-            if not _is_large(earlier_losses):
-                return ()
+            if self._status.edited_unix_s <= last_run_s:
+                last_run = Preview(all_series, sweep, last_run_s)
+                earlier_losses = yield from last_run.losses(looser, self._wanted, by_event_time=False)
+                if not _is_large(earlier_losses):
+                    return ()
         elif self._is_first:
             # A new service may have stored readings before its first sweep.
             is_new = yield from Preview(all_series, sweep, now_s).is_all_stored_within(

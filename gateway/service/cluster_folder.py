@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from pathlib import Path
+from time import time
 
 import msgspec
 import tomli_w
@@ -72,6 +73,14 @@ class Machine(msgspec.Struct, frozen=True):
     @property
     def tokens(self) -> Path:
         return self.folder / TOKENS
+
+    @property
+    def edited_unix_s(self) -> float:
+        """When the cluster file was last changed. If it is missing, that is now."""
+        try:
+            return (self.folder / FILE).stat().st_mtime
+        except OSError:
+            return time()
 
     def store_nodes(self, host: str, features: Features = ALL_FEATURES) -> tuple[NodePlan, ...]:
         """The host's Redis router and replicas."""

@@ -127,7 +127,8 @@ def _gateway(
     sources = live_sources(routing.source, [routing])
     direct_sources = (*sources, *ESPHOME)
     access = msgspec.structs.replace(access, plain_text=cluster.ingest.plain_text)
-    limit_status = LimitStatus(cluster.retention, f"--dir {quote(str(machine.folder))}", board.post_hold)
+    confirm_flags = f"--dir {quote(str(machine.folder))}"
+    limit_status = LimitStatus(cluster.retention, confirm_flags, board.post_hold, machine.edited_unix_s)
     limits = cluster.limits_following(limit_status)
     config = GatewayConfig(
         limits=limits,

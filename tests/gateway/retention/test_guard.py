@@ -133,6 +133,15 @@ def test_after_months_off_only_a_changed_limit_is_held(keep_days, state, left, p
     assert count(store) == left
 
 
+def test_an_age_beyond_the_stored_history_is_held_if_it_was_typed_for_an_upgrade():
+    store = filled(Retention(730), old_release=True)
+    stored = count(store)
+    store.unix_now += 200 * DAY_S
+    gateway = Gateway(store, Retention(73))
+    gateway.status.edited_unix_s = store.unix_now
+    assert (gateway.sweep(), count(store)) == ("held", stored)
+
+
 @pytest.mark.parametrize("packed", [False, True], ids=["loose", "packed"])
 def test_a_first_age_limit_is_held_although_ages_count_from_now(packed):
     store = filled(Retention(), packed=packed)
