@@ -266,14 +266,14 @@ class ScratchBinding:
 
     def __init__(self, allow_root: bool = True) -> None:
         self._user = job_user(allow_root)
-        self._folders: set[Path] = set()
+        self._folders: dict[Path, None] = {}
 
     async def start(self, host: BindingHost) -> None:
         self._host = host
 
     def send(self, node: str, message: Message) -> None:
         folder = self._host.folder / "scratch" / node
-        self._folders.add(folder)
+        self._folders[folder] = None
         self._host.deliver(node, ScratchIs(str(folder), self._user))
 
     async def close(self) -> None:
