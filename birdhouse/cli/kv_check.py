@@ -10,7 +10,7 @@ from kv.service import GroupCheck
 _PHRASES = {
     "equal": "equal on {}",
     "diverged": "differs from the majority on {}, which will be rebuilt",
-    "disputed": "differs among {}; no majority agrees, so nothing is repaired",
+    "disputed": "differs among {}; no majority agrees, so the group serves nothing",
     None: "not compared on {} (down, catching up, or an earlier release)",
 }
 

@@ -203,6 +203,9 @@ def group_health(
         return GroupHealth(name, "", states, has_quorum=False, problem=problem)
     leading = [replica for replica, status in statuses.items() if status.role in LEADS]
     leader = max(leading, key=lambda replica: statuses[replica].chosen, default="")
+    if leader and Findings.of(statuses[leader]).verdict == "disputed":
+        problem = f"the replicas of storage group {name} differ, and no majority agrees"
+        return GroupHealth(name, leader, states, has_quorum=False, problem=problem)
     problem = "" if leader else f"storage group {name} has no leader"
     return GroupHealth(name, leader, states, has_quorum=True, problem=problem)
 

@@ -8,6 +8,9 @@
 Each replica asks for a comparison after a start or a snapshot, and again after a period. One that misses the
 position is not compared, and asks again. A lost message never causes a verdict.
 
+If the replicas differ and no majority agrees, the leader serves nothing but stale reads. It may be the wrong
+one, and clients would then compute their writes from wrong data and so damage the right replicas too.
+
 Source: etcd's corruption check, which also compares hashes at one revision.
 """
 
@@ -95,6 +98,9 @@ class CheckedReplica(Node):
                 self._handle_message(ctx, sender, message)
             except Damaged as damage:
                 self._rebuild(ctx, damage)
+        elif self.findings.verdict == "disputed" and type(message) is Submit and self._would_decide(message):
+            failure = f"CLUSTERDOWN the replicas of {self.server.group} differ; see `birdhouse kv status`"
+            ctx.send(sender, Answered(message.number, (Outcome(failure=failure),) * len(message.operations)))
         else:
             self.server.on_message(ctx, sender, message)
 
@@ -144,6 +150,12 @@ class CheckedReplica(Node):
             self._hash_more(ctx)
 
     # The leader.
+
+    def _would_decide(self, submit: Submit) -> bool:
+        """Whether the answer would count as the group's, and not just as this replica's."""
+        commands = (operation.command for operation in submit.operations)
+        is_stale_read = submit.stale and all(map(self.server.machine.is_read, commands))
+        return self.server.replication.leading and not is_stale_read
 
     def _on_check(self, ctx: Context, sender: Address, submit: Submit) -> None:
         replication = self.server.replication

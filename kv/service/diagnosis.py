@@ -52,8 +52,8 @@ def differences(replicas: Sequence[ReplicaStatus]) -> list[str]:
             )
     for group, hosts in disputed.items():
         reports.append(
-            f"{group}: the replicas differ and no majority agrees, so nothing is repaired; compared were "
-            f'{", ".join(hosts)}; see "Replicas that differ" in docs/storage.md'
+            f"{group}: the replicas differ and no majority agrees, so the group serves nothing; compared "
+            f'were {", ".join(hosts)}; see "Replicas that differ" in docs/storage.md'
         )
     return reports
 

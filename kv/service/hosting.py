@@ -108,6 +108,7 @@ class _HostedReplica(Node):
         self._recorded = 0
         """How many of the server's `damages` are in the host's record."""
         self._logged_full = False
+        self._logged_dispute = False
         self._scrubber = Scrubber(server)
 
     def on_start(self, ctx: Context) -> None:
@@ -140,6 +141,7 @@ class _HostedReplica(Node):
             self._replica.on_timer(ctx, timer)
         self._note_damage(ctx)
         self._log_shortage()
+        self._log_dispute()
 
     def on_peer_down(self, ctx: Context, peer: Address) -> None:
         if not self._fenced:
@@ -157,9 +159,22 @@ class _HostedReplica(Node):
         if is_full == self._logged_full:
             return
         self._logged_full = is_full
-        news = "is full: delete data or free space" if is_full else "has room again"
-        with suppress(OSError):  # The log file is on the full disk.
-            print(f"{self._server.group}: the disk {news}", file=sys.stderr, flush=True)
+        self._log("the disk is full: delete data or free space" if is_full else "the disk has room again")
+
+    def _log_dispute(self) -> None:
+        verdict = self._replica.findings.verdict
+        if verdict == "disputed" and not self._logged_dispute:
+            self._logged_dispute = True
+            self._log(
+                "the replicas differ, and serve nothing until a majority agrees; see `birdhouse kv status`"
+            )
+        elif verdict == "equal" and self._logged_dispute:
+            self._logged_dispute = False
+            self._log("a majority agrees again")
+
+    def _log(self, news: str) -> None:
+        with suppress(OSError):  # The log file may be on a full disk.
+            print(f"{self._server.group}: {news}", file=sys.stderr, flush=True)
 
     def _note_damage(self, ctx: Context) -> None:
         """Record new damage, and write the epoch again in the batch that wiped the store."""

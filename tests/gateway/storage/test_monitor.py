@@ -96,6 +96,16 @@ def test_a_diverged_replica_is_shown_and_does_not_count():
     assert shown == [(False, 1), (True, 0), (None, None)]
 
 
+def test_a_dispute_is_an_outage():
+    reports = {
+        host: Findings("disputed", 5.0).added_to(Status(0, "g1", role, "a", "", (), 9, 9, 1, 0, 0, ()))
+        for host, role in (("a", "leader"), ("b", "follower"))
+    }
+    group = store_monitor.group_health("g1", "abc", reports)
+    assert not group.has_quorum
+    assert group.problem == "the replicas of storage group g1 differ, and no majority agrees"
+
+
 def test_a_replaced_host_does_not_count_towards_the_majority():
     members = ("b/g1", "c/g1", "d/g1")
     reports = {

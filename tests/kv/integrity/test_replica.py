@@ -172,7 +172,27 @@ def test_nothing_is_repaired_without_an_agreeing_majority(protocol):
     group.run(10.0)
     assert group.verdicts() == ["disputed"] * len(group.names)
     assert (group.holds("s2", b"k7"), group.archive.kept) == (b"s2", ())
-    assert group.do((b"INCR", b"n")) == [1]
+
+    def outcome(command, stale):
+        return group.ask(group.leader(), Submit(0, (Operation(command),), stale)).outcomes[0]
+
+    for command, stale in (((b"GET", b"k7"), False), ((b"INCR", b"n"), False), ((b"INCR", b"n"), True)):
+        assert outcome(command, stale).failure.startswith("CLUSTERDOWN the replicas of g1 differ")
+    assert outcome((b"GET", b"k8"), stale=True).value == b"right"
+    assert group.holds(group.leader(), b"n") is None
+
+
+def test_a_disputed_leader_serves_nothing_until_the_absent_replica_decides():
+    group = CheckedGroup()
+    group.world.apply(Crash("s3"))
+    group.alter("s1")
+    group.check()
+    group.run(6.0)
+    (outcome,) = group.ask("s1", Submit(0, (Operation((b"GET", b"k7")),))).outcomes
+    assert not outcome.executed
+    group.world.apply(Restart("s3"))
+    group.run(30.0)
+    assert (group.verdicts(), group.do((b"GET", b"k7"))) == (["equal"] * 3, [b"right"])
 
 
 def test_a_snapshot_of_an_altered_leader_does_not_outvote_the_correct_replica():
