@@ -178,6 +178,8 @@ class Guard:
             last_run_s = yield from Preview(all_series, sweep, now_s).last_stored_s(upgraded_s)
             if self._status.edited_unix_s <= last_run_s:
                 last_run = Preview(all_series, sweep, last_run_s)
+                # The store may have outgrown a limit while retention waited for the last host's upgrade.
+                yield from last_run.ignore_stored_since(upgraded_s)
                 earlier_losses = yield from last_run.losses(looser, self._wanted, by_event_time=False)
                 if not _is_large(earlier_losses):
                     return ()

@@ -71,6 +71,14 @@ class Preview:
                     last_s = max([last_s, *(row.stored_s for row in rows if row.stored_s < before_s)])
         return last_s
 
+    def ignore_stored_since(self, since_s: float) -> Script[None]:
+        """Leave out what was stored at that time or later."""
+        self._allow_estimates()
+        for series in self._series:
+            for span in series.spans:
+                assert isinstance(span, PreviewSpan)
+                yield from span.ignore_stored_since(series.slot, since_s)
+
     def is_all_stored_within(self, first_s: float, last_s: float) -> Script[bool]:
         """Whether every observation has a recorded time of storing in this range."""
         if any(span.earliest_stored_s < first_s for span in self._spans):
@@ -120,11 +128,17 @@ class PreviewSpan:
         self._last_key = b""
         self._stored_cutoff_s = -inf
         self._event_cutoff_s = -inf
+        self._ignored_since_s = inf
 
     def use_event_times(self) -> None:
         """From now on, a cutoff also deletes by event time."""
         self._uses_event_times = True
         self.earliest_stored_s = min(self.earliest_stored_s, self._event_s(self.start))
+
+    def ignore_stored_since(self, slot: SlotAccess, since_s: float) -> Script[None]:
+        rows = yield from self.read(slot)
+        self._ignored_since_s = since_s
+        self.size_bytes -= sum(row.size_bytes for row in rows if self._is_deleted(row))
 
     def read(self, slot: SlotAccess) -> Script[list[Row]]:
         try:
@@ -158,7 +172,7 @@ class PreviewSpan:
         self.size_bytes -= deleted_bytes
 
     def _is_deleted(self, row: Row) -> bool:
-        if row.key <= self._last_key or row.stored_s <= self._stored_cutoff_s:
+        if row.key <= self._last_key or not self._stored_cutoff_s < row.stored_s < self._ignored_since_s:
             return True
         return self._event_cutoff_s > -inf and self._event_s(row.key) <= self._event_cutoff_s
 

@@ -133,6 +133,17 @@ def test_after_months_off_only_a_changed_limit_is_held(keep_days, state, left, p
     assert count(store) == left
 
 
+@pytest.mark.parametrize(("readings", "state"), [(40, "applied"), (20, "held")])
+def test_an_unchanged_size_applies_although_the_store_has_grown_during_the_upgrade(readings, state):
+    store = filled(Retention(keep_bytes=40 * READING_BYTES + 30), old_release=True)
+    gateway = Gateway(store, Retention(keep_bytes=readings * READING_BYTES + 30))
+    for _ in range(30):
+        store.unix_now += 60
+        store.add(observed(store.unix_now), recorded=True)
+    stored = count(store)
+    assert (gateway.sweep(), count(store)) == (state, 40 if state == "applied" else stored)
+
+
 def test_an_age_beyond_the_stored_history_is_held_if_it_was_typed_for_an_upgrade():
     store = filled(Retention(730), old_release=True)
     stored = count(store)
