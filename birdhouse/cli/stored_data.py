@@ -167,7 +167,7 @@ def _print_unstored(device: str, unstored: Unstored) -> None:
     for gateway in unstored.absent:
         print(
             f"{gateway} has not confirmed this, and may still store readings of {device} that it holds; "
-            "repeat the command when it is back"
+            "repeat the command when it is back or upgraded"
         )
 
 

@@ -22,7 +22,9 @@ from gateway.service.cluster import FILE, Cluster, load, parse, read_text
 from gateway.service.cluster_admin import load_as_administrator, write_machines
 from gateway.service.cluster_folder import DATA, DISCARD, changing, identity_in, save_text, store_of
 from gateway.service.cluster_text import with_value
+from gateway.service.feature_level import combined
 from gateway.service.reporting import ANSWER_S, WrongHost, connect_to_host, fetch_reports
+from kv.features import Level
 from kv.service.connection import SecureStore
 from kv.service.status import ReplicaStatus, StoreStatus, status
 from underlay.errors import InputError, RunFailed, unknown
@@ -200,7 +202,7 @@ def _not_voting(store_status: StoreStatus, host: str) -> str:
 
 
 def _rejected(folder: Path, replaced: str) -> str:
-    """Describe another host that is silent or has rejected its cluster file, or return an empty string.
+    """Say if another host is silent, or has rejected its cluster file or the new machine's release.
 
     After a rejection, a host accepts the new certificate, but still uses the old machine's address.
     """
@@ -212,6 +214,9 @@ def _rejected(folder: Path, replaced: str) -> str:
             return f"{host} does not answer"
         if FILE in report.rejected:
             return f"{host} has rejected its settings: {report.rejected[FILE]}"
+    levels = combined(reports)
+    if Level.UNKNOWN < levels.hosts.get(replaced, Level.UNKNOWN) < levels.in_use:
+        return f"the new {replaced} is refused because its release is too old: upgrade it"
     return ""
 
 

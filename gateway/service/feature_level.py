@@ -4,9 +4,9 @@ The level in use rises when every host is known to have a higher one, or when an
 higher one. It never falls, and the supervisor saves it in the stamp (`cluster_stamp`).
 
 A host announces its own level in the hello of each connection. Releases 0.3.0 and 0.4.0 announce none. They
-differ in that only 0.4.0 answers a request for its report (`reporting`). So a host without a level counts as
-0.3.0 until its report arrives. Release 0.4.0 uses its features without asking, so one such host is enough to
-put them in use.
+differ in that only 0.4.0 answers a request for its report (`reporting`). So such a host is *unverified* until
+its report arrives, and again when its reporter stops. It is refused meanwhile, and counts as 0.3.0 if it
+keeps sending messages. Release 0.4.0 uses its features without asking, so one such host puts them in use.
 """
 
 from __future__ import annotations
@@ -22,7 +22,9 @@ from underlay.node import Address, device_of
 REPORTER = "report"
 """The node that serves a host's report. It talks to hosts of any level, because it finds out their levels."""
 
-_SETTLE_S = 3.0
+UNVERIFIED_POLLS_MAX = 6
+"""A host of release 0.4.0 also sends without a reporter while it starts or stops, but not for this long."""
+
 _WAITING = "packing, retention, jobs, imports, deletion, restores and new device tokens"
 
 
@@ -40,10 +42,15 @@ class SharedLevels(Features):
         # A host may get a gateway later, without a restart of the supervisor.
         self._indexes = self._hosts | {gateway_of(host): index for host, index in self._hosts.items()}
         self._host_levels = mmap.mmap(-1, len(self._hosts))
+        self._verified = mmap.mmap(-1, len(self._hosts))
+        self._sent_unverified = mmap.mmap(-1, len(self._hosts))
+        self._unverified_polls = dict.fromkeys(self._hosts, 0)
+        """Only the reporter's process uses this."""
         self._reached = mmap.mmap(-1, NEWEST + 1)
         self._use(saved.in_use)
         for host, index in self._hosts.items():
-            self._note(index, NEWEST if host in own_hosts else saved.hosts.get(host, Level.UNKNOWN))
+            level = NEWEST if host in own_hosts else saved.hosts.get(host, Level.UNKNOWN)
+            self._note(index, level, is_verified=level >= Level.ANNOUNCED)
 
     @property
     def level(self) -> int:
@@ -57,41 +64,59 @@ class SharedLevels(Features):
         if index is None:
             return
         if level:
-            self._note(index, level)
-        elif self._host_levels[index] != Level.BLOCKS:
-            self._note(index, Level.FIRST)
+            self._note(index, level, is_verified=True)
+        elif self._host_levels[index] >= Level.ANNOUNCED:  # It has been replaced by an older installation.
+            self._note(index, Level.UNKNOWN, is_verified=False)
 
     def on_report(self, host: str, levels: Levels | None) -> None:
         """Note a host's report. One of release 0.4.0 has no levels."""
         if levels is None:
             levels = Levels(Level.BLOCKS, {host: Level.BLOCKS})
         # The host's own level comes first, or it would be refused for a moment.
-        self._note(self._hosts[host], levels.hosts.get(host, Level.UNKNOWN))
+        self._note(self._hosts[host], levels.hosts.get(host, Level.UNKNOWN), is_verified=True)
+        self._unverified_polls[host] = 0
         self._use(levels.in_use)
 
     def on_reporter_down(self, host: str) -> None:
-        """Forget a level that only the host's report has shown. The host may return with release 0.3.0."""
+        """A host that only its report has verified may return with release 0.3.0."""
         index = self._hosts[host]
-        if self._host_levels[index] == Level.BLOCKS:
-            self._note(index, Level.UNKNOWN)
+        if self._host_levels[index] < Level.ANNOUNCED:
+            self._verified[index] = False
+
+    def on_poll(self) -> None:
+        """Call whenever the reports are requested, to find the hosts that run but never report."""
+        for host, index in self._hosts.items():
+            if self._verified[index]:
+                self._unverified_polls[host] = 0
+            elif self._sent_unverified[index]:
+                self._unverified_polls[host] += 1
+                if self._unverified_polls[host] >= UNVERIFIED_POLLS_MAX:
+                    self._host_levels[index] = Level.FIRST
+            self._sent_unverified[index] = False
 
     def accepts(self, peer: Address) -> bool:
-        known = self._level_of(peer)
-        return known >= self.level or self.level == Level.FIRST
+        index = self._index_of(peer)
+        if index is None:
+            return True
+        if self._verified[index]:
+            return self._host_levels[index] >= self.level
+        self._sent_unverified[index] = True
+        return self.level == Level.FIRST
 
     def may_contact(self, peer: Address) -> bool:
+        index = self._index_of(peer)
+        if index is None:
+            return True
         # Two hosts that have not heard from each other could otherwise never do so.
-        return self.accepts(peer) or self._level_of(peer) == Level.UNKNOWN
+        return self._host_levels[index] == Level.UNKNOWN or self._host_levels[index] >= self.level
 
-    def _level_of(self, peer: Address) -> int:
-        """The level of a peer's host. Reporters and callers, such as commands, are never refused."""
+    def _index_of(self, peer: Address) -> int | None:
+        """The index of a peer's host. None for reporters and callers, which are never refused."""
         device, _, node = peer.partition("/")
-        index = self._indexes.get(device)
-        if index is None or node == REPORTER:
-            return NEWEST
-        return self._host_levels[index]
+        return None if node == REPORTER else self._indexes.get(device)
 
-    def _note(self, index: int, level: int) -> None:
+    def _note(self, index: int, level: int, *, is_verified: bool) -> None:
+        self._verified[index] = is_verified
         self._host_levels[index] = max(Level.UNKNOWN, min(level, NEWEST))
         self._use(min(self._host_levels[:]))
 
@@ -124,22 +149,16 @@ def upgrade_notes(levels: Levels) -> Iterator[str]:
 class UpgradeLog:
     """Logs the `upgrade_notes` when they change, and the end of an upgrade.
 
-    It waits for the levels to settle, because a host of release 0.4.0 counts as 0.3.0 just after its start.
-    It says nothing new about an absent host, so the first start of a cluster is not called an upgrade.
+    It says nothing while no host is known to be old, so a cluster's first start is not called an upgrade.
     """
 
     def __init__(self, say: Callable[[str], None]) -> None:
         self._say = say
-        self._levels = Levels()
-        self._changed_s = 0.0
         self._said: list[str] = []
 
-    def update(self, levels: Levels, now_s: float) -> None:
-        if levels != self._levels:
-            self._levels = levels
-            self._changed_s = now_s
+    def update(self, levels: Levels) -> None:
         notes = list(upgrade_notes(levels))
-        if notes == self._said or now_s < self._changed_s + _SETTLE_S:
+        if notes == self._said:
             return
         has_old_host = any(Level.UNKNOWN < known < NEWEST for known in levels.hosts.values())
         if has_old_host or not notes:

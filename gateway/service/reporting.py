@@ -93,6 +93,7 @@ class _Reporter(Node):
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
         ctx.set_timer(_POLL, _POLL_S)
+        self._levels.on_poll()
         levels = self._levels.levels()
         # Until the level is the newest, any host may know a higher one.
         hosts = levels.below(NEWEST) if levels.in_use == NEWEST else levels.hosts

@@ -160,7 +160,7 @@ class MachineSupervisor(Supervisor[_Config]):
 
     def _follow_levels(self) -> None:
         levels = self._levels.levels()
-        self._upgrade_log.update(levels, monotonic())
+        self._upgrade_log.update(levels)
         if levels != self._stamped_levels:
             with suppress(OSError, InputError):  # `reload` tries again, and reports a failure.
                 self._write_stamp(self._machine)

@@ -6,7 +6,13 @@ import pytest
 
 from gateway.host_report import HostReport
 from gateway.service.cluster import Cluster, Host
-from gateway.service.feature_level import SharedLevels, UpgradeLog, combined, upgrade_notes
+from gateway.service.feature_level import (
+    UNVERIFIED_POLLS_MAX,
+    SharedLevels,
+    UpgradeLog,
+    combined,
+    upgrade_notes,
+)
 from kv.features import NEWEST, Level, Levels
 
 CLUSTER = Cluster("id", {name: Host(f"10.0.0.{number}") for number, name in enumerate("abc", 1)})
@@ -18,6 +24,12 @@ def host_a(in_use=Level.FIRST):
 
 def hello(levels, host, level):
     levels.on_hello(f"{host}-gateway/gateway", level if level >= Level.ANNOUNCED else 0)
+
+
+def keep_sending(levels, host, polls=UNVERIFIED_POLLS_MAX):
+    for _ in range(polls):
+        levels.accepts(f"{host}/g1")
+        levels.on_poll()
 
 
 def report(levels, host, level):
@@ -36,6 +48,8 @@ def test_the_level_and_the_refusals_do_not_depend_on_the_order_of_events(saved, 
         levels = host_a(saved)
         for event, host in order:
             event(levels, host, peers[host])
+        for host, level in peers.items():
+            keep_sending(levels, host, UNVERIFIED_POLLS_MAX if level else 0)
         assert levels.levels() == Levels(expected, {"a": NEWEST, **peers})
         for host, level in peers.items():
             if level:
@@ -66,6 +80,18 @@ def test_a_host_that_returns_with_an_older_release_is_refused_until_it_is_upgrad
     assert (levels.level, levels.accepts("c/g1")) == (NEWEST, False)
 
 
+def test_a_host_of_0_4_0_that_stops_is_not_taken_for_0_3_0():
+    levels = host_a(Level.BLOCKS)
+    for _ in range(3):
+        report(levels, "c", Level.BLOCKS)
+        levels.on_reporter_down("c")
+        hello(levels, "c", Level.BLOCKS)  # its gateway stops last
+        keep_sending(levels, "c", UNVERIFIED_POLLS_MAX - 1)
+        for _ in range(100):
+            levels.on_poll()
+        assert levels.levels().hosts["c"] == Level.BLOCKS
+
+
 def test_a_later_release_raises_the_level_no_higher_than_this_one_knows():
     levels = host_a()
     for host in "bc":
@@ -83,17 +109,15 @@ def test_status_names_an_absent_host_that_holds_up_the_upgrade():
     assert not list(upgrade_notes(combined({"a": HostReport(), "b": None})))
 
 
-def test_the_log_mentions_an_upgrade_only_if_a_host_stays_old():
+def test_the_log_mentions_an_upgrade_only_if_a_host_is_old():
     said = []
     log = UpgradeLog(said.append)
     history = [
-        (Levels(1, {"a": 3, "b": 0}), 60),  # the first start
-        (Levels(2, {"a": 3, "b": 1}), 1),  # before the report of 0.4.0
-        (Levels(2, {"a": 3, "b": 2}), 60),
-        (Levels(2, {"a": 3, "b": 0}), 60),
-        (Levels(3, {"a": 3, "b": 3}), 60),
+        Levels(1, {"a": 3, "b": 0}),  # as at the first start
+        Levels(2, {"a": 3, "b": 2}),
+        Levels(2, {"a": 3, "b": 2}),
+        Levels(3, {"a": 3, "b": 3}),
     ]
-    seconds = [levels for levels, duration_s in history for _ in range(duration_s)]
-    for now_s, levels in enumerate(seconds):
-        log.update(levels, now_s)
+    for levels in history:
+        log.update(levels)
     assert said == ["the upgrade is not complete: upgrade b (release 0.4.0)", "all hosts are upgraded"]
