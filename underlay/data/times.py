@@ -37,6 +37,7 @@ _LIKE_A_DATE = re.compile(
     )
 )
 """Digits that could be a date as well as Unix seconds."""
+_LIKE_A_MONTH = re.compile(rf"(?:{_MONTH}|[1-9])\.{_YEAR}|{_YEAR}\.{_MONTH}")
 _RECENT_S_MIN = 1e9
 """September 2001. A smaller number has fewer than ten digits."""
 _DAY_S = 86_400
@@ -115,7 +116,7 @@ def parse_deletion_bound(name: str, text: str, now_s: float) -> float:
     select everything.
     """
     try:
-        time_s = _seconds(text, UTC)
+        time_s = _seconds(text, UTC, offers_seconds=False)
     except ValueError as error:
         raise ValueError(f"{name}: {error}") from error
     if _compact_date(text) or not _is_number(text):
@@ -128,19 +129,19 @@ def parse_deletion_bound(name: str, text: str, now_s: float) -> float:
     raise ValueError(f"{name}: {text[:40]} is neither a date nor a recent Unix time in seconds: {hint}")
 
 
-def _seconds(text: str, zone: tzinfo) -> float:
+def _seconds(text: str, zone: tzinfo, *, offers_seconds: bool = True) -> float:
     moment = _compact_date(text)
     if moment:
         return moment.replace(tzinfo=zone).timestamp()
     if not _is_number(text):
         return parse_iso(text, zone).timestamp()
     digits = text.strip()
+    as_seconds = f"{digits}0" if "." in digits else f"{digits}.0"
+    alternative = f", or {as_seconds} for Unix seconds" if offers_seconds else ""
     if re.fullmatch(_YEAR, digits):
-        raise ValueError(f"write {digits}-01-01 for the year, or {digits}.0 for Unix seconds")
-    if _LIKE_A_DATE.fullmatch(digits):
-        raise ValueError(
-            f"{digits} is ambiguous: write a date as 2024-06-01T12:00, or {digits}.0 for Unix seconds"
-        )
+        raise ValueError(f"write {digits}-01-01 for the year{alternative}")
+    if _LIKE_A_DATE.fullmatch(digits) or _LIKE_A_MONTH.fullmatch(digits):
+        raise ValueError(f"{digits} is ambiguous: write a date as 2024-06-01T12:00{alternative}")
     return float(text)
 
 
