@@ -28,7 +28,7 @@ class ListedDevice(msgspec.Struct):
     battery: Any = None
     """The latest reading of the kind `battery`, or else of a kind whose name starts with `battery`."""
     battery_text: str = ""
-    """Its value and unit, as the dashboard shows them."""
+    """Its value and unit, as the dashboard shows them, and the kind unless that is `battery`."""
 
 
 def add_device(client: ApiClient, name: str) -> IssuedToken:
@@ -56,6 +56,8 @@ def list_devices(client: ApiClient) -> list[ListedDevice]:
             if device.battery is None and latest["kind"].startswith("battery"):
                 device.battery = latest["value"]
                 device.battery_text = _text_of(latest)
+                if latest["kind"] != "battery":  # `true` alone would hide that the kind is `battery_low`
+                    device.battery_text += f" ({latest['kind']})"
     return [devices[name] for name in sorted(devices)]
 
 

@@ -87,6 +87,7 @@ def test_all_show_the_same(kind, message, value, unit, text, capsys):
     assert [(label, float(number)) for label, number in samples] == numbers
 
     if kind.startswith("battery"):
-        assert device_list(document, capsys) == (text or "-")
+        listed = (text or "-") if kind == "battery" else f"{text} ({kind})"
+        assert device_list(document, capsys) == listed
         del latest["text"]  # as from a gateway of release 0.4.0
-        assert device_list(document, capsys) == (text or "-")
+        assert device_list(document, capsys) == listed
