@@ -165,24 +165,25 @@ class Guard:
         now_s = max([sweep.unix_s, *(clock.unix_s for clock in sweep.clocks)])
         upgraded_s = record.unknown_before_s
         spans = (span for series in all_series for span in series.spans)
-        had_limits = record.limits is None and any(
-            -inf < span.earliest_stored_s < upgraded_s for span in spans
+        may_be_unchanged = (
+            record.limits is None
+            and self._status.may_be_inherited
+            and any(-inf < span.earliest_stored_s < upgraded_s for span in spans)
         )
 
         preview = Preview(all_series, sweep, now_s)
-        losses = yield from preview.losses(looser, self._wanted, by_event_time=not had_limits)
+        losses = yield from preview.losses(looser, self._wanted, by_event_time=not may_be_unchanged)
         self._preview_again_s = sweep.unix_s + PAUSE_S_PER_ROW * preview.rows_read
         if not _is_large(losses):
             return ()
-        if had_limits:
+        if may_be_unchanged:
             last_run_s = yield from Preview(all_series, sweep, now_s).last_stored_s(upgraded_s)
-            if self._status.edited_unix_s <= last_run_s:
-                last_run = Preview(all_series, sweep, last_run_s)
-                # The store may have outgrown a limit while retention waited for the last host's upgrade.
-                yield from last_run.ignore_stored_since(upgraded_s)
-                earlier_losses = yield from last_run.losses(looser, self._wanted, by_event_time=False)
-                if not _is_large(earlier_losses):
-                    return ()
+            last_run = Preview(all_series, sweep, last_run_s)
+            # The store may have outgrown a limit while retention waited for the last host's upgrade.
+            yield from last_run.ignore_stored_since(upgraded_s)
+            earlier_losses = yield from last_run.losses(looser, self._wanted, by_event_time=False)
+            if not _is_large(earlier_losses):
+                return ()
         elif self._is_first:
             # A new service may have stored readings before its first sweep.
             is_new = yield from Preview(all_series, sweep, now_s).is_all_stored_within(

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from math import inf
 from typing import Literal
 
 import msgspec
@@ -82,5 +81,5 @@ class LimitStatus:
     """The flags with which a command reaches this gateway."""
     on_hold: Callable[[str], None] | None = None
     """Receives the preview of held limits, or an empty string if none are held."""
-    edited_unix_s: float = -inf
-    """When the file with the limits was last changed."""
+    may_be_inherited: bool = True
+    """Whether an earlier release may have run with these limits. False if their file was edited since."""

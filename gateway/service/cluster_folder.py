@@ -15,7 +15,6 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from pathlib import Path
-from time import time
 
 import msgspec
 import tomli_w
@@ -30,13 +29,20 @@ from gateway.service.cluster import (
     Ports,
     Storage,
     default_layout,
+    gateway_of,
     load,
     parse,
     read_text,
 )
-from gateway.service.cluster_stamp import STAMP, check_stamp, read_levels, write_data_stamp
+from gateway.service.cluster_stamp import (
+    STAMP,
+    check_stamp,
+    read_inherited_limits,
+    read_levels,
+    write_data_stamp,
+)
 from gateway.service.cluster_text import with_value
-from kv.features import ALL_FEATURES, Features
+from kv.features import ALL_FEATURES, Features, Levels
 from kv.service.connection import SecureStore
 from kv.service.hosting import hosted
 from kv.service.service import claim, exists, is_served
@@ -74,13 +80,24 @@ class Machine(msgspec.Struct, frozen=True):
     def tokens(self) -> Path:
         return self.folder / TOKENS
 
-    @property
-    def edited_unix_s(self) -> float:
-        """When the cluster file was last changed. If it is missing, that is now."""
-        try:
-            return (self.folder / FILE).stat().st_mtime
-        except OSError:
-            return time()
+    def inherited_limits(self) -> str:
+        """The code of the limits with which an earlier release last ran here, or "" if they are unknown.
+
+        Those releases recorded no limits. But they restarted the gateway for each change of the cluster file,
+        so a file that is older than the gateway's last start was in force.
+        """
+        recorded = read_inherited_limits(self.data)
+        if recorded is not None:
+            return recorded
+        for host in self.hosts:
+            with suppress(OSError):
+                started_s = (self.data / gateway_of(host) / "incarnation").stat().st_mtime
+                if (self.folder / FILE).stat().st_mtime <= started_s:
+                    return self.cluster.retention.code
+        return ""
+
+    def write_stamp(self, levels: Levels) -> None:
+        write_data_stamp(self.data, self.cluster, self.hosts, levels, self.inherited_limits())
 
     def store_nodes(self, host: str, features: Features = ALL_FEATURES) -> tuple[NodePlan, ...]:
         """The host's Redis router and replicas."""
@@ -101,7 +118,7 @@ class Machine(msgspec.Struct, frozen=True):
                 check_stamp(self.data, self.cluster, self.hosts)
                 create_folder(self.data, mode=0o700)
                 self._restrict_access()
-                write_data_stamp(self.data, self.cluster, self.hosts, read_levels(self.data))
+                self.write_stamp(read_levels(self.data))
                 for host in self.hosts:
                     claims.enter_context(claim(self.data, host))
                     # The majority check behind an old discard request is outdated.
@@ -349,7 +366,10 @@ def _update_local(
             text = with_value(text, "storage", "pack", pack)
         check(parse(text))
         if text != saved:
+            before = (folder / FILE).stat()
             save_text(folder, text)
+            # The limits are unchanged, and `Machine.inherited_limits` must not think otherwise.
+            os.utime(folder / FILE, ns=(before.st_atime_ns, before.st_mtime_ns))
         try:
             check_identity(identity_in(folder), LOCAL_CERTIFICATE)
         except InputError:

@@ -37,6 +37,8 @@ class _StampFile(msgspec.Struct, frozen=True):
     stamp: Stamp | None = None
     levels: Levels | None = None
     """Since version 3."""
+    inherited_limits: str = ""
+    """The `Retention.code` of the limits with which an earlier release last ran, if they are known."""
 
 
 def write_stamp(folder: Path, cluster: Cluster) -> None:
@@ -44,9 +46,18 @@ def write_stamp(folder: Path, cluster: Cluster) -> None:
     _write(folder, _StampFile(version=2, stamp=_stamp_of(cluster, hosts=())))
 
 
-def write_data_stamp(data: Path, cluster: Cluster, hosts: tuple[str, ...], levels: Levels) -> None:
+def write_data_stamp(
+    data: Path, cluster: Cluster, hosts: tuple[str, ...], levels: Levels, inherited_limits: str
+) -> None:
     """Stamp the folder in which these hosts keep their data."""
-    _write(data, _StampFile(version=3, stamp=_stamp_of(cluster, hosts), levels=levels))
+    stamp = _stamp_of(cluster, hosts)
+    _write(data, _StampFile(version=3, stamp=stamp, levels=levels, inherited_limits=inherited_limits))
+
+
+def read_inherited_limits(data: Path) -> str | None:
+    """What `write_data_stamp` has recorded. None before the first start with this release."""
+    file = _read(data)
+    return file.inherited_limits if file.version >= 3 else None
 
 
 def read_levels(data: Path) -> Levels:

@@ -128,7 +128,8 @@ def _gateway(
     direct_sources = (*sources, *ESPHOME)
     access = msgspec.structs.replace(access, plain_text=cluster.ingest.plain_text)
     confirm_flags = f"--dir {quote(str(machine.folder))}"
-    limit_status = LimitStatus(cluster.retention, confirm_flags, board.post_hold, machine.edited_unix_s)
+    is_inherited = machine.inherited_limits() == cluster.retention.code
+    limit_status = LimitStatus(cluster.retention, confirm_flags, board.post_hold, is_inherited)
     limits = cluster.limits_following(limit_status)
     config = GatewayConfig(
         limits=limits,

@@ -18,7 +18,8 @@ from gateway.service.announcement import announcement, waiting_for
 from gateway.service.client import client_of
 from gateway.service.cluster import FILE, Cluster, Ingest, Storage
 from gateway.service.cluster_folder import Machine, secure_store
-from gateway.service.cluster_stamp import STAMP, read_levels, write_data_stamp
+from gateway.service.cluster_limits import misspelled_kinds
+from gateway.service.cluster_stamp import STAMP, read_levels
 from gateway.service.feature_level import UpgradeLog
 from gateway.service.log_relay import LogRelay
 from gateway.service.options import Options
@@ -111,6 +112,8 @@ class MachineSupervisor(Supervisor[_Config]):
                 else:
                     headline = f"{setting} is rejected"
                 self.say(f"{headline}: {reason}")
+        if settings.machine.cluster.storage != self._machine.cluster.storage:
+            self._warn_of_misspelled_kinds(settings.machine)
         return self._adopt(settings)
 
     def outdated(self, had: _Config, now: _Config) -> bool:
@@ -134,6 +137,7 @@ class MachineSupervisor(Supervisor[_Config]):
 
     def on_started(self) -> None:
         self.say(announcement(self._machine, self._options, self._urls()))
+        self._warn_of_misspelled_kinds(self._machine)
 
     def on_ended(self, ended: Ended) -> None:
         self._relay(ended.device)
@@ -149,6 +153,10 @@ class MachineSupervisor(Supervisor[_Config]):
         is_local_storage = machine.cluster.local and name in machine.hosts
         if is_local_storage and had.credentials == machine.credentials:
             self._status(partial(has_rejoined, host=name, groups=had.cluster.node_ports), FOLLOW_S)
+
+    def _warn_of_misspelled_kinds(self, machine: Machine) -> None:
+        for warning in misspelled_kinds(machine.cluster.retention, machine.folder / FILE):
+            self.say(f"warning: {warning}")
 
     def _stamped(self, settings: Settings) -> Settings:
         """Record the generations, so that an older cluster file cannot undo a revocation at a restart."""
@@ -167,7 +175,7 @@ class MachineSupervisor(Supervisor[_Config]):
 
     def _write_stamp(self, machine: Machine) -> None:
         self._stamped_levels = self._levels.levels()
-        write_data_stamp(machine.data, machine.cluster, machine.hosts, self._stamped_levels)
+        machine.write_stamp(self._stamped_levels)
 
     def _adopt(self, settings: Settings) -> Site:
         machine = settings.machine

@@ -149,8 +149,19 @@ def test_an_age_beyond_the_stored_history_is_held_if_it_was_typed_for_an_upgrade
     stored = count(store)
     store.unix_now += 200 * DAY_S
     gateway = Gateway(store, Retention(73))
-    gateway.status.edited_unix_s = store.unix_now
+    gateway.status.may_be_inherited = False
     assert (gateway.sweep(), count(store)) == ("held", stored)
+
+
+@pytest.mark.parametrize(("may_be_inherited", "state"), [(True, "applied"), (False, "held")])
+def test_an_age_that_was_typed_for_an_upgrade_is_held_for_imported_history(may_be_inherited, state):
+    store = Store()
+    store.unix_now = 100 * DAY_S
+    store.add(*(observed(day * DAY_S) for day in range(1, 50)), recorded=True)
+    store.unix_now += DAY_S
+    gateway = Gateway(store, Retention(7))
+    gateway.status.may_be_inherited = may_be_inherited
+    assert gateway.sweep() == state
 
 
 @pytest.mark.parametrize("packed", [False, True], ids=["loose", "packed"])

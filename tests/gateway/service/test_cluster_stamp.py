@@ -1,12 +1,15 @@
 """An upgraded folder keeps its stamp and its feature level, and older releases no longer start in it."""
 
+import os
 from typing import Literal
 
 import msgspec
 import pytest
 
-from gateway.service.cluster_folder import ensure_local, open_machine
+from gateway.service.cluster import read_text
+from gateway.service.cluster_folder import ensure_local, open_machine, save_text
 from gateway.service.cluster_stamp import STAMP, Stamp, read_levels, read_stamp
+from gateway.service.cluster_text import with_value
 
 
 class FileOfVersion2(msgspec.Struct):
@@ -30,3 +33,23 @@ def test_serving_a_released_folder_keeps_its_level_and_rules_out_a_downgrade(tmp
             assert read_levels(machine.data).in_use == version
     with pytest.raises(msgspec.DecodeError):
         msgspec.json.decode(file.read_bytes(), type=type(released))
+
+
+@pytest.mark.parametrize("edited_s", [-60, 60], ids=["before the last start", "after it"])
+def test_the_limits_of_an_earlier_release_are_those_of_a_file_that_it_started_with(tmp_path, edited_s):
+    folder = tmp_path / "service"
+    ensure_local(folder)
+    save_text(folder, with_value(read_text(folder), "storage", "keep_days", 730))
+    started = folder / "data/store1-gateway/incarnation"
+    started.parent.mkdir(parents=True)
+    started.touch()
+    os.utime(started, (1000, 1000))
+    os.utime(folder / "cluster.toml", (1000 + edited_s, 1000 + edited_s))
+    ensure_local(folder, pack=True)
+    machine = open_machine(folder)
+    expected = machine.cluster.retention.code if edited_s < 0 else ""
+    with machine.claim():
+        started.touch()
+        save_text(folder, with_value(read_text(folder), "storage", "keep_days", 7))
+    with open_machine(folder).claim():
+        assert open_machine(folder).inherited_limits() == expected
