@@ -291,6 +291,46 @@ def test_deletions_give_room_back_on_a_full_disk_without_further_writes(path, mo
         until(lambda: disk.room_bytes >= 800_000)
 
 
+@pytest.mark.timeout(60)
+@pytest.mark.parametrize("interrupted_checkpoint", [False, True])
+def test_deletions_give_room_back_with_less_free_space_than_the_journal_takes(
+    path, monkeypatch, interrupted_checkpoint
+):
+    monkeypatch.setattr(rocks, "SEGMENT_BYTES", 1 << 30)
+    monkeypatch.setattr(rocks, "free_bytes", lambda _: 4_000_000)
+    monkeypatch.setattr(rocks, "RECLAIM_S", 0.0)
+    monkeypatch.setattr(rocks, "MEASURED_S", 0.0)
+    values = {b"%d" % number: Random(number).randbytes(1_000_000) for number in range(6)}
+    flush, flushed_bytes = tables.Tables.flush, []
+
+    def measured_flush(self):
+        before_bytes = self.size_bytes
+        flush(self)
+        flushed_bytes.append(self.size_bytes - before_bytes)
+
+    with opened(path) as disk:
+        for key, value in values.items():
+            disk.store("g1").put(key, value)
+        disk.commit()
+        if interrupted_checkpoint:
+            disk._journal.rotate()
+    with opened(path) as disk:
+        store = disk.store("g1")
+        store.delete(b"5")
+        disk.commit()
+        assert disk._checkpoint is None  # The remaining values do not fit.
+        view = snapshot(store)
+        for key in (b"1", b"2", b"3", b"4"):
+            store.delete(key)
+        disk.commit()
+        assert disk._checkpoint is None  # A flush would keep them for the view.
+        monkeypatch.setattr(tables.Tables, "flush", measured_flush)
+        del view
+        until(lambda: disk.room_bytes > 0)
+        assert flushed_bytes == [pytest.approx(1_000_000, rel=0.1)]
+    assert contents(path)[0] == {b"0": values[b"0"]}
+
+
 def store_and_delete(path, deleted):
     """Leave ten values of 1 MB in the tables, of which some are deleted."""
     with opened(path) as disk:

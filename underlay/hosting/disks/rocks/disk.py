@@ -27,10 +27,11 @@ from underlay.hosting.disks import store_log
 from underlay.hosting.disks.log_file import ALLOCATED_BYTES, free_bytes
 from underlay.hosting.disks.rocks import folder
 from underlay.hosting.disks.rocks.garbage import Garbage
-from underlay.hosting.disks.rocks.journal import CommitJournal, create_segment
+from underlay.hosting.disks.rocks.journal import CommitJournal, create_segment, segments
 from underlay.hosting.disks.rocks.reclaiming import Deletions, compact_if_it_fits
 from underlay.hosting.disks.rocks.store import RocksStore, Writes, prefix_of
 from underlay.hosting.disks.rocks.tables import Tables
+from underlay.hosting.disks.rocks.unflushed import UnflushedValues
 from underlay.store import Damaged, Readable
 from underlay.support.files import sync_path
 
@@ -91,7 +92,8 @@ class RocksDisk:
         self._thread = ThreadPoolExecutor(1, "checkpoint")
         self._checkpoint: Future[None] | None = None
         self._flushing_bytes = 0
-        """Size of the segment that the checkpoint is writing to a table."""
+        """Size of the segments before the last one that are not in a table yet."""
+        self._unflushed = UnflushedValues()
         self._ranges_since_checkpoint = 0
         self._deletions = Deletions()
         self._retry_at_s = inf
@@ -169,6 +171,7 @@ class RocksDisk:
             raise Damaged(_LOST)
         tables = self._tables = Tables(self._path / _TABLES)
         self._garbage = Garbage(tables.get, monotonic())
+        self._unflushed = UnflushedValues()
         first_segment = int(_read_metadata(tables, _FIRST_SEGMENT))
         self._journal = CommitJournal(
             self._path, first_segment, lambda payload: self._apply(tables, _decode(payload))
@@ -177,7 +180,10 @@ class RocksDisk:
         self.torn |= self._journal.torn
         tables.on_damage = self._on_damage
         if self._journal.segment > first_segment:  # Otherwise repeated crashes would make each start slower.
-            self._begin_checkpoint(tables, self._journal)
+            self._flushing_bytes = sum(path.stat().st_size for path in segments(self._path)[:-1])
+            # A flush that does not fit would end the process at every start.
+            if self._flush_fits(tables, self._spare_bytes(self._journal)):
+                self._begin_checkpoint(tables, self._journal)
 
     def _migrate(self) -> None:
         """Copy the version 1 log. A missing one reads as empty."""
@@ -199,6 +205,7 @@ class RocksDisk:
             elif ranges or deleted:
                 self._deletions.size_bytes = inf
             tables.write(ranges, prefix, batch)
+            self._unflushed.record(prefix, batch)
             self._ranges_since_checkpoint += len(ranges)
 
     def _maintain(self) -> None:
@@ -213,10 +220,8 @@ class RocksDisk:
         )
         if not segment_is_full and now_s < self._measured_s + MEASURED_S:
             return
-        # The spare space is what remains after the next flush. The room also excludes a compaction's reserve.
-        unflushed_bytes = journal.segment_bytes + self._flushing_bytes
-        spare_bytes = free_bytes(str(self._path)) - unflushed_bytes - 2 * ALLOCATED_BYTES
-        stored_bytes = tables.size_bytes + unflushed_bytes
+        spare_bytes = self._spare_bytes(journal)
+        stored_bytes = tables.size_bytes + journal.segment_bytes + self._flushing_bytes
         self._room_bytes = spare_bytes - min(stored_bytes, COMPACTION_BYTES)
         self._measured_s = now_s
         disk_is_nearly_full = self._room_bytes < SHORT_BYTES
@@ -231,14 +236,26 @@ class RocksDisk:
                 self._checkpoint.result()  # Raises the thread's error.
                 self._checkpoint = None
             checkpoint_is_due = segment_is_full or reclaim
-            if checkpoint_is_due and spare_bytes > 0:
-                self._flushing_bytes = journal.segment_bytes
+            if checkpoint_is_due and self._flush_fits(tables, spare_bytes):
+                self._flushing_bytes += journal.segment_bytes
                 journal.rotate()
                 self._begin_checkpoint(tables, journal, compact=reclaim)
             elif now_s >= self._retry_at_s:
                 self._checkpoint = self._thread.submit(self._compact, tables)
         except Damaged as damage:
             self._on_damage(damage)
+
+    def _spare_bytes(self, journal: CommitJournal) -> float:
+        """The free space that remains if the next flush writes as much as the journal has."""
+        unflushed_bytes = journal.segment_bytes + self._flushing_bytes
+        return free_bytes(str(self._path)) - unflushed_bytes - 2 * ALLOCATED_BYTES
+
+    def _flush_fits(self, tables: Tables, spare_bytes: float) -> bool:
+        if spare_bytes > 0:
+            return True
+        # Only a flush ends this shortage, so it may use half of the margin. The new segment takes the rest.
+        usable_bytes = spare_bytes + ALLOCATED_BYTES + self._unflushed.obsolete_bytes
+        return usable_bytes > 0 and not tables.has_snapshots
 
     def _begin_checkpoint(self, tables: Tables, journal: CommitJournal, *, compact: bool = False) -> None:
         first_segment = journal.segment
@@ -253,6 +270,7 @@ class RocksDisk:
         # RocksDB flushes in order, so this record is durable only if all earlier writes are.
         tables.write((), _METADATA_PREFIX, {_FIRST_SEGMENT: b"%d" % first_segment})
         self._ranges_since_checkpoint = 0
+        self._unflushed = UnflushedValues()
         if compact:
             self._deletions.size_bytes = 0
             self._reclaimed_s = monotonic()

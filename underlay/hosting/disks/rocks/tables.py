@@ -69,6 +69,11 @@ class Tables:
         """Size of the table files."""
         return int(self._db.property_int_value("rocksdb.live-sst-files-size"))
 
+    @property
+    def has_snapshots(self) -> bool:
+        """Whether a reader may need values that were deleted since, so that a flush must keep them."""
+        return bool(self._db.property_int_value("rocksdb.num-snapshots"))
+
     def get(self, key: bytes) -> bytes | None:
         lookup = self.prefetcher.take(key)
         if lookup is not None:
