@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import gc
 import os
 import select
 import socket
+import sys
 import traceback
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext, suppress
@@ -36,6 +38,8 @@ from underlay.kernel.processes import (
 from underlay.kernel.sockets import packet_pair, receive_packet, send_packet
 from underlay.store import Damaged
 from underlay.tracing.trace import Cause, TraceFile
+
+_DISK_FULL = "stopping because the disk is full: delete data or free space"
 
 
 class Ready(msgspec.Struct, frozen=True, tag=True):
@@ -173,9 +177,15 @@ def _child(
         with opened_trace as trace:
             runner.run(_serve(incarnation, channel, trace))
     except Exception as error:
-        with suppress(OSError):  # the disk may be full
-            traceback.print_exc()
-        send_message(channel, Failed(f"{type(error).__name__}: {error}", _cause(error)))
+        # A full disk is not a bug, so it gets no traceback.
+        disk_is_full = isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT)
+        problem = _DISK_FULL if disk_is_full else f"{type(error).__name__}: {error}"
+        with suppress(OSError):  # the log may be on that disk
+            if disk_is_full:
+                print(problem, file=sys.stderr, flush=True)
+            else:
+                traceback.print_exc()
+        send_message(channel, Failed(problem, _cause(error)))
         os._exit(1)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import signal
 import socket
@@ -217,6 +218,18 @@ def test_a_process_that_ends_by_itself_is_noticed(site: Callable[..., Site]) -> 
         assert (ended.device, ended.status) == ("a", 1)
         assert "this node is broken on purpose" in ended.last_lines[-1]
         assert hosts.running == ("b",)
+
+
+class OutOfSpace(Broken):
+    def on_start(self, ctx: Context) -> None:
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+
+def test_a_full_disk_ends_the_process_with_one_line(site: Callable[..., Site]) -> None:
+    with LocalDevices(site(a=OutOfSpace)) as hosts:
+        hosts.start()
+        (ended,) = hosts.ended(wait_s=10.0)
+        assert list(ended.last_lines) == ["stopping because the disk is full: delete data or free space"]
 
 
 def test_a_failing_disk_ends_the_process_and_keeps_acknowledged_writes(
