@@ -301,6 +301,12 @@ class ReduceAttempt:
         def on_written(ctx: Context, reply: Reply) -> None:
             if self._to_write == 0:  # it failed, or was stopped
                 return
+            if reply.outcome is not None and reply.outcome.failure.startswith("NOSPACE"):
+                # Another attempt would meet the same disk.
+                full, _, _ = reply.outcome.failure.removeprefix("NOSPACE ").partition(";")
+                reason = f"the result cannot be stored: {full}; delete data or free space"
+                resources.ended(ctx, Failed(attempt, reason, fatal=True))
+                return
             if reply.outcome is None or reply.outcome.failure:
                 reason = f"the result cannot be stored: {problem_of(reply)}"
                 resources.ended(ctx, Failed(attempt, reason))
@@ -315,7 +321,7 @@ class ReduceAttempt:
         command: Command = b"SET", key, data
         if self._source is not None and is_query(self._source):
             command += b"EX", b"%d" % EXPIRY_S
-        client.call(ctx, command, on_written, deadline_s=WRITE_DEADLINE_S)
+        client.call(ctx, command, on_written, deadline_s=WRITE_DEADLINE_S, waits_for_space=False)
 
     def _done(self, ctx: Context, reduced: Reduced) -> ReduceDone:
         return ReduceDone(

@@ -98,3 +98,12 @@ def test_a_job_fails_before_its_input_fills_the_disk(monkeypatch):
     job = scene.finished(scene.submit(CHECKSUMS))
     assert job.state == "failed"
     assert "too full for a copy of the input" in job.problem
+
+
+def test_a_job_fails_at_its_first_attempt_if_the_store_is_full():
+    scene, _ = scene_with(PICTURES[:1])
+    for host in scene.hosts:
+        scene.world.hosts[host].disk.size_bytes = 900_000
+    job = scene.finished(scene.submit(CHECKSUMS))
+    assert job.state == "failed"
+    assert job.problem.startswith("the result cannot be stored: the disk is full on ")
