@@ -45,7 +45,13 @@ def delete(
     For example: birdhouse delete pond --kind temperature --until 2024-06-01
     """
     with loading():
-        from gateway.admin.deletion import preview_deletion, run_deletion, visit_gateways
+        from gateway.admin.deletion import (
+            is_disk_full,
+            preview_deletion,
+            run_deletion,
+            visit_gateways,
+            wait_for_room,
+        )
         from gateway.admin.inventory import kinds_by_device
         from gateway.deletion.messages import Selection
         from gateway.importing.results import Progress
@@ -96,6 +102,10 @@ def delete(
         )
     if any(preview_deletion(client, selection).parts for selection in selections):
         print("readings that arrived after the preview were kept; repeat the command to delete them")
+    if is_disk_full(client):
+        print("the disk is full; waiting up to 3 minutes for room (Ctrl-C ends only the wait)", flush=True)
+        wait_for_room(client)
+        print("there is room again")
 
 
 @with_diagnostics

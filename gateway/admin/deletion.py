@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from http import HTTPStatus
+from time import monotonic, sleep  # noqa: TID251 - a client program, not a node
 from typing import NamedTuple, TypeVar
 
 import msgspec
@@ -28,6 +29,10 @@ from gateway.series.ends import time_ms
 from underlay.errors import InputError, RunFailed
 
 T = TypeVar("T")
+
+ROOM_S_MAX = 180.0
+"""How long a deletion waits for room. A store keeps large values for about 90 s, and then compacts."""
+POLL_S = 1.0
 
 
 @dataclass
@@ -140,6 +145,35 @@ def visit_gateways(
         spooled={name: count for name, count in spooled.items() if count},
         absent=sorted(gateways.difference(spooled)),
     )
+
+
+def is_disk_full(client: ApiClient) -> bool:
+    """Whether the gateway refuses data because its own disk or the store's is full."""
+    try:
+        client.request("GET", "/readyz")
+    except ApiError as error:
+        return error.status == HTTPStatus.SERVICE_UNAVAILABLE and "disk" in str(error)
+    return False
+
+
+def wait_for_room(client: ApiClient) -> None:
+    """Wait until the gateway accepts data again. Raises RunFailed."""
+    deadline_s = monotonic() + ROOM_S_MAX
+    while True:
+        try:
+            client.request("GET", "/readyz")
+        except ApiError as error:
+            # A full disk may restart a process, so wait after any error.
+            if monotonic() >= deadline_s:
+                raise RunFailed(
+                    f"the readings are deleted, but new data is still refused ({error}). "
+                    "To free their space, the store must rewrite the data that stays, "
+                    "which takes up to 700 MB of free space. "
+                    "Remove other files, enlarge the disk or delete more; the store then continues by itself"
+                ) from error
+            sleep(POLL_S)
+        else:
+            return
 
 
 def _post_once(client: ApiClient, path: str, step: DeletionStep, answer_type: type[T]) -> T:

@@ -8,8 +8,8 @@ import pytest
 from typer.testing import CliRunner
 
 from birdhouse.cli.app import app
-from gateway.admin import photograph_export
-from gateway.api_client import ApiError
+from gateway.admin import deletion, photograph_export
+from gateway.api_client import ApiClient, ApiError
 from gateway.importing.upload import request_patiently
 from gateway.service.client import client_of
 from tests.gateway.service.served import served
@@ -112,3 +112,27 @@ def test_a_query_releases_its_copy_of_the_readings(service):
     (job,) = json.loads(service.request("/api/v1/jobs"))["jobs"]
     with pytest.raises(ApiError, match="run the query again"):
         client_of(service.folder, Role.ADMIN).request("GET", f"/api/v1/jobs/{job['id']}/result")
+
+
+@pytest.mark.parametrize(
+    ("patience_s", "exit_code", "message"),
+    [(60.0, 0, "there is room again"), (0.0, 1, "Remove other files")],
+)
+def test_a_deletion_on_a_full_disk_succeeds_only_if_room_returns(
+    service, monkeypatch, patience_s, exit_code, message
+):
+    refusals = [ApiError("the disk is full on store1: delete data or free space", 503)] * 3
+    request = ApiClient.request
+
+    def full_for_a_while(client, method, path, *arguments, **options):
+        if path == "/readyz" and refusals:
+            raise refusals.pop()
+        return request(client, method, path, *arguments, **options)
+
+    service.patiently(f"/api/v1/topics/birdhouse/full{exit_code}/photograph", b"\xff\xd8 picture")
+    monkeypatch.setattr(ApiClient, "request", full_for_a_while)
+    monkeypatch.setattr(deletion, "ROOM_S_MAX", patience_s)
+    monkeypatch.setattr(deletion, "POLL_S", 0.01)
+    output = run(service, "delete", f"full{exit_code}", "--yes", exit_code=exit_code)
+    assert "deleted 1 reading\n" in output
+    assert message in " ".join(output.split())
