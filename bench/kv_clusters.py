@@ -27,6 +27,7 @@ from kv.redis.directory import Directory
 from kv.redis.router import NODE, Router
 from kv.slots import SLOTS, slot_of
 from kv.tiers import Tier
+from underlay.hosting.disks.rocks import reserve
 from underlay.hosting.loopback import LocalDevices, Site, loopback_addresses
 from underlay.node import Address, Node
 from underlay.plan import DevicePlan, NodePlan
@@ -248,7 +249,7 @@ def memory_bytes(cluster: Cluster, field: str) -> int:
 def disk_bytes(folder: Path) -> int:
     while True:
         try:
-            return sum(file.stat().st_size for file in folder.rglob("*"))
+            return sum(file.stat().st_size for file in folder.rglob("*") if file.name != reserve.FILE_NAME)
         except FileNotFoundError:  # A compaction has just ended.
             continue
 

@@ -14,7 +14,7 @@ from tests import waiting
 from tests.kv.service.running import do, running
 from tests.kv.state.group import PROTOCOLS, Group
 from tests.ports import free_port
-from underlay.hosting.disks.rocks import garbage
+from underlay.hosting.disks.rocks import garbage, reserve
 from underlay.hosting.disks.rocks.garbage import Garbage
 
 MIB = 1 << 20
@@ -22,7 +22,7 @@ MIB = 1 << 20
 
 def size_bytes(folder):
     with suppress(FileNotFoundError):  # A compaction has deleted a file meanwhile.
-        return sum(file.stat().st_size for file in folder.rglob("*"))
+        return sum(file.stat().st_size for file in folder.rglob("*") if file.name != reserve.FILE_NAME)
     return size_bytes(folder)
 
 

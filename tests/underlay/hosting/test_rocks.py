@@ -14,7 +14,7 @@ import pytest
 from tests.waiting import until
 from underlay.hosting.disks.opening import lose, open_disk, rot
 from underlay.hosting.disks.rocks import disk as rocks
-from underlay.hosting.disks.rocks import gaps, prefetch, tables
+from underlay.hosting.disks.rocks import gaps, prefetch, reserve, tables
 from underlay.hosting.disks.rocks.journal import segments
 from underlay.kernel.system import folder_lock
 from underlay.store import Damaged, OrderedMap, delete_range, snapshot
@@ -331,8 +331,30 @@ def test_deletions_give_room_back_with_less_free_space_than_the_journal_takes(
     assert contents(path)[0] == {b"0": values[b"0"]}
 
 
+@pytest.mark.timeout(60)
+def test_the_reserve_file_is_kept_until_it_lets_a_compaction_finish(path, monkeypatch):
+    monkeypatch.setattr(rocks, "RECLAIM_S", 0.0)
+    monkeypatch.setattr(rocks, "MEASURED_S", 0.0)
+    file = path / reserve.FILE_NAME
+    store_and_delete(path, deleted=1)
+    with opened(path) as disk:
+        until(lambda: disk.room_bytes > 0 and file.exists())
+
+    # Another program takes all free space. Nine values do not fit in the reserve, but five do.
+    monkeypatch.setattr(rocks, "free_bytes", lambda _: 0 if file.exists() else reserve.STEP_BYTES)
+    with opened(path) as disk:
+        disk._compact(disk._tables)
+        assert file.exists()
+        for number in range(1, 5):
+            disk.store("g1").delete(b"%d" % number)
+        disk.commit()
+        until(lambda: disk.room_bytes > 0)
+        assert not file.exists()
+        assert disk._tables.size_bytes < 5_100_000
+
+
 def store_and_delete(path, deleted):
-    """Leave ten values of 1 MB in the tables, of which some are deleted."""
+    """Leave ten values of 1 MB in the tables, of which some are deleted, and no reserve file."""
     with opened(path) as disk:
         for number in range(10):
             disk.store("g1").put(b"%d" % number, Random(number).randbytes(1_000_000))
@@ -343,6 +365,7 @@ def store_and_delete(path, deleted):
         for number in range(deleted):
             disk.store("g1").delete(b"%d" % number)
         disk.commit()
+    (path / reserve.FILE_NAME).unlink(missing_ok=True)
 
 
 @pytest.mark.timeout(60)

@@ -6,6 +6,6 @@ Start at `disk`, which commits, checkpoints and recovers. A node sees only its `
 - Where are the commits that it has not flushed? `journal`
 - How is a store replaced, or checked before it opens? `folder`, `manifest`
 - How do scans skip deleted keys? `gaps`
-- When does a quiet or nearly full store compact? `garbage`, `reclaiming`, `unflushed`
+- When does a quiet or nearly full store compact? `garbage`, `reclaiming`, `unflushed`, `reserve`
 - What happens in the background? `prefetch`, `writeback`
 """

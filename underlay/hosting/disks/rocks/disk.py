@@ -29,6 +29,7 @@ from underlay.hosting.disks.rocks import folder
 from underlay.hosting.disks.rocks.garbage import Garbage
 from underlay.hosting.disks.rocks.journal import CommitJournal, create_segment, segments
 from underlay.hosting.disks.rocks.reclaiming import Deletions, compact_if_it_fits
+from underlay.hosting.disks.rocks.reserve import ReserveFile
 from underlay.hosting.disks.rocks.store import RocksStore, Writes, prefix_of
 from underlay.hosting.disks.rocks.tables import Tables
 from underlay.hosting.disks.rocks.unflushed import UnflushedValues
@@ -172,6 +173,7 @@ class RocksDisk:
         tables = self._tables = Tables(self._path / _TABLES)
         self._garbage = Garbage(tables.get, monotonic())
         self._unflushed = UnflushedValues()
+        self._reserve = ReserveFile(self._path)
         first_segment = int(_read_metadata(tables, _FIRST_SEGMENT))
         self._journal = CommitJournal(
             self._path, first_segment, lambda payload: self._apply(tables, _decode(payload))
@@ -182,7 +184,7 @@ class RocksDisk:
         if self._journal.segment > first_segment:  # Otherwise repeated crashes would make each start slower.
             self._flushing_bytes = sum(path.stat().st_size for path in segments(self._path)[:-1])
             # A flush that does not fit would end the process at every start.
-            if self._flush_fits(tables, self._spare_bytes(self._journal)):
+            if self._make_space_for_flush(tables, self._spare_bytes(self._journal)):
                 self._begin_checkpoint(tables, self._journal)
 
     def _migrate(self) -> None:
@@ -235,8 +237,9 @@ class RocksDisk:
                     return
                 self._checkpoint.result()  # Raises the thread's error.
                 self._checkpoint = None
+            self._reserve.adjust(stored_bytes, self._room_bytes)
             checkpoint_is_due = segment_is_full or reclaim
-            if checkpoint_is_due and self._flush_fits(tables, spare_bytes):
+            if checkpoint_is_due and self._make_space_for_flush(tables, spare_bytes):
                 self._flushing_bytes += journal.segment_bytes
                 journal.rotate()
                 self._begin_checkpoint(tables, journal, compact=reclaim)
@@ -248,14 +251,16 @@ class RocksDisk:
     def _spare_bytes(self, journal: CommitJournal) -> float:
         """The free space that remains if the next flush writes as much as the journal has."""
         unflushed_bytes = journal.segment_bytes + self._flushing_bytes
-        return free_bytes(str(self._path)) - unflushed_bytes - 2 * ALLOCATED_BYTES
+        return free_bytes(str(self._path)) + self._reserve.size_bytes - unflushed_bytes - 2 * ALLOCATED_BYTES
 
-    def _flush_fits(self, tables: Tables, spare_bytes: float) -> bool:
-        if spare_bytes > 0:
-            return True
-        # Only a flush ends this shortage, so it may use half of the margin. The new segment takes the rest.
-        usable_bytes = spare_bytes + ALLOCATED_BYTES + self._unflushed.obsolete_bytes
-        return usable_bytes > 0 and not tables.has_snapshots
+    def _make_space_for_flush(self, tables: Tables, spare_bytes: float) -> bool:
+        """Return whether a flush fits. Release the reserve file if the flush needs it."""
+        if spare_bytes <= self._reserve.size_bytes and not tables.has_snapshots:
+            # Only a flush ends a shortage, so it may use half of the margin. The new segment takes the rest.
+            spare_bytes += ALLOCATED_BYTES + self._unflushed.obsolete_bytes
+        if 0 < spare_bytes <= self._reserve.size_bytes:
+            self._reserve.release()
+        return spare_bytes > 0
 
     def _begin_checkpoint(self, tables: Tables, journal: CommitJournal, *, compact: bool = False) -> None:
         first_segment = journal.segment
@@ -281,7 +286,7 @@ class RocksDisk:
         """Compact the tables, or schedule a retry. Runs in the checkpoint thread."""
         began_s = monotonic()
         hosts_folder = self._path.parent.parent
-        if compact_if_it_fits(tables, hosts_folder, partial(free_bytes, str(self._path))):
+        if compact_if_it_fits(tables, hosts_folder, partial(free_bytes, str(self._path)), self._reserve):
             self._retry_at_s = inf
         else:
             self._retry_at_s = monotonic() + RECLAIM_S + RETRY_FACTOR * (monotonic() - began_s)

@@ -16,6 +16,7 @@ from math import inf
 from pathlib import Path
 
 from underlay.hosting.disks.rocks.gaps import Range
+from underlay.hosting.disks.rocks.reserve import ReserveFile
 from underlay.hosting.disks.rocks.tables import Tables
 from underlay.kernel.system import folder_lock
 
@@ -55,7 +56,9 @@ class Deletions:
         return self.size_bytes >= min(WORTHWHILE_BYTES, WORTHWHILE_RATIO * stored_bytes)
 
 
-def compact_if_it_fits(tables: Tables, hosts_folder: Path, free_bytes: Callable[[], float]) -> bool:
+def compact_if_it_fits(
+    tables: Tables, hosts_folder: Path, free_bytes: Callable[[], float], reserve: ReserveFile
+) -> bool:
     """Compact the tables if there is enough free space, and return whether they were compacted.
 
     Unless space is plentiful, also return False while another host in `hosts_folder` is compacting.
@@ -68,9 +71,11 @@ def compact_if_it_fits(tables: Tables, hosts_folder: Path, free_bytes: Callable[
                 return False
         except OSError:
             pass  # A folder that cannot be locked must not prevent all compactions.
-        available_bytes = free_bytes()
+        available_bytes = free_bytes() + reserve.size_bytes
         needed_bytes_max = min(tables.size_bytes, STEP_BYTES)
         fits = available_bytes > needed_bytes_max or tables.holds_less_than(available_bytes)
         if fits:
+            if free_bytes() <= needed_bytes_max:
+                reserve.release()
             tables.compact()
         return fits
