@@ -353,6 +353,18 @@ def test_the_reserve_file_is_kept_until_it_lets_a_compaction_finish(path, monkey
         assert disk._tables.size_bytes < 5_100_000
 
 
+def test_a_second_failed_compaction_on_a_full_disk_asks_for_a_restart(path, monkeypatch):
+    store_and_delete(path, deleted=8)
+    failed = []
+    with opened(path) as disk:
+        monkeypatch.setattr(rocks, "free_bytes", lambda _: 6_000_000)
+        monkeypatch.setattr(tables.Tables, "compact", lambda _: failed.append(1))
+        monkeypatch.setattr(tables.Tables, "failures", property(lambda _: len(failed)))
+        disk._compact(disk._tables)
+        with pytest.raises(OSError, match="opened again"):
+            disk._compact(disk._tables)
+
+
 def store_and_delete(path, deleted):
     """Leave ten values of 1 MB in the tables, of which some are deleted, and no reserve file."""
     with opened(path) as disk:

@@ -10,6 +10,7 @@ enough for one of them, so they take turns.
 
 from __future__ import annotations
 
+import errno
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from math import inf
@@ -77,5 +78,18 @@ def compact_if_it_fits(
         if fits:
             if free_bytes() <= needed_bytes_max:
                 reserve.release()
-            tables.compact()
+            _compact(tables, free_bytes)
         return fits
+
+
+def _compact(tables: Tables, free_bytes: Callable[[], float]) -> None:
+    """Compact the tables. Raises OSError if only a restart can make that possible.
+
+    After one compaction has run out of space, RocksDB refuses all whose input exceeds the free space, however
+    small their output, until it is opened again. The first failure raises nothing, so restarts do not loop.
+    """
+    earlier_failures = tables.failures
+    tables.compact()
+    if 0 < earlier_failures < tables.failures and free_bytes() < tables.size_bytes:
+        tables.flush()  # Raises `Damaged` if that was the cause.
+        raise OSError(errno.ENOSPC, "RocksDB refuses to compact until it is opened again")

@@ -70,6 +70,11 @@ class Tables:
         return int(self._db.property_int_value("rocksdb.live-sst-files-size"))
 
     @property
+    def failures(self) -> int:
+        """How many flushes and compactions have failed since the database was opened."""
+        return int(self._db.property_int_value("rocksdb.background-errors"))
+
+    @property
     def has_snapshots(self) -> bool:
         """Whether a reader may need values that were deleted since, so that a flush must keep them."""
         return bool(self._db.property_int_value("rocksdb.num-snapshots"))
