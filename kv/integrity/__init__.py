@@ -2,6 +2,6 @@
 
 - Who is asked, and who is right? `comparison`, with `messages` and `provenance`
 - What is compared? `digest`
-- What happens to a replica that differs from a majority? `quarantine`
+- What happens to a replica that differs from a majority? `quarantine`. And without a majority? `dispute`
 - How often, and how fast? `settings`
 """

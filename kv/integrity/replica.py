@@ -21,7 +21,7 @@ from typing import Any
 
 import msgspec
 
-from kv.integrity import provenance
+from kv.integrity import dispute, provenance
 from kv.integrity.comparison import Collection
 from kv.integrity.digest import METHOD, Digest
 from kv.integrity.messages import (
@@ -32,6 +32,7 @@ from kv.integrity.messages import (
     DigestProgress,
     Findings,
     Point,
+    Verdict,
     WantComparison,
 )
 from kv.integrity.quarantine import Archive, Mark, Quarantine, read_mark, write_mark
@@ -83,6 +84,7 @@ class CheckedReplica(Node):
             if mark is None:
                 self.server.on_start(ctx)
                 provenance.confirm_if_unknown(ctx, self.server.replication.generation)
+                self._forget_verdict(ctx)
             else:
                 self._enter_quarantine(ctx, mark)
         except Damaged as damage:
@@ -213,6 +215,9 @@ class CheckedReplica(Node):
     def _ask_for_comparison(self, ctx: Context) -> None:
         replication = self.server.replication
         state: dict[str, Any] = replication.describe()
+        if self.findings.verdict == "disputed" and replication.leading and len(state["members"]) == 1:
+            dispute.end(ctx)  # The others have left the group, so no comparison could end it.
+            self._forget_verdict(ctx)
         if not replication.is_member or not replication.leader or len(state["members"]) < 2:
             ctx.set_timer(_DUE, self._settings.retry_s)
             return
@@ -262,7 +267,10 @@ class CheckedReplica(Node):
             self.findings = msgspec.structs.replace(self.findings, comparison=comparison)
             return
         self.findings = Findings(verdict, comparison.unix_s, comparison)
-        if verdict == "equal":
+        if verdict == "disputed":
+            dispute.begin(ctx, comparison.unix_s)
+        elif verdict == "equal":
+            dispute.end(ctx)
             if compared.confirms:
                 provenance.confirm(ctx, self._generation)
             self._retry_s = settings.retry_s
@@ -272,6 +280,12 @@ class CheckedReplica(Node):
             write_mark(ctx, mark)
             self.server.replication.abandon(ctx)
             self._enter_quarantine(ctx, mark)
+
+    def _forget_verdict(self, ctx: Context) -> None:
+        """Only a dispute stays, until a comparison ends it. Raises `Damaged`."""
+        disputed_unix_s = dispute.disputed_unix_s(ctx)
+        verdict: Verdict | None = None if disputed_unix_s is None else "disputed"
+        self.findings = Findings(verdict, disputed_unix_s, self.findings.comparison)
 
     def _ballot(self) -> object:
         return self.server.replication.describe()["ballot"]
@@ -320,7 +334,8 @@ class CheckedReplica(Node):
             except Damaged as damage:
                 self._rebuild(ctx, damage)
         if self.quarantine is None:
-            self.findings = Findings(comparison=self.findings.comparison)
+            if was_wiped or self.findings.verdict != "disputed":
+                self.findings = Findings(comparison=self.findings.comparison)
             self._retry_s = self._settings.retry_s
             ctx.set_timer(_DUE, self._retry_s)
 

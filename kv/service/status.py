@@ -99,8 +99,10 @@ class StoreStatus(msgspec.Struct, frozen=True):
 
     @property
     def slots(self) -> int:
-        """Number of slots served by any group."""
-        return sum(group.slots for group in self.groups if group.group != CONTROLLER)
+        """Number of slots served by any group. One whose leader is disputed serves none."""
+        leaders = [replica for replica in self.replicas if replica.role in LEADS]
+        not_serving = {CONTROLLER, *(leader.group for leader in leaders if leader.verdict == "disputed")}
+        return sum(group.slots for group in self.groups if group.group not in not_serving)
 
 
 def status(where: Where) -> StoreStatus:

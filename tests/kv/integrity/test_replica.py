@@ -190,9 +190,26 @@ def test_a_disputed_leader_serves_nothing_until_the_absent_replica_decides():
     group.run(6.0)
     (outcome,) = group.ask("s1", Submit(0, (Operation((b"GET", b"k7")),))).outcomes
     assert not outcome.executed
+    for name in ("s1", "s2"):
+        group.restart(name)
+    for _ in range(30):
+        for name in ("s1", "s2"):
+            answer = group.ask(name, Submit(0, (Operation((b"GET", b"k7")),)))
+            assert isinstance(answer, NotHere) or not answer.outcomes[0].executed
     group.world.apply(Restart("s3"))
     group.run(30.0)
     assert (group.verdicts(), group.do((b"GET", b"k7"))) == (["equal"] * 3, [b"right"])
+
+
+def test_a_dispute_ends_when_the_primary_is_left_alone():
+    group = CheckedGroup("primary-backup")
+    group.alter("s2")
+    group.check()
+    group.run(6.0)
+    assert group.verdicts() == ["disputed"] * 2
+    group.world.apply(Crash("s2"))
+    group.run(30.0)
+    assert group.do((b"GET", b"k7")) == [b"right"]
 
 
 def test_a_snapshot_of_an_altered_leader_does_not_outvote_the_correct_replica():

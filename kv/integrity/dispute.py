@@ -1,0 +1,25 @@
+"""The record that a replica differed from another without a majority. A restart must not end that."""
+
+from __future__ import annotations
+
+import msgspec
+
+from kv.records import ChecksummedStore
+from underlay.node import Context
+
+_DISPUTED = b"px"
+
+
+def disputed_unix_s(ctx: Context) -> float | None:
+    """When the unresolved dispute was found, or None. Raises `Damaged`."""
+    data = ChecksummedStore(ctx.store).get(_DISPUTED)
+    return None if data is None else msgspec.msgpack.decode(data, type=float)
+
+
+def begin(ctx: Context, unix_s: float) -> None:
+    ChecksummedStore(ctx.store).put(_DISPUTED, msgspec.msgpack.encode(unix_s))
+
+
+def end(ctx: Context) -> None:
+    if disputed_unix_s(ctx) is not None:
+        ctx.store.delete(_DISPUTED)
