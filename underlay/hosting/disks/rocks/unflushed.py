@@ -24,7 +24,7 @@ class UnflushedValues:
 
     def record(self, prefix: bytes, batch: Batch) -> None:
         sizes = self._sizes.setdefault(prefix, {})
-        for key in sizes.keys() & batch.keys():
+        for key in sizes.keys() & batch.keys():  # set order: a sum of integers
             self.obsolete_bytes += sizes.pop(key)
         for key, value in batch.items():
             if value is not None and len(value) >= TRACKED_BYTES_MIN:
