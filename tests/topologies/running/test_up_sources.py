@@ -82,7 +82,7 @@ def test_the_sensors_are_on_the_dashboard(http, tmp_path):
     try:
         browser.open(str(http.base_url))
         for name, celsius in SENSORS.items():
-            shown = f"/{name}.*48.2 %.*1,003 hPa.*{celsius + 1} °C/.test(tile.textContent)"
+            shown = f"/{name}.*48.2 %.*1003.4 hPa.*{celsius + 1} °C/.test(tile.textContent)"
             browser.wait(f'[...document.querySelectorAll("#tiles > li")].some((tile) => {shown})', 40)
     finally:
         browser.close()
