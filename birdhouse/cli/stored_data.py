@@ -104,8 +104,15 @@ def delete(
         print("readings that arrived after the preview were kept; repeat the command to delete them")
     if is_disk_full(client):
         print("the disk is full; waiting up to 3 minutes for room (Ctrl-C ends only the wait)", flush=True)
-        wait_for_room(client)
-        print("there is room again")
+        refusal = wait_for_room(client)
+        if refusal:
+            print(
+                f"the readings are deleted, but new data is still refused: {refusal}. "
+                "A gateway needs 64 MiB of free space, and a large store up to 700 MB to compact its files. "
+                "Remove other files, enlarge the disk or delete more; the service then continues by itself"
+            )
+        else:
+            print("there is room again")
 
 
 @with_diagnostics

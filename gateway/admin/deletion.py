@@ -156,8 +156,8 @@ def is_disk_full(client: ApiClient) -> bool:
     return False
 
 
-def wait_for_room(client: ApiClient) -> None:
-    """Wait until the gateway accepts data again. Raises RunFailed."""
+def wait_for_room(client: ApiClient) -> str:
+    """Wait until the gateway accepts data again. Return why it still does not, or an empty string."""
     deadline_s = monotonic() + ROOM_S_MAX
     while True:
         try:
@@ -165,15 +165,10 @@ def wait_for_room(client: ApiClient) -> None:
         except ApiError as error:
             # A full disk may restart a process, so wait after any error.
             if monotonic() >= deadline_s:
-                raise RunFailed(
-                    f"the readings are deleted, but new data is still refused ({error}). "
-                    "To free their space, the store must rewrite the data that stays, "
-                    "which takes up to 700 MB of free space. "
-                    "Remove other files, enlarge the disk or delete more; the store then continues by itself"
-                ) from error
+                return str(error)
             sleep(POLL_S)
         else:
-            return
+            return ""
 
 
 def _post_once(client: ApiClient, path: str, step: DeletionStep, answer_type: type[T]) -> T:

@@ -115,12 +115,9 @@ def test_a_query_releases_its_copy_of_the_readings(service):
 
 
 @pytest.mark.parametrize(
-    ("patience_s", "exit_code", "message"),
-    [(60.0, 0, "there is room again"), (0.0, 1, "Remove other files")],
+    ("patience_s", "message"), [(60, "there is room again"), (0, "still refused: the disk is full on store1")]
 )
-def test_a_deletion_on_a_full_disk_succeeds_only_if_room_returns(
-    service, monkeypatch, patience_s, exit_code, message
-):
+def test_a_deletion_on_a_full_disk_says_whether_room_has_returned(service, monkeypatch, patience_s, message):
     refusals = [ApiError("the disk is full on store1: delete data or free space", 503)] * 3
     request = ApiClient.request
 
@@ -129,10 +126,10 @@ def test_a_deletion_on_a_full_disk_succeeds_only_if_room_returns(
             raise refusals.pop()
         return request(client, method, path, *arguments, **options)
 
-    service.patiently(f"/api/v1/topics/birdhouse/full{exit_code}/photograph", b"\xff\xd8 picture")
+    service.patiently(f"/api/v1/topics/birdhouse/full{patience_s}/photograph", b"\xff\xd8 picture")
     monkeypatch.setattr(ApiClient, "request", full_for_a_while)
     monkeypatch.setattr(deletion, "ROOM_S_MAX", patience_s)
     monkeypatch.setattr(deletion, "POLL_S", 0.01)
-    output = run(service, "delete", f"full{exit_code}", "--yes", exit_code=exit_code)
+    output = run(service, "delete", f"full{patience_s}", "--yes")
     assert "deleted 1 reading\n" in output
     assert message in " ".join(output.split())
