@@ -533,7 +533,7 @@ class Verdict(Section, title="Verdict"):
     device_utilisation_max = Figure("verdict.busiest_device.utilisation", RATIO, "less")
     """The utilisation of the busiest processor."""
     overload = Figure("verdict.overload", NOTE)
-    """The bottleneck, if a [backlog keeps growing](results.md#growing-backlogs). Otherwise empty."""
+    """The bottleneck, if a [backlog does not drain](results.md#growing-backlogs). Otherwise empty."""
     unmeasured = Figure("verdict.unmeasured", NOTE)
     """The sensors and faults that lie outside the measurement window, if any."""
 

@@ -168,7 +168,7 @@ def _answer(analysis: DeliveryAnalysis, clients: Clients | None, result: Why) ->
         viewers = viewing(analysis.trace)
         if viewers and viewers.requests:
             delivery += f" {viewers_unanswered(viewers).sentence}"
-        omitted = coverage.not_measured(analysis.trace.schedule)
+        omitted = coverage.not_measured(analysis.trace.schedule, is_recovering=analysis.is_recovering)
         if omitted:
             delivery += f" Not measured: {omitted}."
     if clients and not result.subject:

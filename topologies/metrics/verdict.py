@@ -72,7 +72,7 @@ class RunVerdict(msgspec.Struct, frozen=True):
     reordered_across: int = 0
     """Observations that reached the sink after a later one of another device."""
     overload: str = ""
-    """If a backlog keeps growing, a clause that names the bottleneck."""
+    """If a backlog does not drain, a clause that names the bottleneck."""
     unmeasured: str = ""
     """The sensors and faults that the measurement window lacks, in words."""
 

@@ -29,8 +29,8 @@ CHECK_TITLES = {
     "flow_loss": "Flows carried",
     "job_incomplete": "Jobs complete",
     "over_budget": "Airtime lasts",
-    "overloaded": "Keeps up",
-    "unmeasured": "Every sensor measured",
+    "overloaded": "No overload",
+    "unmeasured": "Everything measured",
 }
 
 

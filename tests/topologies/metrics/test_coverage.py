@@ -66,7 +66,7 @@ def test_a_load_of_110_percent_is_on_time_but_not_safe(bottleneck, tmp_path):
     assert result.summary.row["scheduled_ratio"] == 1
     assert result.verdict.state == "degraded"
     assert "overloaded" in result.verdict.causes
-    assert headline(result).startswith("Star cannot keep up")
+    assert headline(result).startswith("Star is overloaded")
     for text in (headline(result), why(result.folder).answer, str(find_fixes(result))):
         assert bottleneck in text
 
@@ -223,4 +223,47 @@ def test_a_short_run_shows_a_small_overload_of_the_store(kind, rate_kbps, overlo
         storage={"kind": kind, "hosts": 3},
         links={"radio": FAST, "storage": FAST | {"rate_kbps": rate_kbps}},
     )
+    assert bool(result.verdict.overload) == overloaded
+
+
+@pytest.mark.parametrize("duration_s", [60, 900])
+@pytest.mark.parametrize(("rate_kbps", "overloaded"), [(2.9, True), (3.6, True), (4.7, False)])
+def test_a_standing_queue_is_an_overload_at_any_duration(rate_kbps, overloaded, duration_s, tmp_path):
+    """The readings need 4.5 kbit/s in packets of their own, and 2.9 once TCP merges those that wait."""
+    cable = {"profile": "ethernet-100m"}
+    result = run(
+        tmp_path,
+        network={"shape": "star", "birdhouses": 2, "relays": 0},
+        links={"radio": cable, "backhaul": cable | {"rate_kbps": rate_kbps}},
+        sensor=[READINGS | {"period_s": 1}],
+        duration_s=duration_s,
+    )
+    assert bool(result.verdict.overload) == overloaded
+    assert (result.summary.row["latency_p50_s"] > 2) == overloaded
+
+
+@pytest.mark.parametrize(("rate_kbps", "unmeasured"), [(3.5, True), (40, False)])
+@pytest.mark.parametrize("outage_s", [15, 30])
+def test_a_window_that_ends_during_a_recovery_says_so(outage_s, rate_kbps, unmeasured, tmp_path):
+    result = run(
+        tmp_path,
+        network={"shape": "star", "birdhouses": 2, "relays": 0},
+        links={"radio": FAST, "backhaul": FAST | {"rate_kbps": rate_kbps}},
+        sensor=[READINGS | {"period_s": 1}],
+        fault=[HUB_CRASH | {"at_s": 10, "for_s": outage_s}],
+    )
+    assert ("unmeasured" in result.verdict.causes) == unmeasured
+    assert ("Not measured: whether the backlog" in headline(result)) == unmeasured
+
+
+@pytest.mark.parametrize(("period_s", "overloaded"), [(7, True), (15, False)])
+def test_a_long_run_shows_a_standing_queue_under_collisions(period_s, overloaded, tmp_path):
+    result = run(
+        tmp_path,
+        network={"shape": "star", "birdhouses": 4},
+        links={"radio": {"profile": "802.15.4", "shared": True}},
+        sensor=[{"kind": "photograph", "period_s": period_s, "payload_bytes": 16_000}],
+        duration_s=700,
+    )
+    assert (result.summary.row["latency_p50_s"] > period_s) == overloaded
     assert bool(result.verdict.overload) == overloaded

@@ -465,10 +465,7 @@ def test_an_infinite_latency_is_worse_with_any_number_of_seeds(latencies_s):
 
 def test_an_overloaded_architecture_loses_to_one_that_keeps_up():
     rows = [run("star", 1.0, overload="a link was saturated"), run("caching", 0.97)]
-    assert (
-        answer(rows)[0]
-        == "Star cannot keep up with the load: a link was saturated. Caching wins: 97.0 % on time."
-    )
+    assert answer(rows)[0] == "Star is overloaded: a link was saturated. Caching wins: 97.0 % on time."
 
 
 @pytest.mark.parametrize("rates", [(1, 1, 1, 1), (1, 0.8, 0.6, 0.2), (1, 1, 0.7, 0.7), (0.4, 0.3, 0.2, 0.1)])

@@ -100,7 +100,7 @@ def test_a_late_degrade_below_the_load_of_8_kbps_is_an_overload(tmp_path, rate_k
     }
     run = run_of(tmp_path, "lte", 1, sensor=[sensor], fault=[fault])
     assert run.summary.verdict.state == state
-    assert ("cannot keep up" in first_line(run)) == (state == "degraded")
+    assert ("is overloaded" in first_line(run)) == (state == "degraded")
 
 
 @pytest.mark.parametrize(("kind", "rate_kbps", "period_s"), [("primary-backup", 200, 10), ("paxos", 2000, 3)])

@@ -1,6 +1,6 @@
 """Checks that the measurement window stands for the whole workload.
 
-It does not if it lacks a sensor or a fault, or if a backlog was still growing at its end.
+It does not if it lacks a sensor or a fault, or if a backlog had not drained by its end.
 """
 
 from __future__ import annotations
@@ -19,9 +19,7 @@ def overloaded(backlog: Backlog) -> Check:
     """Report a growing backlog."""
     detail = f"the backlog grew by at least {run_time(backlog.growth_s, 1)}"
     evidence = Evidence(backlog.finding.place or "the network", backlog.start_s, backlog.end_s, detail)
-    return Check(
-        "degraded", f"The system cannot keep up with the load: {bottleneck(backlog)}.", 1, (evidence,)
-    )
+    return Check("degraded", f"The system is overloaded: {bottleneck(backlog)}.", 1, (evidence,))
 
 
 def bottleneck(backlog: Backlog) -> str:
@@ -31,19 +29,23 @@ def bottleneck(backlog: Backlog) -> str:
     return clause([backlog.finding])
 
 
-def unmeasured(schedule: RunSchedule) -> Check | None:
-    """Report the sensors that had no observation due in the window. None if there are none."""
+def unmeasured(schedule: RunSchedule, *, is_recovering: bool) -> Check | None:
+    """Report the sensors that had no observation due in the window, or an unfinished recovery."""
     sensors = _unmeasured_sensors(schedule)
-    if not sensors:
-        return None
-    return Check("unknown", f"No observation was due in the measurement window for {'; '.join(sensors)}.")
+    if sensors:
+        return Check("unknown", f"No observation was due in the measurement window for {'; '.join(sensors)}.")
+    if is_recovering:
+        return Check("unknown", "The measurement window ended before the backlog after a fault had drained.")
+    return None
 
 
-def not_measured(schedule: RunSchedule) -> str:
+def not_measured(schedule: RunSchedule, *, is_recovering: bool) -> str:
     """The sensors and faults that the window lacks, in words. Empty if it has all."""
     parts = _unmeasured_sensors(schedule)
     if schedule.unmeasured_faults:
         parts.append(abridged_list(schedule.unmeasured_faults, 2))
+    if is_recovering:
+        parts.append("whether the backlog after the faults drains")
     return "; ".join(parts)
 
 

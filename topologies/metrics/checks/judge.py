@@ -84,7 +84,7 @@ def judge(
         busiest_link=_busiest(limits, "link", "channel", "duty-cycle"),
         busiest_device=_busiest(limits, "processor"),
         overload=overload,
-        unmeasured=coverage.not_measured(trace.schedule),
+        unmeasured=coverage.not_measured(trace.schedule, is_recovering=analysis.is_recovering),
     )
 
 
@@ -119,7 +119,7 @@ def _add_workload_checks(
         checks["over_budget"] = over_budget(overspending, trace.manifest)
     if analysis.growing_backlog:
         checks["overloaded"] = coverage.overloaded(analysis.growing_backlog)
-    unmeasured = coverage.unmeasured(trace.schedule)
+    unmeasured = coverage.unmeasured(trace.schedule, is_recovering=analysis.is_recovering)
     if unmeasured:
         checks["unmeasured"] = unmeasured
 

@@ -53,7 +53,16 @@ class DeliveryAnalysis:
 
     @cached_property
     def growing_backlog(self) -> Backlog | None:
-        return Backlogs(self.accounts, self.pairs, self.stalls, self.storage).growing()
+        return self._backlogs.growing()
+
+    @cached_property
+    def is_recovering(self) -> bool:
+        """Whether the window ends too soon after a fault to rule out an overload."""
+        return not self.growing_backlog and self._backlogs.is_recovering()
+
+    @cached_property
+    def _backlogs(self) -> Backlogs:
+        return Backlogs(self.accounts, self.pairs, self.stalls, self.storage)
 
     @cached_property
     def ledger(self) -> Ledger:

@@ -81,7 +81,8 @@ def _harm(harm: Harm, affected: Sequence[Contender], headline: Headline) -> str:
 
 
 def _overload(affected: Sequence[Contender], runs: Sequence[RunRow], how_often: str) -> str:
-    text = f"{listed([contender.name for contender in affected])} cannot keep up with the load{how_often}"
+    verb = "is" if len(affected) == 1 else "are"
+    text = f"{listed([contender.name for contender in affected])} {verb} overloaded{how_often}"
     cause = mode(run.row["overload"] for run in runs)
     having_it = [
         contender for contender in affected if any(run.row.get("overload") == cause for run in contender.runs)
