@@ -18,6 +18,13 @@ MISSING_WORDS = frozenset(
     | {"-", "--", "---", "–", "—", "?", "#n/a", "#nv", "#div/0!", "#value!", "#ref!", "#num!"}
 )
 """In a column of numbers, these always mean "no reading"."""
+BUOY_MARKER = "MM"
+"""The National Data Buoy Center's word for a missing value. In lower case, it is a unit."""
+GAP_FIELD = "$gap"
+GAP_FIELDS = {"value": None, GAP_FIELD: True}
+"""The record that a marker in a wide table gives. See `Layout.gaps`."""
+EMPTY_CELLS = "$empty"
+"""The field that lists a record's empty cells, to tell them from markers. See `Layout.gaps`."""
 QUANTITY = re.compile(
     r"([-+−]?[.,]?\d(?:[\d.,'’\s]*\d)?(?:[eE][-+]?\d+)?)\s*((?:[%°℃℉]|(?<=\s)[^\W\d])[^\s\d]{0,7})?"
 )
@@ -37,6 +44,15 @@ _AMBIGUOUS = re.compile(r"[-+−]?[1-9]\d{0,2}[.,]\d{3}")
 
 class AmbiguousNumber(Ambiguous):
     """Nothing shows what a number such as `1,234` means."""
+
+
+def is_marker(value: object) -> bool:
+    """Whether a value is a word for "no value", where a number or a state is expected.
+
+    >>> [is_marker(value) for value in ("Unavailable", "MM", "mm", "off", 0)]
+    [True, True, False, False, False]
+    """
+    return isinstance(value, str) and (value == BUOY_MARKER or value.casefold() in MISSING_WORDS)
 
 
 def name_of(cell: str) -> str:
@@ -67,8 +83,6 @@ def value_parser(layout: Layout, field: Field) -> Callable[[str], Value]:
     """Return the converter of a field's cells. It gives None for a missing value and keeps other text."""
     decimal, numeric = layout.decimal, field.numeric
     missing_words = {"", *(word.casefold() for word in layout.missing)}
-    if numeric:
-        missing_words.update(MISSING_WORDS)
     missing_numbers = set()
     for word in layout.missing:
         with suppress(ValueError):
@@ -76,7 +90,7 @@ def value_parser(layout: Layout, field: Field) -> Callable[[str], Value]:
 
     def parse_unusual(cell: str) -> Value:
         text = name_of(cell)
-        if text.casefold() in missing_words:
+        if text.casefold() in missing_words or (numeric and is_marker(text)):
             return None
         if numeric and not field.text:
             with suppress(ValueError):
@@ -122,6 +136,8 @@ def quantities(cells: Iterable[str]) -> tuple[bool, str]:
     """Whether at least half of a column's values are numbers, and the unit if they have only one."""
     values = [cell for cell in map(str.strip, cells) if cell and cell.casefold() not in MISSING_WORDS]
     matches = list(filter(None, map(QUANTITY.fullmatch, values)))
+    if matches:  # without any number, these letters may be somebody's initials
+        values = [cell for cell in values if cell != BUOY_MARKER]
     units = {match[_UNIT_GROUP] for match in matches if match[_UNIT_GROUP]}
     mostly_numbers = 2 * len(matches) >= len(values)
     only_unit = min(units) if len(units) == 1 else ""

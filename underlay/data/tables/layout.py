@@ -120,6 +120,11 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     """The lines that hold totals of other lines, and are skipped. See `totals`."""
     is_set_apart: bool = False
     """Whether its devices were renamed because of the readings of other files. See `file_rules`."""
+    gaps: bool = False
+    """Whether the reader of a wide table reports its markers, such as `unavailable`, and its empty cells.
+
+    Imports and time-weighted jobs set this. See `cells.GAP_FIELDS` and `cells.EMPTY_CELLS`.
+    """
 
     def noting(self, *found: Diagnostic, replacing: Rule | None = None) -> Layout:
         """A copy with further diagnostics, and without the earlier ones of the rule `replacing`."""

@@ -17,7 +17,7 @@ from typing import Any, NamedTuple, TypeVar
 
 from underlay.data.meaning import convert, unit_name
 from underlay.data.tables.blocks import Block
-from underlay.data.tables.cells import name_of, number_of, value_parser
+from underlay.data.tables.cells import EMPTY_CELLS, GAP_FIELDS, name_of, number_of, value_parser
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.times import FORMATS, RepeatedTime, time_parser
 
@@ -104,6 +104,8 @@ def readings(
     device_has_parts = bool(layout.tags or layout.device_prefix)
     units = layout.units
     copies = layout.copies
+    gaps = layout.gaps
+    cell_fields = layout.named if wide else (*layout.fields, *layout.named)
     by_place = {field.at: field for field in layout.fields}
     first_s, last_s = layout.time_range_s or (-inf, inf)
     for line, cells in _rows_of(found, layout, on_bad):
@@ -135,9 +137,13 @@ def readings(
             t_gen = t_event
             if t_gen_at >= 0 and cells[t_gen_at]:
                 t_gen = float(number_of(cells[t_gen_at], layout.decimal))
-            named = {}
+            named: dict[str, Any] = {}
             if named_parsers:
                 named = {field: parse(cells[at]) for field, at, parse in named_parsers}
+            if gaps:
+                empty = [field.name for field in cell_fields if not cells[field.at].strip()]
+                if empty:
+                    named[EMPTY_CELLS] = empty
 
             if wide:
                 # Each cell with a value is a reading, and its column is the kind.
@@ -146,6 +152,8 @@ def readings(
                         continue
                     value = parse(cells[at])
                     if value is None:
+                        if gaps and cells[at].strip():
+                            yield make(device, sequence, field, t_event, t_gen, GAP_FIELDS | named)
                         continue
                     if units:
                         value = _converted(value, field, by_place[at], cells, layout)
