@@ -20,6 +20,7 @@ from gateway.formats.reading import CELSIUS_DIGITS, Reading, kind_name, stored_p
 from gateway.import_records.tables import REMAINDER_KIND
 from gateway.mapreduce.model.imported_kinds import ImportedKind, ImportedNames
 from gateway.mapreduce.model.inputs import Selection
+from gateway.mapreduce.model.markers import GAP_PAYLOAD
 from gateway.mapreduce.model.payload_units import Converter
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.split_file import observations_in
@@ -161,6 +162,8 @@ class StoredView:
         """Whether a record is a row's remainder, or lacks the columns that the job groups by or selects."""
         if record.kind == REMAINDER_KIND:
             return not self._remainders
+        if record.payload == GAP_PAYLOAD and not self._wanted.gaps:
+            return True
         # The job reads one field of these events as a kind, and this event lacks that field.
         if record.kind in self._event_kinds and is_event(record.payload) and record.value is None:
             return True

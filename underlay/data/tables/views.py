@@ -60,6 +60,8 @@ class Wanted(msgspec.Struct, frozen=True):
     """Whether it needs one record for each row in any case."""
     counts: bool = False
     """Whether the job only counts rows. It then treats them as events, whatever shape was detected."""
+    gaps: bool = False
+    """Whether the job holds values over time, and so must see where a sensor has none."""
 
 
 def with_spellings(layout: Layout, wanted: Wanted) -> Layout:
@@ -91,6 +93,8 @@ def view(layout: Layout, wanted: Wanted) -> Layout:
         column = column_called(layout, name)
         if column:
             named[name] = column
+    if layout.wide and wanted.gaps:
+        layout = replace(layout, gaps=True)
     if layout.wide and needs_rows(layout.shape, wanted, names_columns=bool(named)):
         layout = _by_row(layout, wanted, named)
     if wanted.counts:
