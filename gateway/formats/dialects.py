@@ -22,6 +22,7 @@ from underlay.data.meaning import (
     names_a_source,
     names_a_unit,
 )
+from underlay.data.tables.cells import GAP_FIELDS
 
 Path = tuple[str, ...]
 Fields = dict[Path, Any]
@@ -215,7 +216,7 @@ class HomeAssistant(Dialect):
             return
         state = fields[_BARE_VALUE]
         if state in ("unknown", "unavailable"):
-            return
+            state = GAP_FIELDS
         # An entity such as `attic_temperature` is split into a device and a kind.
         if domain == "binary_sensor":
             entity = _BINARY_CLASS.fullmatch(device)

@@ -75,7 +75,12 @@ class ChunkCells:
             self._read_t_gen(numbers[layout.t_gen]())
         for at in texts:
             self._check(self.texts(at))
+        self._filled: dict[Field, Mask] = {}
         self.values = {field: self._values(field, numbers.get(field.at)) for field in columns}
+
+    def markers(self, field: Field) -> Mask:
+        """Which cells have no value, although they are not empty."""
+        return self._filled[field] & ~self.values[field].present()
 
     def texts(self, at: int) -> Texts:
         return self._cells.texts(self._names[at])
@@ -104,9 +109,11 @@ class ChunkCells:
 
     def _values(self, field: Field, fetch_numbers: Callable[[], Values] | None) -> Values:
         if fetch_numbers is None:
+            self._filled[field] = self.texts(field.at).test(str.strip)
             return self._parsed(field, self.texts(field.at))
         plain = fetch_numbers()
         self._check(plain.texts)
+        self._filled[field] = ~np.isnan(plain.numbers) | plain.texts.test(str.strip)
         # A double may have rounded a larger integer, so leave that to the row reader.
         self.usual &= ~plain.whole | (np.abs(plain.numbers) < WHOLE_LIMIT)
         numbers = self._without_missing(plain.numbers)

@@ -29,11 +29,13 @@ from gateway.importing.units import with_unit
 from gateway.importing.usual_rows import Conversion, has_usual_rows, read_by_column
 from gateway.mapreduce.compute.files import blocks_of, records_of_file
 from gateway.mapreduce.model.inputs import FileSplit, Selection
+from gateway.mapreduce.model.markers import GAP_PAYLOAD
 from gateway.mapreduce.model.records import Record, Row
 from gateway.observations.readings import Notes, decode_reading, event_payload, with_notes
 from gateway.observations.validation import UNNUMBERED
 from underlay.data.database import connect
 from underlay.data.meaning import names_a_source
+from underlay.data.tables.cells import EMPTY_CELLS, GAP_FIELD
 from underlay.data.tables.event_logs import names_a_detector
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.rows import readings
@@ -73,7 +75,8 @@ class TableReader:
         if layout is None:  # an empty export
             return iter(())
         if layout.has_payloads:
-            return gathered(self._exported(table))
+            with_gaps = msgspec.structs.replace(layout, gaps=True)
+            return gathered(self._exported(msgspec.structs.replace(table, layout=with_gaps)))
         if layout.wide and layout.unit >= 0 and len(layout.fields) == 1:
             layout = msgspec.structs.replace(layout, named=(layout.columns[layout.unit],))
         _, options = stated(file.options)
@@ -90,6 +93,10 @@ class TableReader:
         def make(
             device: str, sequence: int, kind: str, t_event: float, t_gen: float, fields: dict[str, Any]
         ) -> Observation:
+            fields.pop(EMPTY_CELLS, None)
+            if GAP_FIELD in fields:
+                gap, _ = convert(layout.sequence >= 0, device, sequence, kind, t_event, t_gen, GAP_PAYLOAD)
+                return gap
             observation, unit = convert(layout.sequence >= 0, device, sequence, kind, t_event, t_gen, fields)
             note_series(device, kind, unit)
             remainders.add(kind, observation)
@@ -104,7 +111,8 @@ class TableReader:
             remainders.abandon_row()
             self._on_bad(f"{table.name} line {line}", reason)
 
-        read_rows = partial(readings, layout, make=make, on_bad=on_bad, after_row=remainders.end_row)
+        with_gaps = msgspec.structs.replace(layout, gaps=layout.wide)
+        read_rows = partial(readings, with_gaps, make=make, on_bad=on_bad, after_row=remainders.end_row)
         if not has_usual_rows(table, layout):
             return gathered(read_rows(blocks_of(table)))
         conversion = Conversion(

@@ -23,6 +23,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from edge.observation import Observation
+from gateway.formats.reading import kind_name
 from gateway.import_records.tables import REMAINDER_KIND
 from gateway.importing.chunk_cells import ChunkCells, cells_at
 from gateway.importing.columns import Columns, gathered, groups_of
@@ -32,10 +33,11 @@ from gateway.mapreduce.columnar.batch import Mask
 from gateway.mapreduce.columnar.chunks import Chunk, Table, parquet_chunks, reading_errors, text_chunks
 from gateway.mapreduce.columnar.scan import without_lines
 from gateway.mapreduce.model.inputs import FileSplit
+from gateway.mapreduce.model.markers import GAP_PAYLOAD
 from gateway.mapreduce.model.records import Record
 from gateway.observations.validation import NAME
 from gateway.series.block import Coded, Integers
-from gateway.series.shapes import Shape
+from gateway.series.shapes import Shape, shape_of
 from underlay.data.database import has_duckdb
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.rows import checked_name, device_of
@@ -183,7 +185,20 @@ class _UsualRows:
             facts["number"] = readings.numbers[rows]
             series = Coded.of(zip(devices, kinds, strict=True))
             yield Columns(series.take(groups), readings.shapes(rows), facts)
+        if self._layout.wide:
+            yield from self._gap_columns()
         yield self._remainder_columns()
+
+    def _gap_columns(self) -> Iterator[Columns]:
+        """The gap records of a wide table (`gateway.mapreduce.model.markers`)."""
+        shape, number = shape_of(GAP_PAYLOAD)
+        for column in self._cells.values:
+            rows = np.flatnonzero(self.usual & self._cells.markers(column))
+            if len(rows):
+                facts = self._cells.facts.take(rows)
+                facts["number"] = number
+                series = Coded.of((device, kind_name(column.name)) for device in self._stored_devices)
+                yield Columns(series.take(self._source[rows]), Coded.of([shape] * len(rows)), facts)
 
     def _rows_with(self, readings: ColumnPayloads) -> Integers:
         return np.flatnonzero(self.usual & (readings.codes >= 0))

@@ -12,36 +12,43 @@ added on a worker, inside the network or at the end. `aggregate` states the laws
 - Where is a simple example? `extremes`, `histogram` or `topk`.
 - Why do sums not depend on the order? `moments` builds on `exact`.
 - How are `quantile` and `time_weighted` exact, whatever the splits? `ordered`.
+- How are counters and angles treated? `increase` and `direction`.
 - Which results are estimates? `distinct`, and `quantile_sketch` inside the network.
 - Which sequence numbers are missing? `gaps`.
 - Which window has a time? `windows`, with `local_time` for zones and calendars.
 """
 
 from gateway.mapreduce.aggregates.aggregate import Aggregate, Unsuitable
+from gateway.mapreduce.aggregates.direction import MeanDirection
 from gateway.mapreduce.aggregates.distinct import Distinct
 from gateway.mapreduce.aggregates.extremes import First, Last, Max, Min, MinMax
 from gateway.mapreduce.aggregates.gaps import Gaps, SharedGaps
 from gateway.mapreduce.aggregates.histogram import Histogram
+from gateway.mapreduce.aggregates.increase import Increase
 from gateway.mapreduce.aggregates.moments import Count, Mean, Sum, Variance
 from gateway.mapreduce.aggregates.quantile import Quantile
-from gateway.mapreduce.aggregates.time_weighted import Integral, TimeWeightedMean
+from gateway.mapreduce.aggregates.time_weighted import Coverage, Integral, TimeOn, TimeWeightedMean
 from gateway.mapreduce.aggregates.topk import TopK
 
 __all__ = [
     "Aggregate",
     "Count",
+    "Coverage",
     "Distinct",
     "First",
     "Gaps",
     "Histogram",
+    "Increase",
     "Integral",
     "Last",
     "Max",
     "Mean",
+    "MeanDirection",
     "Min",
     "MinMax",
     "Quantile",
     "Sum",
+    "TimeOn",
     "TimeWeightedMean",
     "TopK",
     "Unsuitable",
@@ -61,6 +68,10 @@ _OF_NUMBERS = (
     SharedGaps,
     TimeWeightedMean,
     Integral,
+    Coverage,
+    Increase,
+    MeanDirection,
+    TimeOn,
 )
 
 

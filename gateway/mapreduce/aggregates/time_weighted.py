@@ -11,7 +11,7 @@ from abc import abstractmethod
 from collections.abc import Hashable, Iterable
 from fractions import Fraction
 from math import inf
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import numpy as np
 
@@ -21,7 +21,22 @@ from gateway.mapreduce.aggregates.ordered import OrderedAggregate, Points, Sorte
 from gateway.mapreduce.aggregates.windows import UNITS_S
 from underlay.durations import duration_s
 
+NO_VALUE = -inf
+"""Stands for a marker among the points. Any reading at the same time is larger, and so takes its place."""
 _PACKED_POINT_BYTES = 16
+_STATES = {"on": 1, "true": 1, "open": 1, "yes": 1, "off": 0, "false": 0, "closed": 0, "no": 0}
+_Reading = tuple[float, Number | str | None]
+
+
+class Period(NamedTuple):
+    """The part of a window that lies within the job's bounds."""
+
+    start_s: float
+    end_s: float
+    window_s: float
+    """The length of the whole window."""
+    ends_data: bool
+    """Whether nothing is known about the time after its last record."""
 
 
 class Span(NamedTuple):
@@ -38,8 +53,11 @@ class Span(NamedTuple):
     """The time during which a value held."""
 
 
-class TimeWeighted(OrderedAggregate["tuple[float, Number]"]):
-    """Takes (time, value) pairs. Of several values at one time the largest holds, as in `Last`."""
+class TimeWeighted(OrderedAggregate[_Reading]):
+    """Takes (time, value) pairs. Of several values at one time the largest holds, as in `Last`.
+
+    The value None ends the previous one. States such as `on` and `off` count as 1 and 0.
+    """
 
     safe_under_duplicates = True
 
@@ -50,12 +68,14 @@ class TimeWeighted(OrderedAggregate["tuple[float, Number]"]):
     def zero(self) -> SortedPoints:
         return SortedPoints(np.maximum)
 
-    def add(self, state: SortedPoints, value: tuple[float, Number]) -> SortedPoints:
+    def add(self, state: SortedPoints, value: _Reading) -> SortedPoints:
         time_s, reading = value
-        state.add(double(time_s), double(reading))
+        if isinstance(reading, str):
+            reading = _STATES.get(reading.casefold(), reading)
+        state.add(double(time_s), NO_VALUE if reading is None else double(reading))
         return state
 
-    def add_many(self, state: SortedPoints, values: Iterable[tuple[float, Number]]) -> SortedPoints:
+    def add_many(self, state: SortedPoints, values: Iterable[_Reading]) -> SortedPoints:
         points = as_finite_doubles(values)
         if points is None:
             return super().add_many(state, values)
@@ -67,7 +87,9 @@ class TimeWeighted(OrderedAggregate["tuple[float, Number]"]):
         span = span_of(state, hold_max_s=inf)
         if span is None:
             return None
-        return HeldValue(self, hold_max_s=inf).advance(span.first_s, span.last_s, span)
+        carrier = self._carrier(inf)
+        period = Period(span.first_s, span.last_s, span.last_s - span.first_s, ends_data=True)
+        return carrier.advance(period, carrier.summarize(state), following=None)
 
     def pack_points(self, points: Points) -> bytes:
         return points.astype("<f8").tobytes()
@@ -75,13 +97,17 @@ class TimeWeighted(OrderedAggregate["tuple[float, Number]"]):
     def unpack(self, data: bytes) -> SortedPoints:
         if len(data) % _PACKED_POINT_BYTES == 0:
             points = np.frombuffer(data, "<f8").reshape(-1, 2)
-            if are_sorted(points):
+            times_s, values = points.T
+            if are_sorted(np.column_stack([times_s, np.where(values == NO_VALUE, 0, values)])):
                 return SortedPoints(np.maximum, points)
         raise Unsuitable(f"{data[:20]!r} is not a valid packed {type(self).__name__}")
 
     @abstractmethod
     def divisor_s(self, covered_s: Fraction) -> Fraction:
         """The time by which the integral is divided."""
+
+    def _carrier(self, hold_max_s: float) -> HeldValue:
+        return HeldValue(self, hold_max_s)
 
 
 class TimeWeightedMean(TimeWeighted):
@@ -119,6 +145,36 @@ class Integral(TimeWeighted):
         return f"{unit}·{time}"
 
 
+class TimeOn(Integral):
+    """For how long a value was not 0, `off`, `false`, `closed` or `no`; None if no value held.
+
+    Args:
+        per: the unit of the result.
+    """
+
+    def unit_of(self, unit: str) -> str:
+        """The unit of the result, whatever that of the values is."""
+        return super().unit_of("").removeprefix("·")
+
+    def _carrier(self, hold_max_s: float) -> HeldValue:
+        return _HeldSwitch(self, hold_max_s)
+
+
+class Coverage(TimeWeighted):
+    """The share of a window during which a value held, from 0 to 1."""
+
+    def divisor_s(self, covered_s: Fraction) -> Fraction:
+        return Fraction(1)
+
+    def _carrier(self, hold_max_s: float) -> HeldValue:
+        return _HeldCoverage(self, hold_max_s)
+
+
+def carrier_of(aggregate: TimeWeighted, hold_max_s: float) -> HeldValue:
+    """Create the object that computes an aggregate for the windows of one series."""
+    return aggregate._carrier(hold_max_s)
+
+
 class HeldValue:
     """Carries the latest value of one series from window to window."""
 
@@ -127,24 +183,32 @@ class HeldValue:
         self._hold_max_s = hold_max_s
         self._latest: Span | None = None
 
-    def advance(self, start_s: float, end_s: float, span: Span | None) -> float | None:
-        """Return the result of the next window. `span` is None if it has no readings."""
-        if span is None:
-            integral, covered_s = self._held(start_s, end_s)
-        else:
-            # The window has three parts: before its first reading, between its readings, and after the last.
-            integral_before, before_s = self._held(start_s, span.first_s)
-            self._latest = span
-            integral_after, after_s = self._held(span.last_s, end_s)
-            integral = integral_before + Fraction(span.integral) + integral_after
-            covered_s = before_s + Fraction(span.covered_s) + after_s
+    def summarize(self, readings: SortedPoints) -> Any:
+        """Reduce a window's readings to what `advance` needs, in a form that a row can hold."""
+        return span_of(readings, self._hold_max_s)
+
+    def advance(self, period: Period, summary: Any, following: Any) -> float | None:
+        """Return the next window's result, from its summary and the following one. Both may be None."""
+        integral, covered_s = self._integrate(period, summary)
         if not covered_s:
             return None
         return rounded(integral / self._aggregate.divisor_s(covered_s))
 
+    def _integrate(self, period: Period, packed_span: Any) -> tuple[Fraction, Fraction]:
+        """The integral over the next window, and for how long a value held."""
+        if packed_span is None:
+            return self._held(period.start_s, period.start_s if period.ends_data else period.end_s)
+        span = Span(*packed_span)
+        # The window has three parts: before its first reading, between its readings, and after the last.
+        integral_before, before_s = self._held(period.start_s, span.first_s)
+        self._latest = span
+        integral_after, after_s = self._held(span.last_s, span.last_s if period.ends_data else period.end_s)
+        integral = integral_before + Fraction(span.integral) + integral_after
+        return integral, before_s + Fraction(span.covered_s) + after_s
+
     def _held(self, start_s: float, end_s: float) -> tuple[Fraction, Fraction]:
         """The integral of the latest value between two times, and for how long it held."""
-        if self._latest is None:
+        if self._latest is None or self._latest.last_value == NO_VALUE:
             return Fraction(0), Fraction(0)
         until_s = Fraction(end_s)
         if self._hold_max_s < inf:
@@ -153,8 +217,19 @@ class HeldValue:
         return Fraction(self._latest.last_value) * held_s, held_s
 
 
-def span_of(readings: SortedPoints, hold_max_s: float) -> Span | None:
-    """Integrate from the first to the last reading. None without readings."""
+class _HeldSwitch(HeldValue):
+    def summarize(self, readings: SortedPoints) -> Any:
+        return span_of(readings, self._hold_max_s, as_switch=True)
+
+
+class _HeldCoverage(HeldValue):
+    def advance(self, period: Period, summary: Any, following: Any) -> float:
+        _, covered_s = self._integrate(period, summary)
+        return rounded(covered_s / Fraction(period.window_s)) if covered_s else 0.0
+
+
+def span_of(readings: SortedPoints, hold_max_s: float, *, as_switch: bool = False) -> Span | None:
+    """Integrate from the first to the last reading, if there are any. A switch is 1 unless it is 0."""
     integral = covered_s = Fraction(0)
     first_s = inf
     last_reading = np.empty((0, 2))
@@ -162,7 +237,10 @@ def span_of(readings: SortedPoints, hold_max_s: float) -> Span | None:
         # Start with the previous block's last reading, whose value holds into this block.
         times_s, values = np.concatenate([last_reading, block]).T
         first_s = min(first_s, times_s.item(0))
-        last_reading = block[-1:]
+        has_value = values != NO_VALUE
+        if as_switch:
+            values = np.where(has_value, values != 0, NO_VALUE)
+        last_reading = np.array([[times_s[-1], values[-1]]])
         if hold_max_s < inf:
             # Convert the limit together with the times, so that all are integers of one unit.
             ticks, ticks_per_s = common_fractions(np.append(times_s, hold_max_s))
@@ -172,7 +250,8 @@ def span_of(readings: SortedPoints, hold_max_s: float) -> Span | None:
         else:
             ticks, ticks_per_s = common_fractions(times_s)
             held_ticks = np.diff(ticks)
-        numerators, denominator = common_fractions(values[:-1])
+        held_ticks = held_ticks[has_value[:-1]]
+        numerators, denominator = common_fractions(values[:-1][has_value[:-1]])
         integral += Fraction(sum(numerators * held_ticks), denominator * ticks_per_s)
         covered_s += Fraction(sum(held_ticks), ticks_per_s)
     if not len(last_reading):

@@ -86,8 +86,8 @@ def wanted_by(grouping: Grouping, selection: Selection) -> Wanted:
     names: dict[Getter, str] = {getter: getter.name for getter in getters if isinstance(getter, Field)}
     fields = tuple(names.values())
     names |= dict.fromkeys((VALUE, reading), VALUE_NAME)
-    numeric = [column.value for column in grouping.columns if takes_numbers(column.aggregate)]
-    return Wanted(selection, fields, frozenset(names[getter] for getter in numeric if getter in names))
+    numeric = frozenset(names[getter] for getter in grouping.numeric if getter in names)
+    return Wanted(selection, fields, numeric, gaps=bool(grouping.time_weighted))
 
 
 def without_fields(batch: Batch) -> Batch:

@@ -48,6 +48,8 @@ class Wanted(NamedTuple):
     fields: tuple[str, ...] = ()
     numeric: frozenset[str] = frozenset()
     """The fields, and `VALUE`, in which text makes a row unusual."""
+    gaps: bool = False
+    """Whether a marker makes a row unusual too, because a batch cannot tell it from an absent field."""
 
 
 def sources_of(layout: Layout, wanted: Wanted) -> list[tuple[Field | None, dict[str, Field | None]]]:
@@ -183,8 +185,18 @@ class Readings:
                     values = Values.of([target for _, target in units]).take(codes)
             if name in self._wanted.numeric and values.texts.values:
                 self.usual &= ~self._selected | (values.texts.codes < 0)
+            if self._wanted.gaps and field and name in self._wanted.numeric:
+                self.usual &= ~self._selected | values.present() | self._is_no_reading(field)
             by_name[name] = values
         return by_name
+
+    def _is_no_reading(self, field: Field) -> Mask:
+        """Which cells are empty cells of a wide table."""
+        if not self._layout.gaps:
+            return np.zeros(self._size, bool)
+        if _has_numbers(field):
+            return ~self._fetch_numbers[field.at]().present()
+        return ~self._texts(field.at).test(str.strip)
 
     def _units(self, column: Field | None, value_field: Field) -> tuple[list[tuple[str, str]], Integers]:
         """Pairs of a unit and its target, and each row's index among them."""

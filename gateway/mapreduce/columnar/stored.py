@@ -236,6 +236,8 @@ def _payload(record: Record, wanted: Wanted, view: StoredView) -> _Payload:
         return _Payload(value_field=None)
     cells = (value, *map(view.with_columns(record).fields.get, wanted.fields))
     for column, cell in zip((VALUE, *wanted.fields), cells, strict=True):
+        if cell is None and wanted.gaps and value_field == _EVENTS:  # it may end a hold
+            return _Payload(value_field=None)
         if cell is None or is_held_number(cell):
             continue
         if type(cell) is not str or column in wanted.numeric:

@@ -40,6 +40,7 @@ from gateway.mapreduce.compute.requests import (
 )
 from gateway.mapreduce.compute.scratch import Scratch, progress_buffer
 from gateway.mapreduce.model.counters import Counters
+from gateway.mapreduce.model.directions import without_direction_means
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.facts import Facts
 from gateway.mapreduce.model.inputs import BadFile, FileSplit
@@ -115,6 +116,7 @@ def reduce_task(order: ReduceRequest, scratch: Scratch) -> Reduced:
         job = _enter(order.job, scratch)
         operator = job.does
         counters = Counters()
+        warnings: dict[str, int] = {}
         rows = 0
 
         def rows_of_pairs(pairs: Iterable[Pair]) -> Iterator[Pair]:
@@ -142,7 +144,7 @@ def reduce_task(order: ReduceRequest, scratch: Scratch) -> Reduced:
             else:
                 pairs = rows_of_pairs(pairs)
             result = job.filling.apply(pairs, order.watermark_s) if job.filling else pairs
-            for pair in result:
+            for pair in without_direction_means(operator, result, warnings):
                 yield pair
                 rows += 1
                 progress[0] = rows
@@ -153,7 +155,7 @@ def reduce_task(order: ReduceRequest, scratch: Scratch) -> Reduced:
             scratch.writing(order.output) as file,
         ):
             size_bytes = write_run(file, rows_with_progress())
-        facts = Facts(misuses=counters.misuses).or_none()
+        facts = Facts(misuses=counters.misuses, suspect_series=warnings).or_none()
         return Reduced(order.output, rows, size_bytes, counters.totals, facts=facts)
     except _TASK_ERRORS as error:
         return _failed(Reduced, order, error)

@@ -12,13 +12,16 @@ import numpy as np
 from gateway.mapreduce.aggregates import (
     Count,
     First,
+    Increase,
     Integral,
     Last,
     Max,
     Mean,
+    MeanDirection,
     Min,
     Quantile,
     Sum,
+    TimeOn,
     TimeWeightedMean,
     takes_numbers,
 )
@@ -53,7 +56,7 @@ _REPORT_BYTES_MAX = 768 * 1024
 """The size limit for the names of kinds and units, so that the report fits in a value of the store."""
 _UNIT_LENGTH_MAX = 20
 _EXAMPLES_MAX = 50
-KEEP_THE_UNIT = (First, Last, Max, Mean, Min, Quantile, Sum, TimeWeightedMean)
+KEEP_THE_UNIT = (First, Increase, Last, Max, Mean, MeanDirection, Min, Quantile, Sum, TimeWeightedMean)
 
 
 class UnitWatch:
@@ -223,7 +226,9 @@ class UnitWatch:
             if not units:
                 continue
             unit = _only(units)
-            if isinstance(column.aggregate, Integral):
+            if isinstance(column.aggregate, TimeOn):
+                yield column.name, column.aggregate.unit_of(unit)
+            elif isinstance(column.aggregate, Integral):
                 integral_unit = column.aggregate.unit_of(unit) if unit else ""
                 yield column.name, integral_unit
             elif type(column.aggregate) in KEEP_THE_UNIT:

@@ -2,21 +2,38 @@
 
 from gateway.mapreduce import (
     Count,
+    Coverage,
     First,
+    Increase,
     Integral,
     Job,
     Last,
     Max,
     Mean,
+    MeanDirection,
     Min,
     Observations,
     Sum,
+    TimeOn,
     TimeWeightedMean,
 )
 from gateway.mapreduce.model.query import series
 
-METHODS = {"mean": Mean(), "last": Last(), "first": First(), "min": Min(), "max": Max(), "sum": Sum()}
-TIME_WEIGHTED = {"time_weighted_mean": TimeWeightedMean(), "integral": Integral(per="1h")}
+METHODS = {
+    "mean": Mean(),
+    "last": Last(),
+    "first": First(),
+    "min": Min(),
+    "max": Max(),
+    "sum": Sum(),
+    "mean_direction": MeanDirection(),
+}
+TIME_WEIGHTED = {
+    "time_weighted_mean": TimeWeightedMean(),
+    "integral": Integral(per="1h"),
+    "time_on": TimeOn(per="1h"),
+    "increase": Increase(),
+}
 
 
 def job(
@@ -44,4 +61,6 @@ def job(
         by += ",device"  # a value holds until the next one of the same device
     readings = series(Observations(kind, device, since=since, until=until), by, value)
     windows = readings.window(window, timezone=timezone, offset=offset, fill=fill, gap_max=gap_max)
+    if how in TIME_WEIGHTED:
+        return windows.aggregate(n=(value or "value", Count()), value=methods[how], coverage=Coverage())
     return windows.aggregate(n=(value or "value", Count()), value=methods[how])

@@ -8,12 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from itertools import groupby
-from math import inf, isfinite, nan
+from itertools import chain, groupby, pairwise
+from math import inf, isfinite, nan, nextafter
 from typing import Any
 from zlib import crc32
 
-from gateway.mapreduce.aggregates.time_weighted import HeldValue, Span, TimeWeighted
+from gateway.mapreduce.aggregates.increase import Increase
+from gateway.mapreduce.aggregates.time_weighted import Period, TimeWeighted, carrier_of
 from gateway.mapreduce.aggregates.windows import EARLIER, Windows
 from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.operators import LAST_READINGS, BadValue, pack_value, unpack_value
@@ -51,6 +52,7 @@ class Filling:
     Args:
         counts: the columns that are 0 in an added row, whatever the method.
         time_weighted: the columns in which the latest value holds, whatever the method.
+        directions: the columns in degrees, which `linear` fills along the shorter arc.
     """
 
     windows: Windows
@@ -59,6 +61,15 @@ class Filling:
     until_s: float = inf
     counts: tuple[str, ...] = ()
     time_weighted: tuple[tuple[str, TimeWeighted], ...] = ()
+    directions: tuple[str, ...] = ()
+
+    @property
+    def times_needed_s(self) -> tuple[float, float]:
+        """The bounds of the readings on which the time-weighted columns depend."""
+        if any(isinstance(aggregate, Increase) for _, aggregate in self.time_weighted):
+            # A counter's first step may begin at any time, and a reading at `until` ends its last step.
+            return -inf, nextafter(self.until_s, inf)
+        return self.since_s - self.windows.gap_max_s, self.until_s
 
     def apply(self, rows: Iterable[Pair], watermark_s: float) -> Iterator[Pair]:
         """Yield a reducer's sorted rows and the added ones. Raises BadValue for too long a gap."""
@@ -66,7 +77,7 @@ class Filling:
         for series, keyed_rows in groupby(unpacked, _series_of):
             windows = self._all_windows(series, keyed_rows, watermark_s)
             if self.time_weighted:
-                windows = self._weighted(windows)
+                windows = self._weighted(windows, watermark_s)
             for start, row in windows:
                 yield keys.pack((*series, start)), pack_value(row)
 
@@ -85,18 +96,30 @@ class Filling:
         template = row if start == EARLIER else None
         yield from self._gap(series, before, (self.until_s, template), watermark_s)
 
-    def _weighted(self, windows: Iterable[tuple[float, Row]]) -> Iterator[tuple[float, Row]]:
-        """Replace the spans in the rows of one series by their results."""
-        held_values = {
-            name: HeldValue(aggregate, self.windows.gap_max_s) for name, aggregate in self.time_weighted
+    def _weighted(
+        self, windows: Iterable[tuple[float, Row]], watermark_s: float
+    ) -> Iterator[tuple[float, Row]]:
+        """Replace the summaries in the rows of one series by their results."""
+        carriers = {
+            name: carrier_of(aggregate, self.windows.gap_max_s) for name, aggregate in self.time_weighted
         }
-        for start, row in windows:
-            start_s = max(start, self.since_s)
-            end_s = start_s if start == EARLIER else min(self.windows.end(start), self.until_s)
-            for name, value in held_values.items():
-                span = Span(*row[name]) if row[name] else None
-                row[name] = value.advance(start_s, end_s, span)
-            if start != EARLIER:
+        end: tuple[float, Row] = (inf, {})
+        for (start, row), (_, following) in pairwise(chain(windows, [end])):
+            if start == EARLIER:
+                period = Period(self.since_s, self.since_s, self.windows.size_s, ends_data=False)
+            else:
+                end_s = self.windows.end(start)
+                # The series may continue where the job does not look: after `until`, or in an open window.
+                may_continue = self.until_s < inf or self.windows.is_open(end_s, watermark_s)
+                period = Period(
+                    start_s=max(start, self.since_s),
+                    end_s=min(end_s, self.until_s),
+                    window_s=end_s - start,
+                    ends_data=not following and not may_continue,
+                )
+            for name, carrier in carriers.items():
+                row[name] = carrier.advance(period, row[name], following.get(name))
+            if start != EARLIER and start < self.until_s:
                 yield start, row
 
     def _gap(
@@ -129,7 +152,12 @@ class Filling:
             share = 0.0
             if left and right:
                 share = (start - left_s) / (right_s - left_s)
-            yield start, _filled(method, left, right, share) | unfilled
+            row = _filled(method, left, right, share) | unfilled
+            for name in self.directions:
+                if method == "linear" and left and right and row[name] is not None:
+                    turn = (right[name] - left[name] + 180) % 360 - 180
+                    row[name] = (left[name] + turn * share) % 360
+            yield start, row
             start = windows.next_start(start)
 
 

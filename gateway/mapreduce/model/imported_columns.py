@@ -25,7 +25,7 @@ from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.split_file import observations_in
 from gateway.mapreduce.model.stored_view import StoredView
 from underlay.data.meaning import unit_name
-from underlay.data.tables.cells import value_parser
+from underlay.data.tables.cells import EMPTY_CELLS, value_parser
 from underlay.data.tables.layout import Field
 from underlay.data.tables.views import Wanted, view
 
@@ -102,6 +102,8 @@ class _TableView:
             return
         self._check(row, [at for at, reading in readings.items() if reading in records])
         cells = {field.name: self._cell(field, row, readings) for field in self._parsers}
+        if self._layout.gaps:  # markers are gap records, and not part of a rebuilt row
+            cells[EMPTY_CELLS] = [name for name, cell in cells.items() if cell is None]
         # These readings reach the job only as cells, but their units must be noted too.
         operands = [
             record for at, record in readings.items() if at in self._named_values and record not in records

@@ -292,14 +292,16 @@ def with_bounds(job: Job, selection: Selection) -> Job:
     if filling is None:
         return replace(job, source=selection)
     since_s = max(selection.since_s, filling.since_s)
-    filling = replace(filling, since_s=since_s, until_s=selection.until_s)
+    until_s = min(selection.until_s, filling.until_s)
+    filling = replace(filling, since_s=since_s, until_s=until_s)
     if not filling.time_weighted:
         return replace(job, source=selection, filling=filling)
     assert isinstance(grouping, Grouping)
     windows = msgspec.structs.replace(filling.windows, since_s=since_s)
+    first_s, end_s = filling.times_needed_s
     return replace(
         job,
-        source=msgspec.structs.replace(selection, since_s=since_s - windows.gap_max_s),
+        source=msgspec.structs.replace(selection, since_s=first_s, until_s=end_s),
         operator=Grouping(grouping.key_parts, grouping.columns, grouping.where, windows),
         filling=filling,
     )
@@ -342,7 +344,8 @@ def wanted_of(source: JobSource, job: Job) -> Wanted:
     wanted = find_wanted(job.operator or job.does, job.source, source.text, parameters)
     uses_kinds = bool(wanted.kinds) or "kind" in wanted.attributes
     counts_by_kind = _is_count(job) and uses_kinds
-    return msgspec.structs.replace(wanted, rows=job.counts_rows and not counts_by_kind)
+    gaps = bool(job.filling and job.filling.time_weighted)
+    return msgspec.structs.replace(wanted, rows=job.counts_rows and not counts_by_kind, gaps=gaps)
 
 
 def takes_parameter(source: JobSource, name: str) -> bool:

@@ -12,15 +12,26 @@ from typing import Any
 
 import msgspec
 
-from underlay.data.tables.cells import EMPTY_CELLS, GAP_FIELD, GAP_FIELDS
+from underlay.data.tables.cells import EMPTY_CELLS, GAP_FIELD, GAP_FIELDS, is_marker
 
 GAP_PAYLOAD = msgspec.msgpack.encode(GAP_FIELDS)
+_NULL_PAYLOAD = msgspec.msgpack.encode(None)
 
 
 def is_gap_record(record: Any) -> bool:
     if record.payload:  # comparing bytes saves decoding them
         return bool(record.payload == GAP_PAYLOAD)
     return GAP_FIELD in record.fields
+
+
+def has_no_value(record: Any) -> bool:
+    """Whether a record has a marker or null in place of its value. A photograph has neither."""
+    fields = record.fields
+    if not fields:
+        return bool(record.payload == _NULL_PAYLOAD)
+    # Reading `record.value` would tell the checks of units and series that the job uses it.
+    name = "value" if "value" in fields else next(iter(fields))
+    return states_no_value(record, name) or is_marker(fields[name])
 
 
 def states_no_value(record: Any, name: str) -> bool:

@@ -18,20 +18,22 @@ from typing import Any, Protocol
 
 import msgspec
 
-from gateway.mapreduce.aggregates import Aggregate, Last, is_built_in
+from gateway.mapreduce.aggregates import Aggregate, Last, is_built_in, takes_numbers
 from gateway.mapreduce.aggregates.exact import Exact
 from gateway.mapreduce.aggregates.gaps import SharedGaps
 from gateway.mapreduce.aggregates.ordered import OrderedAggregate, SortedPoints
 from gateway.mapreduce.aggregates.quantile_sketch import QuantileSketch
-from gateway.mapreduce.aggregates.time_weighted import TimeWeighted, span_of
+from gateway.mapreduce.aggregates.time_weighted import TimeWeighted, carrier_of
 from gateway.mapreduce.aggregates.windows import Windows
 from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.counters import Counters, report_misuse
 from gateway.mapreduce.model.errors import describe_error
 from gateway.mapreduce.model.keys import Key
+from gateway.mapreduce.model.markers import has_no_value, is_gap_record, states_no_value
 from gateway.mapreduce.model.records import AnyRecord
 from gateway.mapreduce.model.sorted_runs import Pair, grouped
 from gateway.mapreduce.model.values import Values
+from underlay.data.tables.cells import is_marker
 
 VALUE_BYTES_MAX = 48 * 1024
 """Size limit of a packed value, because a result row has to fit in a message."""
@@ -313,6 +315,8 @@ class Column:
     """Whether the aggregate gets each value paired with its `t_event`."""
     carries_last: bool = False
     """Whether windows without readings are filled with the last reading."""
+    skips_directions: bool = False
+    """Whether this is a ready-made job's plain mean, which is left empty for a direction."""
 
     @property
     def takes_kinds(self) -> bool:
@@ -322,6 +326,8 @@ class Column:
     @property
     def operand(self) -> Callable[[Any], Any]:
         """The getter of what is added to the aggregate."""
+        if isinstance(self.aggregate, TimeWeighted):
+            return self._held_value
         if self.takes_times:
             return self._timed_value
         if self.takes_kinds:
@@ -349,9 +355,30 @@ class Column:
             return None
         return self.aggregate.shared
 
+    def _held_value(self, record: Any) -> tuple[float, Any] | None:
+        """The time and the value, which is None at a marker. None if the record says nothing about it."""
+        value = _unless_marked(self.value, record, otherwise=None)
+        if value is not None:
+            return record.t_event, None if is_marker(value) else value
+        if isinstance(self.value, Field):
+            ends_hold = states_no_value(record, self.value.name)
+        else:
+            ends_hold = has_no_value(record)
+        return (record.t_event, None) if ends_hold else None
+
     def _timed_value(self, record: Any) -> tuple[float, Any] | None:
         value = self.value(record)
         return None if value is None else (record.t_event, value)
+
+
+def _unless_marked(function: Callable[[Any], Any], record: Any, *, otherwise: Any) -> Any:
+    """Call a job's function. One such as `record.value / 1000` need not expect a marker."""
+    try:
+        return function(record)
+    except (TypeError, ValueError, KeyError):
+        if has_no_value(record):
+            return otherwise
+        raise
 
 
 def key_getter(parts: Sequence[Callable[[Any], Any]]) -> Callable[[Any], tuple[Key, ...]]:
@@ -400,9 +427,11 @@ class Grouping:
         self.time_weighted = {
             column.name: column.aggregate for column in columns if isinstance(column.aggregate, TimeWeighted)
         }
-        """The columns whose cell is a `Span` until `Filling` completes it."""
+        """The columns whose cell is a summary until `Filling` completes it."""
         self.ordered_states = sum(isinstance(column.aggregate, OrderedAggregate) for column in self.stateful)
         self.operands = [column.operand for column in self.stateful]
+        self.numeric = [column.value for column in columns if takes_numbers(column.aggregate)]
+        """The getters of the values that must be numbers."""
         self._unpackers = [column.aggregate.unpack for column in self.stateful]
         self._mergers = [column.aggregate.merge for column in self.stateful]
         self.where = where
@@ -425,7 +454,8 @@ class Grouping:
         row: dict[str, Any] = {}
         for column, at in zip(self.columns, self._state_indexes, strict=True):
             if self.windows and column.name in self.time_weighted:
-                row[column.name] = span_of(states[at], self.windows.gap_max_s)
+                carrier = carrier_of(self.time_weighted[column.name], self.windows.gap_max_s)
+                row[column.name] = carrier.summarize(states[at])
             else:
                 row[column.name] = column.aggregate.finish(states[at])
         if self._last_indexes:
@@ -497,10 +527,17 @@ class _States:
 
     def take(self, record: AnyRecord) -> None:
         grouping = self._grouping
-        if grouping.where is not None and not grouping.where(record):
+        if grouping.time_weighted and has_no_value(record):
+            if grouping.where is not None and not _unless_marked(grouping.where, record, otherwise=True):
+                return
+            values = self._at_marker(record)
+        elif grouping.where is not None and not grouping.where(record):
             return
+        else:
+            values = [operand(record) for operand in grouping.operands]
+        if str in map(type, values):
+            values = self._without_markers(record, values)
         key = grouping.key(record)
-        values = [operand(record) for operand in grouping.operands]
         if all(value is None for value in values):
             return
         if grouping.windows is None:
@@ -516,6 +553,28 @@ class _States:
         grouping = self._grouping
         packed = sorted((keys.pack(key), key) for key in states)
         return ((data, piece) for data, key in packed for piece in grouping.pieces(states[key]))
+
+    def _at_marker(self, record: AnyRecord) -> list[Any]:
+        """The operands of a record without a value. A gap record only ends holds, and is not counted."""
+        values: list[Any] = []
+        for column in self._grouping.stateful:
+            if is_gap_record(record) and not isinstance(column.aggregate, TimeWeighted):
+                values.append(None)
+            else:
+                values.append(_unless_marked(column.operand, record, otherwise=None))
+        return values
+
+    def _without_markers(self, record: AnyRecord, values: list[Any]) -> list[Any]:
+        """Drop a word such as `unavailable` from all columns, if one of them needs a number in its place.
+
+        Live devices send such words, and a table's reader keeps them in a column that has other text.
+        """
+        if not any(map(is_marker, values)):
+            return values
+        operands = (_unless_marked(getter, record, otherwise=None) for getter in self._grouping.numeric)
+        markers = list(filter(is_marker, operands))
+        markers += [(record.t_event, marker) for marker in markers]  # as `First` and `Last` get them
+        return [None if value in markers else value for value in values]
 
     def _add(self, key: tuple[Key, ...], values: list[Any]) -> None:
         states = self._states.get(key)

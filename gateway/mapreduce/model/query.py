@@ -20,16 +20,20 @@ from msgspec import structs
 from gateway.mapreduce.aggregates import (
     Aggregate,
     Count,
+    Coverage,
     Distinct,
     First,
     Gaps,
+    Increase,
     Integral,
     Last,
     Max,
     Mean,
+    MeanDirection,
     Min,
     Quantile,
     Sum,
+    TimeOn,
     TimeWeightedMean,
     Variance,
 )
@@ -37,6 +41,7 @@ from gateway.mapreduce.aggregates.gaps import SharedGaps
 from gateway.mapreduce.aggregates.time_weighted import TimeWeighted
 from gateway.mapreduce.aggregates.windows import Windows
 from gateway.mapreduce.model.counters import report_misuse
+from gateway.mapreduce.model.directions import is_direction
 from gateway.mapreduce.model.filling import Filling, fill_method, partition_by_series
 from gateway.mapreduce.model.inputs import Selection
 from gateway.mapreduce.model.job import REDUCES, Job, with_bounds
@@ -77,6 +82,8 @@ class Observations:
         self._windows: Windows | None = None
         self._fill: str | float | None = None
         self._in_zone: Callable[[Job, str], Job] | None = None
+        self._quantity: str | None = None
+        """The kind or column that the user of a ready-made job has selected."""
 
     def key(self, *parts: str | Getter, **named: str | Getter) -> Observations:
         """Group by attribute names, field names, a table's headings, or functions of a record."""
@@ -245,11 +252,14 @@ class Observations:
             raise TypeError(f"{name} must be an aggregate such as Mean(), not {definition!r}")
         if name in dict(self._keys) or name == "window":
             raise TypeError(f"the column name {name!r} is reserved for the key; choose another")
+        if type(definition) is Mean and self._quantity and is_direction(self._quantity):
+            definition = MeanDirection()
+        skips_directions = self._quantity is not None and isinstance(definition, Mean | TimeWeightedMean)
         if isinstance(definition, TimeWeighted):
             self._check_time_weighted(name)
-            return Column(name, definition, value, takes_times=True)
+            return Column(name, definition, value, takes_times=True, skips_directions=skips_directions)
         carries_last = self._fill == "last" and not isinstance(definition, Count | Distinct | Last)
-        if carries_last and not isinstance(definition, Mean | Min | Max | First | Quantile):
+        if carries_last and not isinstance(definition, Mean | MeanDirection | Min | Max | First | Quantile):
             raise TypeError(f'fill="last" cannot fill {name}, which is not a reading; use "previous" or 0')
         if isinstance(definition, First | Last):
             if carries_last:
@@ -257,7 +267,7 @@ class Observations:
             value = TIMED if value is VALUE else _timed(value)
         if type(definition) is Gaps and value is SEQUENCE:
             definition = SharedGaps(definition)
-        return Column(name, definition, value, carries_last=carries_last)
+        return Column(name, definition, value, carries_last=carries_last, skips_directions=skips_directions)
 
     def _check_time_weighted(self, name: str) -> None:
         """Raise TypeError if the grouping does not suit a time-weighted aggregate.
@@ -288,6 +298,9 @@ class Observations:
             method="empty" if self._fill is None else self._fill,
             counts=tuple(counts),
             time_weighted=tuple(grouping.time_weighted.items()),
+            directions=tuple(
+                column.name for column in grouping.columns if isinstance(column.aggregate, MeanDirection)
+            ),
         )
 
     def _with(self, **changes: Any) -> Observations:
@@ -318,7 +331,7 @@ def column_list(names: str) -> list[str]:
 def series(query: Observations, by: str, value: str) -> Observations:
     """Apply the parameters `by` and `value` of a ready-made job. Kinds always stay apart."""
     distinct_keys = dict.fromkeys([*column_list(by), "kind"])
-    return query.key(*distinct_keys).value(value or "value")
+    return query.key(*distinct_keys).value(value or "value")._with(_quantity=value or query.selection.kind)
 
 
 def _in_zone(span: tuple[float | str | None, float | str | None], job: Job, zone: str) -> Job:
@@ -327,14 +340,14 @@ def _in_zone(span: tuple[float | str | None, float | str | None], job: Job, zone
     source = job.source
     if not isinstance(grouping, Grouping) or not grouping.windows:
         return job
-    # Undo the earlier start that `with_bounds` gave to a time-weighted job.
+    # Undo the wider bounds that `with_bounds` gave to a time-weighted job.
     if job.filling and grouping.time_weighted:
-        source = structs.replace(source, since_s=job.filling.since_s)
+        source = structs.replace(source, since_s=job.filling.since_s, until_s=job.filling.until_s)
     # If the bounds are still those that were written, read them again in the new zone.
     if source == select(source.kind, source.device, *span):
         source = select(source.kind, source.device, *span, zone)
     windows = structs.replace(grouping.windows, zone=zone, since_s=-inf)
-    filling = job.filling and replace(job.filling, windows=windows, since_s=-inf)
+    filling = job.filling and replace(job.filling, windows=windows, since_s=-inf, until_s=inf)
     operator = Grouping(grouping.key_parts, grouping.columns, grouping.where, windows)
     return with_bounds(replace(job, operator=operator, timezone=zone, filling=filling), source)
 
@@ -392,5 +405,5 @@ TIMED = _timed(VALUE)
 _TYPES: dict[type, str] = {
     **dict.fromkeys((Count, Distinct), "BIGINT"),
     **dict.fromkeys((Sum, Mean, Variance, Min, Max, Quantile, First, Last), "DOUBLE"),
-    **dict.fromkeys((TimeWeightedMean, Integral), "DOUBLE"),
+    **dict.fromkeys((TimeWeightedMean, Integral, TimeOn, Increase, Coverage, MeanDirection), "DOUBLE"),
 }

@@ -30,6 +30,7 @@ from gateway.mapreduce.aggregates import (
     TopK,
     Variance,
 )
+from gateway.mapreduce.aggregates.direction import MeanDirection
 from gateway.mapreduce.aggregates.time_weighted import TimeWeighted
 from gateway.mapreduce.model.inputs import Selection
 from gateway.mapreduce.model.joining import NearestJoin, Side
@@ -122,7 +123,11 @@ def find_wanted(operator: Operator, selection: Selection, text: str, parameters:
     if isinstance(operator, Grouping):
         aggregated = list(operator.columns)
         inspected.update(_names_of_fields(operator.key_parts))
-    numeric = [column for column in aggregated if isinstance(column.aggregate, (*_NUMERIC, TimeWeighted))]
+    numeric = [
+        column
+        for column in aggregated
+        if isinstance(column.aggregate, (*_NUMERIC, MeanDirection, TimeWeighted))
+    ]
     only_counts = all(isinstance(column.aggregate, _COUNTING) for column in aggregated)
     return Wanted(
         devices=tuple(device for device in devices if device != "*"),

@@ -58,7 +58,11 @@ CELSIUS = {"celsius": 21.5}
         (f"{ZIGBEE}/availability", b"online", {}),
         ("zigbee2mqtt/bridge/state", {"state": "online"}, {}),
         ("homeassistant/sensor/old_shed_humidity/state", b"40", {"old_shed humidity": 40}),
-        ("homeassistant/sensor/shed_humidity/state", b"unavailable", {}),
+        (
+            "homeassistant/sensor/shed_humidity/state",
+            b"unavailable",
+            {"shed humidity": {"value": None, "$gap": True}},
+        ),
         ("homeassistant/light/porch/state", b'"on"', {"porch light": True}),
         ("homeassistant/sensor/shed/state", {"rain": 1}, {"shed rain": 1}),
     ],

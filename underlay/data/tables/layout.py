@@ -120,10 +120,15 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     """The lines that hold totals of other lines, and are skipped. See `totals`."""
     is_set_apart: bool = False
     """Whether its devices were renamed because of the readings of other files. See `file_rules`."""
+    kind_aliases: dict[str, str] = {}
+    """If the rows name their kinds: the job's spelling of each kind that it spells differently."""
+    value_aliases: dict[str, tuple[str, ...]] = {}
+    """If the rows name their kinds: the fields under which the job reads a kind's value."""
     gaps: bool = False
     """Whether the reader of a wide table reports its markers, such as `unavailable`, and its empty cells.
 
-    Imports and time-weighted jobs set this. See `cells.GAP_FIELDS` and `cells.EMPTY_CELLS`.
+    Imports and time-weighted jobs set this. An export then gives its gap records too.
+    See `cells.GAP_FIELDS` and `cells.EMPTY_CELLS`.
     """
 
     def noting(self, *found: Diagnostic, replacing: Rule | None = None) -> Layout:

@@ -104,7 +104,7 @@ def readings(
     device_has_parts = bool(layout.tags or layout.device_prefix)
     units = layout.units
     copies = layout.copies
-    gaps = layout.gaps
+    gaps = layout.gaps and not layout.has_payloads
     cell_fields = layout.named if wide else (*layout.fields, *layout.named)
     by_place = {field.at: field for field in layout.fields}
     first_s, last_s = layout.time_range_s or (-inf, inf)

@@ -14,17 +14,21 @@ from hypothesis import strategies as st
 from gateway.mapreduce.aggregates import (
     Aggregate,
     Count,
+    Coverage,
     Distinct,
     First,
     Gaps,
     Histogram,
+    Increase,
     Last,
     Max,
     Mean,
+    MeanDirection,
     Min,
     MinMax,
     Quantile,
     Sum,
+    TimeOn,
     TimeWeightedMean,
     TopK,
     Unsuitable,
@@ -39,6 +43,7 @@ NUMBERS = st.one_of(
     st.sampled_from([0, -0.0, 0.1]),
 )
 ITEMS = st.one_of(st.text(max_size=5), st.integers(-5, 5), st.none(), st.binary(max_size=3))
+HELD = st.tuples(NUMBERS, NUMBERS | st.sampled_from([None, "on", "Closed"]))
 CASES: list[tuple[Aggregate[Any, Any, Any], st.SearchStrategy[Any]]] = [
     (Count(), ITEMS),
     (Sum(), NUMBERS),
@@ -54,7 +59,11 @@ CASES: list[tuple[Aggregate[Any, Any, Any], st.SearchStrategy[Any]]] = [
     (TopK(2, weighted=True), st.tuples(ITEMS, st.integers(1, 9))),
     (Distinct(), ITEMS),
     (Distinct(4), ITEMS),
-    (TimeWeightedMean(), st.tuples(NUMBERS, NUMBERS)),
+    (TimeWeightedMean(), HELD),
+    (TimeOn(), HELD),
+    (Increase(), HELD),
+    (Coverage(), HELD),
+    (MeanDirection(), NUMBERS),
     (First(), st.tuples(NUMBERS, ITEMS)),
     (Last(), st.tuples(NUMBERS, ITEMS)),
     (Gaps(), st.integers(-20, 20)),

@@ -25,6 +25,7 @@ pytestmark = pytest.mark.integration
 
 COLUMNAR = 'n=(reading, Count()), s=Sum(), m=Mean(), v=Variance(), mm=MinMax(), lo=Min(), hi=("x", Max())'
 LISTED = "q=Quantile(0.5), p=Quantile(0.9), e=Quantile(0.3, exact_max=4), h=Histogram([0, 2.5])"
+LISTED += ", w=MeanDirection()"
 OF_ANYTHING = 'c=Count(), a=First(), z=Last(), d=Distinct(), t=("x", TopK(3)), g=("sequence", Gaps())'
 OF_ATTRIBUTES = 's=("sequence", Sum()), t=("t_event", Mean()), d=("device", Count())'
 AGGREGATES = [COLUMNAR, f"{COLUMNAR}, {LISTED}, {OF_ANYTHING}", OF_ANYTHING, COLUMNAR, OF_ATTRIBUTES]

@@ -44,10 +44,35 @@ def resampled(folder, changes, **parameters):
 @pytest.mark.parametrize(
     ("changes", "parameters", "expected"),
     [
-        pytest.param(HEATER, {"how": "time_weighted_mean"}, [2000 / 24], id="a heater"),
-        pytest.param([(18, 10)], {"how": "time_weighted_mean"}, [10], id="nothing holds before the first"),
-        pytest.param([(0, 10), (1, "unavailable"), (3, 0)], {}, [30], id="a missing value is no reading"),
-        pytest.param([(23, 10), (72, 0)], {"gap_max": "3h"}, [10, 20, None, 0], id="a value expires"),
+        pytest.param(HEATER, {"how": "time_weighted_mean"}, [2000 / 7], id="a heater"),
+        pytest.param(
+            [(18, 10), (19, 0)], {"how": "time_weighted_mean"}, [10], id="nothing holds before the first"
+        ),
+        pytest.param([(0, 10), (1, "unavailable"), (3, 0)], {}, [10], id="a marker ends a hold"),
+        pytest.param([(0, 10), (2, 10)], {}, [20], id="nothing holds after the last"),
+        pytest.param(
+            [(0, "off"), (23, "ON"), (26, "unknown"), (27, "off")], {"how": "time_on"}, [1, 2], id="a pump"
+        ),
+        pytest.param(
+            [(0, 100), (23, 105), (25, 107), (26, 1), (27, 3)], {"how": "increase"}, [5, 5], id="a reset"
+        ),
+        pytest.param([(0, 1000.1), (1, 1000), (2, 1000.3)], {"how": "increase"}, [0.2], id="jitter"),
+        pytest.param(
+            [(0, 1), (24, 3), (48, 7), (72, 20)],
+            {"how": "increase", "since": "2025-01-11", "until": "2025-01-12"},
+            [4],
+            id="a meter is read at midnight",
+        ),
+        pytest.param(
+            [(0, 340), (1, 20), (24, 90), (25, 270)], {"how": "mean_direction"}, [0, None], id="a vane"
+        ),
+        pytest.param(
+            [(0, 340), (48, 40)],
+            {"how": "mean_direction", "fill": "linear"},
+            [340, 10, 40],
+            id="a vane turns the short way",
+        ),
+        pytest.param([(23, 10), (72, 0)], {"gap_max": "3h"}, [10, 20, None, None], id="a value expires"),
         pytest.param([(0, 1), (0, 2), (1, 0)], {}, [2], id="the largest of one time holds"),
         pytest.param(
             [(0, 1)],
@@ -71,16 +96,29 @@ def test_known_answers(tmp_path, changes, parameters, expected):
 
 
 def exact_row(changes, start_s, end_s, hold_s):
-    integral = covered_s = 0
+    integral = covered_s = on_s = 0
     for (time_s, value), (next_s, _) in pairwise([*sorted(changes), (inf, None)]):
+        if value == "MM":
+            continue
         until_s = min(next_s, end_s, Fraction(time_s) + hold_s)
         held_s = max(0, Fraction(until_s) - Fraction(max(time_s, start_s)))
         integral += Fraction(value) * held_s
         covered_s += held_s
-    n = sum(start_s <= time_s < end_s for time_s, _ in changes)
+        on_s += held_s if value else 0
+    numbers = [(time_s, Fraction(str(value))) for time_s, value in sorted(changes) if value != "MM"]
+    steps = [
+        after if 0 <= after < before * 9 / 10 else after - before
+        for (_, before), (time_s, after) in pairwise(numbers)
+        if start_s < time_s <= end_s
+    ]
+    row = {
+        "n": sum(start_s <= time_s < end_s for time_s, _ in changes),
+        "use": float(sum(steps)) if steps or covered_s else None,
+        "share": float(covered_s / HOUR_S),
+    }
     if not covered_s:
-        return {"n": n, "mean": None, "joules": None}
-    return {"n": n, "mean": float(integral / covered_s), "joules": float(integral)}
+        return row | {"mean": None, "joules": None, "on": None}
+    return row | {"mean": float(integral / covered_s), "joules": float(integral), "on": float(on_s)}
 
 
 @pytest.mark.sweep(2, fresh=0)
@@ -92,7 +130,8 @@ def test_any_splits_and_order_give_the_exact_result(seed, tmp_path, monkeypatch)
         hours = [0, 10, *rng.sample(range(24), 4)]
         for _ in range(60):
             time_s = MIDNIGHT_S + (rng.choice(hours) + rng.random()) * HOUR_S
-            readings.append((device, time_s, rng.uniform(-1, 1) * 10.0 ** rng.randrange(-3, 9)))
+            number = rng.uniform(-1, 1) * 10.0 ** rng.randrange(-3, 9)
+            readings.append((device, time_s, rng.choice([number, number, rng.uniform(80, 100), 0, "MM"])))
     expected = []
     for device in "abc":
         changes = [reading[1:] for reading in readings if reading[0] == device]
@@ -101,6 +140,7 @@ def test_any_splits_and_order_give_the_exact_result(seed, tmp_path, monkeypatch)
             expected.append(((device, start_s), row))
     windows = f"Observations('power', since={MIDNIGHT_S}).key('device').window('1h', gap_max={gap_max})"
     columns = "n=Count(), mean=TimeWeightedMean(), joules=Integral('1s')"
+    columns += ", on=TimeOn('1s'), use=Increase(), share=Coverage()"
     source = job(f"{windows}.aggregate({columns})", since=since_s, until=until_s)
     whole = run_local(source, [written(tmp_path, sorted(readings))])
     assert list(whole.rows()) == expected
