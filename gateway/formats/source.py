@@ -21,6 +21,7 @@ from gateway.formats.values import own_time, scalar, times_in, unix_s_of
 from gateway.observations.times import UNIX_S_MIN
 from gateway.observations.validation import KIND
 from underlay.data.meaning import key_of
+from underlay.data.tables.cells import GAP_FIELDS, is_marker
 from underlay.data.times import parse_iso, zone_of
 from underlay.errors import InputError
 
@@ -206,6 +207,8 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
             stays_text = value and dialect.is_text(reading.kind)
             if not stays_text:
                 value = scalar(value, reading.kind)
+            if value is None and is_marker(reading.value):  # `nan`, unlike null, says that the sensor failed
+                value = GAP_FIELDS
             if reading.unix_s and not self.time:  # its own time wins over the message's
                 completed.append(reading._replace(value=value, labels=labels, again_s=None))
             else:

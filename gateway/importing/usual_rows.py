@@ -26,7 +26,7 @@ from edge.observation import Observation
 from gateway.formats.reading import kind_name
 from gateway.import_records.tables import REMAINDER_KIND
 from gateway.importing.chunk_cells import ChunkCells, cells_at
-from gateway.importing.columns import Columns, gathered, groups_of
+from gateway.importing.columns import Columns, gathered, groups_of, shape_of
 from gateway.importing.payloads import ColumnPayloads, Payloads, kind_of
 from gateway.importing.remainders import Remainders
 from gateway.mapreduce.columnar.batch import Mask
@@ -37,7 +37,7 @@ from gateway.mapreduce.model.markers import GAP_PAYLOAD
 from gateway.mapreduce.model.records import Record
 from gateway.observations.validation import NAME
 from gateway.series.block import Coded, Integers
-from gateway.series.shapes import Shape, shape_of
+from gateway.series.shapes import Shape
 from underlay.data.database import has_duckdb
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.rows import checked_name, device_of

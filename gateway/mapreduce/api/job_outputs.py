@@ -32,6 +32,8 @@ def summary_lines(outcome: Outcome) -> list[str]:
     units = _units_text(result)
     if units:
         lines.append(f"units: {units}")
+    if not result.units and result.facts.units and result.facts.units.integrals:
+        lines.append(f"integrals in: {', '.join(sorted(result.facts.units.integrals.values()))}")
     counters = result.counters
     if counters:
         lines.append("counters: " + ", ".join(f"{name} {total}" for name, total in counters.items()))

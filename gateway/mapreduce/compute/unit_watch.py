@@ -137,6 +137,7 @@ class UnitWatch:
             payloads=self._bounded_readings(),
             tables={kind: tuple(sorted(units)) for kind, units in tables.items()},
             columns=dict(self._result_units(value_units)),
+            integrals=self._integral_units(value_units),
             converted=converted,
             separates=self._separation(),
             converts=self._conversion(),
@@ -206,6 +207,13 @@ class UnitWatch:
         if len(msgspec.msgpack.encode(readings)) > _REPORT_BYTES_MAX:
             raise JobFailed("a task has too many different kinds and units to compare; select fewer kinds")
         return readings
+
+    def _integral_units(self, value_units: list[tuple[str, str]]) -> dict[str, str]:
+        columns = self._grouping.columns if self._grouping else ()
+        integrals = [column.aggregate for column in columns if type(column.aggregate) is Integral]
+        if len(integrals) != 1:
+            return {}
+        return {unit: integrals[0].unit_of(unit or "(unit of the values)") for _, unit in value_units}
 
     def _result_units(self, value_units: list[tuple[str, str]]) -> Iterator[tuple[str, str]]:
         """The units of the result's columns, given the kinds and units of the values."""

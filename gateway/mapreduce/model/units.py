@@ -107,6 +107,8 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
     """By unit, for each kind with the target `Watch`."""
     examples: dict[str, tuple[Origin, ...]] = {}
     """By kind, the first origin of each unit in sort order. Only for a job with its own code."""
+    integrals: dict[str, str] = {}
+    """The unit of the job's integral, by the unit of the values."""
 
     @classmethod
     def merged(cls, reports: Sequence[UnitReport]) -> UnitReport | None:
@@ -142,6 +144,7 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
             converts=reports[0].converts,
             uses=uses,
             examples=examples,
+            integrals={unit: result for report in reports for unit, result in report.integrals.items()},
         )
 
     @property
