@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from gateway import rules
 from gateway.api_client import ApiClient
 from gateway.import_records.catalogue import ImportEntry
-from gateway.importing.former_names import continued_layouts
+from gateway.importing.former_names import continued_layouts, with_stored_labels
 from gateway.importing.repeats import check_repeats
 from gateway.importing.sources import Remembered, SourceMemory, stated_options
 from gateway.importing.unit_clashes import check_losses
@@ -180,7 +180,12 @@ class InputFiles:
         maybe_renamed = {
             path: layout for path, layout in layouts.items() if earlier or may_be_renamed(layout)
         }
-        return continued_layouts(self._client, maybe_renamed, user_options, missed)
+        continued = continued_layouts(self._client, maybe_renamed, user_options, missed)
+        for path, layout in (layouts | continued).items():
+            former = with_stored_labels(self._client, path, layout)
+            if former != layout:
+                continued[path] = former
+        return continued
 
     def diagnostics(self, readings: int) -> Iterator[Diagnostic]:
         """Examine all rows. Raises BadFile if the files mix two series."""

@@ -13,9 +13,12 @@ from pathlib import Path
 import msgspec
 
 from gateway.api_client import ApiClient
-from gateway.importing.samples import SERIES_MAX, Series, has_value, sample_of, stored_at
+from gateway.formats.reading import kind_name
+from gateway.formats.values import unit_of
+from gateway.importing.samples import SERIES_MAX, Series, StoredPages, has_value, sample_of, stored_at
 from underlay.data.tables.ambiguity import Ambiguous, Choice
-from underlay.data.tables.compatibility import FormerNaming, former_namings
+from underlay.data.tables.compatibility import FormerNaming, former_namings, has_label
+from underlay.data.tables.headings import heading_of
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.named_zones import named_zone
 from underlay.data.tables.options import MissedKeys, TableOptions
@@ -52,6 +55,23 @@ def continued_layouts(
                     continued[path] = former[path]
             break
     return continued
+
+
+def with_stored_labels(client: ApiClient, path: Path, layout: Layout) -> Layout:
+    """Continue the series that have a heading's label as their unit, such as `temp` in `inside`."""
+    if not any(has_label(layout, field) for field in layout.fields):
+        return layout
+    devices = list(dict.fromkeys(device for device, _ in sample_of(path, layout)))[:SERIES_MAX]
+    pages = StoredPages(client)
+    fields = []
+    for field in layout.fields:
+        kind, label = heading_of(layout.names[field.at])
+        if has_label(layout, field) and all(other.name != kind for other in layout.fields):
+            firsts = (page[0] for name in devices for page in pages.covering((name, kind_name(kind)), [0.0]))
+            if any(unit_of(first["payload"]) == label for first in firsts):
+                field = msgspec.structs.replace(field, name=kind, unit=label)
+        fields.append(field)
+    return msgspec.structs.replace(layout, fields=tuple(fields))
 
 
 def _namings(paths: Sequence[Path], options: TableOptions, missed: MissedKeys) -> list[FormerNaming]:

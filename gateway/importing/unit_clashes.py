@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from gateway.mapreduce.model.inputs import BadFile, FileSplit
-from underlay.data.tables.headings import heading_of
+from underlay.data.tables.headings import kind_and_unit
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
 
@@ -28,7 +28,7 @@ def _check_headings(table: FileSplit, layout: Layout) -> None:
     heading_by_kind: dict[str, str] = {}
     for field in layout.fields:
         heading = layout.names[field.at]
-        kind, _ = heading_of(heading)
+        kind, _ = kind_and_unit(heading)
         other = heading_by_kind.setdefault(kind, heading)
         if other != heading:
             raise BadFile(

@@ -90,14 +90,21 @@ def _identifying_fields(observation: Observation, ignored: Sequence[str]) -> dic
     value = whole_value(observation.payload)
     if not isinstance(value, dict):
         value = {"value": value}
+    cells = {
+        name: _TRUTH.get(str(cell), cell) if isinstance(cell, str | bool) else cell
+        for name, cell in flattened(value)
+    }
+    return identifying(observation, cells, ignored)
+
+
+def identifying(observation: Observation, value: dict[str, Any], ignored: Sequence[str]) -> dict[str, Any]:
+    """The fields of a decoded payload that identify it, with its value as `value` and its unit as `unit`."""
     # Only the import knows the zone and the format of an event's time.
     times = times_in(notes_of(observation.payload).times or {})
     fields = {}
     for name, cell in flattened(value):
         if cell in (None, "") or name in ignored or times.get(name) == observation.t_event:
             continue
-        if isinstance(cell, str | bool):
-            cell = _TRUTH.get(str(cell), cell)
         if not _names_its_series(observation, name, cell):
             fields[name] = cell
     if "unit" not in fields:

@@ -29,9 +29,10 @@ from gateway.mapreduce.model.job import (
     load,
     with_table,
 )
-from gateway.mapreduce.output.diagnosis import Series, diagnose, explaining_no_output, layouts_as_read
+from gateway.mapreduce.output.diagnosis import diagnose, empty_fields, explaining_no_output, layouts_as_read
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
+from gateway.mapreduce.output.unknown_names import Series
 from underlay.data.tables import times
 from underlay.data.tables.compatibility import kind_instead_of_default
 from underlay.data.tables.options import TableOptions
@@ -160,9 +161,9 @@ def run(
             result = run_on_dask(source, plan, scheduler=scheduler, workers=workers)
     if plan.tables and not result.findings:
         result = msgspec.structs.replace(result, findings=examine(source, plan.splits()))
-    # If the store gave no records, fetch its series for the diagnostics.
+    # If the store gave no records or values, fetch its series for the diagnostics.
     stored: Series = []
-    if not paths and not result.records:
+    if not paths and (not result.records or empty_fields(source, result)):
         stored = gateway(at).series()
     return outcome_of(source, plan, result, state, stored=stored)
 

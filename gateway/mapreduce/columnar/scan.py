@@ -68,6 +68,8 @@ def obstacle(split: FileSplit) -> str:
             return "the file is not a table"
         if layout.has_payloads:
             return "the file is in the gateway's export format"
+        if layout.kind_aliases or layout.value_aliases:
+            return "the job does not select the kind as the file spells it"
         if not layout.time:
             return "the table has no times"
     return ""

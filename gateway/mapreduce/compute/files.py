@@ -12,7 +12,9 @@ import msgspec
 
 from gateway.mapreduce.compute.text import lines_of
 from gateway.mapreduce.model.inputs import BadFile, ExpectedInput, FileSplit, Selection, as_bad_file
+from gateway.mapreduce.model.markers import is_gap_record
 from gateway.mapreduce.model.records import AnyRecord, Record, Row, UnnumberedRow
+from gateway.mapreduce.model.row_kinds import aliased
 from gateway.observations.readings import from_cell
 from underlay.data.tables.blocks import BLOCK_BYTES, Block, blocks, text_blocks
 from underlay.data.tables.layout import Field, Layout
@@ -40,6 +42,10 @@ def _selected(split: FileSplit, selection: Selection, left_out: OnSkipped) -> It
         records = (record for _, record in _documents(split, layout))
     else:
         records = _rows(split, layout, blocks_of(split), left_out)
+    if layout.has_payloads and not layout.gaps:
+        records = (record for record in records if not is_gap_record(record))
+    if layout.kind_aliases or layout.value_aliases:
+        records = map(partial(aliased, layout), records)
     if selection != Selection():
         records = filter(selection.takes(), records)
     return records

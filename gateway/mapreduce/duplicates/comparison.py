@@ -24,6 +24,7 @@ from typing import Any, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
+from gateway.formats.reading import device_name, kind_name
 from gateway.mapreduce.columnar.batch import Batch, Integers, Mask
 from gateway.mapreduce.compute.files import SEQUENCE_FIELD
 from gateway.mapreduce.duplicates.identity import WideColumn, fields_hash, mixed, names_hash, time_bits
@@ -90,12 +91,14 @@ def _entries(batch: Batch, columns: Sequence[WideColumn]) -> NDArray[Any]:
     size = len(batch)
     readings = {column.kind: column.values(batch) for column in columns}
     sequence = {name: values for name, values in batch.fields.items() if name == SEQUENCE_FIELD}
-    instants = hashed([time_bits(batch), names_hash(batch.device)])
+    instants = hashed([time_bits(batch), names_hash(batch.device, device_name)])
     rows = np.empty(size, _ENTRY)
     rows["time"] = time_bits(batch)
     rows["column"] = WHOLE_ROW
     rows["row"] = (batch.file.astype(np.int64) << _LINE_BITS) | batch.line
-    rows["identity"] = hashed([instants, names_hash(batch.kind), fields_hash(batch.fields | readings, size)])
+    rows["identity"] = hashed(
+        [instants, names_hash(batch.kind, kind_name), fields_hash(batch.fields | readings, size)]
+    )
     if columns:
         rows["width"] = sum(values.present() for values in readings.values())
     else:
@@ -105,7 +108,7 @@ def _entries(batch: Batch, columns: Sequence[WideColumn]) -> NDArray[Any]:
         values = readings[column.kind]
         content = fields_hash({"value": values, **sequence}, size)
         cells = rows.copy()
-        cells["identity"] = hashed([instants, text_hashes([column.kind]), content])
+        cells["identity"] = hashed([instants, text_hashes([kind_name(column.kind)]), content])
         cells["column"] = column.at
         arrays.append(cells.compress(values.present()))
     return np.concatenate(arrays)

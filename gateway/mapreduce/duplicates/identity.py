@@ -1,14 +1,15 @@
 """What makes two records equal, as hashes that do not depend on how a file spells or orders its columns.
 
 Equal records have the same device, kind, time, sequence number and typed fields. An empty cell equals a
-missing column, and `Layout.bookkeeping` does not count.
+missing column, and `Layout.bookkeeping` does not count. This is the rule of `gateway.storage.identity` for
+whole columns: names are compared as they would be stored, and values in one unit.
 
 A *wide* table has a column for each kind. A layout has a negative index for a column that the table lacks.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Any, NamedTuple
 
@@ -16,6 +17,9 @@ import numpy as np
 from msgspec.structs import replace
 from xxhash import xxh3_128_hexdigest
 
+from edge.observation import Observation, ObservationId
+from gateway.formats.reading import kind_name
+from gateway.formats.values import in_base_unit, unit_of
 from gateway.mapreduce.columnar.batch import Batch, Texts, Values
 from gateway.mapreduce.columnar.scan import Wanted, scan
 from gateway.mapreduce.compute.files import SEQUENCE_FIELD, records_by_line
@@ -23,13 +27,17 @@ from gateway.mapreduce.compute.map_attempt import input_obstacle, is_large_enoug
 from gateway.mapreduce.compute.profiling import RECORDS_MAX, batch_of, bits_of
 from gateway.mapreduce.model.inputs import FileSplit
 from gateway.mapreduce.model.records import Record, Row
+from gateway.mapreduce.model.row_kinds import as_written
+from gateway.observations.readings import is_event, notes_of
 from gateway.observations.validation import UNNUMBERED, UNNUMBERED_MIN
+from gateway.storage.identity import identifying
 from underlay.data.database import connect
-from underlay.data.meaning import convert
+from underlay.data.meaning import base_unit, convert
 from underlay.data.tables.event_logs import EVENT_KIND
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.profile import Hashes, hashed, text_hashes
 from underlay.data.tables.rows import units_of
+from underlay.data.tables.units import units_as_read
 
 _BUDGET_BYTES = 32 << 20
 
@@ -75,6 +83,12 @@ def compared_tables(files: Sequence[FileSplit], layouts: Sequence[Layout | None]
             names = {column.name for column in _other_columns(layout)}
             labels.append(names)
     shared = set.intersection(*labels) if labels else set()
+    # An export's values are compared in the units of the plain tables.
+    plain = [layout for layout in timed.values() if not layout.has_payloads]
+    units = tuple(dict.fromkeys(entry for layout in plain for entry in units_as_read(layout)))
+    for number, layout in timed.items():
+        if layout.has_payloads:
+            timed[number] = replace(layout, row_units=units)
     return [_compared(number, files[number], layout, shared) for number, layout in timed.items()]
 
 
@@ -137,17 +151,44 @@ def batches_of(split: FileSplit, *, decodes: bool) -> Iterator[Batch]:
 
 def _rows(split: FileSplit, *, decodes: bool) -> Iterator[tuple[int, Record]]:
     for number, file in enumerate(split.files):
-        is_export = file.layout and file.layout.has_payloads
+        layout = file.layout
+        assert layout is not None
+        units: dict[str, dict[str, str]] = {}
+        for _, kind, unit in layout.row_units:
+            units.setdefault(kind_name(kind), {})[base_unit(unit)] = unit
         for line, record in records_by_line(file):
-            if is_export:
-                fields = _exported_fields(record) if decodes else {}
-                record = Row(record.device, line - 1, record.kind, record.t_event, record.t_gen, fields)
+            kind = layout.kind_aliases.get(record.kind, record.kind)
+            if layout.has_payloads:
+                fields = {}
+                if decodes:
+                    fields = _exported_fields(record, units.get(kind_name(kind)) or units.get("", {}))
+                record = Row(record.device, line - 1, kind, record.t_event, record.t_gen, fields)
+            record.kind = kind
             yield number, record
 
 
-def _exported_fields(record: Record) -> dict[str, Any]:
-    """The fields of a gateway's record, as a plain table would have them."""
-    fields = dict(record.fields) or {"value": xxh3_128_hexdigest(record.payload)}
+def _exported_fields(record: Record, table_units: Mapping[str, str]) -> dict[str, Any]:
+    """The fields of a gateway's record, as a plain table would have them.
+
+    `table_units` has the units of its kind in such tables, by base unit. The empty one stands for no unit.
+    """
+    observation = Observation(
+        id=ObservationId(record.device, record.sequence),
+        kind=record.kind,
+        t_event=record.t_event,
+        t_gen=record.t_gen,
+        payload=record.payload,
+    )
+    decoded = record.fields or {"value": xxh3_128_hexdigest(record.payload)}
+    fields = identifying(observation, decoded, notes_of(record.payload).bookkeeping)
+    unit = unit_of(decoded)
+    if unit and isinstance(fields.get("value"), int | float) and not is_event(record.payload):
+        stated = fields.pop("unit", None)
+        base = base_unit(unit)
+        if base in table_units:
+            fields["value"] = as_written(fields["value"], unit, table_units[base])
+        elif stated and "" not in table_units:
+            fields |= {"value": in_base_unit(fields["value"], unit), "unit": base}
     if len(fields) == 1:
         (value,) = fields.values()
         fields = {"value": value}
@@ -171,8 +212,8 @@ def fields_hash(fields: Mapping[str, Values], size: int) -> Hashes:
     return total
 
 
-def names_hash(names: Texts) -> Hashes:
-    return text_hashes(names.values)[names.codes]
+def names_hash(names: Texts, stored_name: Callable[[str], str] = str) -> Hashes:
+    return text_hashes(map(stored_name, names.values))[names.codes]
 
 
 def time_bits(batch: Batch) -> Hashes:

@@ -14,6 +14,7 @@ import numpy as np
 from msgspec.structs import replace
 from numpy.typing import NDArray
 
+from gateway.formats.reading import device_name, kind_name
 from gateway.mapreduce.columnar.batch import Doubles, Mask, Texts
 from gateway.mapreduce.columnar.cells import combinations
 from gateway.mapreduce.duplicates.identity import Compared
@@ -40,7 +41,7 @@ class Overlap(NamedTuple):
 
 def find_overlap(tables: Sequence[Compared], workspace: Workspace) -> Overlap:
     """Find the tables and periods in which a series occurs in several files. Raises BadFile."""
-    if all(table.layout.device < 0 for table in tables):
+    if all(table.layout.device < 0 and not table.layout.native for table in tables):
         files_per_device = Counter(table.layout.device_name for table in tables)
         tables = [table for table in tables if files_per_device[table.layout.device_name] > 1]
     without_fields = [
@@ -81,7 +82,9 @@ def _spans_of(task: Task) -> NDArray[Any]:
             kind_names = [(column.kind,) for column in task.columns]
         for names in kind_names:
             spans = np.empty(len(keys), _SPAN)
-            spans["series"] = hashed([text_hashes(devices), text_hashes(names)])
+            spans["series"] = hashed(
+                [text_hashes(map(device_name, devices)), text_hashes(map(kind_name, names))]
+            )
             spans["file"] = [int(number) for number in numbers]
             spans["first_s"] = first_s
             spans["last_s"] = last_s

@@ -14,7 +14,7 @@ import msgspec
 
 from gateway.import_records.tables import REMAINDER_KIND, ImportedTable
 from underlay.data.tables.event_logs import EVENT_KIND
-from underlay.data.tables.views import Wanted, column_called, spelling_in
+from underlay.data.tables.views import Wanted, column_called, kinds_called
 
 _DEVICES_MAX = 200
 """The most devices that are listed for a name, because a job has to fit in one message.
@@ -124,12 +124,10 @@ def imported_kinds(tables: Iterable[ImportedTable], names: Sequence[str]) -> lis
 
 def _kinds_called(name: str, table: ImportedTable) -> list[str]:
     kinds = [kind for kind, spelling in table.kinds.items() if spelling.name == name]
-    # If a column states each row's kind, the headings are not names of kinds.
-    if kinds or table.layout.kind >= 0 or name == "value":
+    if kinds or name == "value":
         return kinds
+    # If a column states each row's kind, the headings are not names of kinds.
+    if table.layout.kind >= 0:
+        return kinds_called(name, {kind: spelling.name for kind, spelling in table.kinds.items()})
     headings = {kind: table.layout.names[column.at] for kind, column in table.value_columns().items()}
-    headings |= table.event_kinds
-    exact_matches = [kind for kind, heading in headings.items() if name in (kind, heading)]
-    if exact_matches:
-        return exact_matches
-    return [kind for kind, heading in headings.items() if spelling_in([name], kind, heading) == name]
+    return kinds_called(name, headings | table.event_kinds)

@@ -38,6 +38,7 @@ class Converter:
             fields.update({number_field: value, unit_field: target})
         else:  # a field such as `temp_f` must keep the unit in its name
             fields.update({"value": value, unit_field or "unit": target})
+        fields.update(dict.fromkeys(record.added_fields, value))  # the job's names for it (`row_kinds`)
         # `Record.value` is cached, and must be computed again.
         record.__dict__.pop("value", None)
         self.applied.add((record.kind, target))

@@ -27,7 +27,7 @@ from gateway.mapreduce.model.split_file import observations_in
 from gateway.observations.readings import is_event
 from underlay.data.meaning import convert, key_of, plain_names, unit_name
 from underlay.data.tables.cells import number_of, value_parser
-from underlay.data.tables.headings import heading_of, released_kind
+from underlay.data.tables.headings import heading_of, kind_and_unit, released_kind
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.views import Wanted, columns_called, needs_rows
 
@@ -49,7 +49,7 @@ def stored_kind(pattern: str) -> str:
 
 def _is_converted(heading: str) -> bool:
     """Whether an import converts this column to °C. A job that names `Temp (°F)` must not get °C."""
-    kind, unit = heading_of(heading)
+    kind, unit = kind_and_unit(heading)
     return unit_name(unit) != "°C" and "celsius" in Reading("", kind, 0, unit).with_unit()
 
 
@@ -100,7 +100,7 @@ class StoredView:
         """The job's name for each stored kind that it does not name directly."""
         for name in wanted.kinds:
             kind = stored_kind(name)
-            if kind not in wanted.kinds:
+            if kind not in wanted.kinds and not self._has_label(name):
                 self._kinds[kind] = name
         self.naming = lru_cache(maxsize=1024)(self._find_naming)
         self._sources = lru_cache(maxsize=1024)(self._find_sources)
@@ -169,12 +169,17 @@ class StoredView:
             return True
         return self.needs_columns and self.with_columns(record).fields.keys().isdisjoint(self._wanted.columns)
 
+    def _has_label(self, name: str) -> bool:
+        """Whether a name is an imported heading such as `Temp (inside)`, which must not select `temp` too."""
+        kind, _ = kind_and_unit(name)
+        return kind != heading_of(name)[0] and any(alias.name == name for alias in self._imported)
+
     def _find_naming(self, device: str, kind: str) -> Naming:
         for imported in self._imported:
             if imported.covers(device, kind) and kind not in self._wanted.kinds:
                 unit = ""
                 if _is_converted(imported.name):
-                    _, heading_unit = heading_of(imported.name)
+                    _, heading_unit = kind_and_unit(imported.name)
                     unit = unit_name(heading_unit)
                 name = imported.name if imported.name in self._wanted.kinds else kind
                 return Naming(name, unit, imported.field)
@@ -184,7 +189,7 @@ class StoredView:
         """The names of the job's aggregated fields that refer to this kind."""
         operands = []
         for name in self._wanted.aggregated:
-            derived_kind = released_kind(name)
+            derived_kind = kind_and_unit(name)[0] if self._has_label(name) else released_kind(name)
             is_imported = any((imported.name, imported.kind) == (name, kind) for imported in self._imported)
             if is_imported or kind_name(derived_kind) == kind or columns_called(derived_kind, [kind]):
                 operands.append(name)

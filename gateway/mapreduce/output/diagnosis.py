@@ -19,7 +19,7 @@ from gateway.mapreduce.aggregates import Distinct, Gaps
 from gateway.mapreduce.aggregates.gaps import SharedGaps
 from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.compute.files import records_of_file
-from gateway.mapreduce.jobs import WINDOWED
+from gateway.mapreduce.jobs import OF_EVENTS, WINDOWED
 from gateway.mapreduce.model.errors import NoOutput
 from gateway.mapreduce.model.inputs import BadFile, FileSplit, InputPlan, Inputs, Selection, plan_inputs
 from gateway.mapreduce.model.job import (
@@ -38,6 +38,7 @@ from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.output.input_rules import check_input
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
+from gateway.mapreduce.output.unknown_names import Series, all_series, check_device, check_kind, check_value
 from gateway.observations.validation import EVENT_S_MAX
 from underlay.data.meaning import QUANTITIES, is_one_of
 from underlay.data.rules import AMBIGUOUS_ZONE, NON_NUMERIC, SENTINEL_VALUE, UTC_ASSUMED
@@ -61,8 +62,6 @@ _PLAUSIBLE_YEARS = range(1970, 2100)
 _STORED_FIELDS = "`birdhouse job sql 'describe source'` lists the stored fields"
 _FLAGS = ("true", "false", "yes", "no")
 _ATTRIBUTES = ("device", "kind", "sequence", "t_event", "t_gen", "value")
-Series = Sequence[tuple[str, str]]
-"""Pairs of a kind and a device."""
 
 
 def diagnose(
@@ -76,7 +75,7 @@ def diagnose(
 ) -> tuple[Diagnostic, ...]:
     """Return the diagnostics of a result. `inputs` is empty if the job read the store, which has `stored`.
 
-    Raises InputError if the job groups by a field that no record has, or if its files mix two series.
+    Raises InputError if the job uses a name that the input lacks, or if its files mix two series.
     """
     plan = plan_inputs(inputs, expected_input(source))
     tables = plan.tables
@@ -245,13 +244,16 @@ def _about_names(
                     f"no selected record has the field {_listed(columns)} ({_STORED_FIELDS})"
                 )
                 return
-        _check_default_kind(source, stored or _series_in(tables))
+        if job.source.kind != "*" or job.source.device != "*":
+            _check_selection(source, stored or all_series(tables), is_store=not tables)
         yield rules.NO_MATCH(_no_match(job.source, tables, _kind_parameter(source), stored))
     elif isinstance(job.mapper, NearestJoin):
         join = job.mapper
         if not any(result.parts):
+            check_kind(join.left.selection, all_series(tables), "left", is_store=False)
             yield rules.NO_MATCH(_no_match(join.left.selection, tables, "left"))
         elif all(row["offset_s"] is None for _, row in result.rows()):
+            check_kind(join.right.selection, all_series(tables), "right", is_store=False)
             problem = _no_match(join.right.selection, tables, "right")
             yield rules.NO_MATCH(f"with the same key and near enough in time, {problem}")
     elif isinstance(job.operator, Grouping):
@@ -259,7 +261,18 @@ def _about_names(
         _check_key(source, grouping, tables, result)
         for problem in _sequence_problems(grouping, tables, result):
             yield rules.UNRELIABLE_GAPS(problem)
-        yield from _missing_fields(source, grouping, tables, result)
+        yield from _missing_fields(source, grouping, tables, result, stored)
+
+
+def _check_selection(source: JobSource, series: Series, *, is_store: bool) -> None:
+    """Raise InputError if the input lacks the kind or the device that the user has chosen."""
+    if source.name == "sql":  # a condition that no row meets is an answer
+        return
+    selection = load(source).source
+    _check_default_kind(source, series)
+    if source.name not in OF_EVENTS or "kind" in source.parameters:
+        check_kind(selection, series, _kind_parameter(source), is_store=is_store)
+    check_device(selection, series)
 
 
 def _check_default_kind(source: JobSource, series: Series) -> None:
@@ -320,34 +333,43 @@ def _about_asked_fields(source: JobSource, tables: Sequence[FileSplit]) -> Itera
             yield rules.TEXT_FLAG(f"the field {name!r} is text such as {flag!r}, which is always true", hint)
 
 
-def _missing_fields(
-    source: JobSource, grouping: Grouping, tables: Sequence[FileSplit], result: Result
-) -> Iterator[Diagnostic]:
-    """Warn of fields that no reading seems to have.
-
-    A sum or a count of nothing is 0. The store's fields are not known, so a 0 there may be correct.
-    """
+def empty_fields(source: JobSource, result: Result) -> dict[str, list[str]]:
+    """The aggregated fields whose results are all empty or 0, with the names of those results."""
+    grouping = load(source).operator
+    if not isinstance(grouping, Grouping):
+        return {}
     columns: dict[str, list[str]] = {}
     for column in grouping.columns:
         if isinstance(column.value, Field):
             columns.setdefault(column.value.name, []).append(column.name)
-    for field, names in columns.items():
-        cells = (row[name] for _, row in result.rows() for name in names)
-        if any(map(_is_something, cells)):
-            continue
-        hint = _hint_if_unknown(field, tables)
-        if not hint:
-            continue
-        problem = f"every row is empty or 0 in {', '.join(names)}"
+    return {
+        field: names
+        for field, names in columns.items()
+        if not any(_is_something(row[name]) for _, row in result.rows() for name in names)
+    }
+
+
+def _missing_fields(
+    source: JobSource, grouping: Grouping, tables: Sequence[FileSplit], result: Result, stored: Series
+) -> Iterator[Diagnostic]:
+    """Raise InputError if no reading has an aggregated field, or warn if that is only likely.
+
+    A sum or a count of nothing is 0. The store's fields are not known, so a 0 there may be correct.
+    """
+    for field, names in empty_fields(source, result).items():
         if tables:
-            yield rules.FIELD_MISSING(f"{problem}: the field {field!r} was not found ({hint})")
-        else:
-            option = "--set kind=NAME" if _kind_parameter(source) else "Observations(KIND)"
-            yield rules.FIELD_MISSING(
-                f"{problem}: check that the readings have the field {field!r}",
-                f"An imported column of readings is a kind. Use {option} instead of naming the field; "
-                "the job `devices` lists the kinds.",
-            )
+            check_value(field, tables, stored)
+            continue
+        has_no_values = all(None in map(row.get, names) for _, row in result.rows())
+        if has_no_values and not grouping.where and field not in result.facts.headings:
+            check_value(field, tables, stored)
+        option = "--set kind=NAME" if _kind_parameter(source) else "Observations(KIND)"
+        yield rules.FIELD_MISSING(
+            f"every row is empty or 0 in {', '.join(names)}: "
+            f"check that the readings have the field {field!r}",
+            f"An imported column of readings is a kind. Use {option} instead of naming the field; "
+            "the job `devices` lists the kinds.",
+        )
 
 
 def _is_something(cell: Any) -> bool:

@@ -38,6 +38,7 @@ from underlay.data.tables.headings import (
     former_kinds,
     heading_key,
     heading_of,
+    kind_and_unit,
 )
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.options import MissedKeys, TableOptions
@@ -193,6 +194,12 @@ def with_released_devices(path: Path, layout: Layout, missed: MissedKeys, wanted
     return layout
 
 
+def has_label(layout: Layout, field: Field) -> bool:
+    """Whether a kind includes bracketed text, which releases up to 0.4.0 took for its unit."""
+    heading = layout.names[field.at]
+    return layout.wide and field.name == kind_and_unit(heading)[0] != heading_of(heading)[0]
+
+
 def _is_unnamed(layout: Layout, wanted: Wanted) -> bool:
     """Whether the only kind is a word such as `state`, which a job that looks at kinds does not use."""
     is_generic = layout.kind_name in SPELLINGS["value"].split() and layout.kind_name not in wanted.strings
@@ -203,11 +210,13 @@ def _with_units_in_kinds(layout: Layout, patterns: Iterable[str]) -> Layout:
     """Restore the former names of the kinds that the patterns select.
 
     For example, HOBO's `Rain, mm (LGR S/N: 1)` was the kind `rain,_mm`, and `Ch: 2 - RH (%)` was
-    `ch:_2_-_rh`.
+    `ch:_2_-_rh`. After `Temp (inside)`, the column `Temp (outside)` was `temp_2`.
     """
 
     def is_renamed(kind: str) -> bool:
         return "," in kind or ":" in kind
+
+    labelled = [field for field in layout.fields if has_label(layout, field)]
 
     for pattern in filter(None, patterns):
         if not any(fnmatchcase(field.name, pattern) for field in layout.fields):
@@ -216,6 +225,10 @@ def _with_units_in_kinds(layout: Layout, patterns: Iterable[str]) -> Layout:
             names = {
                 field.name: name for field, name in pairs if is_renamed(name) and fnmatchcase(name, pattern)
             }
+            for field, name in zip(layout.fields, former, strict=True):
+                is_numbered = name != heading_of(layout.names[field.at])[0]
+                if field in labelled and is_numbered and name == pattern:
+                    names[field.name] = name
             layout = with_kind_names(layout, names)
     return layout
 

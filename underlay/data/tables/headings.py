@@ -7,7 +7,9 @@ device or the time (see `roles`). A column's *place*, or `at`, is its index from
 from __future__ import annotations
 
 import re
+import unicodedata
 from collections.abc import Sequence
+from functools import lru_cache
 
 from msgspec.structs import replace
 
@@ -15,6 +17,7 @@ from underlay.data import meaning
 from underlay.data.meaning import DEVICE_NAMES, TIME_NAMES, Platform
 from underlay.data.tables.cells import name_of
 from underlay.data.tables.layout import Field
+from underlay.data.tables.unit_symbols import is_unit
 
 SPELLINGS = {
     "device": DEVICE_NAMES,
@@ -33,8 +36,27 @@ _HEADING_LETTERS_MAX = 1000
 ROW_COUNTER = re.compile(r"#|no\.?|nr\.?|row|index|record|entry_id|unnamed: 0", re.IGNORECASE)
 
 
+@lru_cache(maxsize=1024)
+def kind_and_unit(heading: str) -> tuple[str, str]:
+    """The kind and the unit of a column. Bracketed text that is not a unit belongs to the kind.
+
+    >>> kind_and_unit("Temperature (inside)"), kind_and_unit("Soil (10 cm) [°C]")
+    (('temperature_inside', ''), ('soil_10_cm', '°C'))
+    """
+    stem, suffix = heading_of(heading)
+    parts = [part.strip() for part in re.split(r"[)\]]\s*[(\[]|, ", suffix)]
+    unit = next(filter(is_unit, reversed(parts)), "")
+    labels = " ".join(part for part in parts if part != unit)
+    return "_".join([stem, *labels.lower().split()]), unit
+
+
+def plain_letters(name: str) -> str:
+    """A name as it is typed: `CO2` for `CO₂`."""
+    return unicodedata.normalize("NFKC", name)
+
+
 def heading_of(name: str) -> tuple[str, str]:
-    """Split a column's name into a kind and a unit.
+    """Split a column's name into its stem and the text in the place of a unit. See `kind_and_unit`.
 
     >>> heading_of("Air Temperature (°C)")
     ('air_temperature', '°C')
@@ -78,7 +100,7 @@ def is_known(name: str) -> bool:
 
 def places_of(column: str, names: Sequence[str]) -> list[int]:
     """The columns with a heading. If none has it exactly, case and then punctuation and units are ignored."""
-    for form in (name_of, str.casefold, heading_key):
+    for form in (name_of, str.casefold, heading_key, lambda name: plain_letters(heading_key(name))):
         places = [at for at, name in enumerate(names) if form(name) == form(column)]
         if places:
             return places

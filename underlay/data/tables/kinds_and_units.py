@@ -14,6 +14,7 @@ from underlay.data import meaning
 from underlay.data.tables.headings import (
     heading_key,
     heading_of,
+    kind_and_unit,
     platform_of,
 )
 
@@ -41,7 +42,8 @@ class KindsAndUnits:
 
         The schema's unit is not used if the line of units has one for this column.
         """
-        kind, unit = heading_of(self._names[at])
+        kind, _ = heading_of(self._names[at])
+        _, unit = kind_and_unit(self._names[at])
         column = self._known.get(at)
         if column:
             if column.role == "reading":
@@ -64,6 +66,8 @@ class KindsAndUnits:
             ending_in_kind = [name for name in self._names if _innermost_kind(name) == self._stated_kind]
             if ending_in_kind == [self._names[at]]:
                 return self._stated_kind
+        if at not in self._known or not self._known[at].name:
+            kind, _ = kind_and_unit(self._names[at])
         return kind
 
     def unit_of(self, at: int) -> str:

@@ -102,17 +102,21 @@ def check_series(files: Sequence[tuple[Path, Layout]], rows: Rows, *, whole: boo
 
 
 def _with_warning(layout: Layout, sample: _Sample, rows: Rows, *, stated: bool) -> Layout:
-    """Add at most one warning about mixed series. One about all columns wins over one with a `key`."""
-    warning = min(_alternating(layout, rows), key=lambda warning: bool(warning.key), default=None)
-    is_about_all_columns = warning is not None and not warning.key
-    if stated and not is_about_all_columns:
+    """Add one warning about all columns, or else one for each column (its `key`) that seems mixed."""
+    by_key: dict[str, Diagnostic] = {}
+    for warning in _alternating(layout, rows):
+        by_key.setdefault(warning.key, warning)
+    if stated and "" not in by_key:
         unused = _varying_identifiers(sample)[:1]
         if unused:
             hint = f"To separate them, use --columns '{device_option(layout, unused)}'."
-            warning = rules.MIXED_SERIES(f"a device has several values of {layout.names[unused[0]]!r}", hint)
-    if warning is None:
+            by_key[""] = rules.MIXED_SERIES(
+                f"a device has several values of {layout.names[unused[0]]!r}", hint
+            )
+    if not by_key:
         return layout
-    return layout.noting(warning, replacing=rules.SINGLE_DEVICE)
+    warnings = [by_key[""]] if "" in by_key else by_key.values()
+    return layout.noting(*warnings, replacing=rules.SINGLE_DEVICE)
 
 
 def device_option(layout: Layout, keys: Sequence[int]) -> str:
@@ -369,17 +373,17 @@ def _alternating(layout: Layout, rows: Rows) -> Iterator[Diagnostic]:
                 continue  # a state that lasts, such as occupancy
         others = [other for other in values if other != at][:_VALUES_MAX]
         jumping = [other for other in others if _smooths(sample, at, other)]
-        if jumping:
-            symptom = f"the values of {layout.names[jumping[0]]!r} jump back and forth with"
-        elif at not in values and sample.has_text(at) and _takes_turns(sample, at):
-            symptom = "the rows of a series cycle through the names in"
-        else:
-            continue
+        column = layout.names[at]
         hint = f"If it identifies devices, use --columns '{device_option(layout, [at])}'."
-        # A measurement that moves only one other, as occupancy does the light, says nothing about the rest.
-        is_local = at in values and len(jumping) == 1 and len(others) > 1
-        key = layout.names[jumping[0]] if is_local else ""
-        yield rules.MIXED_SERIES(f"{symptom} the column {layout.names[at]!r}", hint, key=key)
+        # A measurement that moves some others, as occupancy does the light, says nothing about the rest.
+        moves_all = len(jumping) == len(others) > 1
+        is_local = at in values and not moves_all
+        for other in jumping:
+            problem = f"the values of {layout.names[other]!r} jump back and forth with the column {column!r}"
+            yield rules.MIXED_SERIES(problem, hint, key=layout.names[other] if is_local else "")
+        if not jumping and at not in values and sample.has_text(at) and _takes_turns(sample, at):
+            problem = f"the rows of a series cycle through the names in the column {column!r}"
+            yield rules.MIXED_SERIES(problem, hint)
 
 
 def _has_fractions(rows: Rows, at: int, decimal: str) -> bool:

@@ -11,7 +11,7 @@ In a *wide* table, each column of numbers is a kind of reading. In a *long* one,
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from fnmatch import fnmatchcase
 
 import msgspec
@@ -21,7 +21,7 @@ from underlay.data import rules
 from underlay.data.meaning import key_of, plain_names
 from underlay.data.tables.ambiguity import Choice, Question, column_argument
 from underlay.data.tables.event_logs import EVENT_KIND
-from underlay.data.tables.headings import former_kinds, heading_of, places_of
+from underlay.data.tables.headings import former_kinds, heading_of, kind_and_unit, places_of, plain_letters
 from underlay.data.tables.layout import Field, Layout, Shape
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
@@ -85,6 +85,8 @@ def with_spellings(layout: Layout, wanted: Wanted) -> Layout:
 
 def view(layout: Layout, wanted: Wanted) -> Layout:
     """The layout whose records have the fields that a job names. Raises InputError."""
+    if wanted.gaps and (layout.wide or layout.has_payloads):
+        layout = replace(layout, gaps=True)
     if layout.has_payloads:
         return layout
     headings = [word for word in wanted.words if word in layout.names]
@@ -93,8 +95,6 @@ def view(layout: Layout, wanted: Wanted) -> Layout:
         column = column_called(layout, name)
         if column:
             named[name] = column
-    if layout.wide and wanted.gaps:
-        layout = replace(layout, gaps=True)
     if layout.wide and needs_rows(layout.shape, wanted, names_columns=bool(named)):
         layout = _by_row(layout, wanted, named)
     if wanted.counts:
@@ -177,12 +177,7 @@ def spelling_in(strings: Sequence[str], kind: str, heading: str) -> str:
     if kind in strings:
         return kind
     for string in strings:
-        if string == heading:
-            return string
-        is_pattern = re.search(r"[%*?]", string)
-        if is_pattern:
-            continue
-        if columns_called(string, [heading]) or is_short_for(kind, string):
+        if kinds_called(string, {kind: heading}):
             return string
     return kind
 
@@ -228,6 +223,9 @@ def column_called(layout: Layout, name: str) -> Field | None:
         places = [existing_field.at]
     else:
         places = columns_called(name, headings)
+    if not places and layout.wide and name != "value":
+        kinds = kinds_called(name, _headings_by_kind(layout))
+        places = [field.at for field in layout.fields if field.name in kinds]
     if len(places) != 1:
         return None
     _check_needs_no_conversion(layout, name, places[0])
@@ -248,6 +246,28 @@ def _check_needs_no_conversion(layout: Layout, name: str, at: int) -> None:
         raise InputError(problem, hint="to convert them, call it 'value'")
 
 
+def kinds_called(name: str, headings: Mapping[str, str]) -> list[str]:
+    """The kinds that a name may mean, given the heading of each. Every route looks names up with this.
+
+    An exact kind comes first, then a heading as in `columns_called`, and then an abbreviated kind.
+
+    >>> [kinds_called(name, {"co₂": "CO₂(ppm)", "temp": "Temp"}) for name in ("CO2", "temperature", "CO")]
+    [['co₂'], ['temp'], []]
+    """
+    if name in headings:
+        return [name]
+    kinds = list(headings)
+    is_pattern = re.search(r"[*?]|%(?![^(\[]*[)\]])", name)  # SQL's wildcard, unless it is a bracketed unit
+    if is_pattern:
+        return [kind for kind in kinds if headings[kind] == name]
+    places = columns_called(name, list(headings.values()))
+    return [kinds[at] for at in places] or [kind for kind in kinds if is_short_for(kind, name)]
+
+
+def _headings_by_kind(layout: Layout) -> dict[str, str]:
+    return {field.name: layout.names[field.at] for field in layout.fields}
+
+
 def columns_called(name: str, headings: list[str]) -> list[int]:
     """The columns with a heading. `Temp` may mean `Temp (°F)`, but `Temp (°C)` may not.
 
@@ -257,14 +277,26 @@ def columns_called(name: str, headings: list[str]) -> list[int]:
         former_names = former_kinds(headings)
         if name in former_names:
             return [former_names.index(name)]
-    kind, unit = heading_of(name)
-    places = []
-    for at in places_of(name, headings):
-        column_kind, column_unit = heading_of(headings[at])
-        unit_fits = not unit or unit.casefold() == column_unit.casefold()
-        if unit_fits and _DIGITS.findall(kind) == _DIGITS.findall(column_kind):
-            places.append(at)
-    return places
+    candidates = places_of(name, headings)
+    # The stem alone may leave out a label such as `(inside)`.
+    by_stem = [at for at in candidates if _fits(heading_of(name), heading_of(headings[at]))]
+    if by_stem:
+        return by_stem
+    kind, unit = kind_and_unit(name)
+    key = key_of(plain_letters(kind))
+    return [
+        at
+        for at, column in enumerate(map(kind_and_unit, headings))
+        if key and key == key_of(plain_letters(column[0])) and _fits((kind, unit), column)
+    ]
+
+
+def _fits(name: tuple[str, str], column: tuple[str, str]) -> bool:
+    """Whether a kind and a unit have the digits of a column's kind, and its unit or none."""
+    kind, unit = map(plain_letters, name)
+    column_kind, column_unit = map(plain_letters, column)
+    unit_fits = not unit or unit.casefold() == column_unit.casefold()
+    return unit_fits and _DIGITS.findall(kind) == _DIGITS.findall(column_kind)
 
 
 def _with_kind(layout: Layout, pattern: str) -> Layout:
@@ -278,11 +310,8 @@ def _with_kind(layout: Layout, pattern: str) -> Layout:
         if heading == pattern or fnmatchcase(heading, pattern)
     }
     if not new_names:
-        places = columns_called(pattern, headings)
-        if len(places) == 1:
-            new_names = {places[0]: pattern}
-    if not new_names:
-        new_names = {n: pattern for n, field in enumerate(layout.fields) if is_short_for(field.name, pattern)}
+        kinds = kinds_called(pattern, _headings_by_kind(layout))
+        new_names = {n: pattern for n, field in enumerate(layout.fields) if field.name in kinds}
     if len(set(new_names.values())) < len(new_names):
         return layout  # two columns must not become one kind
     return with_kind_names(layout, {layout.fields[n].name: name for n, name in new_names.items()})

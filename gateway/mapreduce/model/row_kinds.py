@@ -1,0 +1,132 @@
+"""Looks up a job's names in files whose rows state their kinds: long tables and a gateway's exports.
+
+`with_aliases` resolves the names once for each file. Readers then pass each record through `aliased`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+from msgspec.structs import replace
+
+from gateway.formats.reading import CELSIUS_DIGITS, kind_name
+from gateway.formats.values import unit_field, unit_of
+from gateway.mapreduce.model.records import Record
+from underlay.data.meaning import base_unit, convert, key_of, unit_name
+from underlay.data.tables.blocks import text_blocks
+from underlay.data.tables.cells import name_of
+from underlay.data.tables.headings import kind_and_unit
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.views import Wanted, column_called, kinds_called
+
+_HASH = re.compile(r"-[0-9a-f]{8}$")
+
+
+def stored_kinds_called(name: str, kinds: Sequence[str]) -> list[str]:
+    """Like `kinds_called`, for stored kinds whose headings are not known.
+
+    >>> stored_kinds_called("CO2 (ppm)", ["level", kind_name("co₂")]) == [kind_name("co₂")]
+    True
+    """
+    bare, _ = kind_and_unit(name)
+    for spelling in (name, kind_name(name), kind_name(bare)):
+        if spelling in kinds:
+            return [spelling]
+    return kinds_called(bare, {kind: _HASH.sub("", kind) for kind in kinds})
+
+
+def with_aliases(path: Path, layout: Layout, wanted: Wanted) -> Layout:
+    """Note which kinds of a file the job means by its names. Raises InputError."""
+    if layout.kind < 0 and not layout.native:
+        return layout
+    selected = wanted.kinds
+    aggregated = [name for name in wanted.aggregated if name != "value"]
+    if not layout.has_payloads:
+        aggregated = [name for name in aggregated if not column_called(layout, name)]
+    elif not selected and "kind" in wanted.attributes:
+        fields = (*wanted.columns, *wanted.words, "value")
+        selected = tuple(string for string in wanted.strings if string not in fields)
+    names = [name for name in (*selected, *aggregated) if key_of(name) and not re.search(r"[*?]|\w%$", name)]
+    if not names:
+        return layout
+
+    kinds = _kinds_in(path, layout, enough=set(names))
+    kind_aliases: dict[str, str] = {}
+    value_aliases: dict[str, tuple[str, ...]] = {}
+    for name in names:
+        if layout.has_payloads:
+            matches = stored_kinds_called(name, kinds)
+        else:
+            matches = kinds_called(name, {kind: kind for kind in kinds})
+        if len(matches) != 1:
+            continue
+        (kind,) = matches
+        if name in selected and kind not in selected:
+            kind_aliases[kind] = name
+        if name in aggregated:
+            value_aliases[kind] = (*value_aliases.get(kind, ()), name)
+    row_units = tuple((device, kind_aliases.get(kind, kind), unit) for device, kind, unit in layout.row_units)
+    return replace(layout, kind_aliases=kind_aliases, value_aliases=value_aliases, row_units=row_units)
+
+
+def aliased(layout: Layout, record: Record) -> Record:
+    """Give a record the job's names, in place. An exported value gets the unit that such a name states."""
+    for name in layout.value_aliases.get(record.kind, ()):
+        if name not in record.fields and _takes_unit_of(name, record):
+            record.add_field(name, record.value)
+    name = layout.kind_aliases.get(record.kind, "")
+    if name and _takes_unit_of(name, record):
+        record.kind = name
+    return record
+
+
+def as_written(value: float, stored_unit: str, unit: str) -> float:
+    """Convert a stored value to a file's unit. One digit less hides the rounding of a stored temperature."""
+    converted = convert(value, stored_unit, unit)
+    if stored_unit == "°C" != unit:
+        return round(converted, CELSIUS_DIGITS - 1)
+    return converted
+
+
+def _takes_unit_of(name: str, record: Record) -> bool:
+    """Convert a payload to the unit in a name. Return False if it has a unit that cannot be converted."""
+    unit = unit_name(kind_and_unit(name)[1])
+    stored_unit = unit_of(record.fields)
+    if not record.payload or not unit or stored_unit in ("", unit):
+        return True
+    if base_unit(unit) != base_unit(stored_unit):
+        return unit.casefold() == stored_unit.casefold()
+    if isinstance(record.value, int | float):
+        record.value = as_written(record.value, stored_unit, unit)
+        record.fields |= {"value": record.value, unit_field(record.fields) or "unit": unit}
+    return True
+
+
+class _Line(msgspec.Struct):
+    kind: str
+
+
+def _kinds_in(path: Path, layout: Layout, enough: set[str]) -> list[str]:
+    """The kinds of a file. The search may end once it has found those in `enough`."""
+    from underlay.data.tables.distinct import distinct_rows  # noqa: PLC0415 (slow imports)
+    from underlay.data.tables.headers import first_rows  # noqa: PLC0415
+
+    kinds: set[str] = set()
+    if layout.native:
+        decode = msgspec.json.Decoder(_Line).decode
+        for _, data in text_blocks(path, layout, 0, path.stat().st_size, 1):
+            for line in data.splitlines():
+                with suppress(msgspec.DecodeError, ValueError):  # the job reports bad lines
+                    kinds.add(decode(line).kind)
+            if enough <= kinds:
+                break
+        return sorted(kinds)
+    at = layout.kind
+    kinds = {name_of(row[at]) for row in first_rows(path, layout)}
+    if not enough <= kinds:
+        kinds = {name_of(row[at]) for row in distinct_rows(path, layout, [at], at)}
+    return sorted(kinds)
