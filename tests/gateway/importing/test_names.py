@@ -10,7 +10,7 @@ import pytest
 from gateway.http.reads import _EXPORTS
 from gateway.import_records.tables import REMAINDER_KIND
 from gateway.importing.checking import InputFiles
-from gateway.mapreduce.api import job_runs
+from gateway.mapreduce.api import job_runs, job_sql
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.output.diagnosis import diagnose
 from tests.gateway.importing.test_same_answers import answer, store, written  # noqa: F401
@@ -83,11 +83,14 @@ def test_every_route_gives_the_same_answer_and_copies_count_once(imports, name, 
 
 
 @pytest.mark.parametrize("name", ["CO2", "Temperature (outside)"])
-def test_sql_finds_a_kind_on_every_route(imports, name):
+def test_sql_finds_a_kind_on_every_route(imports, monkeypatch, name):
     path = written(CASES[name])
     imports.add(path)
-    for paths in ([path], [], [exported(imports.records, "ndjson")]):
-        assert answer(f"select avg(value) from readings where kind = '{name}'", *paths)[1] == [(71,)]
+    query = f"select avg(value) from readings where kind = '{name}'"
+    assert answer(query)[1] == [(71,)]
+    monkeypatch.setattr(job_sql, "run", job_runs.run)
+    for file in (path, exported(imports.records, "ndjson")):
+        assert answer(query, file)[1] == [(71,)]
 
 
 def test_a_value_of_an_export_is_converted_like_its_kind(imports):

@@ -202,11 +202,8 @@ def test_the_zone_in_a_heading_holds_and_the_option_gives_the_days(tmp_path):
 def test_a_sum_of_a_field_that_no_record_has_is_not_just_0(tmp_path):
     job = "Observations().key('device').aggregate(total=('rian', Sum()), n=Count())"
     (tmp_path / "job.py").write_text(f"from birdhouse import *\njob = {job}")
-    outcome = outcome_of(tmp_path, str(tmp_path / "job.py"), "time,device,rain\n1717322400,a,2\n")
-    (warning,) = outcome.diagnostics
-    assert warning.code == "field-missing"
-    assert "total" in warning.message
-    assert "rian" in warning.message
+    with pytest.raises(InputError, match=r"'rian'.*did you mean 'rain'"):
+        outcome_of(tmp_path, str(tmp_path / "job.py"), "time,device,rain\n1717322400,a,2\n")
 
 
 def test_sql_says_that_its_buckets_follow_utc_with_a_remedy_that_works(tmp_path):
@@ -253,8 +250,8 @@ def test_rows_between_two_stray_quotes_are_named(tmp_path):
 def test_a_job_without_parameters_is_not_advised_to_set_one(tmp_path):
     job = "Observations('temperature').key('device').aggregate(n=Count())"
     (tmp_path / "job.py").write_text(f"from birdhouse import *\njob = {job}")
-    outcome = outcome_of(tmp_path, str(tmp_path / "job.py"), "time,temperatur\n1717322400,3\n")
-    assert "did you mean Observations('temperatur')?" in text_of(outcome, "no-matching-records")
+    with pytest.raises(InputError, match=r"Observations\('temperatur'\)"):
+        outcome_of(tmp_path, str(tmp_path / "job.py"), "time,temperatur\n1717322400,3\n")
 
 
 def test_a_file_without_a_unit_beside_one_with_a_unit_is_reported(tmp_path):

@@ -45,6 +45,13 @@ def test_a_link_is_proposed_with_both_ends(path):
 
 
 def test_a_field_that_the_store_lacks_gives_one_warning_with_a_remedy(path):
-    outcome = hourly(path, "time,temperature", [f"{T},1"], value="depth")
+    outcome = hourly(path, "time,temperature,depth", [f"{T},1,"], value="depth")
     (diagnostic,) = diagnose(outcome.source, (), outcome.result)
     assert "--set kind=" in diagnostic.hint
+
+
+@pytest.mark.parametrize(("column", "warnings"), [("light", 1), ("noise", 1), ("co2", 0)])
+def test_only_the_columns_that_jump_seem_mixed(path, column, warnings):
+    rows = [f"{T + n},{n % 2 * 400 + n},{n % 2 * 900 + n},{500 + n},{n % 2}" for n in range(30)]
+    outcome = hourly(path, "time,light,noise,co2,occupancy", rows, value=column)
+    assert [entry.code for entry in outcome.diagnostics].count("mixed-series") == warnings
