@@ -32,6 +32,7 @@ from gateway.mapreduce.model.job import (
 from gateway.mapreduce.model.units import Conversions
 from gateway.mapreduce.output.copies import dropped_copies
 from gateway.mapreduce.output.results import Result
+from gateway.mapreduce.output.unknown_names import unknown_kind
 from gateway.mapreduce.sql.any_table import plan_source
 from gateway.mapreduce.sql.database import check_query, open_database, run_query, sql_zone
 from gateway.mapreduce.sql.export import export_source
@@ -116,6 +117,8 @@ def run_sql(
             source_of_store(database, folder, loaded, imported, usage, table.timezone)
             loaded = replace(loaded, records=len(database.view("readings")))  # without the remainders
         spell_as_in_query(database, imported, usage)
+        if needs_readings and not needs_source and selection == Selection():
+            _check_kind(database, usage)
         needed_units = check_units(database, query, plan, loaded.facts.units)
         if not set(needed_units).issubset(units):
             # The query mixes units, so load the data again with conversions.
@@ -126,6 +129,15 @@ def run_sql(
         result = run_query(database, query, loaded, table.timezone, _headings(plan))
     diagnostics += _about_query(usage, plan, loaded, table.timezone)
     return replace(outcome, result=result, diagnostics=tuple(diagnostics), source=None)
+
+
+def _check_kind(database: Any, usage: QueryUsage) -> None:
+    """Raise InputError if a simple query requires a kind that the whole input lacks."""
+    if not usage.excludes("kind", []):
+        return
+    kinds = [kind for (kind,) in database.sql("SELECT DISTINCT kind FROM readings ORDER BY 1").fetchall()]
+    if kinds and usage.excludes("kind", kinds):
+        raise unknown_kind(next(name for name in usage.compared_with("kind") if name not in kinds), kinds)
 
 
 def _needs_readings(query: str, usage: QueryUsage, *, from_files: bool) -> bool:
@@ -180,7 +192,9 @@ def _headings(plan: InputPlan) -> Iterator[str]:
 
 def _plan_readings(paths: Sequence[Path], export: JobSource, usage: QueryUsage) -> InputPlan:
     expected = expected_input(export)
-    wanted = replace(expected.wanted, strings=tuple(sorted(usage.strings)))
+    wanted = replace(
+        expected.wanted, strings=tuple(sorted(usage.strings)), compared_kinds=usage.compared_with("kind")
+    )
     if "device" in usage.names:
         wanted = replace(wanted, devices=wanted.strings)
     elif not usage.may_select_all():

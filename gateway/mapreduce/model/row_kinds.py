@@ -43,13 +43,10 @@ def with_aliases(path: Path, layout: Layout, wanted: Wanted) -> Layout:
     """Note which kinds of a file the job means by its names. Raises InputError."""
     if layout.kind < 0 and not layout.native:
         return layout
-    selected = wanted.kinds
+    selected = (*wanted.kinds, *wanted.compared_kinds)
     aggregated = [name for name in wanted.aggregated if name != "value"]
     if not layout.has_payloads:
         aggregated = [name for name in aggregated if not column_called(layout, name)]
-    elif not selected and "kind" in wanted.attributes:
-        fields = (*wanted.columns, *wanted.words, "value")
-        selected = tuple(string for string in wanted.strings if string not in fields)
     names = [name for name in (*selected, *aggregated) if key_of(name) and not re.search(r"[*?]|\w%$", name)]
     if not names:
         return layout

@@ -266,8 +266,6 @@ def _about_names(
 
 def _check_selection(source: JobSource, series: Series, *, is_store: bool) -> None:
     """Raise InputError if the input lacks the kind or the device that the user has chosen."""
-    if source.name == "sql":  # a condition that no row meets is an answer
-        return
     selection = load(source).source
     _check_default_kind(source, series)
     if source.name not in OF_EVENTS or "kind" in source.parameters:

@@ -45,10 +45,11 @@ def check_kind(selection: Selection, series: Series, parameter: str, *, is_store
         return
     closest = nearest(selection.kind, kinds) or kinds[0]
     choice = f"--set {shlex.quote(f'{parameter}={closest}')}" if parameter else f"Observations({closest!r})"
-    raise InputError(
-        f"no record matches kind {selection.kind!r}; the input has {_listed(kinds)}",
-        hint=f"choose one, as with {choice}",
-    )
+    raise unknown_kind(selection.kind, kinds, hint=f"choose one, as with {choice}")
+
+
+def unknown_kind(name: str, kinds: list[str], hint: str = "") -> InputError:
+    return InputError(f"no record matches kind {name!r}; the input has {_listed(kinds)}", hint=hint)
 
 
 def check_device(selection: Selection, series: Series) -> None:

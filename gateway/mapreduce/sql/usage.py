@@ -95,6 +95,23 @@ class QueryUsage:
                 return "where" in texts[:at] and token.text not in values
         return False
 
+    def compared_with(self, column: str) -> tuple[str, ...]:
+        """The strings to which the query compares a column for equality.
+
+        >>> QueryUsage("select 'a' from t where kind = 'b' or kind not in ('c', 'd')").compared_with("kind")
+        ('b', 'c', 'd')
+        """
+        strings = []
+        follows_column = False
+        for previous, token in pairwise(self._tokens):
+            if previous == _Token("name", column):
+                follows_column = token.text in ("=", "==", "!=", "<>", "not", "in")
+            elif follows_column and token.kind == "string":
+                strings.append(token.text)
+            elif token.text not in ("in", "(", ","):
+                follows_column = False
+        return tuple(strings)
+
     def has_arithmetic(self) -> bool:
         """Whether the query computes with numbers, or compares their size.
 

@@ -82,7 +82,7 @@ def test_every_route_gives_the_same_answer_and_copies_count_once(imports, name, 
     assert [row[-4:-2] for row in imports.job(ready_made("hourly", {parameter: name}))] == [(2, 71)]
 
 
-@pytest.mark.parametrize("name", ["CO2", "Temperature (outside)"])
+@pytest.mark.parametrize("name", ["CO2", "Temperature (outside)", "power"])
 def test_sql_finds_a_kind_on_every_route(imports, monkeypatch, name):
     path = written(CASES[name])
     imports.add(path)
@@ -91,6 +91,8 @@ def test_sql_finds_a_kind_on_every_route(imports, monkeypatch, name):
     monkeypatch.setattr(job_sql, "run", job_runs.run)
     for file in (path, exported(imports.records, "ndjson")):
         assert answer(query, file)[1] == [(71,)]
+    with pytest.raises(InputError, match="kind 'wind'; the input has"):
+        answer("from readings where kind = 'wind'", path)
 
 
 def test_a_value_of_an_export_is_converted_like_its_kind(imports):

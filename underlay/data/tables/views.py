@@ -60,6 +60,8 @@ class Wanted(msgspec.Struct, frozen=True):
     """Whether it needs one record for each row in any case."""
     counts: bool = False
     """Whether the job only counts rows. It then treats them as events, whatever shape was detected."""
+    compared_kinds: tuple[str, ...] = ()
+    """The strings to which a query compares the kind."""
     gaps: bool = False
     """Whether the job holds values over time, and so must see where a sensor has none."""
 
