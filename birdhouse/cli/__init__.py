@@ -13,8 +13,6 @@ Exit codes: 0 success, 1 the run failed, 2 invalid input, 3 an unmet expectation
 130 interrupted.
 """
 
-# ruff: noqa: E402
-
 from __future__ import annotations
 
 import gc
@@ -23,16 +21,26 @@ import signal
 import sys
 from typing import NoReturn
 
-from typer.main import get_command
 
-from birdhouse.name_clashes import claim_packages
+def _exit_interrupted() -> NoReturn:
+    """Handle Ctrl-C during the imports. Once a command runs, `group` handles it."""
+    print("birdhouse: interrupted", file=sys.stderr)
+    raise SystemExit(130)
 
-claim_packages()  # must run before our packages are first imported
 
-from birdhouse.cli.app import app
-from birdhouse.cli.startup import loading, narrowed
-from birdhouse.cli.sudo import disable_bytecode
-from underlay.kernel.system import POSIX
+try:
+    from typer.main import get_command
+
+    from birdhouse.name_clashes import claim_packages
+
+    claim_packages()  # must run before our packages are first imported
+
+    from birdhouse.cli.app import app
+    from birdhouse.cli.startup import loading, narrowed
+    from birdhouse.cli.sudo import disable_bytecode
+    from underlay.kernel.system import POSIX
+except KeyboardInterrupt:
+    _exit_interrupted()
 
 
 def main() -> NoReturn:
@@ -44,10 +52,12 @@ def main() -> NoReturn:
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # cleans up like Ctrl-C
     if POSIX and signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:  # not under nohup
         signal.signal(signal.SIGHUP, _hang_up)
-    with loading():
-        command = get_command(narrowed(app, sys.argv[1:]))
     try:
+        with loading():
+            command = get_command(narrowed(app, sys.argv[1:]))
         command()
+    except KeyboardInterrupt:
+        _exit_interrupted()
     finally:
         gc.freeze()  # skips garbage collection while the interpreter exits
     raise SystemExit(0)

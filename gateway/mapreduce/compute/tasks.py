@@ -46,6 +46,7 @@ from gateway.mapreduce.model.facts import Facts
 from gateway.mapreduce.model.inputs import BadFile, FileSplit
 from gateway.mapreduce.model.job import Job, JobSource, load
 from gateway.mapreduce.model.operators import BadValue, Grouping, UserCodeError
+from gateway.mapreduce.model.printing import printing_to_stderr
 from gateway.mapreduce.model.sorted_runs import Pair, grouped, write_run
 from underlay.data.database import connect
 from underlay.kernel.system import limit_memory
@@ -70,6 +71,7 @@ _TASK_ERRORS = (JobFailed, UserCodeError, BadValue, Unsuitable)
 Outcome = TypeVar("Outcome", Mapped, Reduced)
 
 
+@printing_to_stderr()
 def map_task(order: MapRequest, scratch: Scratch) -> Mapped:
     try:
         job = _enter(order.job, scratch)
@@ -89,6 +91,7 @@ def map_with_retries(order: MapRequest, scratch: Scratch) -> Mapped:
         order = msgspec.structs.replace(order, suspects=order.suspects | new_suspects)
 
 
+@printing_to_stderr()
 def fingerprint_task(order: MapRequest, scratch: Scratch) -> Mapped:
     """Write the profile of a table's split, without running the job."""
     split = order.given
@@ -111,6 +114,7 @@ def fingerprint_task(order: MapRequest, scratch: Scratch) -> Mapped:
     return Mapped(order.output)
 
 
+@printing_to_stderr()
 def reduce_task(order: ReduceRequest, scratch: Scratch) -> Reduced:
     try:
         job = _enter(order.job, scratch)

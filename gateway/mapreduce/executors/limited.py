@@ -13,6 +13,7 @@ import os
 import signal
 import sys
 import traceback
+from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
@@ -38,6 +39,8 @@ from underlay.support.pool import WorkerDied, process_pool
 Order = TypeVar("Order", MapRequest, ReduceRequest)
 Done = TypeVar("Done", Mapped, Reduced)
 
+_ATTEMPTS_MAX = 4
+"""A task whose process dies this often fails the job, as in the engine."""
 _OUT_OF_MEMORY = 99
 """Exit status of the child."""
 _TIMER_S_MAX = 1e8
@@ -52,21 +55,33 @@ def run_limited(
 ) -> list[Done]:
     """Run tasks on scratch space on a disk. Raises JobFailed for the first in `orders` that fails."""
     processes_max = cores() if parallel else 1
-    processes = min(len(orders), processes_max)
     outcomes: list[Done] = []
     if not orders:
         return outcomes
     if isinstance(orders[0], MapRequest):
         _import_libraries(orders[0])
-    _flush()
-    try:
-        with process_pool(processes, after_fork=partial(_prepare, scratch)) as pool:
-            for outcome in pool.map(partial(_run, task, scratch), orders):
-                check_outcome(outcome)
-                outcomes.append(outcome)
-    except WorkerDied as died:
-        # Outcomes arrive in order, so the failed task is the first one without an outcome.
-        raise JobFailed(_why_ended(orders[len(outcomes)], scratch, died.status)) from None
+    deaths: Counter[str] = Counter()
+    while len(outcomes) < len(orders):
+        remaining = orders[len(outcomes) :]
+        processes = min(len(remaining), processes_max)
+        _flush()
+        try:
+            with process_pool(processes, after_fork=partial(_prepare, scratch)) as pool:
+                for outcome in pool.map(partial(_run, task, scratch), remaining):
+                    check_outcome(outcome)
+                    outcomes.append(outcome)
+        except WorkerDied as died:
+            # Outcomes arrive in order, so the failed task is the first one without an outcome.
+            order = orders[len(outcomes)]
+            if died.status in (DEADLINE_STATUS, _OUT_OF_MEMORY):  # it would exceed its limit again
+                raise JobFailed(_why_ended(order, scratch, died.status)) from None
+            deaths[order.output] += 1
+            if deaths[order.output] == _ATTEMPTS_MAX:
+                reason = _why_ended(order, scratch, died.status)
+                raise JobFailed(f"{reason}; it failed {_ATTEMPTS_MAX} times") from None
+            # The later tasks were stopped with the pool, so they start again too.
+            for unfinished in orders[len(outcomes) :]:
+                scratch.remove(f"{unfinished.output}.")
     return outcomes
 
 

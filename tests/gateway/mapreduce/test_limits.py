@@ -51,6 +51,45 @@ def test_a_job_ends_with_the_reason(dask, tmp_path, job, problem):
             run(JobSource("j", "j.py", f"{IMPORT}import os\njob = Job({job})"), [path])
 
 
+MORTAL = """
+import os
+
+def die(log, deaths):
+    with open(log, "a") as file:
+        file.write("x")
+    if os.path.getsize(log) <= deaths:
+        os.kill(os.getpid(), 9)
+
+def job(log="", deaths=0, phase=""):
+    def mapper(line):
+        if phase == "map":
+            die(log, deaths)
+        return [(word, 1) for word in line.text.split()]
+
+    def reducer(word, counts):
+        if phase == "reduce":
+            die(log, deaths)
+        return sum(counts)
+
+    return Job(mapper, reducer, reduces=1)
+"""
+
+
+@pytest.mark.parametrize("phase", ["map", "reduce"])
+def test_a_killed_task_has_four_attempts(dask, tmp_path, phase):
+    path, log = tmp_path / "words.txt", tmp_path / "log"
+    path.write_text("wren robin\nwren\n")
+
+    def dying(deaths):
+        log.write_text("")
+        return JobSource("j", "j.py", IMPORT + MORTAL, {"log": str(log), "deaths": deaths, "phase": phase})
+
+    for run in (run_local, dask):
+        assert list(run(dying(3), [path]).rows()) == [("robin", 1), ("wren", 2)]
+        with pytest.raises(JobFailed, match=f"a {phase} task ended.*failed 4 times"):
+            run(dying(4), [path])
+
+
 def test_a_file_that_a_dask_worker_lacks_is_named(dask, tmp_path):
     path = tmp_path / "only-on-the-client.csv"
     plan = InputPlan((path,), (FileSplit(str(path), 0, 1 << 30),))
@@ -70,10 +109,10 @@ def test_breakpoints_take_turns_at_the_terminal(tmp_path):
         f"print(list(run_local(JobSource('j', 'j.py', {job!r}), paths, split_bytes=100).rows()))"
     )
     with subprocess.Popen(
-        [sys.executable, "-u", "-c", script], stdin=PIPE, stdout=PIPE, text=True, bufsize=1
+        [sys.executable, "-u", "-c", script], stdin=PIPE, stdout=PIPE, stderr=PIPE, text=True, bufsize=1
     ) as process:
         for _ in range(2):
-            assert process.stdout.readline().endswith("mapper()\n")
+            assert process.stderr.readline().endswith("mapper()\n")
             process.stdin.write("p r.value * 6\ncontinue\n")
-            assert process.stdout.readline() == "(Pdb) 42\n"
-        assert process.stdout.read().endswith("[(1, 14)]\n")
+            assert process.stderr.readline() == "(Pdb) 42\n"
+        assert process.stdout.read() == "[(1, 14)]\n"
