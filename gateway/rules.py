@@ -25,5 +25,6 @@ ESTIMATE = Rule("approximate-result", "note", "A distinct count is an estimate."
 COPIES_DROPPED = Rule("copies-dropped", "note", "Readings that occur several times are counted once.")
 UNITS_CONVERTED = Rule("units-converted", "note", "Stored readings are converted to one unit.")
 ROWS_UNUSED = Rule("rows-unused", "note", "Some rows have no value, or the job does not select them.")
+KEY_REPEATED = Rule("reducer-repeats-key", "note", "A reducer yields its key, which each row already has.")
 SLOW_READ = Rule("slow-read", "note", "A large file was read row by row, which is slower than by column.")
 SCHEMA_REMEMBERED = Rule("remembered-schema", "note", "Whether an import uses the schema of an earlier one.")

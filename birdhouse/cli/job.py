@@ -231,7 +231,9 @@ def list_(
     from gateway.mapreduce.api import job_runs
 
     api = api_client(at, directory, token, token_file, ca, Role.ADMIN)
-    print_jobs(job_runs.list_jobs(api), as_json=as_json)
+    # Looking up the ready-made jobs needs no gateway. Scripts always learn that none answered.
+    expected = as_json or directory is not None or bool(at)
+    print_jobs(job_runs.list_jobs(api, expected=expected), as_json=as_json)
 
 
 @app.command()

@@ -210,12 +210,16 @@ def fetch_result(id_: str, at: str | ApiClient) -> Outcome:
     return Outcome(state.name, result, state, tuple(task_diagnostics(result)))
 
 
-def list_jobs(at: str | ApiClient) -> dict[str, Any]:
+def list_jobs(at: str | ApiClient, *, expected: bool = True) -> dict[str, Any]:
     """List a gateway's jobs and workers, and the built-in jobs.
 
-    Without an answer, list only the built-in jobs.
+    Without an answer, list only the built-in jobs. That is a problem only if a gateway is `expected`.
     """
+    from gateway.api_client import ApiError
+
     try:
         return gateway(at).jobs()
     except JobFailed as error:
-        return {"jobs": [], "workers": {}, "ready_made": ready.descriptions(), "problem": str(error)}
+        unanswered = isinstance(error.__cause__, ApiError) and not error.__cause__.status
+        problem = "" if unanswered and not expected else str(error)
+        return {"jobs": [], "workers": {}, "ready_made": ready.descriptions(), "problem": problem}

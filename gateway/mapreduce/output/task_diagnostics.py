@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from msgspec.msgpack import encode
+
 from gateway import rules
 from gateway.mapreduce.model.facts import NO_VALUE
 from gateway.mapreduce.model.units import UnitReport
@@ -14,7 +16,7 @@ from underlay.wording import abridged_list, counted
 
 
 def task_diagnostics(result: Result) -> Iterator[Diagnostic]:
-    """Describe what the tasks have reported. This needs neither the result's rows nor the job's input."""
+    """Describe what the tasks have reported. This needs no input, and the rows are optional."""
     if result.bad_records:
         examples = "".join(f"\n  {bad.error}" for bad in result.bad[:3])
         yield rules.BAD_RECORDS(f"skipped {counted(result.bad_records, 'record')}, such as:{examples}")
@@ -27,8 +29,22 @@ def task_diagnostics(result: Result) -> Iterator[Diagnostic]:
         yield rules.JOB_MISUSE(f"the job has a likely bug: {problem} ({counted(total, 'time')})")
     for reason, total in result.facts.slow_reads.items():
         yield rules.SLOW_READ(f"read {counted(total, 'record')} one by one, which is slow, because {reason}")
+    if _repeats_keys(result):
+        yield rules.KEY_REPEATED(
+            "the reducer yields (key, value), so each row has its key twice",
+            hint="yield only the value, as in `yield sum(counts)`",
+        )
     if result.facts.units:
         yield from _about_units(result.facts.units)
+
+
+def _repeats_keys(result: Result) -> bool:
+    """Whether there are rows, and each is a pair that starts with its own key."""
+    # Packing makes a tuple equal to the list that it becomes in a row.
+    return any(result.parts) and all(
+        isinstance(row, list | tuple) and len(row) == 2 and encode(row[0]) == encode(key)
+        for key, row in result.rows()
+    )
 
 
 def _about_units(report: UnitReport) -> Iterator[Diagnostic]:

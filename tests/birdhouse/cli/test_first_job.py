@@ -1,0 +1,69 @@
+"""What a newcomer's first commands print, and to which stream."""
+
+import subprocess
+import sys
+
+import pytest
+from typer.testing import CliRunner
+
+from birdhouse.cli import app
+from gateway.api_client import ApiClient, ApiError
+
+MAIN = "from birdhouse.cli import main; main()"
+CHATTY = """
+from birdhouse import Job
+
+def mapper(line):
+    print("mapping")
+    yield line.text, 1
+
+def reducer(word, counts):
+    print("reducing")
+    yield word, sum(counts)
+
+job = Job(mapper, reducer)
+"""
+CTRL_C = """
+import sys
+
+def interrupt(event, arguments):
+    if event == "import" and arguments[0] == "typer":
+        raise KeyboardInterrupt
+
+sys.addaudithook(interrupt)
+"""
+
+
+def python(*arguments):
+    return subprocess.run([sys.executable, "-c", *arguments], capture_output=True, text=True, check=False)
+
+
+@pytest.mark.integration
+def test_prints_and_the_hint_about_keys_stay_out_of_the_result(tmp_path):
+    job, words = tmp_path / "chatty.py", tmp_path / "words.txt"
+    job.write_text(CHATTY)
+    words.write_text("wren\nwren\n")
+    done = python(MAIN, "job", "run", job, "--input", words, "--format", "csv")
+    for text in ("mapping", "reducing", "reducer-repeats-key"):
+        assert text in done.stderr
+    assert done.stdout == 'key,value\nwren,"[""wren"",2]"\n'
+
+
+@pytest.mark.integration
+def test_ctrl_c_during_the_imports_prints_no_traceback():
+    done = python(CTRL_C + MAIN)
+    assert (done.returncode, done.stderr) == (130, "birdhouse: interrupted\n")
+
+
+@pytest.mark.parametrize(
+    ("options", "status", "reported"),
+    [([], 0, False), ([], 401, True), (["--json"], 0, True), (["--at", "http://127.0.0.1:1"], 0, True)],
+)
+def test_listing_the_ready_made_jobs_needs_no_gateway(monkeypatch, options, status, reported):
+    def refuse(*_, **__):
+        raise ApiError("refused", status)
+
+    monkeypatch.setattr(ApiClient, "request", refuse)
+    output = CliRunner().invoke(app, ["job", "list", *options]).output
+    assert "wordcount" in output
+    assert ("refused" in output) == reported
