@@ -44,6 +44,7 @@ from underlay.data.meaning import (
     unit_name,
     value_fields,
 )
+from underlay.data.tables.cells import GAP_FIELDS, is_marker
 from underlay.data.times import zone_of
 from underlay.support.bounded import BoundedMap
 
@@ -221,7 +222,7 @@ class Decoder:
             # A list of objects that all have their own time is a batch of readings.
             if isinstance(value, list) and all(map(_is_timed, value)):
                 return self._observations([_of_object(device, kind, item) for item in value], now, unix_now)
-        if isinstance(value, dict):
+        if isinstance(value, dict) and value != GAP_FIELDS:
             reading = _of_object(device, kind, value)
         else:
             reading = Reading(device, kind, value)
@@ -471,13 +472,16 @@ def _is_number(value: Any) -> bool:
 def _value(body: bytes, kind: str) -> Any:
     if is_json(body):
         return parse_message(body)
-    value = scalar(body.decode("utf-8-sig", errors="replace").rstrip("\0"))
+    written = body.decode("utf-8-sig", errors="replace").rstrip("\0")
+    value = scalar(written)
     if isinstance(value, int | float):
         return value
     if value and len(body) <= _TEXT_BYTES_MAX:
         text = value.strip()
         if _is_text(text) and not is_one_of(kind, QUANTITIES):
             return text
+    if is_marker(written.strip()):
+        return GAP_FIELDS
     raise Malformed("expected a number such as 21.5, JSON, SenML, a JPEG or an observation in msgpack")
 
 

@@ -65,7 +65,10 @@ class Windows(msgspec.Struct, frozen=True, repr_omit_defaults=True):
             count, unit = calendar.groups()
             months = int(count) * _MONTHS_PER_UNIT[unit]
             zone = zone or "UTC"
-        size_s = months * _MONTH_S if months else duration_s(size)
+        try:
+            size_s = months * _MONTH_S if months else duration_s(size)
+        except ValueError as error:
+            raise ValueError(f'{error}, or months or years such as "1mo" or "1y"') from None
         slide_s = size_s if slide is None else duration_s(slide)
         if size_s <= 0 or slide_s <= 0:
             raise ValueError(f"window size and slide must be positive, got {size_s:g} s and {slide_s:g} s")

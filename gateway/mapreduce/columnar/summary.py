@@ -39,7 +39,7 @@ from gateway.mapreduce.columnar.readings import (
 from gateway.mapreduce.columnar.states import DIGIT_BITS
 from gateway.mapreduce.columnar.times import clock_of
 from gateway.mapreduce.model.inputs import matcher
-from underlay.data.tables.cells import MISSING_WORDS, value_parser
+from underlay.data.tables.cells import BUOY_MARKER, MISSING_WORDS, value_parser
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.profile import SENTINELS
 
@@ -422,7 +422,7 @@ def _sentinel_bit(number: str) -> str:
 def _missing_words(layout: Layout, field: Field) -> str:
     """SQL for a list of the usual spellings of a missing value."""
     parse = value_parser(layout, field)
-    words = ["", " ", "NaN", *sorted(MISSING_WORDS), *layout.missing]
+    words = ["", " ", "NaN", BUOY_MARKER, *sorted(MISSING_WORDS), *layout.missing]
     spellings = dict.fromkeys(spelling for word in words for spelling in (word, word.upper(), word.title()))
     missing = [word.replace("'", "''") for word in spellings if word.isprintable() and parse(word) is None]
     return "['" + "', '".join(missing) + "']"

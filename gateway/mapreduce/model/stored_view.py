@@ -162,8 +162,8 @@ class StoredView:
         """Whether a record is a row's remainder, or lacks the columns that the job groups by or selects."""
         if record.kind == REMAINDER_KIND:
             return not self._remainders
-        if record.payload == GAP_PAYLOAD and not self._wanted.gaps:
-            return True
+        if record.payload == GAP_PAYLOAD:
+            return not self._wanted.gaps
         # The job reads one field of these events as a kind, and this event lacks that field.
         if record.kind in self._event_kinds and is_event(record.payload) and record.value is None:
             return True

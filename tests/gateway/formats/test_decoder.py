@@ -42,7 +42,7 @@ CELSIUS = {"celsius": 21.5}
             {"lora-1 x": 1, "lora-2 x": 2},
         ),
         ("esp/a/Rain/state", b"0.2", {"a rain": 0.2}),
-        ("esp/a/rain/state", b"nan", {}),
+        ("esp/a/rain/state", b"nan", {"a rain": {"value": None, "$gap": True}}),
         ("home/a/door", b"open", {"a door": {"value": "open"}}),
         ("packs/a", [{"n": "rain", "v": 1}], {"a rain": 1}),
         ("tele/pool/SENSOR", {"DS18B20": {"Temperature": 70.7}, "TempUnit": "F"}, {"pool water": CELSIUS}),

@@ -23,7 +23,7 @@ pytestmark = pytest.mark.integration
 CELLS = [10, "", "unavailable", 20, "MM", 30, -999, 40, 50]
 """One for each hour."""
 ROWS = [f"2025-01-10T0{hour}:00Z,{cell}" for hour, cell in enumerate(CELLS)]
-WIDE = "time,power,level\n" + "".join(f"{row},1.5\n" for row in ROWS)
+WIDE = "time,power,level,note\n" + "".join(f"{row},1.5,dry\n" for row in ROWS)
 LONG = "time,value,kind\n" + "".join(f"{row},power\n" for row in ROWS if not row.endswith(","))
 INTEGRAL = {"how": "integral", "window": "1d"}
 OWN_CODE = """job = (Observations("power").where(lambda r: r.value > 0).value(lambda r: r.value / 10)
@@ -34,6 +34,7 @@ JOBS = [
     (JobSource("own", "own.py", IMPORT + OWN_CODE), (11,)),
 ]
 WIDE_JOBS = [
+    (ready_made("resample", INTEGRAL | {"value": "power", "by": "note"}), (5, 110, 5 / 24)),
     (ready_made("resample", INTEGRAL | {"value": "power"}), (5, 110, 5 / 24)),
     (JobSource("n", "n.py", IMPORT + 'job = Observations("power").aggregate(n=Count())'), (5,)),
 ]

@@ -7,6 +7,7 @@ import pytest
 from edge.mqtt.client_packets import Publication
 from edge.sink import Busy, Kept
 from gateway.formats.source import ESPHOME, READY_MADE, Source
+from gateway.mapreduce.model.markers import GAP_PAYLOAD
 from gateway.messages import Decision, Ignored, Judged, Offered, Skipped
 from gateway.observations.validation import Limits
 from gateway.service.mqtt_intake import Intake, Origin
@@ -78,10 +79,15 @@ def test_a_foreign_topic_is_counted(topic):
     assert (ctx.send.call_args.args[1], done.called) == (Ignored(topic), True)
 
 
-@pytest.mark.parametrize("payload", [b"nan", b"None", b""])
-def test_a_failed_reading_of_esphome_is_skipped(payload):
+@pytest.mark.parametrize("payload", [b"nan", b"None"])
+def test_a_failed_reading_of_esphome_is_a_marker(payload):
+    ctx, _ = submit(Intake(ESPHOME, Store()), "porch/sensor/temperature/state", payload)
+    assert [reading.payload for reading in ctx.send.call_args.args[1].observations] == [GAP_PAYLOAD]
+
+
+def test_an_empty_message_is_skipped():
     topic = "porch/sensor/temperature/state"
-    ctx, done = submit(Intake(ESPHOME, Store()), topic, payload)
+    ctx, done = submit(Intake(ESPHOME, Store()), topic, b"")
     assert (ctx.send.call_args.args[1], done.called) == (Skipped(topic, "the message has no reading"), True)
 
 
