@@ -13,7 +13,14 @@ from typing import Any
 from gateway.mapreduce.aggregates import is_built_in
 from gateway.mapreduce.aggregates.laws import violations
 from gateway.mapreduce.model import keys
-from gateway.mapreduce.model.operators import Functions, Grouping, UserCodeError, alike
+from gateway.mapreduce.model.operators import (
+    Functions,
+    Grouping,
+    UserCodeError,
+    alike,
+    pack_value,
+    unpack_value,
+)
 from gateway.mapreduce.model.records import AnyRecord
 from gateway.mapreduce.model.sorted_runs import grouped
 
@@ -53,6 +60,15 @@ def _check_aggregates(grouping: Grouping, sample: Iterator[AnyRecord]) -> str:
     return ""
 
 
+def _key_hint(key: bytes, combined: list[bytes]) -> str:
+    """A hint for a combiner that yields (key, value), as it would in Hadoop, or an empty string."""
+    for value in map(unpack_value, combined):
+        match value:
+            case [first, _] if pack_value(first) == pack_value(keys.unpack(key)):
+                return "; the combiner yields (key, value), but must yield only the value"
+    return ""
+
+
 def _check_combiner(functions: Functions, sample: Iterator[AnyRecord], file: str) -> str:
     collector = Functions(functions.mapper, functions.reducer).collector()
     for record in sample:
@@ -65,6 +81,7 @@ def _check_combiner(functions: Functions, sample: Iterator[AnyRecord], file: str
         if len(all_values) < 2:
             continue
         half = len(all_values) // 2
+        left: list[bytes] = []
         try:
             # Reduce the values directly, after combining each half, and after combining a second time.
             direct_result = list(functions.finish(key, iter(all_values), 0.0))
@@ -74,7 +91,7 @@ def _check_combiner(functions: Functions, sample: Iterator[AnyRecord], file: str
             combined_twice = sorted(functions.combine(key, iter(sorted(left + right))))
             result_after_two = list(functions.finish(key, iter(combined_twice), 0.0))
         except UserCodeError as error:
-            return error.describe(file)
+            return error.describe(file) + _key_hint(key, left)
         if not (alike(direct_result, result_after_one) and alike(direct_result, result_after_two)):
             return (
                 "the combiner changes the answer: reducing a key's values directly differs from "

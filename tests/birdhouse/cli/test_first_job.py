@@ -48,6 +48,9 @@ def test_prints_and_the_hint_about_keys_stay_out_of_the_result(tmp_path):
         assert text in done.stderr
     assert done.stdout == 'key,value\nwren,"[""wren"",2]"\n'
 
+    job.write_text(CHATTY.replace("Job(mapper, reducer)", "Job(mapper, reducer, combiner=reducer)"))
+    assert "the combiner yields (key, value)" in python(MAIN, "job", "run", job, "--input", words).stderr
+
 
 @pytest.mark.integration
 def test_ctrl_c_during_the_imports_prints_no_traceback():
