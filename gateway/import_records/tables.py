@@ -89,12 +89,21 @@ def merged(tables: Iterable[ImportedTable]) -> tuple[ImportedTable, ...]:
     """Join the tables that are alike, such as the weekly exports of one logger."""
     alike: dict[bytes, ImportedTable] = {}
     for table in tables:
-        key = msgspec.msgpack.encode((table.layout, table.options, table.parquet_types, table.time_type))
+        # A later import states what the first one detected. The layout has the result in both cases.
+        layout = table.layout
+        options = TableOptions(
+            schema=table.options.schema,
+            decimal=table.options.decimal,
+            time_format=table.options.time_format or layout.time_format,
+            timezone=table.options.timezone or layout.timezone,
+        )
+        key = msgspec.msgpack.encode((layout, options, table.parquet_types, table.time_type))
         earlier = alike.get(key, table)
         alike[key] = replace(
             table,
             is_whole=table.is_whole | earlier.is_whole,
-            devices=table.devices | earlier.devices,
+            # The first device stays first, because it names the table in SQL.
+            devices=earlier.devices | table.devices | earlier.devices,
             kinds=table.kinds | earlier.kinds,
             event_kinds=table.event_kinds | earlier.event_kinds,
             first_s=min(table.first_s, earlier.first_s),

@@ -114,7 +114,9 @@ def run_sql(
                 diagnostics += dropped_copies(plan.files)
                 loaded = replace(loaded, records=len(database.view("source")))
         elif needs_source:
-            source_of_store(database, folder, loaded, imported, usage, table.timezone)
+            chosen = source_of_store(database, folder, loaded, imported, usage, table.timezone)
+            if chosen:
+                outcome = replace(outcome, columns="from " + ", ".join(f"source.{name}" for name in chosen))
             loaded = replace(loaded, records=len(database.view("readings")))  # without the remainders
         spell_as_in_query(database, imported, usage)
         if needs_readings and not needs_source and selection == Selection():

@@ -20,7 +20,7 @@ import msgspec
 
 from gateway.import_records.tables import REMAINDER_KIND, ImportedTable
 from gateway.mapreduce.model.imported_rows import VALUE_FIELDS, Exported, RowBuilder, TableRow
-from gateway.mapreduce.output.parquet import literal, quoted
+from gateway.mapreduce.output.parquet import literal
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.sql.cell_table import CellTable
 from gateway.mapreduce.sql.column_types import typed_columns
@@ -28,7 +28,7 @@ from gateway.mapreduce.sql.database import distinct_names
 from gateway.mapreduce.sql.export import write_export
 from gateway.mapreduce.sql.plain_rows import rebuild_plain
 from gateway.mapreduce.sql.readings import field_columns
-from gateway.mapreduce.sql.source import united
+from gateway.mapreduce.sql.table_choice import LIVE, create_source, question, related, tells_apart
 from gateway.mapreduce.sql.usage import QueryUsage
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
@@ -52,87 +52,51 @@ def source_of_store(
     tables: Sequence[ImportedTable],
     usage: QueryUsage,
     timezone: str,
-) -> None:
-    """Create `source` after `readings`."""
-    database.execute(f"DELETE FROM exported WHERE kind = '{REMAINDER_KIND}'")
-    # Try the stored records first. Rows are rebuilt only if the query has a name that those lack.
-    if not tables or any(_asks_for_records(usage, table) for table in tables):
-        database.execute(f"CREATE VIEW source AS {_records(database, 'exported', timezone)}")
-        if not tables or not usage.fails_to_bind(database):
-            return
-    uncertain_rows = _rebuild(database, folder, exported, tables)
-    selects = [_rows(database, number, table, usage) for number, table in enumerate(tables)]
-    database.execute("CREATE VIEW other_records AS FROM rebuilt WHERE imported IS NULL")
-    if len(database.view("other_records")):
-        selects.append(_records(database, "other_records", timezone))
-    chosen = _relevant_selects(database, selects, tables, usage)
-    _create_source(database, chosen)
-    for number, row in uncertain_rows.items():
-        if selects[number] in chosen and _reads_several_values(usage, tables[number]):
-            raise InputError(row.uncertainty())
-
-
-def _relevant_selects(
-    database: Any, selects: list[str], tables: Sequence[ImportedTable], usage: QueryUsage
 ) -> list[str]:
-    """Keep only the tables that the query is about, unless it then lacks a column."""
-    if len(selects) <= 1:
-        return selects
-    names = _selecting_columns(database, selects, tables, usage)
-    if not names:
-        return selects
-    chosen = list(_having(database, names, selects, table_count=len(tables)))
-    _create_source(database, chosen)
-    return selects if usage.fails_to_bind(database) else chosen
-
-
-def _create_source(database: Any, selects: list[str]) -> None:
-    database.execute(f"CREATE OR REPLACE VIEW source AS {united(selects)}")
-
-
-def _selecting_columns(
-    database: Any, selects: list[str], tables: Sequence[ImportedTable], usage: QueryUsage
-) -> set[str]:
-    """The columns that tell which tables a query is about. Empty if it reads no imported heading.
-
-    Unrelated tables often share the headings of their times and devices, so these count only if the query
-    reads nothing else. The columns that live readings have never count.
-    """
-    everything = united(selects)
-    named_columns = _columns(database, everything) & usage.names
-    read_columns: set[str] = set()
-    for name in sorted(named_columns - {*_ADDED, *VALUE_FIELDS}):
-        # A name such as `count` or `date` may also be a function, a type or an alias.
-        _create_source(database, [f"SELECT * EXCLUDE ({quoted(name)}) FROM ({everything})"])
-        if usage.fails_to_bind(database):
-            read_columns.add(name)
-    imported_columns = _columns(database, united(selects[: len(tables)]))
-    if read_columns.isdisjoint(imported_columns):
-        return set()
-    times: set[str] = set()
-    devices: set[str] = set()
+    """Create `source` after `readings`, and return the names of the tables that were chosen for it."""
+    database.execute(f"DELETE FROM exported WHERE kind = '{REMAINDER_KIND}'")
+    groups = related(tables)
+    # Try the stored records first. Rows are rebuilt only if the query has a name that those lack.
+    may_mean_records = not tables or any(_asks_for_records(usage, table) for table in tables)
+    if may_mean_records and not any(usage.source_tables()):
+        database.execute(f"CREATE VIEW source AS {_records(database, 'exported', timezone)}")
+        if not tables:
+            return []
+        if not usage.fails_to_bind(database):
+            _check_means_records(database, tables, groups, usage)
+            return []
+    uncertain_rows = _rebuild(database, folder, exported, tables)
+    selects = {
+        name: [_rows(database, number, tables[number], usage) for number in numbers]
+        for name, numbers in groups.items()
+    }
+    database.execute("CREATE VIEW other_records AS FROM rebuilt WHERE imported IS NULL")
+    if len(database.view("other_records")) or not tables:
+        selects[LIVE] = [_records(database, "other_records", timezone)]
+    device_columns = {"device"}
     for table in tables:
-        for at, heading in enumerate(table.headings()):
-            if at in table.layout.time:
-                times.add(heading.lower())
-            elif at == table.layout.device:
-                devices.add(heading.lower())
-    return (read_columns - times - devices) or (read_columns - times) or read_columns
+        if table.layout.device >= 0:
+            device_columns.add(table.headings()[table.layout.device].lower())
+    chosen = sorted({table.name for table in create_source(database, selects, usage, device_columns)})
+    for number, row in uncertain_rows.items():
+        is_chosen = any(number in groups.get(name, ()) for name in chosen)
+        if is_chosen and _reads_several_values(usage, tables[number]):
+            raise InputError(row.uncertainty())
+    return chosen
 
 
-def _having(database: Any, names: set[str], selects: list[str], *, table_count: int) -> Iterator[str]:
-    """Select the tables that have one of the columns, then the other records that have a value in one."""
-    for number, select in enumerate(selects):
-        matching_columns = sorted(names & _columns(database, select))
-        if matching_columns and number < table_count:
-            yield select
-        elif matching_columns:
-            has_value = " OR ".join(f"{quoted(name)} IS NOT NULL" for name in matching_columns)
-            yield f"SELECT * FROM ({select}) WHERE {has_value}"
-
-
-def _columns(database: Any, select: str) -> set[str]:
-    return {name.lower() for name in database.sql(select).columns}
+def _check_means_records(
+    database: Any, tables: Sequence[ImportedTable], groups: dict[str, list[int]], usage: QueryUsage
+) -> None:
+    """Raise InputError if the stored names in a query, such as `value`, are also the headings of a table."""
+    stored_names = {name for name in ("kind", *VALUE_FIELDS) if usage.refers_to(name)}
+    owners = [
+        name
+        for name, numbers in groups.items()
+        if any(stored_names.issubset(map(str.lower, tables[number].headings())) for number in numbers)
+    ]
+    if stored_names and owners and not tells_apart(database, usage, {"device", "kind"}):
+        raise question(usage, owners, together="readings")
 
 
 def _asks_for_records(usage: QueryUsage, table: ImportedTable) -> bool:

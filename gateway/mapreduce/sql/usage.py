@@ -34,7 +34,7 @@ class QueryUsage:
     """The names, string constants and function calls of a query."""
 
     def __init__(self, query: str) -> None:
-        self._query = query
+        self.query = query
         self._tokens = list(_tokens(query))
         self.names = {token.text for token in self._tokens if token.kind == "name"}
         self.strings = {token.text for token in self._tokens if token.kind == "string"}
@@ -46,13 +46,42 @@ class QueryUsage:
         >>> [QueryUsage(f"select a, source from {each}").reads_from("source") for each in ("t", "t, source")]
         [False, True]
         """
+        return bool(list(self._places_of(table))) and not self._binds_without_tables()
+
+    def source_tables(self) -> list[str]:
+        """Each NAME of a table `source.NAME`, and the empty name if the query reads `source` itself."""
+        return sorted({self._name_after_dot(at) for at in self._places_of("source")})
+
+    def with_source(self, view: str) -> str:
+        """The query with another view in place of `source`.
+
+        >>> QueryUsage("select source.a, source from source s").with_source("source.hive")
+        'select "hive".a, source from source.hive s'
+        """
+        texts = [text for kind, text in _raw_tokens(self.query) if kind != "comment"]
+        places = list(self._places_of("source"))
+        for at, token in enumerate(self._tokens):
+            if at in places and not self._name_after_dot(at):
+                texts[at] = texts[at].replace(texts[at].strip(), view)
+            elif at not in places and token == _Token("name", "source") and self._name_after_dot(at):
+                texts[at] = f'"{view.removeprefix("source.")}"'
+        return "".join(texts)
+
+    def _name_after_dot(self, at: int) -> str:
+        match self._tokens[at + 1 : at + 3]:
+            case [_Token("other", "."), name]:
+                return name.text
+        return ""
+
+    def _places_of(self, table: str) -> Iterator[int]:
+        """The numbers of the tokens that have this name in the place of a table."""
         in_from = [False]  # for the query and each open parenthesis: whether it is in a FROM clause
         previous = ""
-        for _, text in self._tokens:
+        for at, (_, text) in enumerate(self._tokens):
             continues_table_list = previous == "," and in_from[-1]
             expects_table = previous in _BEFORE_TABLES or continues_table_list
             if text == table and expects_table:
-                return not self._binds_without_tables()
+                yield at
             if text == "(":
                 in_from.append(False)
                 continue
@@ -63,7 +92,6 @@ class QueryUsage:
             elif text in ("from", *_BEFORE_COLUMNS):
                 in_from[-1] = text == "from"
             previous = text
-        return False
 
     def creates(self, table: str) -> bool:
         pairs = set(pairwise(token.text for token in self._tokens))
@@ -133,10 +161,10 @@ class QueryUsage:
 
     def fails_to_bind(self, connection: duckdb.DuckDBPyConnection) -> bool:
         """Whether the query has an unknown name. False for several statements, which would have to be run."""
-        if len(connection.extract_statements(self._query)) > 1:
+        if len(connection.extract_statements(self.query)) > 1:
             return False
         try:
-            connection.sql(self._query)
+            connection.sql(self.query)
         except duckdb.BinderException:
             return True
         return False
@@ -161,10 +189,10 @@ class QueryUsage:
     def _binds_without_tables(self) -> bool:
         with connect() as connection:
             try:
-                statements = connection.extract_statements(self._query)
+                statements = connection.extract_statements(self.query)
                 if [statement.type for statement in statements] != [duckdb.StatementType.SELECT]:
                     return False  # binding the last statement would execute the others
-                connection.sql(self._query)
+                connection.sql(self.query)
             except duckdb.Error:
                 return False
         return True

@@ -350,8 +350,10 @@ def test_a_heading_selects_the_tables_and_records_that_have_it(store):
     store.add(written(SITES))
     store.records += [live("pond", "song", {"value": 1, "Species": "Wren"}), live("pond", "light", 6)]
     by_species = answer("select Species, count(*), count(time) from source group by 1")[1]
-    assert by_species == [("Robin", 1, 1), ("Wren", 1, 0), (None, 1, 1)]
-    assert answer("select count(*) as a from source order by a")[1] == [(6,)]
+    assert by_species == [("Robin", 1, 1), (None, 1, 1)]
+    by_device = answer("select device, Species from source")[1]
+    assert by_device == [("a", "Robin"), ("a", None), ("pond", "Wren")]
+    assert answer("select count(*) as a from source.all order by a")[1] == [(6,)]
     assert {row[0] for row in store.job(job_of("hourly value=value by=Habitat"))} == {"wood"}
 
 
@@ -370,3 +372,45 @@ def test_only_a_query_that_may_read_a_series_is_warned_of_its_units(store, query
     store.records.append(live("Site_1", store.records[-1].kind, 20))
     diagnostics = job_sql.run_sql(query, (), TableOptions(), at="store").diagnostics
     assert any("mixes the units" in warning.message for warning in diagnostics) == warns
+
+
+HIVE = "time,temperature,weight,value\n2024-05-01T10:00Z,34,40,1\n2024-05-01T11:00Z,36,41,2\n"
+YARD = "time,temperature,wind\n2024-05-01T10:00Z,14,3\n2024-05-01T11:00Z,16,5\n"
+
+
+@pytest.mark.parametrize(
+    ("query", "asks"),
+    [
+        ("select avg(temperature) as wind, max(weight) from source order by wind", False),
+        ("with t as (from source) select count(*), avg(s.temperature), max(s.weight) from t s", False),
+        ("select weight from source where temperature > (select avg(temperature) from source)", False),
+        ("select avg(temperature) from source where device = 'hive'", False),
+        ("pivot (select weight, temperature from source) on temperature using max(weight)", False),
+        ("select avg(source.temperature) as t, count(distinct device) from source", True),
+        ("select count(*) from source", True),
+        ("select sum(value) from source", True),
+        ("from source", True),
+    ],
+)
+def test_an_unrelated_import_changes_no_answer(store, query, asks):
+    store.add(written(HIVE, "hive.csv"))
+    before = answer(query)
+    store.add(written(YARD, "yard.csv"))
+    if asks:
+        with pytest.raises(InputError, match="unrelated tables") as raised:
+            answer(query)
+        query, *others = (shlex.split(line)[-1] for line in str(raised.value).splitlines()[1:])
+        assert all(answer(other)[1] for other in others)
+    assert answer(query) == before
+
+
+def test_a_query_may_span_tables_and_the_outcome_names_them(store):
+    store.add(written(HIVE, "hive.csv"))
+    store.add(written(YARD, "yard.csv"))
+    store.add(written(YARD.replace("05-01", "05-02"), "another.csv"), shape="readings")
+    assert len(store.tables) == 2
+    outcome = job_sql.run_sql("select max(weight), sum(wind) from source", (), TableOptions(), at="store")
+    assert list(outcome.result.table().rows) == [(41, 16)]
+    assert outcome.columns == "from source.hive, source.yard"
+    joined = "select avg(hive.temperature - yard.temperature) from source.hive join source.yard using (time)"
+    assert answer(joined)[1] == [(20,)]
