@@ -6,7 +6,7 @@ import os
 import signal
 import tempfile
 from collections.abc import Callable, Iterable, Mapping
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from datetime import date, datetime
 from functools import cached_property, partial
 from pathlib import Path
@@ -15,6 +15,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from birdhouse import job_plots
+from birdhouse.run_inputs import with_run_exported
 from gateway.api_client import ApiClient
 from gateway.mapreduce.api import job_frames, job_outputs, job_runs
 from gateway.mapreduce.api.job_runs import Outcome
@@ -56,7 +57,7 @@ def query(
     Args:
         job: the name of a ready-made job, a job file, a `Job`, or a SELECT statement.
         data: a file, folder, glob or `s3://` URL, or a list of them; a pandas or Polars DataFrame;
-            or a gateway, as its URL or the folder of `birdhouse serve`.
+            the folder of a run; or a gateway, as its URL or the folder of `birdhouse serve`.
         parameters: those of a ready-made job or a job file, as with `--set`.
         since, until: read only the records with `since <= t_event < until`.
         table: how to read files or a DataFrame, and the time zone.
@@ -70,7 +71,7 @@ def query(
         executor = "dask"
     time_limits = {"since": since, "until": until}
     bounds = {name: str(time) for name, time in time_limits.items() if time is not None}
-    with explaining_imports(), temporary_folder("birdhouse-query-") as folder:
+    with explaining_imports(), temporary_folder("birdhouse-query-") as folder, ExitStack() as exports:
         casts = {}
         if job_frames.is_frame(data):
             frame = data
@@ -80,7 +81,7 @@ def query(
             table = replace(table, timezone=table.timezone or zone)
         ca_file = Path(ca) if ca else None
         client = _gateway(data, token, ca_file)
-        file_names = [] if client else _file_names(data)
+        file_names = [] if client else exports.enter_context(with_run_exported(_file_names(data)))
         if isinstance(job, str) and _is_sql(job):
             if parameters or executor != "local":
                 raise InputError("SQL takes no parameters, and runs on this machine", key="job")

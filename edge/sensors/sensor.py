@@ -7,6 +7,7 @@ missed. Each observation goes to the local dissemination node as `Observed`.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from hashlib import shake_128
 from itertools import count
 
@@ -155,15 +156,7 @@ class Sensors(Node):
         assert isinstance(timer, tuple)
         sensor_index, k = timer
         sensor = self._sensors[sensor_index]
-        sample = self._tracks[sensor_index].sample(k, sensor.step_s)
-        observation_id = ObservationId(ctx.device, sensor.sequence_offset + self._sequence(sensor_index, k))
-        observation = Observation(
-            id=observation_id,
-            kind=sensor.kind,
-            t_event=sample.t_event,
-            t_gen=ctx.now + ctx.clock_step_s,
-            payload=sensor.payload(sample, observation_id),
-        )
+        observation = self._observation(ctx.device, sensor_index, k, ctx.now + ctx.clock_step_s)
         size_bytes = len(observation.encode())
         digest = observation.fingerprint().hex()
         ctx.emit(Generated(str(observation.id), sensor.kind, size_bytes, observation.t_event, digest))
@@ -196,6 +189,28 @@ class Sensors(Node):
                     break
                 due.append((due_s, sensor_index))
         return [(due_s, self._sensors[sensor_index].kind) for due_s, sensor_index in sorted(due)]
+
+    def observations(self, device: str) -> Iterator[Observation]:
+        """Every scheduled observation, sensor by sensor, with its due time as `t_gen`."""
+        self._load_tracks(device)
+        for sensor_index, sensor in enumerate(self._sensors):
+            for k in count():
+                due_s = self._due_s(sensor_index, k)
+                if due_s >= sensor.stop_s:
+                    break
+                yield self._observation(device, sensor_index, k, due_s)
+
+    def _observation(self, device: str, sensor_index: int, k: int, t_gen: float) -> Observation:
+        sensor = self._sensors[sensor_index]
+        sample = self._tracks[sensor_index].sample(k, sensor.step_s)
+        observation_id = ObservationId(device, sensor.sequence_offset + self._sequence(sensor_index, k))
+        return Observation(
+            id=observation_id,
+            kind=sensor.kind,
+            t_event=sample.t_event,
+            t_gen=t_gen,
+            payload=sensor.payload(sample, observation_id),
+        )
 
     def _load_tracks(self, device: str) -> None:
         self._tracks = [sensor.track(device) for sensor in self._sensors]

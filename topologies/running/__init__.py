@@ -7,6 +7,7 @@ experiment.
 - Simulation or Mininet? `fabrics`. How much slower than real time? `dilation`.
 - How long will it take? `progress` for simulations, and `countdown` for emulations.
 - How are results kept from being half written or overwritten? `folders` and `export_targets`.
+- How does a job read a finished run? `stored_observations`.
 - How does finished work survive Ctrl-C? `interrupts`.
 - What does `birdhouse up` do? `live`, with its data in a `data_folder`.
 - What does a test get from `birdhouse.live`? `live_api` returns the handle in `live_network`. It runs

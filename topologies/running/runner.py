@@ -33,6 +33,7 @@ from topologies.running.countdown import Countdown
 from topologies.running.dilation import Attempts, emulate
 from topologies.running.fabrics import enforcer_of
 from topologies.running.interrupts import uninterrupted
+from topologies.running.stored_observations import write_sensors
 from topologies.spec.inputs import digests, located, with_files
 from topologies.spec.model import Spec
 from topologies.spec.network_copy import with_network_copy
@@ -94,6 +95,7 @@ def run_experiment(
     if known is None:
         known = known_before(experiment, chosen)
     fields["inputs"] = _store_spec(experiment, folder)
+    write_sensors(experiment, folder)
     if experiment.topology.ground:
         experiment.topology.ground.store(folder)
     diagnostics = (*known, *_model_limits(plan, chosen))

@@ -69,6 +69,7 @@ class TestRun:
             "spec.toml",
             "manifest.json",
             "schedule.json",
+            "sensors.json.gz",
             "trace.jsonl",
             "summary.json",
             "summary.csv",

@@ -1,0 +1,134 @@
+"""Rebuilds the observations that a finished run has stored, so that a job can read them.
+
+A copy of the payloads could be far larger than the rest of the folder. So a run writes only its sensors'
+settings, which determine every payload. The trace says which observations were stored, and its fingerprints
+prove that each one is rebuilt correctly. Unlike loading the spec, this executes none of the user's code.
+"""
+
+from __future__ import annotations
+
+import gzip
+import shlex
+import zlib
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Literal
+
+import msgspec
+
+from edge.observation import DEAD_LETTERS, Observation, ObservationId
+from edge.sensors.sensor import SensorConfig, Sensors
+from topologies.planning.experiment import Experiment
+from underlay.clock import DeviceClock, SkewedClock
+from underlay.errors import InputError
+from underlay.faults import AnyFault, SkewClock
+from underlay.faults.state import NetworkState
+from underlay.tracing.trace import Record, read_written
+
+FILE = "sensors.json.gz"
+
+
+class _Sources(msgspec.Struct, frozen=True):
+    """The contents of `FILE`, by device."""
+
+    format: Literal[1]
+    sensors: dict[str, tuple[SensorConfig, ...]]
+    clocks: dict[str, DeviceClock]
+
+
+def write_sensors(experiment: Experiment, folder: Path) -> None:
+    sensors = dict(experiment.sources)
+    clocks = {device.name: device.clock for device in experiment.topology.network.devices}
+    data = msgspec.json.encode(_Sources(format=1, sensors=sensors, clocks=clocks))
+    (folder / FILE).write_bytes(gzip.compress(data, compresslevel=1, mtime=0))
+
+
+def stored_observations(folder: Path) -> Iterator[Observation]:
+    """Yield what the sink or the storage tier held at the end of a run. Raises InputError."""
+    repeat = (
+        f"repeat the run, and read its new folder: birdhouse run {shlex.quote(str(folder / 'spec.toml'))}"
+    )
+    try:
+        sources = msgspec.json.decode(gzip.decompress((folder / FILE).read_bytes()), type=_Sources)
+    except (OSError, EOFError, zlib.error, msgspec.DecodeError) as error:
+        problem = f"has no readable {FILE}, which jobs need; releases up to 0.4.0 did not write it"
+        raise InputError(problem, file=folder, hint=repeat) from error
+    history = _History(sources.clocks)
+    if (folder / "trace.jsonl").is_file():
+        for record in read_written(folder / "trace.jsonl"):
+            history.add(record)
+    if not history.has_ended:
+        raise InputError("its trace.jsonl is missing or truncated", file=folder, hint=repeat)
+    stored = history.stored()
+    foreign = sorted(stored - history.generated.keys())
+    if foreign:
+        problem = f"the run stored data that its sensors did not generate, such as {foreign[0][0]}"
+        raise InputError(problem, file=folder, hint="add a [[job]] to the spec, and run it again")
+    for device, sensors in sources.sensors.items():
+        try:
+            for observation in Sensors(sensors).observations(device):
+                copy = str(observation.id), observation.fingerprint().hex()
+                if copy in stored:
+                    stored.remove(copy)
+                    yield msgspec.structs.replace(observation, t_gen=history.generated[copy])
+        except KeyError:  # a replayed file has lost a series
+            break
+        except InputError as error:
+            hint = "the run replayed this file, so restore it"
+            raise InputError(error.problem, file=error.file, hint=hint) from error
+    if stored:
+        problem = "the data that its sensors replayed has changed since the run"
+        raise InputError(problem, file=folder, hint=f"restore it, or {repeat}")
+
+
+class _History:
+    """What a trace says about observations. A *copy* is an id with a fingerprint."""
+
+    def __init__(self, clocks: dict[str, DeviceClock]) -> None:
+        self.generated: dict[tuple[str, str], float] = {}
+        """The `t_gen` of each copy."""
+        self.has_ended = False
+        self._clocks = {device: SkewedClock(clock) for device, clock in clocks.items()}
+        self._faults = NetworkState()
+        self._written: list[str] = []
+        self._written_before_audit: dict[str, int] = {}
+        self._superseded = 0
+        """An audit has listed what remains of this many writes. A lost disk may have destroyed some."""
+        self._listed: dict[str, set[tuple[str, str]]] = {}
+
+    def add(self, record: Record) -> None:
+        match record["event"]:
+            case "generated":
+                clock = self._clocks[record["device"]]
+                t_gen = clock.monotonic.read(record["t"]) + clock.step_s
+                self.generated[record["id"], record["digest"]] = t_gen
+            case "stored":
+                self._written.append(record["id"])
+            case "found-stored":
+                for first, last in record["sequences"]:
+                    self._written += (f"{record['source']}:{number}" for number in range(first, last + 1))
+            case "audit-began":
+                self._written_before_audit[record["device"]] = len(self._written)
+            case "audit-ended":
+                self._superseded = self._written_before_audit[record["device"]]
+                self._listed[record["device"]] = {(id_, digest) for _, id_, digest in record["stored"]}
+            case "fault-applied":
+                self._on_fault(record)
+            case "run-ended":
+                self.has_ended = True
+
+    def stored(self) -> set[tuple[str, str]]:
+        """The copies that the final audits found, and those that were written later."""
+        digests = dict(self.generated.keys())
+        written = {(id_, digests.get(id_, "")) for id_ in self._written[self._superseded :]}
+        copies = sorted(written.union(*self._listed.values()))
+        return {(id_, digest) for id_, digest in copies if ObservationId.parse(id_).device != DEAD_LETTERS}
+
+    def _on_fault(self, record: Record) -> None:
+        if record.get("warning"):
+            return
+        fault = msgspec.convert(record["fault"], AnyFault)
+        change = self._faults.apply(fault, number=record.get("number"), ends=record.get("ends"))
+        for changed in (fault, *change.ended.values()):
+            if isinstance(changed, SkewClock):
+                self._clocks[changed.device].skew(record["t"], *self._faults.skew(changed.device))
