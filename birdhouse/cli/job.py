@@ -70,13 +70,23 @@ SetOption = Annotated[
         "`birdhouse job list` shows them.",
     ),
 ]
+
+
+def _export_run(ctx: typer.Context, inputs: list[str] | None) -> list[str]:
+    from birdhouse.run_inputs import with_run_exported
+
+    return ctx.with_resource(with_run_exported(inputs or []))
+
+
 InputOption = Annotated[
     list[str] | None,
     typer.Option(
         "--input",
+        callback=_export_run,
         metavar="FILE",
         help="Read a file (CSV, Excel, JSON, Parquet, text), folder, glob or s3:// URL instead of the store; "
-        "repeatable. `birdhouse data look FILE` shows how it is parsed.",
+        "repeatable. A run's folder gives what that run stored. "
+        "`birdhouse data look FILE` shows how it is parsed.",
     ),
 ]
 SinceOption = Annotated[

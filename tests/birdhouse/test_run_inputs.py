@@ -14,7 +14,7 @@ from topologies.job_results import read_jobs
 from topologies.running.stored_observations import FILE, stored_observations
 from underlay.errors import InputError
 
-pytestmark = pytest.mark.experiment
+pytestmark = [pytest.mark.experiment, pytest.mark.integration]
 
 SPEC = {
     "duration_s": 40,
