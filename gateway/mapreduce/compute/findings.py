@@ -137,7 +137,7 @@ class InputProfile:
         kinds_with_sentinels = kinds.codes[table["sentinels"] > 0].tolist()
         sentinels: set[float] = set()
         for kind in dict.fromkeys(kinds_with_sentinels):
-            sentinels.update(outliers(table[kinds.codes == kind]))
+            sentinels.update(outliers(table[kinds.codes == kind], kinds.values[kind]))
         restarts = _restarts(self._tally.numbering)
         findings = Findings(self._files, self._tally, sorted(kinds.values), sorted(sentinels), restarts)
         if self.has_suspects:

@@ -248,7 +248,7 @@ def _payload_problems(kind: str, traits: _Traits) -> Iterator[str]:
             "has payloads of plain bytes, which count as readings but give no value; "
             "a payload in quotes is taken for base64"
         )
-    sentinels = [outlier for row in fields.values() for outlier in outliers(row)]
+    sentinels = [outlier for row in fields.values() for outlier in outliers(row, kind)]
     if sentinels:
         yield f"has the value {sentinels[-1]:g}, which often means no reading; it counts as one"
     guessed = [name for name in fields if meaning.is_guess(kind, name)]

@@ -26,6 +26,8 @@ from gateway.mapreduce.model.usage import Usage, is_same_code
 from gateway.mapreduce.output.copies import about_copies
 from gateway.mapreduce.output.results import iso_time
 from underlay.data.rules import CONFLICTS, DATED_DEVICES, NON_NUMERIC
+from underlay.data.tables.headers import first_rows
+from underlay.data.tables.rows import time_cell
 from underlay.data.tables.series_rules import AS_EVENTS, as_device, device_option, names_nothing
 from underlay.data.tables.survey import about_outliers
 from underlay.diagnostics import Diagnostic
@@ -35,6 +37,7 @@ _ROW_CHARACTERS_MAX = 200
 _DATE = re.compile(r"(?<!\d)(19|20)\d\d[-_./]?(0[1-9]|1[0-2])([-_./]?[0-3]\d)?(?!\d)")
 _DATED_FILES_MIN = 3
 _CHOICES_MAX = 4
+_INSTANTS_MIN = 3
 
 # Indexes into a tally's `eras`, which are divided at the years 1800, 1970, 1971, 1980 and 2100.
 _BEFORE_1800 = 0
@@ -195,6 +198,12 @@ def _differing_columns(one: Place, other: Place) -> list[str]:
     measured = [field for field in layout.fields if field.name == value_name or names_nothing(field.name)]
     places = (*layout.time, layout.sequence, layout.t_gen, layout.payload, *(field.at for field in measured))
     ignored = {layout.names[at] for at in places if at >= 0} | set(filter(names_nothing, layout.names))
+    # A device recurs as time passes. A column whose cells all differ, such as a row number, names none.
+    rows = first_rows(other.split.file, layout)
+    if len({time_cell(row, layout) for row in rows}) >= _INSTANTS_MIN:
+        ignored |= {
+            name for at, name in enumerate(layout.names) if len({row[at] for row in rows}) == len(rows)
+        }
     return [name for name, cell in other.cells.items() if name not in ignored and one.cells.get(name) != cell]
 
 

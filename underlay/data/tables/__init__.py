@@ -19,6 +19,7 @@ Finding a layout:
 - What if there are no times? `untimed` and `totals`.
 - What can the user state? `options` (`option_checks`), or a `schema` (`schema_layouts`, `schema_saving`).
 - How is a logger's export recognised? `known_formats`, which are `partial_schemas` in the folder `known/`.
+- Which rows are not records? `skipped_rows` decides, and `row_repairs` removes them for all readers.
 
 Checking it:
 

@@ -19,6 +19,7 @@ import msgspec
 from underlay.data.tables import containers
 from underlay.data.tables.json_lines import plain_text
 from underlay.data.tables.layout import Layout
+from underlay.data.tables.row_repairs import repaired
 from underlay.errors import InputError
 
 Block = tuple[int, bytes]
@@ -61,7 +62,7 @@ def blocks(
             first = layout.first_line
             data = pieces[-1]
         if data:
-            yield first, data
+            yield first, repaired(first, data, layout)
 
 
 def parts(path: Path, layout: Layout, part_bytes: int) -> list[tuple[int, int, int]]:

@@ -18,12 +18,12 @@ from underlay.data.rules import SINGLE_DEVICE
 from underlay.data.tables.cells import AmbiguousNumber, quantities
 from underlay.data.tables.headers import SAMPLE_ROWS, below_units, first_rows
 from underlay.data.tables.headings import is_known
-from underlay.data.tables.known_formats import recognised
+from underlay.data.tables.known_formats import recognised, with_error_codes
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.notations import evidence_in, with_notations
 from underlay.data.tables.option_checks import checked
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.partial_schemas import labelled, matched, options_with
+from underlay.data.tables.partial_schemas import labelled, matched, options_with, skip_rules_of
 from underlay.data.tables.recording_times import format_for_file, is_offset
 from underlay.data.tables.repeated_hours import with_second_pass
 from underlay.data.tables.schema import Schema
@@ -121,7 +121,10 @@ def _detected(
     schemas = [partial] * len(files)
     if recognises and not partial:
         schemas = [recognised(path, files[n].layout.names, rows_of(n)) for n, path in enumerate(paths)]
-    stated = [options_with(schema, options) if schema else options for schema in schemas]
+    stated = [
+        with_error_codes(options_with(schema, options), schema.name) if schema else options
+        for schema in schemas
+    ]
     layouts = _with_shared_roles(files, rows_of, stated, schemas)
     evidence = []
     for n, path in enumerate(paths):
@@ -173,7 +176,7 @@ def _with_shared_roles(
             known = matched(schema, layout.names, rows) if schema else {}
             shared = with_roles(source, layout, rows, options, unread_files, known=known)
         if schema:
-            shared = labelled(shared, schema, options)
+            shared = replace(labelled(shared, schema, options), skip_rules=skip_rules_of(known))
         for n in pool:
             file_layout = renamed(shared, source, files[n].paths[0], options)
             by_index[n] = stored_as(files[n].layout, file_layout)
@@ -191,6 +194,8 @@ def stored_as(own: Layout, shared: Layout) -> Layout:
         "sheet",
         "first_line",
         "header_rows",
+        "unit_lines",
+        "comma_in_time",
         "diagnostics",
     )
     return replace(shared, **{name: getattr(own, name) for name in stored}).noting(*shared.diagnostics)

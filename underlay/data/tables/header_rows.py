@@ -8,10 +8,13 @@ has the headings `time`, `north temp`, `north rh`, `south temp` and `south rh`.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 
 from msgspec.structs import replace
 
+from underlay.data.tables.blocks import text_blocks
 from underlay.data.tables.cells import name_of
 from underlay.data.tables.column_types import values_in
 from underlay.data.tables.headers import has_data, header_line_of, is_unit
@@ -43,13 +46,15 @@ def with_second_row(layout: Layout, rows: Mapping[int, list[str]], options: Tabl
         first_row = rows.get(candidate.first_line, [])
         if upper[0] and lower[0] and not any(map(is_date, first_row)):
             continue  # in a table without times, a line of words may be the first row
-        stated = options.column_map().values()
-        loses_stated = any(
-            places_of(name, layout.names) and not places_of(name, candidate.names) for name in stated
-        )
-        if _are_distinct(candidate.names[1:]) and not loses_stated:
+        if _are_distinct(candidate.names[1:]) and not loses_stated(layout, candidate, options):
             return candidate
     return layout
+
+
+def loses_stated(layout: Layout, candidate: Layout, options: TableOptions) -> bool:
+    """Whether joining the header would rename a column that the user has named."""
+    stated = options.column_map().values()
+    return any(places_of(name, layout.names) and not places_of(name, candidate.names) for name in stated)
 
 
 def joined(layout: Layout, rows: Mapping[int, list[str]], first: int, *, count: int) -> Layout:
@@ -69,7 +74,39 @@ def joined(layout: Layout, rows: Mapping[int, list[str]], first: int, *, count: 
             names.append(above)
     if count == 3:
         names[0] = headings_in(first + 2)[0]
-    return replace(layout, names=tuple(names), first_line=first + count, header_rows=count)
+    return replace(layout, names=tuple(names), first_line=first + count, header_rows=count, unit_lines=0)
+
+
+def stacked(path: Path, layout: Layout, first: int) -> Layout | None:
+    """Join the lines `first` and `first + 1` of a table that is aligned with blanks.
+
+    Each upper word belongs to the heading below it. None if the upper line is not aligned, like a title.
+    """
+    if layout.separator != " " or first < 1:
+        return None
+    _, head = next(text_blocks(path, layout))
+    lines = head.decode(errors="replace").split("\n")[first - 1 : first + 1]
+    if len(lines) < 2 or "  " not in lines[0].strip():
+        return None
+    upper, lower = (list(re.finditer(r"\S+", line)) for line in lines)
+    if not lower or upper[0].start() < lower[0].end() or has_data(lines[0].split()):
+        return None
+    words_above: list[list[str]] = [[] for _ in lower]
+    for word in upper:
+        overlaps = [min(word.end(), below.end()) - max(word.start(), below.start()) for below in lower]
+        if max(overlaps) < 0:
+            return None
+        words_above[overlaps.index(max(overlaps))].append(word[0])
+    names = tuple(" ".join([*above, below[0]]) for above, below in zip(words_above, lower, strict=True))
+    return replace(layout, names=names, first_line=first + 2, header_rows=2, unit_lines=0)
+
+
+def below_rule(layout: Layout, rows: Mapping[int, list[str]]) -> Layout:
+    """Skip a line that underlines the header. In a single column, dashes are a missing value."""
+    text = "".join(rows.get(layout.first_line, []))
+    if len(layout.names) > 1 and re.fullmatch(r"[-=_+ ]{4,}", text.strip()):
+        return replace(layout, first_line=layout.first_line + 1, unit_lines=1)
+    return layout
 
 
 def _are_levels(upper: list[str], lower: list[str]) -> bool:

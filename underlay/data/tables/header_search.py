@@ -27,13 +27,14 @@ from underlay.data.meaning import UNIT_NAMES, is_one_of
 from underlay.data.tables import times
 from underlay.data.tables.blocks import text_blocks
 from underlay.data.tables.cells import QUANTITY, name_of
-from underlay.data.tables.header_rows import with_second_row
+from underlay.data.tables.header_rows import below_rule, loses_stated, stacked, with_second_row
 from underlay.data.tables.headers import filled_rows, has_data
 from underlay.data.tables.headings import is_known
 from underlay.data.tables.known_formats import known_formats
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.partial_schemas import fits
+from underlay.data.tables.row_repairs import COMMA_IN_TIME
 from underlay.data.tables.rows import cells_of
 from underlay.data.tables.time_columns import NoTimeColumn
 from underlay.diagnostics import Diagnostic
@@ -63,15 +64,22 @@ def with_header(path: Path, layout: Layout, options: TableOptions) -> Layout:
     header = dict(rows).get(line)
     if header is None:
         raise InputError(f"line {line} has no column names", key="--header-line")
-    if _has_row_names(header, [cells for at, cells in rows if at > line]):
+    body = [cells for at, cells in rows if at > line]
+    if _has_row_names(header, body):
         header = ["", *header]
+    elif layout.separator == "," and _has_comma_in_time(path, layout, header, body):
+        layout = replace(layout, comma_in_time=True)
     breaks_in_headings = "".join(header).count("\n")
     layout = replace(layout, names=tuple(map(name_of, header)), first_line=line + 1 + breaks_in_headings)
     if options.schema:  # which states the header and the units
-        return layout
+        return below_rule(layout, dict(rows))
     joined_layout = with_second_row(layout, dict(rows), options)
-    if joined_layout.header_rows > 1:
-        return joined_layout
+    stacked_layout = stacked(path, layout, line - 1)
+    if stacked_layout and not options.header_line and not loses_stated(layout, stacked_layout, options):
+        joined_layout = stacked_layout
+    layout = below_rule(joined_layout, dict(rows))
+    if layout.header_rows > 1:
+        return layout
     return layout.noting(*_about_lines_above(rows, line, layout.separator, options))
 
 
@@ -106,6 +114,20 @@ def _has_row_names(header: list[str], rows: list[list[str]]) -> bool:
         return False
     row_names = {row[0] for row in rows}
     return time_cells[0] == time_headings[0] + 1 and len(row_names) == len(rows)
+
+
+def _has_comma_in_time(path: Path, layout: Layout, header: list[str], rows: list[list[str]]) -> bool:
+    """Whether most rows have a cell too many, because one heading covers a date and a time of day."""
+    longer_rows = [row for row in rows if len(row) == len(header) + 1]
+    if layout.container != "text" or len(longer_rows) <= len(rows) / 2:
+        return False
+    dates = [at for at, cell in enumerate(longer_rows[0]) if times.is_date(cell)]
+    if not dates or re.search("(?i)time|zeit|hour|heure|hora", "".join(header[dates[0] + 1 :][:1])):
+        return False  # the time of day has its own heading
+    _, head = next(text_blocks(path, layout))
+    return any(row[-1].strip() for row in longer_rows) and len(COMMA_IN_TIME.findall(head)) >= len(
+        longer_rows
+    )
 
 
 def _is_time(cell: str) -> bool:

@@ -70,7 +70,7 @@ def below_units(path: Path, layout: Layout) -> Layout:
         if n == 0:  # only the first of these lines has the units
             units = [name_of(cell).strip("[]()") for cell in cells]
             fields = tuple(replace(field, unit=field.unit or units[field.at]) for field in fields)
-        layout = replace(layout, fields=fields, first_line=line + 1, unit_lines=n + 1)
+        layout = replace(layout, fields=fields, first_line=line + 1, unit_lines=layout.unit_lines + 1)
     return layout
 
 

@@ -6,7 +6,10 @@ from collections.abc import Sequence
 from functools import cache
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from underlay.data.tables.headings import by_spelling
+from underlay.data.tables.options import TableOptions
 from underlay.data.tables.partial_schemas import fits, matched
 from underlay.data.tables.recording_times import FROM_NAME, start_in
 from underlay.data.tables.schema import Schema, read_schema
@@ -28,6 +31,12 @@ def recognised(path: Path, names: Sequence[str], rows: Sequence[list[str]]) -> S
         if schema.time_format != FROM_NAME or _is_timed_by_name(schema, path, names, rows):
             return schema
     return None
+
+
+def with_error_codes(options: TableOptions, format_name: str) -> TableOptions:
+    """Add a format's error codes to the values that the user has declared missing."""
+    codes = [str(code) for schema in known_formats() if schema.name == format_name for code in schema.missing]
+    return replace(options, missing=tuple(dict.fromkeys((*options.missing, *codes))))
 
 
 def _required_column_count(schema: Schema) -> int:

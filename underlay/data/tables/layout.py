@@ -31,6 +31,16 @@ class Field(msgspec.Struct, frozen=True, array_like=True):
     is mixed, like the states `on` and `21.5` of different sensors."""
 
 
+class SkipRule(msgspec.Struct, frozen=True, array_like=True):
+    """Rows with `cell` in the column `at` are not records. See `schema.Column.skip`."""
+
+    at: int
+    cell: str
+    if_any: str = ""
+    applies: bool = False
+    """Whether readers follow the rule in this file. `skipped_rows` decides that."""
+
+
 class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     """How a table is stored and what its columns mean. A column index of -1 means that there is none."""
 
@@ -130,6 +140,9 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     Imports and time-weighted jobs set this. An export then gives its gap records too.
     See `cells.GAP_FIELDS` and `cells.EMPTY_CELLS`.
     """
+    skip_rules: tuple[SkipRule, ...] = ()
+    comma_in_time: bool = False
+    """Whether an unquoted comma stands between the date and the time of day. See `row_repairs`."""
 
     def noting(self, *found: Diagnostic, replacing: Rule | None = None) -> Layout:
         """A copy with further diagnostics, and without the earlier ones of the rule `replacing`."""

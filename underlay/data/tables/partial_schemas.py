@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from underlay.data.tables.cells import name_of
 from underlay.data.tables.event_logs import EVENT_KIND
 from underlay.data.tables.headings import heading_of
-from underlay.data.tables.layout import Layout
+from underlay.data.tables.layout import Layout, SkipRule
 from underlay.data.tables.options import TableOptions, mismatch
 from underlay.data.tables.schema import OPTIONAL_ROLES, Column, Schema
 
@@ -44,6 +44,13 @@ def options_with(schema: Schema, options: TableOptions) -> TableOptions:
     if "t_event" not in options.column_map():
         defaults = replace(defaults, time_format=schema.time_format, timezone=schema.timezone)
     return defaults.updated(options)
+
+
+def skip_rules_of(columns: Columns) -> tuple[SkipRule, ...]:
+    """The rules for skipping rows that the columns state."""
+    return tuple(
+        SkipRule(at, column.skip, column.skip_if_any) for at, column in columns.items() if column.skip
+    )
 
 
 def labelled(layout: Layout, schema: Schema, options: TableOptions) -> Layout:

@@ -7,6 +7,7 @@ twice. Any other series is a *suspect*, and only its readings are hashed and sor
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from math import nan
 from typing import Any, NamedTuple
@@ -16,7 +17,26 @@ from numpy.typing import NDArray
 from xxhash import xxh3_64_intdigest
 
 _LOW = (-99999, -32768, -9999, -7999, -6999, -999.9, -999, -200, -127, -99.9, -99)
-SENTINELS = (*_LOW, 999, 999.9, 6999, 7999, 9999, 9999.9, 32767, 65535, 99999)
+_RESET_CELSIUS = 85
+"""What a DS18B20 reports after power-on, according to its data sheet. It is also a possible reading."""
+_AMBIENT_CELSIUS_MAX = 60
+"""An assumption: a series that otherwise stays below this does not really reach `_RESET_CELSIUS`."""
+_MAY_BE_TEMPERATURE = re.compile(r"temp|celsius|ds18|probe|^(value|state|t\d*)$", re.IGNORECASE)
+SENTINELS = (
+    *_LOW,
+    999,
+    999.9,
+    6999,
+    7999,
+    9999,
+    9999.9,
+    32767,
+    65535,
+    99999,
+    _RESET_CELSIUS,
+    -888.888,
+    -888.88,
+)
 """Numbers that loggers commonly write for "no reading"."""
 _SURE_SENTINEL_MAX = -127
 """Sentinels up to this value are reported even if the series has no other values to compare with."""
@@ -147,15 +167,21 @@ def _extract_sentinels(numbers: Floats) -> NDArray[np.uint32]:
     return bits
 
 
-def outliers(table: NDArray[Any]) -> list[float]:
+def outliers(table: NDArray[Any], kind: str) -> list[float]:
     """The sentinels in a profile's rows that lie far from other values, or are the only negative ones."""
     present = sentinels_in(table)
     low = float(table["low"].min())
     high = float(table["high"].max())
+    outlying: list[float] = []
+    if _RESET_CELSIUS in present:
+        present.remove(_RESET_CELSIUS)
+        if low <= high < _AMBIENT_CELSIUS_MAX and _MAY_BE_TEMPERATURE.search(kind):
+            outlying.append(_RESET_CELSIUS)
+        else:
+            low, high = min(low, _RESET_CELSIUS), max(high, _RESET_CELSIUS)
     # The rows have no numbers other than sentinels.
     if low > high:
         return [sentinel for sentinel in present if sentinel <= _SURE_SENTINEL_MAX]
-    outlying = []
     for sentinel in present:
         distance = max(low - sentinel, sentinel - high)
         is_far = distance > max(high - low, abs(sentinel) / 2)

@@ -19,12 +19,13 @@ from underlay.data.tables import times
 from underlay.data.tables.cells import QUANTITY, name_of, value_parser
 from underlay.data.tables.copies import EACH_FILE
 from underlay.data.tables.event_logs import EVENT_KIND
-from underlay.data.tables.header_rows import joined
+from underlay.data.tables.header_rows import below_rule, joined, stacked
 from underlay.data.tables.headers import below_units, filled_rows, first_rows, header_line_of
 from underlay.data.tables.headings import distinct_fields, heading_of, released_kind
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.notations import shown_day_order, shown_decimal, zone_of_times
 from underlay.data.tables.options import TableOptions, mismatch
+from underlay.data.tables.partial_schemas import skip_rules_of
 from underlay.data.tables.recording_times import FROM_NAME, format_for_file, is_offset
 from underlay.data.tables.rows import time_cell
 from underlay.data.tables.schema import (
@@ -180,7 +181,10 @@ def _with_header(schema: Schema, path: Path, outline: Layout) -> Layout:
     if schema.header_rows > 1:
         line = header_line_of(outline)
         header = islice(filled_rows(path, replace(outline, first_line=line)), schema.header_rows)
-        outline = joined(outline, dict(header), line, count=schema.header_rows)
+        outline = stacked(path, outline, line) or joined(
+            outline, dict(header), line, count=schema.header_rows
+        )
+        outline = below_rule(outline, dict(islice(filled_rows(path, outline), 1)))
     if is_json:  # an absent key is an empty cell
         optional = (column.heading for column in schema.columns if column.role in OPTIONAL_ROLES)
         outline = replace(outline, names=tuple(dict.fromkeys((*outline.names, *optional))))
@@ -248,6 +252,9 @@ def _column_of(layout: Layout, at: int) -> Column:
     role, part = _role_of(layout, at, field)
     typed_field = field or layout.columns[at]
     column = Column(layout.names[at], role, _cell_type(layout, at, typed_field), typed_field.unit, part=part)
+    for rule in layout.skip_rules:
+        if rule.at == at:
+            column = replace(column, skip=rule.cell, skip_if_any=rule.if_any)
     if field is None:
         return column
     if role == "reading" or field.name != _field_name(column, layout.kind_name):
@@ -372,6 +379,7 @@ def _with_columns(layout: Layout, columns: dict[int, Column], schema: Schema) ->
         time=tuple(places("t_event")),
         bookkeeping=tuple(sorted(places("bookkeeping"))),
         format_name=schema.name,
+        skip_rules=skip_rules_of(columns),
         fields=tuple(fields),
         wide=bool(readings),
         columns=distinct_fields([typed(at, name) for at, name in enumerate(layout.names)]),

@@ -106,6 +106,10 @@ def _with_format_patterns(columns: list[Column], format_name: str) -> list[Colum
     headings = [column.heading for column in columns]
     for known in known_formats():
         if known.name == format_name and fits(known, headings):
+            # A schema that an earlier release has stored lacks the rules for skipping rows.
+            for at, column in matched(known, headings).items():
+                if column.skip:
+                    columns[at] = replace(columns[at], skip=column.skip, skip_if_any=column.skip_if_any)
             # Tags that were only fields so far are checked again.
             tags = [at for at, column in matched(known, headings).items() if column.role == "tag"]
             kept = [column for at, column in enumerate(columns) if not (at in tags and column.optional)]

@@ -41,6 +41,7 @@ from underlay.data.tables.rows import aligned_cells, time_cell
 from underlay.data.tables.schema import Schema, stated
 from underlay.data.tables.schema_layouts import check_cells, prefix_of
 from underlay.data.tables.series_rules import Rows, check_series
+from underlay.data.tables.skipped_rows import with_skipped_rows
 from underlay.data.tables.sniffing import blaming, search
 from underlay.data.tables.styles import Alike, grouped
 from underlay.data.tables.survey import sample_blocks
@@ -250,12 +251,12 @@ def _evenly_spaced(rows: Rows) -> list[list[str]]:
 
 
 def _searched(path: Path, layout: Layout, options: TableOptions) -> tuple[Layout, bool]:
-    """Scan the whole file for its encoding, later headers and totals.
+    """Scan the whole file for its encoding, later headers, skipped rows and totals.
 
     Return the updated layout, and whether the file may have quotes.
     """
     if layout.container not in ("text", "workbook"):
-        return layout, False
+        return with_skipped_rows(path, layout), False
     heading = recurring_heading(layout).encode(layout.encoding, "replace")
     layout, recurs, quoted = search(path, layout, options, heading)
     if recurs and not layout.has_payloads:
@@ -264,7 +265,7 @@ def _searched(path: Path, layout: Layout, options: TableOptions) -> tuple[Layout
         for line, width, places in layout.sections:
             if width != len(places) or -1 in places:
                 raise mismatch(f"the header in line {line} has other columns")
-    return with_total(path, layout), quoted
+    return with_total(path, with_skipped_rows(path, layout)), quoted
 
 
 def _examined(path: Path, layout: Layout, options: TableOptions) -> tuple[Layout, list[list[str]], bool]:

@@ -24,6 +24,7 @@ from underlay.data.tables.headers import UNIT_LINES_MAX, has_data, header_line_o
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.repeated_hours import all_lines_have
+from underlay.data.tables.row_repairs import COMMA_IN_TIME
 from underlay.data.tables.rows import cells_of
 from underlay.data.tables.short_years import SHORT_DATE
 from underlay.data.tables.sniffing import (
@@ -142,6 +143,8 @@ class _Outlines:
             # Only the width of a row shows whether it begins with a name that has no heading.
             first_row, _, _ = rows.partition(b"\n")
             width = first_row.count(known.separator.encode()) + 1
+            if width > len(known.names) and COMMA_IN_TIME.search(first_row):
+                continue
             if known.names[0] or width == len(known.names):
                 layout = replace(layout, separator=known.separator, names=known.names, first_line=first_line)
                 return layout, rows

@@ -230,9 +230,9 @@ def _events(records: Iterable[Any]) -> Events | None:
 def _warnings(profile: Profile, text: str) -> Iterator[Diagnostic]:
     """Warn about error codes, non-numeric values and similar names. `text` is a non-numeric value, or ""."""
     error_codes: set[float] = set()
-    for row in profile.table:
+    for (_, kind), row in zip(profile.rows, profile.table, strict=True):
         if row["sentinels"]:
-            error_codes.update(outliers(row))
+            error_codes.update(outliers(row, kind))
     if error_codes:
         yield about_outliers(sorted(error_codes))
     if QUANTITY.fullmatch(text):

@@ -13,9 +13,9 @@ from underlay.data.tables.headings import by_spelling, heading_key, listed
 from underlay.data.tables.times import is_date
 from underlay.errors import InputError, nearest
 
-_TIME_OF_DAY = re.compile(r"\d\d?(:\d\d|\.\d\d\.\d\d$)")
+_TIME_OF_DAY = re.compile(r"\d\d?(:\d|\.\d\d\.\d\d$)")
 _HALF_DAY = re.compile(r"[ap]\.?m\.?", re.IGNORECASE)
-_HOUR = re.compile(r"(?<![\d:])(?P<hour>\d\d?):\d\d(:\d\d)?\s*$")
+_HOUR = re.compile(r"(?<![\d:])(?P<hour>\d\d?):\d\d?(:\d\d?)?\s*$")
 _OF_HANDLING = re.compile(r"receiv|insert|upload|ingest|updat|stored|export", re.IGNORECASE)
 """Such a column says when a reading was handled, not when it was taken."""
 _UNIX_TIME = re.compile(r"time|epoch|unix|^ts?_", re.IGNORECASE)
@@ -120,6 +120,8 @@ def _required_time_parts(names: Sequence[str], free: Sequence[int]) -> tuple[int
 
 
 def _has_times_of_day(cells: Sequence[str]) -> bool:
+    if all(re.fullmatch(r"\d+:[1-9]", cell) for cell in cells):
+        return False  # ratios, such as 2:1
     for cell in filter(_TIME_OF_DAY.match, cells):
         includes_date = len(cell) >= len("12:00 01.05.2024") and is_date(cell)
         if not includes_date:

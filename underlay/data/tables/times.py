@@ -43,8 +43,8 @@ _EXCEL_DAY_1970 = 25_569
 _EXCEL_DAY_2100 = 73_051
 _MONTHS = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
 _CLOCK = re.compile(
-    r"(?:T|\b)(?P<hour>\d\d?):(?P<minute>\d\d)(?::(?P<second>\d\d)(?P<fraction>[.,]\d+)?)?\s*"
-    r"(?:(?P<half_day>[ap])\.?m\b\.?)?\s*"
+    r"(?:T|\b)(?P<hour>\d\d?):(?P<minute>\d\d?)(?::(?P<second>\d\d?)(?P<fraction>[.,]\d+)?)?\s*"
+    r"(?:(?P<half_day>[ap])(?:\.?m)?\b\.?)?\s*"
     r"(?P<zone>(?:UTC|GMT)?[-+]\d\d?(?::?\d\d)?|[A-Z][A-Z_/]*)?",
     re.IGNORECASE,
 )

@@ -10,10 +10,13 @@ from underlay.data.tables.blocks import blocks
 from underlay.data.tables.cells import QUANTITY, decimal_sign
 from underlay.data.tables.header_rows import with_second_row
 from underlay.data.tables.headers import below_units, first_rows, has_data
+from underlay.data.tables.known_formats import known_formats
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.notations import shown_decimal
 from underlay.data.tables.options import TableOptions
+from underlay.data.tables.partial_schemas import fits, matched, skip_rules_of
 from underlay.data.tables.rows import aligned_cells
+from underlay.data.tables.skipped_rows import with_skipped_rows
 from underlay.data.tables.sniffing import blaming, outline, with_roles
 from underlay.data.tables.times import is_date
 from underlay.data.tables.totals import with_total
@@ -27,6 +30,11 @@ def untimed_layout(path: Path, options: TableOptions) -> Layout:
         layout = with_roles(path, layout, rows, replace(options, shape="events"), longer=(), timed=False)
         decimal, number = shown_decimal(path, layout, rows)
         decimal = options.decimal or decimal or decimal_sign([number], layout.separator)
+        for schema in known_formats():  # such as BirdNET's table of a recording without a time in its name
+            if fits(schema, layout.names, rows):
+                skip_rules = skip_rules_of(matched(schema, layout.names, rows))
+                layout = with_skipped_rows(path, replace(layout, skip_rules=skip_rules))
+                break
         return with_total(path, replace(layout, decimal=decimal, missing=tuple(map(str, options.missing))))
 
 
