@@ -26,6 +26,7 @@ from gateway.mapreduce.model.usage import Usage, is_same_code
 from gateway.mapreduce.output.copies import about_copies
 from gateway.mapreduce.output.results import iso_time
 from underlay.data.rules import CONFLICTS, DATED_DEVICES, NON_NUMERIC
+from underlay.data.tables.devices import may_name_devices
 from underlay.data.tables.headers import first_rows
 from underlay.data.tables.rows import time_cell
 from underlay.data.tables.series_rules import AS_EVENTS, as_device, device_option, names_nothing
@@ -201,9 +202,9 @@ def _differing_columns(one: Place, other: Place) -> list[str]:
     # A device recurs as time passes. A column whose cells all differ, such as a row number, names none.
     rows = first_rows(other.split.file, layout)
     if len({time_cell(row, layout) for row in rows}) >= _INSTANTS_MIN:
-        ignored |= {
-            name for at, name in enumerate(layout.names) if len({row[at] for row in rows}) == len(rows)
-        }
+        for at, name in enumerate(layout.names):
+            if len({row[at] for row in rows}) == len(rows) and not may_name_devices(layout, at):
+                ignored.add(name)
     return [name for name, cell in other.cells.items() if name not in ignored and one.cells.get(name) != cell]
 
 

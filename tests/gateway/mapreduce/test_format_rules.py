@@ -2,9 +2,13 @@
 
 import pytest
 
+from gateway.importing.checking import InputFiles
 from gateway.mapreduce.api.job_sql import run_sql
+from gateway.mapreduce.compute import map_attempt
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
+from gateway.mapreduce.output.diagnosis import diagnose
+from tests.gateway.importing.pipeline import read_and_sort
 from underlay.data.tables.blocks import blocks
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.rows import Reading, readings
@@ -25,10 +29,11 @@ TABLES = {  # each has one reading, 2 at `AT`: its kind, the number of rows, and
     "two levels": ("count", 1, f'{CAMTRAP}a,{AT},media,animal,"red\nfox",1\na,{AT},event,animal,fox,2\n'),
     "only media": ("count", 1, f"{CAMTRAP}a,{AT},media,animal,fox,2\n"),
     "a comma in the time": ("temperature", 1, "Date/Time,Unit,Value\n7/14/25, 1:05:00 PM,C,2\n"),
+    "and a final separator": ("temperature", 1, "Date/Time,Unit,Value,\n7/14/25, 1:05:00 PM,C,2,"),
     "unpadded": ("level", 1, "Date,level\n7/14/2025 13:5,2\n"),
     "unpadded and apart": ("level", 1, "Date,Time,level\n7/14/2025,13:5:0,2\n"),
     "underlined": ("level", 1, f"time,level\n----,-----\n{AT},2\n"),
-    "an account": ("load", 1, f"Account No.,load,time\n1234,2,{AT}\n"),
+    "an account": ("load", 1, f"Account No.,load,time\n1234.0,2,{AT}\n"),
     "a console": (
         "rain_rate",
         1,
@@ -42,6 +47,11 @@ def path(tmp_path):
     return tmp_path / "oak_20250714_130500.csv"
 
 
+def warnings(path, kind):
+    job = ready_made("hourly", {"kind": kind})
+    return str(list(diagnose(job, [path], run_local(job, [path]))))
+
+
 def read(path, options):
     layout = layout_of(path, options)
     rows = readings(layout, blocks(path, layout), Reading, lambda _, why: pytest.fail(why))
@@ -49,13 +59,25 @@ def read(path, options):
 
 
 @pytest.mark.parametrize(("kind", "row_count", "text"), TABLES.values(), ids=TABLES)
-def test_all_routes_find_the_one_reading(path, kind, row_count, text):
+def test_all_routes_find_the_one_reading(path, kind, row_count, text, monkeypatch):
     path.write_text(text)
     schema = common_schema({path: layout_of(path, TableOptions())}, TableOptions())
     for stated in ("", schema.toml(), for_later_files(schema).toml()):
         assert read(path, TableOptions(schema=stated)) == [(kind, AT_S, 2)]
     query = "select sum(value), (select count(*) from source) from readings"
     assert run_sql(query, [path], TableOptions()).result.table().rows == ((2, row_count),)
+    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+    (row,) = run_local(ready_made("hourly", {"kind": kind}), [path]).table().rows
+    assert row[-4:] == (1, 2, 2, 2)
+
+
+@pytest.mark.parametrize("name", ["a placeholder", "two levels", "a comma in the time"])
+def test_an_import_finds_the_one_reading(path, name):
+    path.write_text(TABLES[name][-1])
+    _, imported = read_and_sort(
+        InputFiles([path], TableOptions(timezone="UTC"), keep_conflicts=False), path.parent
+    )
+    assert sum(part.count_readings() for part in imported.ordered()) == 1
 
 
 def test_the_users_missing_values_add_to_the_formats(path):
@@ -75,12 +97,10 @@ def test_placeholders_are_skipped_without_times(tmp_path):
 )
 def test_85_is_suspect_only_among_much_lower_temperatures(path, kind, other, warns):
     path.write_text(f"time,{kind}\n{AT_S},{other}\n{AT_S + 1},85\n")
-    result = run_local(ready_made("hourly", {"kind": kind}), [path])
-    assert ("sentinel-value" in [note.code for note in result.diagnostics]) == warns
+    assert ("--missing=85" in warnings(path, kind)) == warns
 
 
 def test_a_row_number_is_not_offered_as_the_device(path):
     rows = "".join(f"{n},{AT_S + n // 2},{n}.5\n" for n in range(8))
     path.write_text(f"Datapoint,time,temperature\n{rows}")
-    result = run_local(ready_made("hourly"), [path])
-    assert any("too coarse" in (note.hint or "") for note in result.diagnostics)
+    assert "too coarse" in warnings(path, "temperature")

@@ -25,7 +25,7 @@ _ACCOUNT = re.compile(
     r"(.* )?((account|acct|mpan|mprn)( (id|no|nr|number))?"
     r"|(customer|contract|invoice|premise) (id|no|nr|number))"
 )
-"""Headings in a utility's export under which whole numbers of any length are identifiers."""
+"""Headings in a utility's export under which numbers of any length are identifiers."""
 _HEX = re.compile(r"(?=.*\d)[0-9A-Fa-f]+")
 _CODE = re.compile(r"(?=.*\d)(?=.*[A-Za-z])[0-9A-Za-z]+")
 _ERROR_CODE = re.compile(r"(?i)(e|err|error)\d+")
@@ -102,10 +102,10 @@ def ambiguous_list(cells: Iterable[str]) -> str:
 
 def _are_names(heading: str, cells: Sequence[str]) -> bool:
     """Whether a column cannot hold measurements."""
-    if has_fractions(cells):
-        return False
     if _ACCOUNT.fullmatch(" ".join(_words(heading))):
         return True
+    if has_fractions(cells):
+        return False
     list_count = sum(map(_is_list, cells))
     if list_count > len(cells) / 4:
         return True

@@ -67,7 +67,7 @@ def with_header(path: Path, layout: Layout, options: TableOptions) -> Layout:
     body = [cells for at, cells in rows if at > line]
     if _has_row_names(header, body):
         header = ["", *header]
-    elif layout.separator == "," and _has_comma_in_time(path, layout, header, body):
+    elif layout.separator == "," and _has_comma_in_time(header, body):
         layout = replace(layout, comma_in_time=True)
     breaks_in_headings = "".join(header).count("\n")
     layout = replace(layout, names=tuple(map(name_of, header)), first_line=line + 1 + breaks_in_headings)
@@ -116,18 +116,21 @@ def _has_row_names(header: list[str], rows: list[list[str]]) -> bool:
     return time_cells[0] == time_headings[0] + 1 and len(row_names) == len(rows)
 
 
-def _has_comma_in_time(path: Path, layout: Layout, header: list[str], rows: list[list[str]]) -> bool:
+def _has_comma_in_time(header: list[str], rows: list[list[str]]) -> bool:
     """Whether most rows have a cell too many, because one heading covers a date and a time of day."""
-    longer_rows = [row for row in rows if len(row) == len(header) + 1]
-    if layout.container != "text" or len(longer_rows) <= len(rows) / 2:
-        return False
-    dates = [at for at, cell in enumerate(longer_rows[0]) if times.is_date(cell)]
-    if not dates or re.search("(?i)time|zeit|hour|heure|hora", "".join(header[dates[0] + 1 :][:1])):
-        return False  # the time of day has its own heading
-    _, head = next(text_blocks(path, layout))
-    return any(row[-1].strip() for row in longer_rows) and len(COMMA_IN_TIME.findall(head)) >= len(
-        longer_rows
-    )
+    width = max(at + 1 for at, name in enumerate(header) if name.strip())
+    longer_rows = [row for row in rows if len(row) > width and row[width].strip()]
+    for at in range(width):
+        if re.search("(?i)time|zeit|hour|heure|hora", "".join(header[at + 1 : at + 2])):
+            continue  # the time of day has its own heading
+        split_rows = [
+            row
+            for row in longer_rows
+            if COMMA_IN_TIME.search(f"{row[at]},{row[at + 1]}".encode(errors="replace"))
+        ]
+        if len(split_rows) > len(rows) / 2:
+            return True
+    return False
 
 
 def _is_time(cell: str) -> bool:

@@ -7,7 +7,7 @@ import re
 
 from underlay.data.tables.layout import Layout, SkipRule
 
-COMMA_IN_TIME = re.compile(rb"(\d[./-]\d\d?[./-]\d{1,4}),(?= \d\d?:\d\d)")
+COMMA_IN_TIME = re.compile(rb"(\d[./-]\d\d?[./-]\d{1,4}),(?= +\d\d?:\d\d)")
 """Java and JavaScript write `7/11/25, 1:00 PM`, and some programs do not quote it."""
 
 

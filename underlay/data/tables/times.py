@@ -380,7 +380,8 @@ def table_zone(name: str) -> tzinfo:
 def _invalid(cell: str, form: str) -> ValueError:
     if not cell.strip():
         return ValueError("t_event is empty")
-    return ValueError(f"the time {cell!r:.50} does not fit the column's format: {FORMATS.get(form, form)}")
+    problem = f"the time {cell!r:.50} does not fit the column's format: {FORMATS.get(form, form)}"
+    return ValueError(f"{problem} (see --time-format)")
 
 
 def _number(cell: str) -> float:
