@@ -86,8 +86,8 @@ def test_a_result_is_printed() -> None:
     ("query", "exit_code", "hint"),
     [
         ('Observations().key("devise")', 2, "no record has the field 'devise' (did you mean 'device'?)"),
-        ('Observations().key("device").value("valeu")', 0, "'valeu' was not found (did you mean 'value'?)"),
-        ('Observations("Temperature").key("device")', 0, "the input has kinds such as 'temperature'"),
+        ('Observations().key("device").value("valeu")', 2, "(did you mean 'value'?)"),
+        ('Observations("temperatur").key("device")', 2, "the input has 'temperature'"),
     ],
 )
 def test_a_misspelled_name_is_pointed_out(query: str, exit_code: int, hint: str) -> None:
