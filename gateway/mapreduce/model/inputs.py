@@ -27,7 +27,7 @@ from gateway.formats.reading import device_name, kind_name, stored_pattern
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.records import Record
-from gateway.mapreduce.model.row_kinds import with_aliases
+from gateway.mapreduce.model.row_kinds import check_alias_units, with_aliases
 from kv.slots import SLOTS, slot_of
 from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.blocks import BLOCK_BYTES, END, count_lines, parts
@@ -267,6 +267,7 @@ class ExpectedInput(msgspec.Struct, frozen=True):
                 path: with_aliases(path, layout, self.wanted)
                 for path, layout in zip(tables, layouts, strict=True)
             }
+            check_alias_units(list(by_path.values()))
         for path, layout in by_path.items():
             if self.needs_sequence and layout.sequence < 0 and not layout.native:
                 problem = "has no column of sequence numbers, so no gaps can be counted"

@@ -22,6 +22,7 @@ from underlay.data.tables.cells import name_of
 from underlay.data.tables.headings import kind_and_unit
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.views import Wanted, column_called, kinds_called
+from underlay.errors import InputError
 
 _HASH = re.compile(r"-[0-9a-f]{8}$")
 
@@ -68,6 +69,30 @@ def with_aliases(path: Path, layout: Layout, wanted: Wanted) -> Layout:
             value_aliases[kind] = (*value_aliases.get(kind, ()), name)
     row_units = tuple((device, kind_aliases.get(kind, kind), unit) for device, kind, unit in layout.row_units)
     return replace(layout, kind_aliases=kind_aliases, value_aliases=value_aliases, row_units=row_units)
+
+
+def check_alias_units(layouts: Sequence[Layout]) -> None:
+    """Raise InputError if a name joins kinds of several tables that differ in unit.
+
+    Tables are converted by their own spelling of a kind, so `Power` in kW stays beside `power` in W.
+    """
+    from underlay.data.tables.units import units_as_read  # noqa: PLC0415 (slow imports)
+
+    tables = [layout for layout in layouts if not layout.has_payloads]
+    if len(tables) < 2 or not any(layout.kind_aliases or layout.value_aliases for layout in tables):
+        return
+    firsts: dict[str, tuple[str, str]] = {}
+    for layout in tables:
+        spellings = {name: kind for kind, name in layout.kind_aliases.items()}
+        for _, kind, unit in units_as_read(layout):
+            if not unit:
+                continue
+            spelling = spellings.get(kind, kind)
+            for name in (kind, *layout.value_aliases.get(spelling, ())):
+                other, other_unit = firsts.setdefault(name, (spelling, unit))
+                if other != spelling and other_unit != unit:
+                    problem = f"{name!r} means both {other!r} in {other_unit} and {spelling!r} in {unit}"
+                    raise InputError(problem, hint="spell the kind alike, or read the files in separate jobs")
 
 
 def aliased(layout: Layout, record: Record) -> Record:

@@ -133,3 +133,10 @@ def test_a_series_with_a_label_as_its_unit_is_continued(imports):
     fields = [(field.name, field.unit) for field in inputs.tables[0].layout.fields]
     assert fields == [("temperature", "inside"), ("temperature_outside", "")]
     assert figures(hourly(path, kind="temperature_2").result.rows()) == [(2, 71)]
+
+
+@pytest.mark.parametrize("parameter", ["kind", "value"])
+def test_two_spellings_of_a_kind_do_not_mix_their_units(imports, parameter):
+    later = long("power", "W").replace("17000", "17001")
+    with pytest.raises(InputError, match="'Power' in kW and 'power' in W"):
+        hourly(written(long("Power", "kW")), written(later, "b.csv"), **{parameter: "power"})
