@@ -13,7 +13,14 @@ from underlay.errors import InputError
 from underlay.support.files import writing
 from underlay.tracing import message_log
 
-_READ_IF_PRESENT = (message_log.FILE, "verdict.json", "schedule.json", "summary.json", Comparison.FILE)
+_READ_IF_PRESENT = (
+    message_log.FILE,
+    "verdict.json",
+    "schedule.json",
+    "sensors.json.gz",
+    "summary.json",
+    Comparison.FILE,
+)
 _EXPORT_STARTS = (
     r"\s*<!doctype html>(?s:.*)<title>.* \u2013 Birdhouse( campaign)?</title>",
     r"# .* · (simulation|mininet) · seed -?\d+",

@@ -28,7 +28,7 @@ from gateway.mapreduce.sql.database import distinct_names
 from gateway.mapreduce.sql.export import write_export
 from gateway.mapreduce.sql.plain_rows import rebuild_plain
 from gateway.mapreduce.sql.readings import field_columns
-from gateway.mapreduce.sql.table_choice import LIVE, create_source, question, related, tells_apart
+from gateway.mapreduce.sql.table_choice import LIVE, KeyColumns, create_source, question, related, tells_apart
 from gateway.mapreduce.sql.usage import QueryUsage
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
@@ -73,11 +73,7 @@ def source_of_store(
     database.execute("CREATE VIEW other_records AS FROM rebuilt WHERE imported IS NULL")
     if len(database.view("other_records")) or not tables:
         selects[LIVE] = [_records(database, "other_records", timezone)]
-    device_columns = {"device"}
-    for table in tables:
-        if table.layout.device >= 0:
-            device_columns.add(table.headings()[table.layout.device].lower())
-    chosen = sorted({table.name for table in create_source(database, selects, usage, device_columns)})
+    chosen = sorted({table.name for table in create_source(database, selects, usage, KeyColumns.of(tables))})
     for number, row in uncertain_rows.items():
         is_chosen = any(number in groups.get(name, ()) for name in chosen)
         if is_chosen and _reads_several_values(usage, tables[number]):

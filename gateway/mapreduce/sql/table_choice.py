@@ -35,6 +35,24 @@ class SourceTable(NamedTuple):
     """In lower case."""
 
 
+class KeyColumns(NamedTuple):
+    """The names, in lower case, of the columns that say where and when a row was recorded."""
+
+    devices: set[str]
+    times: set[str]
+
+    @classmethod
+    def of(cls, tables: Sequence[ImportedTable]) -> KeyColumns:
+        keys = cls({"device"}, {"t_event"})
+        for table in tables:
+            for at, heading in enumerate(table.headings()):
+                if at in table.layout.time:
+                    keys.times.add(heading.lower())
+                elif at == table.layout.device:
+                    keys.devices.add(heading.lower())
+        return keys
+
+
 def related(tables: Sequence[ImportedTable]) -> dict[str, list[int]]:
     """Group the numbers of tables with equal headings or a common series, under their first device's name."""
     groups: list[list[int]] = []
@@ -49,7 +67,7 @@ def related(tables: Sequence[ImportedTable]) -> dict[str, list[int]]:
 
 
 def create_source(
-    database: Any, selects: dict[str, list[str]], usage: QueryUsage, device_columns: set[str]
+    database: Any, selects: dict[str, list[str]], usage: QueryUsage, keys: KeyColumns
 ) -> list[SourceTable]:
     """Create `source` and the query's `source.NAME` views. Return the tables in them, or raise InputError."""
     tables = [
@@ -66,7 +84,7 @@ def create_source(
         database.execute(f"CREATE VIEW source.{quoted(name)} AS {_union(named)}")
         used += named
     if "" in references or not references:
-        chosen = _choose(database, tables, usage, device_columns)
+        chosen = _choose(database, tables, usage, keys)
         database.execute(f"CREATE OR REPLACE VIEW source AS {_union(chosen)}")
         used += chosen
     return used
@@ -100,7 +118,7 @@ def question(usage: QueryUsage, names: Sequence[str], together: str = f"source.{
 
 
 def _choose(
-    database: Any, tables: list[SourceTable], usage: QueryUsage, device_columns: set[str]
+    database: Any, tables: list[SourceTable], usage: QueryUsage, keys: KeyColumns
 ) -> list[SourceTable]:
     if len(tables) == 1 or usage.first in ("describe", "desc", "show"):
         return tables
@@ -115,17 +133,24 @@ def _choose(
         read = [column for column in sorted(named) if _reads(database, usage, everything, column)]
         qualified = [_with_values(table, read) for table in tables if table.columns.issuperset(read)]
         if not qualified:
-            return _owners(tables, read, usage)
-    if len(qualified) > 1 and not tells_apart(database, usage, device_columns):
+            shared = set(read) if tells_apart(database, usage, keys.devices) else keys.devices | keys.times
+            return _owners(tables, read, shared, usage)
+    if len(qualified) > 1 and not tells_apart(database, usage, keys.devices):
         raise question(usage, [table.name for table in qualified])
     return qualified
 
 
-def _owners(tables: list[SourceTable], columns: list[str], usage: QueryUsage) -> list[SourceTable]:
-    """The tables of a query that spans several: those that alone have one of its columns."""
+def _owners(
+    tables: list[SourceTable], columns: list[str], shared: set[str], usage: QueryUsage
+) -> list[SourceTable]:
+    """The tables of a query that spans several: those that alone have one of its columns.
+
+    Only the columns in `shared` may come from several of them.
+    """
     having = [[table for table in tables if column in table.columns] for column in columns]
     owners = [table for table in tables if [table] in having]
-    if not all(any(table in owners for table in candidates) for candidates in having):
+    counts = {column: sum(column in table.columns for table in owners) for column in columns}
+    if any(count == 0 or (count > 1 and column not in shared) for column, count in counts.items()):
         names = ", ".join(f"source.{table.name}" for table in tables if table.columns & set(columns))
         command = f"birdhouse job sql {shlex.quote(usage.with_source(f'source.{ALL}'))}"
         hint = f"write one of {names} for each `source`, or read all tables with: {command}"

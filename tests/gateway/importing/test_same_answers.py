@@ -412,5 +412,7 @@ def test_a_query_may_span_tables_and_the_outcome_names_them(store):
     outcome = job_sql.run_sql("select max(weight), sum(wind) from source", (), TableOptions(), at="store")
     assert list(outcome.result.table().rows) == [(41, 16)]
     assert outcome.columns == "from source.hive, source.yard"
+    with pytest.raises(InputError, match="no table has all"):
+        answer("select avg(temperature), max(weight), max(wind) from source")
     joined = "select avg(hive.temperature - yard.temperature) from source.hive join source.yard using (time)"
     assert answer(joined)[1] == [(20,)]
