@@ -91,8 +91,8 @@ def test_sql_finds_a_kind_on_every_route(imports, monkeypatch, name):
     monkeypatch.setattr(job_sql, "run", job_runs.run)
     for file in (path, exported(imports.records, "ndjson")):
         assert answer(query, file)[1] == [(71,)]
-    with pytest.raises(InputError, match="kind 'wind'; the input has"):
-        answer("from readings where kind = 'wind'", path)
+    outcome = job_sql.run_sql("from readings where kind = 'wind'", [path], TableOptions())
+    assert any("kind 'wind'; the input has" in warning.message for warning in outcome.diagnostics)
 
 
 def test_a_value_of_an_export_is_converted_like_its_kind(imports):
