@@ -48,9 +48,9 @@ def views(source, observations, tables):
     result = Result.of(load(source), [scratch.files["r"]], [mapped], [])
     with open_database() as (database, folder):
         readings_of_export(database, folder, result)
-        source_of_store(database, folder, result, tables, QueryUsage("from source"), "")
+        source_of_store(database, folder, result, tables, QueryUsage("from source.all"), "")
         contents = [result.records, result.counters, result.facts]
-        for view in map(database.view, ("readings", "source")):
+        for view in map(database.sql, ("from readings", "from source.all")):
             contents += [
                 view.columns,
                 list(map(str, view.types)),
