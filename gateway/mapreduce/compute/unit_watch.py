@@ -26,9 +26,9 @@ from gateway.mapreduce.aggregates import (
     takes_numbers,
 )
 from gateway.mapreduce.columnar.batch import Batch
-from gateway.mapreduce.compute.key_watch import KeyWatch, column_units
+from gateway.mapreduce.unit_trials.key_watch import KeyWatch, column_units
 from gateway.mapreduce.compute.profiling import series_of
-from gateway.mapreduce.compute.value_trials import origin_of
+from gateway.mapreduce.unit_trials.value_trials import origin_of
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import FileSplit
 from gateway.mapreduce.model.job import KEEP_UNITS_PARAMETER, Job, JobSource, wanted_of
@@ -66,7 +66,7 @@ class UnitWatch:
         self._job = job
         self._wanted = wanted_of(source, job)
         usage = find_usage(job.does, source.text)
-        self._keeps_units = KEEP_UNITS_PARAMETER in source.parameters
+        self._keeps_units = job.units == "keep"
         self._reads_fields = "fields" in usage.attributes
         self._reads_device = "device" in usage.attributes | usage.declared
         self._grouping = grouping = job.operator if isinstance(job.operator, Grouping) else None
@@ -245,6 +245,8 @@ class UnitWatch:
     def _conversion(self) -> Conversion:
         if self._keeps_units:
             return "never"
+        if self._job.units == "convert":
+            return "stated" if self._has_code else "always"
         if self._has_code or any(map(names_a_unit, self._wanted.columns)):
             return "if-alike"
         return "always"

@@ -47,6 +47,7 @@ from gateway.mapreduce.engine.messages import (
     Watermark,
     result_key,
 )
+from gateway.mapreduce.engine.map_review import targets_of
 from gateway.mapreduce.engine.query_copies import EXPIRY_S, is_query
 from gateway.mapreduce.engine.shuffle import Fetcher
 from gateway.mapreduce.engine.split_reader import SplitReader
@@ -200,7 +201,6 @@ class MapAttempt:
 
     def _map(self, ctx: Context, source: JobSource, split: str | FileSplit) -> None:
         order, resources = self._order, self._resources
-        units = order.units if isinstance(order, DoConvertingMap) else ()
         request = MapRequest(
             job=source,
             given=split,
@@ -209,7 +209,7 @@ class MapAttempt:
             skip=frozenset(order.skip),
             budget_bytes=resources.budget_bytes,
             checks=order.checks,
-            units=units,
+            units=targets_of(order),
         )
         cost_s = order.split.size * resources.record_cost_s
         ctx.run(str(self.id), Work(partial(map_task, request, resources.scratch), (), cost_s, Mapped))

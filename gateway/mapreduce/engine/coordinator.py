@@ -62,7 +62,8 @@ from gateway.mapreduce.engine.query_copies import lease_s
 from gateway.mapreduce.engine.range_planning import plan_ranges, relocated
 from gateway.mapreduce.engine.replica_watch import ReplicaWatch
 from gateway.mapreduce.engine.schedule import Policy, RunningAttempt, Task, choose
-from gateway.mapreduce.engine.submission import Loaded, inspect_job, new_log_entry
+from gateway.mapreduce.engine.submission import INSPECTION_COST_S, Loaded, inspect_job, new_log_entry
+from gateway.mapreduce.engine.file_planning import FilePlanner
 from gateway.mapreduce.engine.workers import WorkerRegistry, WorkerStatus
 from gateway.mapreduce.events import AttemptEnded, JobEnded, JobSubmitted, WorkerLost
 from gateway.mapreduce.model.inputs import BadFile, StoreSplit
@@ -83,7 +84,6 @@ _RESEND_S = 0.2
 """Delay before assignments are resent after a stream reset."""
 _ASSIGNMENT_TIMEOUT_S = 3.0
 """An assignment is resent if it is missing from the worker's heartbeats for this long."""
-_INSPECTION_COST_S = 0.01
 _NO_SENDER: Address = ""
 """The sender of a scheduled job."""
 
@@ -124,8 +124,7 @@ class Coordinator(Node):
         self._replicas = ReplicaWatch(self._on_replicas_checked)
         self._incarnation = 0
         self._loading: dict[int, tuple[Address, Submit]] = {}
-        self._comparing: dict[int, JobRun] = {}
-        """Accepted jobs whose files are being compared, by the key of that work."""
+        self._files = FilePlanner(config.split_bytes, self._on_files_planned)
         self._plans: dict[str, int] = {}
         """Planning attempts by job."""
         self._ticking = False
@@ -241,13 +240,11 @@ class Coordinator(Node):
         _, submit = self._loading[key]
         has_store = self._client is not None
         inspect = partial(inspect_job, key, submit, self._config.split_bytes, scratch.user, has_store)
-        ctx.run(str(key), Work(inspect, (), _INSPECTION_COST_S, Loaded))
+        ctx.run(str(key), Work(inspect, (), INSPECTION_COST_S, Loaded))
 
     def _on_loaded(self, ctx: Context, loaded: Loaded) -> None:
-        if loaded.number in self._comparing:
-            self._on_compared(ctx, self._comparing.pop(loaded.number), loaded)
-            return
         if loaded.number not in self._loading:
+            self._files.on_loaded(ctx, loaded)
             return
         sender, submit = self._loading.pop(loaded.number)
         # A scheduled job has no sender. Its problem is recorded as a failed job below.
@@ -303,7 +300,10 @@ class Coordinator(Node):
 
     def _plan(self, ctx: Context, job: JobRun) -> None:
         if job.log.paths:
-            self._compare_files(ctx, job)
+            if self._scratch is None:  # just after a restart
+                ctx.set_timer(("plan", job.id), _REPLAN_S)
+            else:
+                self._files.plan(ctx, job, self._scratch.user)
             return
         assert self._client is not None  # checked at submission
         self._plans[job.id] = self._plans.get(job.id, 0) + 1
@@ -324,20 +324,7 @@ class Coordinator(Node):
 
         plan_ranges(ctx, self._client, len(self._workers), on_planned, job.log.slots, job.log.ranges)
 
-    def _compare_files(self, ctx: Context, job: JobRun) -> None:
-        if self._scratch is None:  # just after a restart
-            ctx.set_timer(("plan", job.id), _REPLAN_S)
-            return
-        key = ctx.rng.getrandbits(48) + 1
-        submit = Submit(number=0, source=job.source, paths=job.log.paths)
-        self._comparing[key] = job
-        split_bytes, user = self._config.split_bytes, self._scratch.user
-        inspect = partial(inspect_job, key, submit, split_bytes, user, has_store=False, is_urgent=False)
-        ctx.run(str(key), Work(inspect, (), _INSPECTION_COST_S, Loaded))
-
-    def _on_compared(self, ctx: Context, job: JobRun, loaded: Loaded) -> None:
-        if job.log.state != "planning":
-            return
+    def _on_files_planned(self, ctx: Context, job: JobRun, loaded: Loaded) -> None:
         if loaded.problem:
             self._end(ctx, job, "failed", loaded.problem)
             return
@@ -468,7 +455,7 @@ class Coordinator(Node):
         """Pass a map task's output on. Returns an error if the job fails, else an empty string."""
         if job.maps_completed:
             try:
-                self._stop_runs(ctx, job.settle_units(ctx.now))
+                self._stop_runs(ctx, job.review_maps(ctx.now))
             except BadFile as error:
                 return str(error)
         self._notify_reducers(ctx, job, number)
@@ -532,11 +519,8 @@ class Coordinator(Node):
             skip = tuple(sorted(task.skip))
             # Only the first map task checks the combiner or aggregates on a sample.
             checks = task.number == 0
-            order = (run.attempt, job.log.to_read(task.split), suspects, skip, checks, deadline_s)
-            if job.units:
-                ctx.send(run.worker, DoConvertingMap(*order, units=job.units))
-            else:
-                ctx.send(run.worker, DoMap(*order))
+            order = DoMap(run.attempt, job.log.to_read(task.split), suspects, skip, checks, deadline_s)
+            ctx.send(run.worker, job.review.amended(order))
             return
         places = job.places(task.number)
         ctx.send(run.worker, DoReduce(run.attempt, places, deadline_s))

@@ -32,7 +32,7 @@ from gateway.mapreduce.model.facts import Facts, must_repeat, unit_targets
 from gateway.mapreduce.model.inputs import BadFile, RangeSplit, Split, StoreSplit
 from gateway.mapreduce.model.job import JobSource
 from gateway.mapreduce.model.key_ranges import KeyRanges
-from gateway.mapreduce.model.units import Targets
+from gateway.mapreduce.engine.map_review import MapReview
 from kv.slots import SLOTS
 from underlay.node import Address, device_of
 
@@ -121,8 +121,7 @@ class JobRun:
         """All reduce attempts, so that uncommitted output can be deleted."""
         self.lost_attempts = 0
         self.backups = 0
-        self.units: Targets = ()
-        """The units chosen for the job. Not logged, because the same choice is made after a restart."""
+        self.review = MapReview()
         self.is_discarded = is_query(log.source) and not self.runs
         """Whether a query's result is gone. A restart discards it."""
         if log.splits:
@@ -214,7 +213,7 @@ class JobRun:
     def on_map_done(self, worker: Address, done: MapDone, now: float) -> list[RunningAttempt] | None:
         """Complete a map task. Returns its other attempts to cancel, or None if the report is not needed."""
         task = self.task(done.attempt)
-        if task is None or task.state == "completed" or must_repeat(facts_of(done), self.units):
+        if task is None or task.state == "completed" or not self.review.accepts(facts_of(done)):
             return None
         others = self._complete(task, done, worker)
         task.local = not done.read_from or device_of(done.read_from) == device_of(worker)
@@ -225,19 +224,19 @@ class JobRun:
                     reduce_run.began_s = now  # waiting for map tasks does not make a reducer a straggler
         return others
 
-    def settle_units(self, now: float) -> list[RunningAttempt]:
-        """After the last map, choose the job's units and reschedule the maps affected. Raises BadFile.
+    def review_maps(self, now: float) -> list[RunningAttempt]:
+        """After the last map, reschedule the maps that the review rejects. Raises BadFile.
 
-        Returns the reduce attempts to cancel, which may have fetched unconverted output. None of them has
+        Returns the reduce attempts to cancel, which may have fetched rejected output. None of them has
         begun to reduce, because they wait for `Watermark`.
         """
         try:
-            self.units = unit_targets(self.source.name, map(facts_of, self.maps_done.values()))
+            self.review.update(self.source.name, map(facts_of, self.maps_done.values()))
         except BadFile:
             self._cause = "bad-file"
             raise
         for task in self.work.maps:
-            if must_repeat(facts_of(self.maps_done[task.number]), self.units):
+            if not self.review.accepts(facts_of(self.maps_done[task.number])):
                 self._reschedule(task, now)
         cancelled: list[RunningAttempt] = []
         for task in self.work.reduces:
@@ -379,8 +378,7 @@ class JobRun:
         bad = [bad for done in maps for bad in done.bad]
         remote_tasks = {task.number for task in self.work.maps if not task.local}
         facts = Facts.merged([*map(facts_of, maps), *map(facts_of, commits)])
-        if facts.units:
-            facts = msgspec.structs.replace(facts, units=facts.units.abridged())
+        facts = facts.abridged()
         summary: dict[str, Any] = {
             "maps": len(self.work.maps),
             "maps_done": len(self.map_outcomes) if self.completed else len(self.maps_done),

@@ -23,6 +23,7 @@ from underlay.data.tables.s3 import S3Path
 from underlay.kernel.users import NOBODY, User
 from underlay.messages import Message
 
+INSPECTION_COST_S = 0.01
 PROMPT_BYTES_MAX = 4 << 20
 """Larger inputs are searched for copies after the reply, so that the client's request does not time out."""
 

@@ -42,6 +42,10 @@ class Facts(msgspec.Struct, frozen=True, omit_defaults=True):
             headings=tuple(sorted({heading for part in parts for heading in part.headings})),
         )
 
+    def abridged(self) -> Facts:
+        """Shortened to fit in a job's status message."""
+        return msgspec.structs.replace(self, units=self.units and self.units.abridged())
+
     def or_none(self) -> Facts | None:
         """These facts, for a message.
 
@@ -60,9 +64,7 @@ def unit_targets(job_name: str, of_maps: Iterable[Facts | None]) -> Targets:
     for targets in (report_without_uses.targets(), report.targets()):
         if any(must_repeat(of_map, targets) for of_map in of_maps):
             return targets
-    problem = report.problem()
-    if problem:
-        raise BadFile(f"job {job_name}: {problem}")
+    report.check(f"job {job_name}")
     return targets
 
 

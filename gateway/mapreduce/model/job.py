@@ -27,13 +27,13 @@ from gateway.mapreduce.model.bounds import BOUNDS, narrowed
 from gateway.mapreduce.model.errors import OBJECT_FILE, JobFailed, describe_error
 from gateway.mapreduce.model.filling import Filling
 from gateway.mapreduce.model.imported_kinds import ImportedNames
-from gateway.mapreduce.model.inputs import ExpectedInput, Selection, as_bad_file
+from gateway.mapreduce.model.inputs import BadFile, ExpectedInput, Selection, as_bad_file
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.keys import Key
 from gateway.mapreduce.model.operators import Combiner, Field, Functions, Grouping, Mapper, Operator, Reducer
 from gateway.mapreduce.model.stored_view import stored_kind
-from gateway.mapreduce.model.units import Conversions
+from gateway.mapreduce.model.units import UNIT_RULE_PARAMETER, UNIT_RULES, Conversions
 from gateway.mapreduce.model.usage import Usage, find_usage, find_wanted, may_read_payloads
 from underlay.data.meaning import unit_name
 from underlay.data.tables.options import MissedKeys, TableOptions
@@ -54,8 +54,6 @@ IMPORTED_PARAMETER = "input.imported"
 """`Job.imported` as JSON. The gateway adds it from its catalogue."""
 UNIT_PARAMETER = "input.unit."
 """Followed by a kind: the unit to which its stored readings are converted."""
-KEEP_UNITS_PARAMETER = f"{UNIT_PARAMETER}*"
-"""Set for the export of an SQL query that reads the units itself. Gateways of release 0.3.0 ignore it."""
 
 _NAME_LENGTH_MAX = 200
 _LINE_ATTRIBUTES = frozenset(("text", "file", "offset", "number"))
@@ -90,6 +88,8 @@ class Job:
         in_zone: moves the job's windows to a time zone. `Observations.window` sets it if they name none.
         imported: the imported series and columns that the job may name. The gateway sets it.
         rebuilds_rows: whether tasks join imported readings to rows. It follows from `imported`.
+        units: `"convert"` gives the job each kind in one unit. With `"keep"`, stored and exported readings
+            keep their own units.
     """
 
     mapper: Mapper | None = None
@@ -113,6 +113,7 @@ class Job:
     in_zone: Callable[[Job, str], Job] | None = field(default=None, compare=False, repr=False)
     imported: ImportedNames = field(default_factory=ImportedNames, repr=False, hash=False)
     rebuilds_rows: bool = field(default=False, repr=False)
+    units: str = ""
 
     def __post_init__(self) -> None:
         has_functions = self.mapper is not None and self.reducer is not None
@@ -123,6 +124,8 @@ class Job:
             function = getattr(self, name)
             if function is not None and not callable(function):
                 raise TypeError(f"{name} must be a function, not {function!r}")
+        if self.units not in ("", *UNIT_RULES):
+            raise ValueError(f'units must be "convert" or "keep", not {self.units!r}')
         if not 1 <= self.reduces <= 1000:
             raise ValueError(f"reduces must be between 1 and 1000, not {self.reduces}")
         if not 0 <= self.bad_records_max <= 1000:
@@ -244,6 +247,7 @@ def _load_uncached(source: JobSource) -> Job:
         job = replace(job, table=TableOptions.updated(job.table, table), imported=imported)
     if IMPORTED_PARAMETER in source.parameters:
         job = replace(job, rebuilds_rows=imported.needs_rows(wanted_of(source, job)))
+    job = replace(job, units=unit_rule(source.parameters) or job.units)
     if bounds:
         job = _bounded(source, job, bounds)
     if same_instant == "once" and not isinstance(job.operator, Grouping):
@@ -315,12 +319,23 @@ def with_table(source: JobSource, table: TableOptions) -> JobSource:
     return msgspec.structs.replace(source, parameters=parameters)
 
 
+def unit_rule(parameters: Mapping[str, Plain]) -> str:
+    """The rule that the parameters state, or an empty string. Raises BadFile."""
+    for name, value in parameters.items():
+        if name == UNIT_RULE_PARAMETER:
+            if value not in UNIT_RULES:
+                raise BadFile(f"must be convert or keep, not {value!r}", key=name)
+        elif name.startswith(UNIT_PARAMETER) and value in UNIT_RULES:
+            raise BadFile("must be a unit", key=name, hint=f"use --set '{UNIT_RULE_PARAMETER}={value}'")
+    return str(parameters.get(UNIT_RULE_PARAMETER, ""))
+
+
 def target_units(source: JobSource) -> Conversions:
     """The conversions that the user has chosen with `UNIT_PARAMETER`."""
     return tuple(
         (name.removeprefix(UNIT_PARAMETER), unit_name(str(unit)))
         for name, unit in source.parameters.items()
-        if name.startswith(UNIT_PARAMETER) and name != KEEP_UNITS_PARAMETER
+        if name.startswith(UNIT_PARAMETER) and name != UNIT_RULE_PARAMETER
     )
 
 

@@ -62,6 +62,7 @@ class Observations:
         since, until: bounds on `t_event`, as Unix seconds or ISO 8601. A time without an offset is in
             the zone of the windows, by default UTC.
         table: how to read input files, such as which column is which.
+        units: `"convert"` or `"keep"`, as in `Job`.
     """
 
     def __init__(
@@ -72,7 +73,9 @@ class Observations:
         since: float | str | None = None,
         until: float | str | None = None,
         table: TableOptions | None = None,
+        units: str = "",
     ) -> None:
+        self._units = units
         self._table = table or TableOptions()
         self.selection = select(kind, device, since, until)
         self._span = since, until
@@ -168,6 +171,7 @@ class Observations:
             needs_sequence=any(finds_gaps),
             counts_rows=all(finds_gaps) and not may_use_kinds,
             in_zone=self._in_zone,
+            units=self._units,
         )
         return with_bounds(job, self.selection)
 
@@ -213,6 +217,7 @@ class Observations:
         )
         types = {"time": "TIMESTAMP", left: "DOUBLE", right: "DOUBLE", "offset_s": "DOUBLE"}
         options.setdefault("table", other._table.updated(self._table))
+        options.setdefault("units", self._units or other._units)
         return Job(join, join.reducer, key_names=key_names, column_types=types, **options)
 
     def map(self, mapper: Mapper, reducer: Reducer, combiner: Combiner | None = None, **options: Any) -> Job:
@@ -221,6 +226,7 @@ class Observations:
         The selection and `where` apply. `key`, `window` and `value` do not, and give a warning.
         """
         options.setdefault("table", self._table)
+        options.setdefault("units", self._units)
         where = self._where
         has_ignored_steps = bool(self._keys or self._windows) or self._value is not VALUE
         if where is None and not has_ignored_steps:

@@ -1,9 +1,8 @@
 """Decides the units of a job's readings, for every executor.
 
 If a kind has several units that convert exactly, such as W and kW, its readings are converted to one unit
-(`meaning.common_unit`). The exception is a job whose own code treats those units differently: it gets stored
-or exported readings unconverted, as in release 0.3.0. If several units remain, the job fails only on evidence
-that it treats two of them alike and combines their values.
+(`meaning.common_unit`). A job or query can state "convert" or "keep". For code that states neither,
+`unit_trials` finds out which it needs, and the job stops if that stays unclear.
 
 The choice depends on the whole input. A table's units are known when it is planned (`tables.units`). Stored
 or exported readings have their units inside their payloads, and a pass to find them would double the cost of
@@ -26,7 +25,15 @@ from typing import Literal
 import msgspec
 
 from gateway.mapreduce.model.counters import sum_counters
+from gateway.mapreduce.model.inputs import AmbiguousFile
+from gateway.mapreduce.unit_trials.evidence import UnitUse, treats_alike
 from underlay.data.meaning import base_unit, common_unit
+from underlay.data.tables.ambiguity import Choice
+from underlay.data.tables.options import TableOptions
+
+UNIT_RULE_PARAMETER = "input.unit.*"
+"""Overrides `Job.units`. Gateways of release 0.3.0 ignore it."""
+UNIT_RULES = ("convert", "keep")
 
 
 class Origin(msgspec.Struct, frozen=True, order=True):
@@ -49,46 +56,11 @@ Conversions = tuple[tuple[str, str], ...]
 Targets = tuple[tuple[str, str | Watch], ...]
 Separation = Literal["nothing", "unknown", "devices", "units"]
 """What a job certainly keeps apart. It is `units` if the job cannot mix them."""
-Conversion = Literal["always", "if-alike", "never"]
-"""When payloads are converted. `if-alike` is for a job that may convert them itself."""
+Conversion = Literal["always", "stated", "if-alike", "never"]
+"""When payloads are converted. `stated` is for code that says "convert", and `if-alike` if it is silent."""
 REPEATS_MAX = 2
 """A map task is repeated once to watch it, and once to convert."""
 _SHOWN_KINDS_MAX = 200
-
-
-class UnitUse(msgspec.Struct, frozen=True):
-    """What a job or query does with the values of one unit, as hashes that can be compared between units."""
-
-    scales: tuple[int, ...] = ()
-    """Hashes of how the results change with a value (`Treatment.scale`). Empty if they never change."""
-    destinations: tuple[int, ...] = ()
-    """Hashes of the keys or columns that the values reach, each combined with its `Treatment.role`."""
-    interchangeable_at: tuple[int, ...] = ()
-    """The keys whose result would be the same if one of these values had the origin of another unit."""
-    varies: bool = False
-    """Whether one series has several scales. The scales then say nothing about its unit."""
-    needs_origin: bool = True
-    """Whether an output for a true value depends on the record's device, time or labels."""
-
-    def __add__(self, other: UnitUse) -> UnitUse:
-        return UnitUse(
-            scales=self.scales + other.scales,
-            destinations=self.destinations + other.destinations,
-            interchangeable_at=self.interchangeable_at + other.interchangeable_at,
-            varies=self.varies or other.varies,
-            needs_origin=self.needs_origin or other.needs_origin,
-        )
-
-    def clashes_with(self, other: UnitUse) -> bool:
-        """Whether the two units are treated alike and combined."""
-        if not set(self.destinations).isdisjoint(other.destinations):
-            return True
-        either_varies = self.varies or other.varies
-        has_steady_scales = self.scales and other.scales and not either_varies
-        # the job may choose a conversion by the reading's time
-        if has_steady_scales and set(self.scales).isdisjoint(other.scales):
-            return False
-        return not set(self.interchangeable_at).isdisjoint(other.interchangeable_at)
 
 
 class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -188,7 +160,7 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
             for units in convertible.values():
                 if len(units) == 1:
                     continue
-                if self.converts == "always" or self._treats_alike(kind, units):
+                if self.converts in ("always", "stated") or treats_alike(self.uses.get(kind, {}), units):
                     # A table's unit was fixed when the job was planned, so the payloads adopt it.
                     planned = [unit for unit in units if unit in self.tables.get(kind, ())]
                     yield kind, common_unit(planned or units)
@@ -206,42 +178,22 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
         return False
 
     def clashes(self) -> Iterator[tuple[str, tuple[str, str]]]:
-        """The kinds, and pairs of their units, that were treated alike and combined."""
+        """The kinds, and pairs of their units, that may have been combined unconverted."""
         for kind, uses in self.uses.items():
             for one, other in combinations(sorted(uses), 2):
-                if uses[one].clashes_with(uses[other]):
+                is_in_doubt = base_unit(one) == base_unit(other) and uses[one].is_in_doubt_with(uses[other])
+                if is_in_doubt or uses[one].clashes_with(uses[other]):
                     yield kind, (one, other)
 
-    def problem(self) -> str:
-        """Why the job has no valid result, or an empty string."""
+    def check(self, subject: str) -> None:
+        """Raise BadFile if the job or query has no valid result."""
         if self.separates == "units":
-            return ""
+            return
+        if self.converts == "stated":
+            for kind in filter(self._may_mix_quantities, self.kinds):
+                raise mixed_units(subject, kind, self.stated_units_of(kind))
         for kind, units in self.clashes():
-            advice = "group by `device` or `unit`, or select one unit"
-            one, other = units
-            if base_unit(one) == base_unit(other):
-                target = shlex.quote(f"input.unit.{kind}={common_unit(units)}")
-                advice = f"convert all of them in the job, or none and add --set {target}"
-            keep = "To combine them anyway, add --set 'input.unit.*=keep'"
-            return f"{describe_clash(kind, units)}; {advice}. {keep}"
-        return ""
-
-    def _treats_alike(self, kind: str, units: Sequence[str]) -> bool:
-        """Whether the job's code treats these units alike, so that it is safe to convert them.
-
-        False for code that selects a single unit, because it may rely on getting that unit.
-
-        The scales prove nothing if a narrow filter rejects all trial values, or if each reading has its own
-        weight. Then the units count as alike if the code ignores the origin of a value, because such code
-        cannot be converting.
-        """
-        uses = [use for unit, use in self.uses.get(kind, {}).items() if unit in units]
-        scales = [set(use.scales) for use in uses if use.scales]
-        is_unclear = not scales or any(use.varies for use in uses)
-        ignores_origin = not any(use.needs_origin for use in uses)
-        if len(uses) > 1 and is_unclear and ignores_origin:
-            return True
-        return len(scales) > 1 and all(other == scales[0] for other in scales)
+            raise mixed_units(subject, kind, units)
 
     def _needs_watching(self, kind: str) -> bool:
         units = self.stated_units_of(kind)
@@ -249,13 +201,28 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
         has_convertible_units = len(units) > len(base_units)
         if self.converts == "if-alike" and kind in self.payloads and has_convertible_units:
             return True
+        return self.converts != "stated" and self._may_mix_quantities(kind)
+
+    def _may_mix_quantities(self, kind: str) -> bool:
+        """Whether the job could combine units that do not convert."""
+        base_units = set(map(base_unit, self.stated_units_of(kind)))
         if self.separates == "devices" and kind not in self.payloads:  # a table's series has one unit
             return False
         return self.separates != "units" and len(base_units) > 1
 
 
-def describe_clash(kind: str, units: Sequence[str]) -> str:
-    clash = f"{kind} is in {' and in '.join(units[:4])}"
+def mixed_units(subject: str, kind: str, units: Sequence[str]) -> AmbiguousFile:
+    """The error for units that must not be combined as they are, with the statements that settle it."""
+    clash = f"{subject}: {kind} is in {' and in '.join(units[:4])}"
     if len(set(map(base_unit, units))) > 1:
-        return f"{clash}, which Birdhouse cannot convert"
-    return f"{clash}, and your code combines some of them unconverted"
+        problem = f"{clash}, which Birdhouse cannot convert; select one unit, or keep them apart"
+        return AmbiguousFile(problem, [_choice("use the values as they are", "keep")])
+    choices = [
+        _choice(f"Birdhouse converts them to {common_unit(units)}", "convert"),
+        _choice("your code converts them itself", "keep"),
+    ]
+    return AmbiguousFile(f"{clash}, and your code may combine some of them unconverted", choices)
+
+
+def _choice(description: str, rule: str) -> Choice:
+    return Choice(description, TableOptions(), parameters={UNIT_RULE_PARAMETER: rule})

@@ -15,7 +15,7 @@ from gateway.mapreduce import JobSource
 from gateway.mapreduce.api.job_outputs import summary_lines
 from gateway.mapreduce.api.job_runs import run
 from gateway.mapreduce.api.job_sql import run_sql
-from gateway.mapreduce.compute import key_watch
+from gateway.mapreduce.unit_trials import key_watch
 from gateway.mapreduce.engine.worker import WorkerConfig
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.executors.on_dask import run_on_dask
@@ -122,7 +122,7 @@ def test_the_coordinator_converts_across_splits():
 def test_a_crash_during_the_conversion_changes_nothing(device):
     scene = stored(METERS, worker=WorkerConfig("", record_cost_s=0.5))
     id_ = scene.submit(job(MEAN))
-    scene.until(lambda: bool(scene.coordinator._jobs.get(id_).units), 60, "choosing the unit")
+    scene.until(lambda: bool(scene.coordinator._jobs.get(id_).review.targets), 60, "choosing the unit")
     scene.world.apply(Crash(device))
     scene.run(1)
     scene.world.apply(Restart(device))

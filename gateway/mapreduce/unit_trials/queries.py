@@ -29,7 +29,8 @@ from xxhash import xxh3_64_intdigest
 
 from gateway.mapreduce.model.inputs import InputPlan
 from gateway.mapreduce.model.payload_units import unit_in_name
-from gateway.mapreduce.model.units import Conversions, UnitReport, UnitUse, describe_clash
+from gateway.mapreduce.model.units import Conversions, UnitReport, mixed_units
+from gateway.mapreduce.unit_trials.evidence import UnitUse
 from gateway.mapreduce.output.parquet import literal
 from gateway.mapreduce.sql.readings import field_columns
 from gateway.mapreduce.sql.usage import QueryUsage
@@ -55,13 +56,19 @@ def may_convert(query: str) -> bool:
     return _names_unit(query) or QueryUsage(query).has_arithmetic()
 
 
-def check_units(database: Any, query: str, plan: InputPlan, report: UnitReport | None) -> Conversions:
+def check_units(database: Any, query: str, plan: InputPlan, report: UnitReport | None, rule: str) -> Conversions:
     """The conversions that `readings` still needs. Raises InputError if the query mixes other units."""
     usage = QueryUsage(query)
     # With a column `result_unit`, the user asks to combine the units anyway.
-    if report is None or "result_unit" in usage.names:
+    if report is None or rule == "keep" or "result_unit" in usage.names:
         return ()
     if "value" not in usage.names and not usage.may_select_all():
+        return ()
+    if rule == "convert":  # what could be converted has been
+        for kind in report.kinds:
+            remaining = report.stated_units_of(kind)
+            if len(remaining) > 1 and _Trials(database, query, plan, kind).units_read() > 1:
+                raise mixed_units("the query", kind, remaining)
         return ()
     uses = {}
     for kind in report.kinds:
@@ -72,10 +79,7 @@ def check_units(database: Any, query: str, plan: InputPlan, report: UnitReport |
     if conversions:
         return conversions
     for kind, units in report.clashes():
-        raise InputError(
-            f"{describe_clash(kind, units)}; group by `device` or `unit`, or select one unit. "
-            f"To combine them anyway, add a column such as '{units[0]}' AS result_unit"
-        )
+        raise mixed_units("the query", kind, units)
     return ()
 
 
@@ -119,11 +123,27 @@ class _Trials:
             # Devices that the query names are tried first.
             unit_series.sort(key=lambda series: series.device not in self._usage.strings)
             changes = dict.fromkeys(map(self._attribution, unit_series[:_TRIED_MAX]))
-            tried = (self._use(change, combined) for change in changes)
+            tried = (self._use(change, combined, unit) for change in changes)
             # A trial without scales shows that the query ignores that series, so it is not compared.
             selected_uses = (use for use in tried if use.scales)
             uses[unit] = sum(islice(selected_uses, _COMPARED_MAX), UnitUse())
+        if not any(use.scales for use in uses.values()):  # no unit gives a result alone, as in a ratio
+            return dict.fromkeys(uses, UnitUse(reached=tuple(combined), unproven_at=tuple(combined)))
         return uses
+
+    def units_read(self) -> int:
+        """The number of units without whose readings the result differs. This changes no value."""
+
+        def result(*changes: str) -> list[bytes]:
+            return [np.sort(cells).tobytes() for cells in self._run(*changes)]
+
+        complete = result()
+        count = 0
+        for unit in self._units:
+            rows = [row for series in self._series if series.unit == unit for row in series.rows]
+            if result(f"DELETE FROM exported WHERE rowid IN (SELECT unnest('{rows}'::BIGINT[]))") != complete:
+                count += 1
+        return count
 
     def _names(self, field: str) -> bool:
         """Whether the query mentions a field, as a name or inside a string."""
@@ -190,14 +210,21 @@ class _Trials:
             change += f", device = {literal(series.device)}"
         return f"UPDATE exported SET {change} WHERE {self._of_kind}"
 
-    def _use(self, attribution: str, combined: Sequence[int]) -> UnitUse:
+    def _use(self, attribution: str, combined: Sequence[int], unit: str) -> UnitUse:
         trials = [
             self._run(attribution, _set_value(value, self._of_kind))
             for value in (*_VALUES, *self._converted())
         ]
         responses = _responses(trials)
         by_size = _responses(trials[: len(_SIZES)])  # `value > 0` means the same in W and in VA
+        # Take the numbers as quantities in the base unit, and express them in this unit.
+        quantities = (_in_unit(f"({value}) * 1.000037", base_unit(unit), unit) for value in _SIZES)
+        by_quantity = _responses([self._run(attribution, _set_value(value, self._of_kind)) for value in quantities])
+        reached = tuple(at for at in combined if at in by_size or at in by_quantity)
         return UnitUse(
+            quantities=tuple(by_quantity[at] for at in combined if at in by_quantity),
+            reached=reached,
+            unproven_at=reached,
             scales=tuple(responses.values()),
             destinations=tuple(by_size[at] for at in combined if at in by_size),
         )
@@ -206,8 +233,7 @@ class _Trials:
         """The values in the other units. A narrow filter may accept only those."""
         for unit, target in permutations(self._units, 2):
             if base_unit(unit) == base_unit(target):
-                offset = convert(0.0, unit, target)
-                yield f"value * {convert(1.0, unit, target) - offset!r} + {offset!r}"
+                yield _in_unit("value", unit, target)
 
     def _converts_by_time(self) -> bool:
         """Whether the query uses the time to handle a device that changed its unit.
@@ -257,6 +283,11 @@ class _Trials:
             return []
         finally:
             self._database.rollback()
+
+
+def _in_unit(value: str, unit: str, target: str) -> str:
+    offset = convert(0.0, unit, target)
+    return f"{value} * {convert(1.0, unit, target) - offset!r} + {offset!r}"
 
 
 def _set_value(value: str, condition: str) -> str:

@@ -76,7 +76,7 @@ class Trials:
     def outline(self) -> int:
         """A cheap hash. Records of a series that agree in it are assumed to have the same treatments."""
         results = [_leaves(self.outputs(value)) for value in (10.0, 1000.0)]
-        return hash_of(_response(results))
+        return hash_of(response_of(results))
 
     def treatments(self, unit: str) -> dict[int, Treatment]:
         """The treatment in each output that depends on the number."""
@@ -92,7 +92,7 @@ class Trials:
         # Run the job on the record as it is, and without its device, labels and time, and compare.
         original = copy(self._record)
         anonymous = self._attributed_to(UNKNOWN_ORIGIN)
-        original.fields = dict(original.fields)
+        original.fields = original.fields.copy()
         anonymous.t_event = 0.0
         outputs = outputs_of(self._operator, original).values()
         # A key that names the unit shows that the job knows it.
@@ -109,8 +109,21 @@ class Trials:
         baseline = self._combined_with(self, value, place)
         if not baseline:
             return None
-        others = (Trials(self._operator, self._attributed_to(origin), self._names) for origin in origins)
+        others = map(self.with_origin, origins)
         return any(self._combined_with(other, value, place) == baseline for other in others)
+
+    def with_origin(self, origin: Origin) -> Trials:
+        return Trials(self._operator, self._attributed_to(origin), self._names)
+
+    def results(self, trials: Sequence[Sequence[float]], place: int) -> list[Leaves]:
+        """The reducer's result for each series of values, or the first output if it does not respond."""
+        outputs = [[self.outputs(value, step) for step, value in enumerate(series)] for series in trials]
+        if isinstance(self._operator, Functions):
+            for copies in (1, _MANY_COPIES):
+                results = [_reduced(self._operator, series, place, copies) for series in outputs]
+                if _varying(results):
+                    return results
+        return [_leaves(series[0].get(place, ())) for series in outputs]
 
     def _trial_series(self, value: float) -> list[Outputs]:
         """The outputs for a few readings that start at `value`."""
@@ -127,12 +140,12 @@ class Trials:
                 )
             else:
                 results.append(_leaves(other_outputs.get(place, ())))
-        return _response(results)
+        return response_of(results)
 
     def _attributed_to(self, origin: Origin) -> Record:
         record = copy(self._record)
         record.device = origin.device
-        record.fields = dict(record.fields)
+        record.fields = record.fields.copy()
         labels = dict(origin.labels)
         for name, cell in self._record.fields.items():
             if name in self._names:
@@ -145,7 +158,8 @@ class Trials:
     def outputs(self, value: float, step: int = 0) -> Outputs:
         """What the job emits if the record has this value, and is `step` seconds later."""
         record = copy(self._record)
-        record.fields = record.fields | dict.fromkeys(self._names, value)
+        record.fields = record.fields.copy()
+        record.fields.update(dict.fromkeys(self._names, value))
         if value_field(record) in self._names:
             record.value = value
         record.t_event += step
@@ -155,7 +169,7 @@ class Trials:
 
     def _treatment(self, trials: list[list[Outputs]], place: int, unit: str) -> Treatment | None:
         results = [_leaves(series[0].get(place, ())) for series in trials]
-        map_response = _response(results)
+        map_response = response_of(results)
         if not map_response:
             return None
         pairs = [outputs[place] for series in trials for outputs in series if place in outputs]
@@ -167,7 +181,7 @@ class Trials:
             for copies in (1, _MANY_COPIES):
                 results = [_reduced(self._operator, series, place, copies) for series in trials]
                 if _varying(results):
-                    reduce_response = _response(results)
+                    reduce_response = response_of(results)
                     break
             else:  # the reducer's result never changed with the value
                 readable_key = key_constants if _may_read_key(self._operator.reducer) else None
@@ -235,7 +249,7 @@ def _reduced(functions: Functions, series: list[Outputs], place: int, copies: in
         return {}
 
 
-def _response(results: list[Leaves]) -> list[Leaves]:
+def response_of(results: list[Leaves]) -> list[Leaves]:
     """The results without what they have in common, such as a time. Empty if they are all equal."""
     if all(result == results[0] for result in results):
         return []

@@ -1,7 +1,7 @@
 """Collects evidence on whether a job combines values of different units, such as °C and °F.
 
 For each unit, it records what the job's code does with a value (`value_trials`), and which keys of the result
-the value reaches. `model.units` draws the conclusions.
+the value reaches. `evidence` draws the conclusions.
 
 A *treatment* is a hash of how an output changes with the value. A *place* is the number of that output. An
 *origin* is the device and the labels of a reading in some unit.
@@ -20,7 +20,7 @@ from itertools import combinations
 import numpy as np
 
 from gateway.mapreduce.aggregates import takes_numbers
-from gateway.mapreduce.compute.value_trials import UNKNOWN_ORIGIN, Treatment, Trials, hash_of, outputs_of
+from gateway.mapreduce.unit_trials.value_trials import UNKNOWN_ORIGIN, Treatment, Trials, hash_of, outputs_of
 from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.counters import Counters
 from gateway.mapreduce.model.job import Job
@@ -28,7 +28,9 @@ from gateway.mapreduce.model.operators import Collector, Grouping
 from gateway.mapreduce.model.payload_units import stated_unit, value_field
 from gateway.mapreduce.model.records import AnyRecord, Record
 from gateway.mapreduce.model.sorted_runs import Pair
-from gateway.mapreduce.model.units import UnitUse, Watch
+from gateway.mapreduce.model.units import Watch
+from gateway.mapreduce.unit_trials.evidence import UnitUse
+from gateway.mapreduce.unit_trials.equivalence import Equivalence, equivalence
 from gateway.mapreduce.model.usage import may_read_payloads
 from underlay.data.meaning import base_unit, convert, unit_name
 from underlay.data.tables.headings import heading_of
@@ -42,6 +44,8 @@ _OUTLINES_MAX = 50
 
 Without a limit, a factor that changes with every record would need trials for every record.
 """
+_TRIES_MAX = 10
+"""How often `equivalence` examines an output that does not respond, as with a weight of 0."""
 _ANY = ""
 """Stands for every device or every kind."""
 
@@ -64,12 +68,17 @@ class KeyWatch:
         self._verdicts: dict[object, bool] = {}
         """The results of `Trials.is_interchangeable`, by series and output."""
         self._attempts = Counter[object]()
+        self._tries = Counter[object]()
+        self._equivalences: dict[object, Equivalence | None] = {}
+        self._quantities = defaultdict[tuple[str, str], set[int]](set)
+        self._reached: dict[tuple[str, str], array[int]] = defaultdict(lambda: array("Q"))
+        self._unproven_at: dict[tuple[str, str], array[int]] = defaultdict(lambda: array("Q"))
         self._interchangeable_at: dict[tuple[str, str], array[int]] = defaultdict(lambda: array("Q"))
         self._scales = defaultdict[tuple[str, str], set[int]](set)
         self._destinations: dict[tuple[str, str], array[int]] = defaultdict(lambda: array("Q"))
         self._varying: set[tuple[str, str]] = set()
         self._needs_origin: set[tuple[str, str]] = set()
-        """This and the four attributes above are keyed by kind and unit."""
+        """This and the seven attributes above are keyed by kind and unit."""
 
     def collector(self) -> Collector:
         """The operator's collector, which shows its records to this watch."""
@@ -96,6 +105,8 @@ class KeyWatch:
     def report(self) -> dict[str, dict[str, UnitUse]]:
         destinations = _sample(self._destinations)
         interchangeable_at = _sample(self._interchangeable_at)
+        reached = _sample(self._reached)
+        unproven_at = _sample(self._unproven_at)
         uses: dict[str, dict[str, UnitUse]] = {kind: {} for kind in self._kinds}
         for (kind, unit), scales in self._scales.items():
             lowest = sorted(scales)[: KEYS_MAX // len(self._scales)]
@@ -105,6 +116,9 @@ class KeyWatch:
                 interchangeable_at=tuple(interchangeable_at.get((kind, unit), ())),
                 varies=(kind, unit) in self._varying,
                 needs_origin=(kind, unit) in self._needs_origin,
+                quantities=tuple(sorted(self._quantities[kind, unit])[:_OUTLINES_MAX]),
+                reached=tuple(reached.get((kind, unit), ())),
+                unproven_at=tuple(unproven_at.get((kind, unit), ())),
             )
         return uses
 
@@ -148,11 +162,17 @@ class KeyWatch:
         number = record.fields.get(names[0])
         if not isinstance(number, int | float):
             return
-        convertible = [origin.unit for origin in other_origins if base_unit(origin.unit) == base_unit(unit)]
-        converted_numbers = [convert(number, unit, target) for target in convertible]
+        convertible = [origin for origin in other_origins if base_unit(origin.unit) == base_unit(unit)]
+        converted_numbers = [convert(number, unit, origin.unit) for origin in convertible]
         for value in (number, *converted_numbers):
             for place, (key, _) in trials.outputs(value).items():
                 case = record.device, record.kind, names, unit, place
+                if convertible and self._equivalences.get(case) is None and self._tries[case] < _TRIES_MAX:
+                    self._tries[case] += 1
+                    self._equivalences[case] = equivalence(trials, place, value, unit, convertible)
+                evidence = self._equivalences.get(case)
+                if evidence:
+                    self._add_equivalence(evidence, kind, unit, self._cells(key, place, record.t_event))
                 needs_trial = case not in self._verdicts and self._attempts[case] < _OUTLINES_MAX
                 if value and needs_trial:
                     self._attempts[case] += 1
@@ -162,6 +182,14 @@ class KeyWatch:
                 if self._verdicts.get(case):
                     for cell in self._cells(key, place, record.t_event):
                         self._interchangeable_at[kind, unit].append(hash_of(keys.pack(cell)))
+
+    def _add_equivalence(self, evidence: Equivalence, kind: str, unit: str, cells: list[keys.Key]) -> None:
+        hashes = [hash_of(keys.pack(cell)) for cell in cells]
+        self._reached[kind, unit].extend(hashes)
+        if not evidence.is_proven:
+            self._unproven_at[kind, unit].extend(hashes)
+        if evidence.quantities is not None:
+            self._quantities[kind, unit].add(evidence.quantities)
 
     def _cells(self, key: keys.Key, place: int, t_event: float) -> list[keys.Key]:
         """The parts of the result in which an output is combined with others."""
@@ -259,5 +287,5 @@ def _copy(record: Record) -> Record:
     A job may change its record. And the record itself must show whether the job has decoded it.
     """
     duplicate = copy(record)
-    duplicate.fields = dict(duplicate.fields)
+    duplicate.fields = duplicate.fields.copy()
     return duplicate

@@ -1,0 +1,10 @@
+"""Compatibility with jobs and queries that read mixed units, and say neither "convert" nor "keep".
+
+Some released jobs convert units themselves, and others rely on the engine. To tell them apart, this package
+runs their code on trial values. No other package invents values. `model.units` has the rule itself.
+
+- What does a job do with a number? `value_trials`. Does it convert correctly? `equivalence`.
+- Which keys does each unit reach? `key_watch`.
+- What does an SQL query do? `queries`.
+- What follows from the trials? `evidence`.
+"""
