@@ -14,6 +14,7 @@ from gateway.mapreduce.compute.text import lines_of
 from gateway.mapreduce.model.inputs import BadFile, ExpectedInput, FileSplit, Selection, as_bad_file
 from gateway.mapreduce.model.markers import is_gap_record
 from gateway.mapreduce.model.records import AnyRecord, Record, Row, UnnumberedRow
+from gateway.mapreduce.model.row_fields import Columns
 from gateway.mapreduce.model.row_kinds import aliased
 from gateway.observations.readings import from_cell
 from underlay.data.tables.blocks import BLOCK_BYTES, Block, blocks, text_blocks
@@ -27,13 +28,22 @@ SEQUENCE_FIELD = "\0sequence"
 
 
 def records_of_file(
-    split: FileSplit, selection: Selection, left_out: OnSkipped = lambda where, why: None
+    split: FileSplit,
+    selection: Selection,
+    left_out: OnSkipped = lambda where, why: None,
+    *,
+    whole_rows: bool = False,
 ) -> Iterator[AnyRecord]:
-    """Return the selected records of a split. Reading them raises BadFile if the file is malformed."""
-    return chain.from_iterable(_selected(file, selection, left_out) for file in split.files)
+    """Return the selected records of a split. Reading them raises BadFile if the file is malformed.
+
+    With `whole_rows`, a record supplies any column on request.
+    """
+    return chain.from_iterable(_selected(file, selection, left_out, whole_rows) for file in split.files)
 
 
-def _selected(split: FileSplit, selection: Selection, left_out: OnSkipped) -> Iterator[AnyRecord]:
+def _selected(
+    split: FileSplit, selection: Selection, left_out: OnSkipped, whole_rows: bool
+) -> Iterator[AnyRecord]:
     layout = layout_of(split)
     if layout is None:
         return lines_of(split.file, split.name, *_extent(split))
@@ -41,7 +51,7 @@ def _selected(split: FileSplit, selection: Selection, left_out: OnSkipped) -> It
     if layout.native:
         records = (record for _, record in _documents(split, layout))
     else:
-        records = _rows(split, layout, blocks_of(split), left_out)
+        records = _rows(split, layout, blocks_of(split), left_out, whole_rows)
     if layout.has_payloads and not layout.gaps:
         records = (record for record in records if not is_gap_record(record))
     if layout.kind_aliases or layout.value_aliases:
@@ -120,10 +130,19 @@ def _next_line_start(file: BinaryIO, offset: int) -> int:
 
 
 def _rows(
-    split: FileSplit, layout: Layout, text_blocks: Iterable[Block], left_out: OnSkipped
+    split: FileSplit,
+    layout: Layout,
+    text_blocks: Iterable[Block],
+    left_out: OnSkipped,
+    whole_rows: bool = False,
 ) -> Iterator[Record]:
+    complete = Columns(layout).completed if whole_rows and not layout.has_payloads else None
     return readings(
-        layout, text_blocks, _maker(layout), lambda line, why: left_out(f"{split.name} line {line}", why)
+        layout,
+        text_blocks,
+        _maker(layout),
+        lambda line, why: left_out(f"{split.name} line {line}", why),
+        complete=complete,
     )
 
 

@@ -48,7 +48,7 @@ from gateway.mapreduce.model.counters import Counters
 from gateway.mapreduce.model.errors import JobFailed, describe_error
 from gateway.mapreduce.model.facts import Facts
 from gateway.mapreduce.model.imported_columns import RowView
-from gateway.mapreduce.model.inputs import FOLLOWING, TABLES, FileSplit, Selection
+from gateway.mapreduce.model.inputs import FOLLOWING, TABLES, BadFile, FileSplit, Selection
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, target_units, wanted_of
 from gateway.mapreduce.model.keys import BadKey
 from gateway.mapreduce.model.operators import Collector, Grouping, UserCodeError
@@ -58,7 +58,7 @@ from gateway.mapreduce.model.records import AnyRecord, Record
 from gateway.mapreduce.model.same_instant import distinct
 from gateway.mapreduce.model.split_file import unpacks_to
 from gateway.mapreduce.model.stored_view import StoredView
-from gateway.mapreduce.model.usage import DeclaresUsage
+from gateway.mapreduce.model.usage import DeclaresUsage, find_usage
 from underlay.data.database import connect, has_duckdb
 
 COLUMNAR_BYTES_MIN: float = 1 << 17
@@ -82,6 +82,7 @@ class MapAttempt:
         self._order = order
         self._job = job
         self._operator = job.does
+        self._may_read_fields = find_usage(job.does, order.job.text).may_read_fields
         self._globals = JobGlobals(order.job)
         self._convert = Converter((*target_units(order.job), *order.units))
         self._view = StoredView(
@@ -408,6 +409,8 @@ class MapAttempt:
             cause = error.__cause__
         else:
             cause = error
+        if isinstance(cause, BadFile):  # the job has asked for a column that cannot be read
+            raise cause
         bad = BadRecord(index, str(record), describe_error(cause, source.file, "mapper", str(record)))
         if index in self._order.suspects:
             self._bad.append(bad)
@@ -443,7 +446,7 @@ class MapAttempt:
         self._units.begin_file(file)
         # A profiler counts the records that are not selected, so it applies the selection itself.
         selection = Selection() if profiler else self._job.source
-        records = records_of_file(file, selection, left_out)
+        records = records_of_file(file, selection, left_out, whole_rows=self._may_read_fields)
         if profiler:
             records = profiler.selected(records, number)
         if file.layout and file.layout.has_payloads:

@@ -26,12 +26,10 @@ from gateway.mapreduce.aggregates import (
     takes_numbers,
 )
 from gateway.mapreduce.columnar.batch import Batch
-from gateway.mapreduce.unit_trials.key_watch import KeyWatch, column_units
 from gateway.mapreduce.compute.profiling import series_of
-from gateway.mapreduce.unit_trials.value_trials import origin_of
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import FileSplit
-from gateway.mapreduce.model.job import KEEP_UNITS_PARAMETER, Job, JobSource, wanted_of
+from gateway.mapreduce.model.job import Job, JobSource, wanted_of
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.operators import Collector, Column, Field, Functions, Grouping
 from gateway.mapreduce.model.payload_units import stated_unit
@@ -48,6 +46,8 @@ from gateway.mapreduce.model.units import (
     Watch,
 )
 from gateway.mapreduce.model.usage import find_usage, may_read_payloads
+from gateway.mapreduce.unit_trials.key_watch import KeyWatch, column_units
+from gateway.mapreduce.unit_trials.value_trials import origin_of
 from underlay.data.meaning import names_a_unit, unit_name
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.units import units_as_read
@@ -68,6 +68,7 @@ class UnitWatch:
         usage = find_usage(job.does, source.text)
         self._keeps_units = job.units == "keep"
         self._reads_fields = "fields" in usage.attributes
+        self._may_read_fields = self._reads_fields or usage.may_read_fields
         self._reads_device = "device" in usage.attributes | usage.declared
         self._grouping = grouping = job.operator if isinstance(job.operator, Grouping) else None
         self._names_values = "value" in self._wanted.attributes
@@ -102,7 +103,7 @@ class UnitWatch:
     def watched(self, records: Iterable[AnyRecord]) -> Iterator[AnyRecord]:
         """Yield the records, and note the unit of each one afterwards if the job has decoded its payload."""
         # Both attributes are cached on first use, so `__dict__` shows whether they have been read.
-        cached_attribute = "fields" if self._reads_fields else "value"
+        cached_attribute = "fields" if self._may_read_fields else "value"
         for record in records:
             yield record
             if self._is_needed and isinstance(record, Record) and cached_attribute in record.__dict__:

@@ -34,8 +34,8 @@ from gateway.mapreduce.compute.tasks import (
     map_task,
     reduce_task,
 )
+from gateway.mapreduce.engine.map_review import targets_of
 from gateway.mapreduce.engine.messages import (
-    DoConvertingMap,
     DoMap,
     DoReduce,
     Failed,
@@ -47,7 +47,6 @@ from gateway.mapreduce.engine.messages import (
     Watermark,
     result_key,
 )
-from gateway.mapreduce.engine.map_review import targets_of
 from gateway.mapreduce.engine.query_copies import EXPIRY_S, is_query
 from gateway.mapreduce.engine.shuffle import Fetcher
 from gateway.mapreduce.engine.split_reader import SplitReader

@@ -21,6 +21,7 @@ import msgspec
 from gateway.mapreduce.compute.scratch import NAME as SCRATCH
 from gateway.mapreduce.compute.scratch import AskScratch, ScratchIs
 from gateway.mapreduce.engine.chunks import ResultStore
+from gateway.mapreduce.engine.file_planning import FilePlanner
 from gateway.mapreduce.engine.job_log import JobStore
 from gateway.mapreduce.engine.job_state import JobRun
 from gateway.mapreduce.engine.leftovers import SWEEP, LeftoverSweeper
@@ -35,7 +36,6 @@ from gateway.mapreduce.engine.messages import (
     Attempt,
     Cancel,
     CannotFetch,
-    DoConvertingMap,
     DoMap,
     DoReduce,
     Failed,
@@ -63,7 +63,6 @@ from gateway.mapreduce.engine.range_planning import plan_ranges, relocated
 from gateway.mapreduce.engine.replica_watch import ReplicaWatch
 from gateway.mapreduce.engine.schedule import Policy, RunningAttempt, Task, choose
 from gateway.mapreduce.engine.submission import INSPECTION_COST_S, Loaded, inspect_job, new_log_entry
-from gateway.mapreduce.engine.file_planning import FilePlanner
 from gateway.mapreduce.engine.workers import WorkerRegistry, WorkerStatus
 from gateway.mapreduce.events import AttemptEnded, JobEnded, JobSubmitted, WorkerLost
 from gateway.mapreduce.model.inputs import BadFile, StoreSplit

@@ -13,6 +13,7 @@ from typing import Any
 import msgspec
 
 from gateway.mapreduce.compute.tasks import SAMPLES_MAX, BadRecord
+from gateway.mapreduce.engine.map_review import MapReview
 from gateway.mapreduce.engine.messages import (
     Attempt,
     Failed,
@@ -28,11 +29,10 @@ from gateway.mapreduce.engine.query_copies import is_query
 from gateway.mapreduce.engine.schedule import JobTasks, RunningAttempt, Task
 from gateway.mapreduce.model.counters import sum_counters
 from gateway.mapreduce.model.errors import bad_records_problem
-from gateway.mapreduce.model.facts import Facts, must_repeat, unit_targets
+from gateway.mapreduce.model.facts import Facts
 from gateway.mapreduce.model.inputs import BadFile, RangeSplit, Split, StoreSplit
 from gateway.mapreduce.model.job import JobSource
 from gateway.mapreduce.model.key_ranges import KeyRanges
-from gateway.mapreduce.engine.map_review import MapReview
 from kv.slots import SLOTS
 from underlay.node import Address, device_of
 

@@ -11,7 +11,6 @@ from collections.abc import Iterable
 import msgspec
 
 from gateway.mapreduce.model.counters import sum_counters
-from gateway.mapreduce.model.inputs import BadFile
 from gateway.mapreduce.model.units import Targets, UnitReport
 
 NO_VALUE = "some records have no value"

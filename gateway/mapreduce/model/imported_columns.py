@@ -21,7 +21,9 @@ from gateway.formats.values import unit_of
 from gateway.import_records.tables import ImportedTable
 from gateway.mapreduce.model.imported_rows import Exported, RowBuilder, TableRow
 from gateway.mapreduce.model.inputs import BadFile, Selection
+from gateway.mapreduce.model.markers import is_gap_record
 from gateway.mapreduce.model.records import Record
+from gateway.mapreduce.model.row_fields import Columns, RowFields
 from gateway.mapreduce.model.split_file import observations_in
 from gateway.mapreduce.model.stored_view import StoredView
 from underlay.data.meaning import unit_name
@@ -54,11 +56,16 @@ class RowView:
         instant = attrgetter("id.device", "t_event", "id.sequence")
         for _, of_instant in groupby(sorted(joinable, key=instant), instant):
             observations = {Exported.of(Record.of(observation)): observation for observation in of_instant}
+            labels: dict[str, Any] = {}
             for row in self._builder.rows(list(observations)):
                 if isinstance(row, TableRow):
+                    labels = self._tables[row.table].labels(row)
                     yield from self._tables[row.table].records(row, observations, takes, watch)
                 else:
-                    yield from self._stored.selected([observations[row]], takes)
+                    for record in self._stored.selected([observations[row]], takes):
+                        if is_gap_record(record):
+                            record.fields = labels | record.fields
+                        yield record
 
 
 class _TableView:
@@ -71,6 +78,7 @@ class _TableView:
         self._layout = layout = view(table.layout, wanted)
         self._by_row = table.layout.wide and not layout.wide
         """Whether the job gets one record for a row that has a column for each kind."""
+        self._columns = Columns(table.layout)
         self._values = table.value_columns()
         fields = layout.named if layout.wide else (*layout.fields, *layout.named)
         self._named = [field for field in fields if field.name in (*wanted.columns, *wanted.words)]
@@ -82,6 +90,32 @@ class _TableView:
         self._named_values = {field.at for field in self._named if field.at in value_positions}
 
     def records(
+        self,
+        row: TableRow,
+        observations: dict[Exported, Observation],
+        takes: Callable[[Record], bool],
+        watch: Watch,
+    ) -> Iterator[Record]:
+        """The selected records of a row. Each supplies the row's other cells on request."""
+
+        def cell(field: Field) -> Any:
+            self._check_times([field])
+            for exported in row.readings:
+                if self._values[exported.kind].at == field.at and not field.text:
+                    if row.is_uncertain:
+                        raise BadFile(row.uncertainty())
+                    reading = self._in_file_unit(observations[exported], row)
+                    value = reading.value
+                    reading.add_field(field.name, value)
+                    list(watch([reading]))
+                    return value
+            return self._columns.parser(field)(row.cells[field.at])
+
+        for record in self._with_named_cells(row, observations, takes, watch):
+            record.fields = RowFields.of(record.fields, self._columns, cell)
+            yield record
+
+    def _with_named_cells(
         self,
         row: TableRow,
         observations: dict[Exported, Observation],
@@ -117,15 +151,25 @@ class _TableView:
             pass
         yield from records
 
+    def labels(self, row: TableRow) -> dict[str, Any]:
+        """The cells by which a job may group or filter the gap records of a row."""
+        if not self._layout.gaps:
+            return {}
+        fields = [field for field in self._named if field.at not in self._aggregated]
+        return {field.name: self._parsers[field](row.cells[field.at]) for field in fields}
+
     def _reading(self, observation: Observation, row: TableRow) -> Record:
         """Return a reading as a record, in the file's unit if the job inspects its column.
 
         A filter such as `fields["Air"] < 32` needs the file's unit, although the store has °C.
         """
+        if self._values[observation.kind].at not in self._inspected:
+            return self._stored.record(observation)
+        return self._in_file_unit(observation, row)
+
+    def _in_file_unit(self, observation: Observation, row: TableRow) -> Record:
         column = self._values[observation.kind]
         unit_at = self._layout.unit
-        if column.at not in self._inspected:
-            return self._stored.record(observation)
         stated_unit = row.cells[unit_at] if unit_at >= 0 else ""
         return self._stored.record(observation, unit_name(stated_unit or column.unit))
 
@@ -151,10 +195,13 @@ class _TableView:
         """Raise BadFile if the job combines readings of an uncertain row, or needs the text of a time."""
         if row.is_uncertain and self._named_values and len(self._named_values.union(selected)) > 1:
             raise BadFile(row.uncertainty())
+        self._check_times(self._named)
+
+    def _check_times(self, fields: list[Field]) -> None:
         table = self._table
         is_as_written = table.time_type == "date" and table.layout.time_format == "iso"
         if table.time_type in ("instant", "date") and not is_as_written:
-            for field in self._named:
+            for field in fields:
                 if field.at in table.layout.time:
                     problem = f"the store has the times of the column {field.name!r}, but not their text"
                     raise BadFile(problem, hint="use t_event or a window")

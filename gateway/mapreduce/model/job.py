@@ -32,6 +32,7 @@ from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.keys import Key
 from gateway.mapreduce.model.operators import Combiner, Field, Functions, Grouping, Mapper, Operator, Reducer
+from gateway.mapreduce.model.printing import printing_to_stderr
 from gateway.mapreduce.model.stored_view import stored_kind
 from gateway.mapreduce.model.units import UNIT_RULE_PARAMETER, UNIT_RULES, Conversions
 from gateway.mapreduce.model.usage import Usage, find_usage, find_wanted, may_read_payloads
@@ -215,6 +216,7 @@ def load(source: JobSource) -> Job:
     return job
 
 
+@printing_to_stderr()
 def _load_uncached(source: JobSource) -> Job:
     # Birdhouse's parameters are removed one by one. The rest go to the job's function.
     parameters = {
@@ -247,6 +249,10 @@ def _load_uncached(source: JobSource) -> Job:
         job = replace(job, table=TableOptions.updated(job.table, table), imported=imported)
     if IMPORTED_PARAMETER in source.parameters:
         job = replace(job, rebuilds_rows=imported.needs_rows(wanted_of(source, job)))
+        if find_usage(job.does, source.text).may_read_fields:  # it may ask for any cell of a row
+            job = replace(
+                job, rebuilds_rows=True, imported=msgspec.structs.replace(imported, row_kinds=("*",))
+            )
     job = replace(job, units=unit_rule(source.parameters) or job.units)
     if bounds:
         job = _bounded(source, job, bounds)
@@ -270,7 +276,7 @@ def with_imported(source: JobSource, tables: tuple[ImportedTable, ...]) -> JobSo
     attributes = {"value"} if ".fields" in source.text else {"value", "device", "kind"}
     fields = [name for name in columns if name and name not in attributes]
     imported = ImportedNames.of(tables, names, fields)
-    if imported == ImportedNames():
+    if not tables:
         return source
     parameters = {**source.parameters, IMPORTED_PARAMETER: msgspec.json.encode(imported).decode()}
     return msgspec.structs.replace(source, parameters=parameters)
@@ -360,7 +366,9 @@ def wanted_of(source: JobSource, job: Job) -> Wanted:
     uses_kinds = bool(wanted.kinds) or "kind" in wanted.attributes
     counts_by_kind = _is_count(job) and uses_kinds
     gaps = bool(job.filling and job.filling.time_weighted)
-    return msgspec.structs.replace(wanted, rows=job.counts_rows and not counts_by_kind, gaps=gaps)
+    return msgspec.structs.replace(
+        wanted, rows=wanted.rows or (job.counts_rows and not counts_by_kind), gaps=gaps
+    )
 
 
 def takes_parameter(source: JobSource, name: str) -> bool:

@@ -16,7 +16,7 @@ from dataclasses import replace
 from functools import partial
 from io import BytesIO
 from operator import attrgetter
-from types import CodeType, FunctionType
+from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
 import cloudpickle
@@ -25,6 +25,7 @@ from gateway.mapreduce.model import query
 from gateway.mapreduce.model.bounds import BOUNDS
 from gateway.mapreduce.model.errors import OBJECT_FILE
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, UNIT_PARAMETER, Job, JobSource, Plain
+from gateway.mapreduce.model.job_code import LOG_FUNCTIONS
 from gateway.mapreduce.model.usage import find_wanted
 from underlay.errors import InputError
 
@@ -51,6 +52,9 @@ def object_source(given: Job, parameters: dict[str, Plain]) -> JobSource:
         raise InputError(f"cannot be sent to workers: {error}", key="job", hint=hint) from error
     reads = f"[{', '.join(sorted(pickler.reads))}]"
     text = f"from {__name__} import job\nreads = lambda record: {reads}\n"
+    # Never called. It shows `usage` the functions that are pickled by name.
+    imports = [f"from {module} import {name}; {name}" for module, name in sorted(pickler.imports)]
+    text += f"def pickled_by_name(): {'; '.join(imports) or 'pass'}\npickled_by_name\n"
     # The gateway looks these names up in its catalogue, and cannot read the pickle.
     wanted = find_wanted(given.does, given.source, text, ())
     text += "".join(f"{name!r}\n" for name in (*wanted.kinds, *wanted.columns))
@@ -68,12 +72,14 @@ class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
     def __init__(self, file: BytesIO) -> None:
         super().__init__(file)
         self.reads: set[str] = set()
+        self.imports: set[tuple[str, str]] = set()
 
     def persistent_id(self, value: Any) -> str | None:
         # Pickle calls this for every object, so it also serves to collect what the user's functions read.
         if callable(value) and not str(getattr(value, "__module__", "")).startswith(_OWN_MODULES):
             if isinstance(value, FunctionType):
                 self.reads.update(_reads(value.__code__, value.__globals__))
+                self.imports.update(_imports(value))
             self.reads.update(_strings(_bound_values(value)))
         if type(value) in (attrgetter, FunctionType):
             return _GETTER_NAMES.get(value)
@@ -83,6 +89,33 @@ class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
 class _Unpickler(pickle.Unpickler):
     def persistent_load(self, name: str) -> object:
         return _GETTERS[name]
+
+
+def _imports(function: FunctionType) -> Iterator[tuple[str, str]]:
+    """The module and name of a function, and of those that it calls as `module.name`."""
+    names = function.__code__.co_names
+    modules = [value for value in map(function.__globals__.get, names) if isinstance(value, ModuleType)]
+    candidates = [(str(function.__module__), function.__qualname__)]
+    candidates += [(module.__name__, name) for module in modules for name in names if name in vars(module)]
+    for module, name in candidates:
+        if module != "__main__" and all(map(str.isidentifier, (*module.split("."), name))):
+            yield module, name
+
+
+def _without_logs(code: CodeType) -> Iterator[dis.Instruction]:
+    """The instructions, without the arguments of log calls whose result is discarded."""
+    steps = list(dis.get_instructions(code))
+    skipped: set[int] = set()
+    for end, step in enumerate(steps[:-1]):
+        call = step.positions
+        if not (step.opname.startswith("CALL") and steps[end + 1].opname == "POP_TOP" and call):
+            continue
+        for start, other in enumerate(steps[:end]):
+            at = other.positions
+            begins_call = at and (at.lineno, at.col_offset) == (call.lineno, call.col_offset)
+            if begins_call and other.opname != "LOAD_CONST" and other.argval in LOG_FUNCTIONS:
+                skipped.update(range(start, end))
+    return (step for index, step in enumerate(steps) if index not in skipped)
 
 
 def _bound_values(function: Any) -> list[Any]:
@@ -105,17 +138,22 @@ def _reads(code: CodeType, variables: dict[str, Any]) -> Iterator[str]:
     ["record.fields['tag']", "'tag'", 'record.value']
     """
     chain = ""  # attributes of a local variable, such as `record.fields.get`
-    for step in dis.get_instructions(code):
+    steps = list(_without_logs(code))
+    for index, step in enumerate(steps):
         value = variables.get(step.argval) if step.opname == "LOAD_GLOBAL" else step.argval
         if step.opname in ("LOAD_ATTR", "LOAD_METHOD"):
             if chain:
                 chain += f".{value}"
             continue
-        is_name = step.opname == "LOAD_CONST" and isinstance(value, str)
+        is_name = step.opname == "LOAD_CONST" and isinstance(value, str) and not _is_part(steps, index)
         if is_name and chain.endswith(".fields"):
             yield f"{chain}[{value!r}]"
         elif is_name and chain.endswith(".fields.get"):
             yield f"{chain}({value!r})"
+        elif chain.endswith(".fields") and step.opname == "GET_ITER" or chain.endswith(".fields.keys"):
+            yield "list(record.fields)"
+        elif chain.endswith(".fields.get") or (chain.endswith(".fields") and _is_indexed(steps, index)):
+            yield "record.fields[computed]"
         elif "." in chain:
             yield chain
         if isinstance(value, CodeType):
@@ -125,6 +163,27 @@ def _reads(code: CodeType, variables: dict[str, Any]) -> Iterator[str]:
         # Attributes of a global or of `self` are ignored. Any other value may be the record.
         may_be_record = step.opname != "LOAD_GLOBAL" and step.argval != "self"
         chain = "record" if may_be_record else ""
+
+
+def _next_around(steps: list[dis.Instruction], index: int) -> dis.Instruction | None:
+    """The next instruction of a larger expression that starts where this instruction's does."""
+    inner = steps[index].positions
+    for step in steps[index + 1 :]:
+        at = step.positions
+        if inner and at and (at.lineno, at.col_offset) == (inner.lineno, inner.col_offset):
+            return step
+    return None
+
+
+def _is_part(steps: list[dis.Instruction], index: int) -> bool:
+    """Whether a constant only begins an expression, as in `"depth_" + name`."""
+    return _next_around(steps, index) is not None
+
+
+def _is_indexed(steps: list[dis.Instruction], index: int) -> bool:
+    """Whether the value before this instruction is followed by brackets."""
+    step = _next_around(steps, index - 1)
+    return step is not None and (step.opname == "BINARY_SUBSCR" or step.argrepr == "[]")
 
 
 def _strings(values: list[Any]) -> Iterator[str]:

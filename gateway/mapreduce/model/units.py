@@ -17,7 +17,6 @@ code is watched before anything is converted, so some of its tasks may run three
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator, Sequence
 from itertools import combinations
 from typing import Literal
@@ -29,7 +28,6 @@ from gateway.mapreduce.model.inputs import AmbiguousFile
 from gateway.mapreduce.unit_trials.evidence import UnitUse, treats_alike
 from underlay.data.meaning import base_unit, common_unit
 from underlay.data.tables.ambiguity import Choice
-from underlay.data.tables.options import TableOptions
 
 UNIT_RULE_PARAMETER = "input.unit.*"
 """Overrides `Job.units`. Gateways of release 0.3.0 ignore it."""
@@ -81,6 +79,8 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
     """By kind, the first origin of each unit in sort order. Only for a job with its own code."""
     integrals: dict[str, str] = {}
     """The unit of the job's integral, by the unit of the values."""
+    refused: tuple[str, tuple[str, ...]] | None = None
+    """In an abridged report, the kind and units that `check` refuses."""
 
     @classmethod
     def merged(cls, reports: Sequence[UnitReport]) -> UnitReport | None:
@@ -141,6 +141,7 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
             payloads={kind: counts for kind, counts in self.payloads.items() if kind in shown},
             tables={kind: units for kind, units in self.tables.items() if kind in shown},
             converted=self.converted[:_SHOWN_KINDS_MAX],
+            refused=next(self._refusals(), None),
             uses={},
             examples={},
         )
@@ -187,13 +188,18 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
 
     def check(self, subject: str) -> None:
         """Raise BadFile if the job or query has no valid result."""
+        for kind, units in self._refusals():
+            raise mixed_units(subject, kind, units)
+
+    def _refusals(self) -> Iterator[tuple[str, tuple[str, ...]]]:
         if self.separates == "units":
             return
+        if self.refused:
+            yield self.refused
         if self.converts == "stated":
             for kind in filter(self._may_mix_quantities, self.kinds):
-                raise mixed_units(subject, kind, self.stated_units_of(kind))
-        for kind, units in self.clashes():
-            raise mixed_units(subject, kind, units)
+                yield kind, tuple(self.stated_units_of(kind))
+        yield from self.clashes()
 
     def _needs_watching(self, kind: str) -> bool:
         units = self.stated_units_of(kind)
@@ -225,4 +231,4 @@ def mixed_units(subject: str, kind: str, units: Sequence[str]) -> AmbiguousFile:
 
 
 def _choice(description: str, rule: str) -> Choice:
-    return Choice(description, TableOptions(), parameters={UNIT_RULE_PARAMETER: rule})
+    return Choice(description, parameters={UNIT_RULE_PARAMETER: rule})

@@ -1,14 +1,13 @@
 """Finds out what a job reads of its input.
 
 A job that names its keys and values declares this, and its file is not examined. A mapper or another function
-declares nothing, so for such a job the answer comes from the file's syntax tree. Comments, docstrings, layout
-and unused functions have no effect on it. Functions that the file imports are not examined.
+declares nothing, so for such a job the answer comes from its syntax (`job_code`). A column that is not found
+there is supplied when the job asks for it (`row_fields`).
 """
 
 from __future__ import annotations
 
 import ast
-import warnings
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -33,6 +32,7 @@ from gateway.mapreduce.aggregates import (
 from gateway.mapreduce.aggregates.direction import MeanDirection
 from gateway.mapreduce.aggregates.time_weighted import TimeWeighted
 from gateway.mapreduce.model.inputs import Selection
+from gateway.mapreduce.model.job_code import may_hide_lookups, nodes_of, parse
 from gateway.mapreduce.model.joining import NearestJoin, Side
 from gateway.mapreduce.model.operators import Field, Functions, Grouping, Operator
 from underlay.data.tables.views import Wanted
@@ -58,6 +58,10 @@ class Usage:
     """The string constants of the job's own code."""
     computes_field_names: bool = False
     """Whether it may look up other fields too, as in `record.fields[column]` or `row = record.fields`."""
+    selects_computed_fields: bool = False
+    """Whether it looks up a computed name that does not come from iterating over the fields."""
+    may_read_fields: bool = False
+    """Whether its own code could ask for a column. If not, the rest of a row need not be kept."""
 
 
 @runtime_checkable
@@ -129,7 +133,10 @@ def find_wanted(operator: Operator, selection: Selection, text: str, parameters:
         if isinstance(column.aggregate, (*_NUMERIC, MeanDirection, TimeWeighted))
     ]
     only_counts = all(isinstance(column.aggregate, _COUNTING) for column in aggregated)
+    uses_readings = bool(attributes & {"kind", "value"}) or any(kind != "*" for kind in kinds)
     return Wanted(
+        # As with a column that it names, the job must not see a cell once for each reading of the row.
+        rows=usage.selects_computed_fields and not uses_readings,
         devices=tuple(device for device in devices if device != "*"),
         time=_uses_time(operator, selection, attributes | usage.strings),
         kinds=tuple(kind for kind in kinds if kind != "*"),
@@ -151,7 +158,7 @@ def _names_of_fields(getters: Iterable[object]) -> tuple[str, ...]:
 
 def is_same_code(one: str, other: str) -> bool:
     """Whether two job files differ only in comments, docstrings and layout."""
-    return ast.dump(_parse(one)) == ast.dump(_parse(other))
+    return ast.dump(parse(one)) == ast.dump(parse(other))
 
 
 def _separable(operator: Operator, inspected: set[str]) -> tuple[str, ...]:
@@ -223,7 +230,7 @@ def _is_built_in(getter: object) -> bool:
 
 @lru_cache(maxsize=32)
 def _usage_of_code(text: str) -> Usage:
-    nodes = _reachable_nodes(_parse(text))
+    nodes = nodes_of(text)
     variables = _local_names(nodes) - {"self", "cls"}
     methods = {node.func for node in nodes if isinstance(node, ast.Call)}
     attributes: set[str] = set()
@@ -260,47 +267,40 @@ def _usage_of_code(text: str) -> Usage:
         strings=frozenset(strings),
         # Any use of `.fields` that matched no pattern above may look up any name.
         computes_field_names=len(field_uses) > understood_field_uses,
+        selects_computed_fields=_selects_computed_fields(nodes),
+        may_read_fields=may_hide_lookups(text),
     )
 
 
-def _parse(text: str) -> ast.Module:
-    """The syntax tree, without docstrings and other statements that are only a constant."""
-    with warnings.catch_warnings(action="ignore"):  # loading the job has shown them
-        tree = ast.parse(text)
-    for node in ast.walk(tree):
-        for _, children in ast.iter_fields(node):
-            if isinstance(children, list):
-                children[:] = [child for child in children if not _is_bare_constant(child)]
-    return tree
+def _selects_computed_fields(nodes: list[ast.AST]) -> bool:
+    aliases = set()
+    for node in nodes:
+        match node:
+            case ast.Assign(targets=[ast.Name(id=name)], value=ast.Attribute(attr="fields")):
+                aliases.add(name)
 
-
-def _is_bare_constant(node: object) -> bool:
-    return isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)
-
-
-def _reachable_nodes(tree: ast.Module) -> list[ast.AST]:
-    """All nodes, except those of top-level functions that nothing refers to."""
-    unused: dict[str, list[ast.AST]] = {}
-    pending: list[ast.AST] = []
-    for statement in tree.body:
-        if (
-            isinstance(statement, ast.FunctionDef)
-            and statement.name != "job"
-            and not statement.decorator_list
-        ):
-            unused.setdefault(statement.name, []).append(statement)
-        else:
-            pending.append(statement)
-    nodes = []
-    while pending:
-        node = pending.pop()
-        nodes.append(node)
-        pending += ast.iter_child_nodes(node)
+    def is_fields(node: ast.AST) -> bool:
         if isinstance(node, ast.Name):
-            if node.id in ("globals", "locals", "vars", "eval", "exec", "getattr"):  # may reach any function
-                return list(ast.walk(tree))
-            pending += unused.pop(node.id, ())
-    return nodes
+            return node.id in aliases
+        return isinstance(node, ast.Attribute) and node.attr == "fields"
+
+    selects = False
+    for node in nodes:
+        match node:
+            case (
+                ast.For(iter=items)
+                | ast.comprehension(iter=items)
+                | ast.Call(func=ast.Name(id="iter" | "list" | "sorted"), args=[items])
+            ):
+                if any(map(is_fields, ast.walk(items))):
+                    return False
+            case (
+                ast.Subscript(value=owner, slice=key)
+                | ast.Call(func=ast.Attribute(value=owner, attr="get"), args=[key, *_])
+            ):
+                if is_fields(owner) and not isinstance(key, ast.Constant):
+                    selects = True
+    return selects
 
 
 def _local_names(nodes: list[ast.AST]) -> set[str]:

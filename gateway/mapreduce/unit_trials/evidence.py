@@ -73,4 +73,3 @@ def treats_alike(by_unit: Mapping[str, UnitUse], units: Sequence[str]) -> bool:
     if len(uses) > 1 and is_unclear and ignores_origin:
         return True
     return len(scales) > 1 and all(other == scales[0] for other in scales)
-

@@ -20,7 +20,6 @@ from itertools import combinations
 import numpy as np
 
 from gateway.mapreduce.aggregates import takes_numbers
-from gateway.mapreduce.unit_trials.value_trials import UNKNOWN_ORIGIN, Treatment, Trials, hash_of, outputs_of
 from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.counters import Counters
 from gateway.mapreduce.model.job import Job
@@ -29,9 +28,10 @@ from gateway.mapreduce.model.payload_units import stated_unit, value_field
 from gateway.mapreduce.model.records import AnyRecord, Record
 from gateway.mapreduce.model.sorted_runs import Pair
 from gateway.mapreduce.model.units import Watch
-from gateway.mapreduce.unit_trials.evidence import UnitUse
-from gateway.mapreduce.unit_trials.equivalence import Equivalence, equivalence
 from gateway.mapreduce.model.usage import may_read_payloads
+from gateway.mapreduce.unit_trials.equivalence import Equivalence, equivalence
+from gateway.mapreduce.unit_trials.evidence import UnitUse
+from gateway.mapreduce.unit_trials.value_trials import UNKNOWN_ORIGIN, Treatment, Trials, hash_of, outputs_of
 from underlay.data.meaning import base_unit, convert, unit_name
 from underlay.data.tables.headings import heading_of
 from underlay.data.tables.layout import Layout

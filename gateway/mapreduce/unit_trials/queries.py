@@ -30,13 +30,12 @@ from xxhash import xxh3_64_intdigest
 from gateway.mapreduce.model.inputs import InputPlan
 from gateway.mapreduce.model.payload_units import unit_in_name
 from gateway.mapreduce.model.units import Conversions, UnitReport, mixed_units
-from gateway.mapreduce.unit_trials.evidence import UnitUse
 from gateway.mapreduce.output.parquet import literal
 from gateway.mapreduce.sql.readings import field_columns
 from gateway.mapreduce.sql.usage import QueryUsage
+from gateway.mapreduce.unit_trials.evidence import UnitUse
 from underlay.data.meaning import UNIT_NAMES, base_unit, convert, is_one_of, names_a_unit, unit_name
 from underlay.data.tables.units import units_as_read
-from underlay.errors import InputError
 
 _SIZES = ("value", "value * (1.01 + rowid % 7 / 100)", "value * 1000", "value / 1000")
 _VALUES = (*_SIZES, "-value - 1000")
@@ -56,7 +55,9 @@ def may_convert(query: str) -> bool:
     return _names_unit(query) or QueryUsage(query).has_arithmetic()
 
 
-def check_units(database: Any, query: str, plan: InputPlan, report: UnitReport | None, rule: str) -> Conversions:
+def check_units(
+    database: Any, query: str, plan: InputPlan, report: UnitReport | None, rule: str
+) -> Conversions:
     """The conversions that `readings` still needs. Raises InputError if the query mixes other units."""
     usage = QueryUsage(query)
     # With a column `result_unit`, the user asks to combine the units anyway.
@@ -219,7 +220,9 @@ class _Trials:
         by_size = _responses(trials[: len(_SIZES)])  # `value > 0` means the same in W and in VA
         # Take the numbers as quantities in the base unit, and express them in this unit.
         quantities = (_in_unit(f"({value}) * 1.000037", base_unit(unit), unit) for value in _SIZES)
-        by_quantity = _responses([self._run(attribution, _set_value(value, self._of_kind)) for value in quantities])
+        by_quantity = _responses(
+            [self._run(attribution, _set_value(value, self._of_kind)) for value in quantities]
+        )
         reached = tuple(at for at in combined if at in by_size or at in by_quantity)
         return UnitUse(
             quantities=tuple(by_quantity[at] for at in combined if at in by_quantity),

@@ -1,13 +1,16 @@
 """The engine gives a kind one unit, whatever the source of the readings and the form of the job."""
 
 import json
+import shlex
 from functools import partial
 
 import duckdb
 import msgspec
 import pytest
+from typer.testing import CliRunner
 
 import birdhouse
+from birdhouse.cli.app import app
 from birdhouse.queries import QueryResult
 from edge.observation import Observation, ObservationId
 from gateway.http import answers
@@ -15,11 +18,11 @@ from gateway.mapreduce import JobSource
 from gateway.mapreduce.api.job_outputs import summary_lines
 from gateway.mapreduce.api.job_runs import run
 from gateway.mapreduce.api.job_sql import run_sql
-from gateway.mapreduce.unit_trials import key_watch
 from gateway.mapreduce.engine.worker import WorkerConfig
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.jobs import ready_made
+from gateway.mapreduce.unit_trials import key_watch
 from tests.gateway.mapreduce.scene import IMPORT, Scene
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
@@ -242,7 +245,7 @@ def test_code_that_treats_units_alike_gets_them_converted(tmp_path, query, expec
     ],
 )
 def test_a_conversion_that_misses_a_device_stops(tmp_path, query):
-    with pytest.raises(InputError, match="combines some of them unconverted"):
+    with pytest.raises(InputError, match="may combine some of them unconverted"):
         result_of(query, export(tmp_path, METERS[:3]))
 
 
@@ -327,7 +330,7 @@ TWO_METERS = [("a", 1100, "W"), ("a", 1120, "W"), ("b", 1.14, "kW"), ("b", 2, "k
 )
 def test_weighted_values_are_converted_or_refused(tmp_path, pairs, expected):
     path = export(tmp_path, TWO_METERS)
-    with pytest.raises(InputError, match=r"input\.unit\.power=W"):
+    with pytest.raises(InputError, match="converts them to W"):
         run_local(job(mapper(pairs)), [path])
     assert means(run_local(job(mapper(pairs), {"input.unit.power": "W"}), [path])) == [expected]
     converting = pairs.replace("r.value", "(r.value * {'a': 1, 'b': 1000}[r.device])")
@@ -337,7 +340,7 @@ def test_weighted_values_are_converted_or_refused(tmp_path, pairs, expected):
 def test_weighted_values_of_different_splits_are_compared():
     scene = stored([(device, value, unit) for device, value, unit in METERS for _ in range(2)])
     state = scene.finished(scene.submit(job(mapper("[(int(r.device[1:]) // 99, r.value * r.t_event)]"))))
-    assert "input.unit.power=W" in state.problem
+    assert "converts them to W" in state.problem
 
 
 @pytest.mark.parametrize("write", [export, table])
@@ -377,3 +380,63 @@ def test_a_split_may_have_more_kinds_than_a_small_message_holds():
     scene.store([Observation(ObservationId("a", n), f"k{n:060}", MAY_S, 0, payload) for n in range(1200)])
     state = scene.finished(scene.submit(job('Observations().key("device").aggregate(mean=Mean())')))
     assert (state.maps, means(scene.result(state.id))) == (1, [2])
+
+
+CALIBRATED = "r.value * {'m0': 1, 'm1': 1.01}[r.device]"
+
+
+@pytest.mark.parametrize(
+    "query",
+    [
+        mapper(f"[(0, {CALIBRATED})]"),
+        MEAN.replace(".key", f".value(lambda r: {CALIBRATED}).key"),
+        "select avg(value * if(device = 'm1', 1.01, 1)) as mean from readings",
+    ],
+)
+def test_a_calibration_stops_with_two_commands_that_work(tmp_path, query):
+    command = ["sql", query]
+    if not query.startswith("select"):
+        (tmp_path / "j.py").write_text(job(query).text)
+        command = ["run", str(tmp_path / "j.py")]
+    refusal = CliRunner().invoke(
+        app, ["job", *command, "--input", str(export(tmp_path, METERS[:2])), "--format", "csv"]
+    )
+    assert refusal.exit_code == 2
+    offers = [shlex.split(line)[1:] for line in refusal.stderr.splitlines() if line.startswith("  birdhouse")]
+    last_rows = [CliRunner().invoke(app, offer).stdout.split()[-1] for offer in offers]
+    assert [float(row.split(",")[-1]) for row in last_rows] == [1005, 500.505]
+
+
+def test_a_random_sample_is_no_conversion():
+    scene = stored(METERS[:2] * 20)
+    sample = (
+        mapper("[(0, r.value)] if coin() < 0.5 else []") + "\nimport random\ncoin = random.Random(1).random"
+    )
+    state = scene.finished(scene.submit(job(sample)))
+    with pytest.raises(InputError, match="may combine some"):
+        state.facts.units.check("job j")
+    state = scene.finished(scene.submit(job(sample, {"input.unit.*": "convert"})))
+    assert means(scene.result(state.id)) == [1000]
+
+
+@pytest.mark.parametrize(
+    ("rule", "unit", "values"),
+    [("convert", "kW", {7, 3, 3000}), ("keep", "kW", {7, 3}), ("keep", "VA", {7, 3}), ("", "W", {7, 3})],
+)
+def test_code_sees_only_real_values_with_a_rule_or_one_unit(tmp_path, rule, unit, values):
+    log = tmp_path / "seen"
+    noting = (
+        f"\ndef noted(value):\n    with open({str(log)!r}, 'a') as f: print(value, file=f)\n    return value"
+    )
+    query = mapper("[(0, noted(r.value))]").replace('"power"', f'"power", units={rule!r}') + noting
+    result_of(query, export(tmp_path, [("a", 7, "W"), ("b", 3, unit)]))
+    assert set(map(float, log.read_text().split())) == values
+
+
+@pytest.mark.parametrize(("rule", "problem"), [("convert", "cannot convert"), ("kep", "convert or keep")])
+def test_a_rule_that_cannot_be_followed_is_refused(tmp_path, rule, problem):
+    path, parameters = export(tmp_path, [("a", 7, "W"), ("b", 3, "VA")]), {"input.unit.*": rule}
+    with pytest.raises(InputError, match=problem):
+        run_local(job(MAPPER, parameters), [path])
+    with pytest.raises(InputError, match=problem):
+        run_sql(SQL, [path], TableOptions(), parameters=parameters)

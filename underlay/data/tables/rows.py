@@ -81,11 +81,13 @@ def readings(
     skipped: Container[int] = (),
     after_row: Callable[[list[str], str, int, float], Iterable[T]] | None = None,
     before_row: Callable[[int], None] | None = None,
+    complete: Callable[[T, list[str]], T] | None = None,
 ) -> Iterator[T]:
     """Yield `make(...)` for each reading. It takes the fields of `Reading` and may raise ValueError.
 
     The lines in `skipped` are passed over. `after_row` takes a good row's cells, device, sequence and time.
     What it returns follows the row's readings. `before_row` takes the line of each row that is not skipped.
+    `complete` takes each reading with the cells of its row, and its result is yielded instead.
     """
     # The loop runs for every row, so its steps are inline, and it reads the layout from local variables.
     width = len(layout.names)
@@ -153,11 +155,13 @@ def readings(
                     value = parse(cells[at])
                     if value is None:
                         if gaps and cells[at].strip():
-                            yield make(device, sequence, field, t_event, t_gen, GAP_FIELDS | named)
+                            reading = make(device, sequence, field, t_event, t_gen, GAP_FIELDS | named)
+                            yield complete(reading, cells) if complete else reading
                         continue
                     if units:
                         value = _converted(value, field, by_place[at], cells, layout)
-                    yield make(device, sequence, field, t_event, t_gen, {"value": value, **named})
+                    reading = make(device, sequence, field, t_event, t_gen, {"value": value, **named})
+                    yield complete(reading, cells) if complete else reading
             else:
                 # The whole row is one reading.
                 if kind_at >= 0:
@@ -168,7 +172,8 @@ def readings(
                 fields |= named
                 if units:
                     _convert_fields(fields, kind, by_place.get(layout.unit), cells, layout)
-                yield make(device, sequence, kind, t_event, t_gen, fields)
+                reading = make(device, sequence, kind, t_event, t_gen, fields)
+                yield complete(reading, cells) if complete else reading
             if after_row:
                 yield from after_row(cells, device, sequence, t_event)
         except ValueError as error:
