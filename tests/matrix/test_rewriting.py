@@ -40,8 +40,14 @@ def modules(tmp_path_factory):
         yield folder
 
 
-@pytest.fixture(scope="module", params=["file", "export", "store"])
-def data(request, modules):
+@pytest.fixture(scope="module")
+def servers():
+    with closing(Servers("off")) as servers:
+        yield servers
+
+
+@pytest.fixture(params=["file", "export", "store"])
+def data(request, modules, servers):
     path = modules / "air.csv"
     path.write_text(TABLE)
     if request.param == "export":
@@ -54,11 +60,9 @@ def data(request, modules):
                     file=file,
                 )
     if request.param != "store":
-        yield path
-        return
-    with closing(Servers("off")) as servers:
-        birdhouse.import_files(path, servers.service.folder)
-        yield servers.service.folder
+        return path
+    birdhouse.import_files(path, servers.service.folder)
+    return servers.service.folder
 
 
 def rows_of(job, data):
@@ -69,18 +73,18 @@ def rows_of(job, data):
     return QueryResult(job_runs.run(source, "local", [data])).rows
 
 
-@pytest.mark.parametrize("form", ["plain", "moved", "computed", "logged"])
-@pytest.mark.parametrize("case", CASES)
-def test_rewriting_a_job_changes_no_result(data, tmp_path, case, form):
+@pytest.mark.parametrize("case", ["another_reading", pytest.param("text", marks=pytest.mark.slow), "once_per_row"])
+def test_rewriting_a_job_changes_no_result(data, tmp_path, case):
     body, column, job, expected = CASES[case]
     plain = body.format(repr(column))
-    function = {
+    functions = {
         "plain": f"def f(r): return {plain}",
         "moved": f"from moved_{case} import f",
         "computed": f"def f(r): return {body.format(f'{column.upper()!r}.lower()')}",
         "logged": f"def f(r):\n    print(r.kind, r.value, r.device, r.fields['sky'])\n    return {plain}",
-    }[form]
+    }
     path = tmp_path / "job.py"
-    path.write_text(f"from birdhouse import Mean, Observations, Sum\n{function}\njob = {job}\n")
-    for file_or_object in (str(path), runpy.run_path(str(path))["job"]):
-        assert [row["x"] for row in rows_of(file_or_object, data)] == [expected]
+    for form, function in functions.items():
+        path.write_text(f"from birdhouse import Mean, Observations, Sum\n{function}\njob = {job}\n")
+        for file_or_object in (str(path), runpy.run_path(str(path))["job"]):
+            assert [row["x"] for row in rows_of(file_or_object, data)] == [expected], form

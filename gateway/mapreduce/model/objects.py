@@ -52,7 +52,7 @@ def object_source(given: Job, parameters: dict[str, Plain]) -> JobSource:
         raise InputError(f"cannot be sent to workers: {error}", key="job", hint=hint) from error
     reads = f"[{', '.join(sorted(pickler.reads))}]"
     text = f"from {__name__} import job\nreads = lambda record: {reads}\n"
-    # Never called. It shows `usage` the functions that are pickled by name.
+    # Never called. It shows `usage` the functions that are pickled by name, and that a pickle hides code.
     imports = [f"from {module} import {name}; {name}" for module, name in sorted(pickler.imports)]
     text += f"def pickled_by_name(): {'; '.join(imports) or 'pass'}\npickled_by_name\n"
     # The gateway looks these names up in its catalogue, and cannot read the pickle.
@@ -150,7 +150,7 @@ def _reads(code: CodeType, variables: dict[str, Any]) -> Iterator[str]:
             yield f"{chain}[{value!r}]"
         elif is_name and chain.endswith(".fields.get"):
             yield f"{chain}({value!r})"
-        elif chain.endswith(".fields") and step.opname == "GET_ITER" or chain.endswith(".fields.keys"):
+        elif (chain.endswith(".fields") and step.opname == "GET_ITER") or chain.endswith(".fields.keys"):
             yield "list(record.fields)"
         elif chain.endswith(".fields.get") or (chain.endswith(".fields") and _is_indexed(steps, index)):
             yield "record.fields[computed]"
