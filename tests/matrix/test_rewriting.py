@@ -3,7 +3,10 @@
 import json
 import os
 import runpy
+import shutil
+import tempfile
 from contextlib import closing
+from pathlib import Path
 
 import pytest
 
@@ -28,8 +31,9 @@ CASES = {
 
 
 @pytest.fixture(scope="module")
-def modules(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("modules")
+def modules():
+    folder = Path(tempfile.mkdtemp())
+    folder.chmod(0o755)  # a service that root starts runs jobs as nobody
     for case, (body, column, _, _) in CASES.items():
         (folder / f"moved_{case}.py").write_text(
             f"def g(r): return {body.format(repr(column))}\ndef f(r): return g(r)"
@@ -38,6 +42,7 @@ def modules(tmp_path_factory):
         patch.syspath_prepend(folder)
         patch.setenv("PYTHONPATH", str(folder), prepend=os.pathsep)
         yield folder
+    shutil.rmtree(folder)
 
 
 @pytest.fixture(scope="module")
