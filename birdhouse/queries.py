@@ -83,11 +83,20 @@ def query(
         client = _gateway(data, token, ca_file)
         file_names = [] if client else exports.enter_context(with_run_exported(_file_names(data)))
         if isinstance(job, str) and _is_sql(job):
-            if parameters or executor != "local":
-                raise InputError("SQL takes no parameters, and runs on this machine", key="job")
+            if executor != "local":
+                raise InputError("SQL runs on this machine", key="job")
             from gateway.mapreduce.api.job_sql import run_sql  # jobs work without DuckDB
 
-            run = partial(run_sql, job, file_names, table, casts=casts, units=(), **bounds)
+            run = partial(
+                run_sql,
+                job,
+                file_names,
+                table,
+                casts=casts,
+                units=(),
+                parameters=dict(parameters or {}),
+                **bounds,
+            )
         else:
             job_parameters: dict[str, Plain] = {**(parameters or {}), **bounds}
             source = job_runs.source_of(job, job_parameters, table, reads_files=bool(file_names))

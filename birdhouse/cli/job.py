@@ -187,6 +187,12 @@ class _SqlCommand(SeveralInputs):
 def sql(
     query: Annotated[str, typer.Argument(metavar="QUERY", help="A SELECT statement in DuckDB's dialect.")],
     inputs: InputOption = None,
+    settings: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--set", metavar="NAME=VALUE", help="The rule for mixed units: `input.unit.*=convert`, or `keep`."
+        ),
+    ] = None,
     since: SinceOption = None,
     until: UntilOption = None,
     directory: DirOption = None,
@@ -221,7 +227,9 @@ def sql(
     job_plots.check_plot(plot, plot_column, plot_unit)
     is_local = paths or not job_sql.needs_data(query)
     api = _NO_GATEWAY if is_local else api_client(at, directory, token, token_file, ca, Role.ADMIN)
-    outcome = job_sql.run_sql(query, paths, table, since=since, until=until, at=api)
+    outcome = job_sql.run_sql(
+        query, paths, table, since=since, until=until, at=api, parameters={**_parameters(settings)}
+    )
     output(outcome, form, out, rows)
     save_plot(outcome, plot, plot_column, plot_unit)
 

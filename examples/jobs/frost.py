@@ -8,5 +8,5 @@ from gateway.mapreduce import Count, Job, Min, Observations
 
 
 def job(below: float = 0.0) -> Job:
-    freezing = Observations("temperature").where(lambda record: record.value < below)
+    freezing = Observations("temperature", units="convert").where(lambda record: record.value < below)
     return freezing.key("device").window("1d").aggregate(readings=Count(), coldest=Min())

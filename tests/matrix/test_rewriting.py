@@ -78,7 +78,9 @@ def rows_of(job, data):
     return QueryResult(job_runs.run(source, "local", [data])).rows
 
 
-@pytest.mark.parametrize("case", ["another_reading", pytest.param("text", marks=pytest.mark.slow), "once_per_row"])
+@pytest.mark.parametrize(
+    "case", ["another_reading", pytest.param("text", marks=pytest.mark.slow), "once_per_row"]
+)
 def test_rewriting_a_job_changes_no_result(data, tmp_path, case):
     body, column, job, expected = CASES[case]
     plain = body.format(repr(column))

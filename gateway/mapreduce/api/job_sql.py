@@ -23,13 +23,14 @@ from gateway.mapreduce.model.bounds import narrowed
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import BadFile, InputPlan, Selection, plan_inputs
 from gateway.mapreduce.model.job import (
-    KEEP_UNITS_PARAMETER,
     UNIT_PARAMETER,
     JobSource,
+    Plain,
     expected_input,
+    unit_rule,
     with_table,
 )
-from gateway.mapreduce.model.units import Conversions
+from gateway.mapreduce.model.units import UNIT_RULE_PARAMETER, Conversions
 from gateway.mapreduce.output.copies import dropped_copies
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.unknown_names import unknown_kind
@@ -65,12 +66,17 @@ def run_sql(
     at: str | ApiClient = "",
     casts: dict[str, str] | None = None,
     units: Conversions = (),
+    parameters: dict[str, Plain] | None = None,
 ) -> Outcome:
     """Query files, or without `inputs` a snapshot of the store. Raises InputError or JobFailed.
 
     `casts` are those of `job_frames.sql_casts`, if the file was written from a DataFrame. `units` are the
-    conversions that a trial of the query has shown to be necessary.
+    conversions that a trial of the query has shown to be necessary. `parameters` may state a unit rule.
     """
+    for name in parameters or ():
+        if name != UNIT_RULE_PARAMETER:
+            raise InputError(f"SQL takes no parameters except {UNIT_RULE_PARAMETER}", key=name)
+    rule = unit_rule(parameters or {})
     table = embedded(table)
     try:
         zone_of(table.timezone)
@@ -86,7 +92,7 @@ def run_sql(
     reads_store = bool(at) and needs_readings and not paths
     imported = _imported_tables(at) if reads_store else ()
     export = with_table(export_source(selection, remainders=needs_source and bool(imported)), table)
-    if may_convert(query):
+    if rule == "keep" or (not rule and may_convert(query)):
         export = _with_units(export, units)
     if needs_readings:
         plan = _plan_readings(paths, export, usage)
@@ -121,7 +127,7 @@ def run_sql(
         spell_as_in_query(database, imported, usage)
         if needs_readings and not needs_source and selection == Selection():
             _check_kind(database, usage)
-        needed_units = check_units(database, query, plan, loaded.facts.units)
+        needed_units = check_units(database, query, plan, loaded.facts.units, rule)
         if not set(needed_units).issubset(units):
             # The query mixes units, so load the data again with conversions.
             units += needed_units
@@ -151,7 +157,7 @@ def _needs_readings(query: str, usage: QueryUsage, *, from_files: bool) -> bool:
 def _with_units(export: JobSource, units: Conversions) -> JobSource:
     """Make the export convert these kinds, and leave all others in their own units."""
     chosen = {UNIT_PARAMETER + kind: unit for kind, unit in units}
-    return replace(export, parameters={**export.parameters, **chosen, KEEP_UNITS_PARAMETER: "keep"})
+    return replace(export, parameters={**export.parameters, **chosen, UNIT_RULE_PARAMETER: "keep"})
 
 
 def needs_data(query: str) -> bool:

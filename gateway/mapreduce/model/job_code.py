@@ -142,7 +142,7 @@ def _defines(statement: ast.stmt, name: str) -> bool:
 def _imported(statements: Iterable[ast.AST], code: list[ast.AST], package: str) -> Iterator[tuple[str, str]]:
     """The module and name of everything that `code` takes from the imports among `statements`."""
     names = {"job", *(node.id for node in code if isinstance(node, ast.Name))}
-    modules = {}
+    modules: dict[str, str] = {}
     for statement in statements:
         if isinstance(statement, ast.Import):
             modules |= {alias.asname or alias.name: alias.name for alias in statement.names}

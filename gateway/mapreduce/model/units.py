@@ -25,7 +25,7 @@ import msgspec
 
 from gateway.mapreduce.model.counters import sum_counters
 from gateway.mapreduce.model.inputs import AmbiguousFile
-from gateway.mapreduce.unit_trials.evidence import UnitUse, treats_alike
+from gateway.mapreduce.model.unit_evidence import UnitUse, treats_alike
 from underlay.data.meaning import base_unit, common_unit
 from underlay.data.tables.ambiguity import Choice
 

@@ -6,5 +6,5 @@ runs their code on trial values. No other package invents values. `model.units` 
 - What does a job do with a number? `value_trials`. Does it convert correctly? `equivalence`.
 - Which keys does each unit reach? `key_watch`.
 - What does an SQL query do? `queries`.
-- What follows from the trials? `evidence`.
+- What follows from the trials? `model.unit_evidence`.
 """

@@ -1,7 +1,7 @@
 """Collects evidence on whether a job combines values of different units, such as °C and °F.
 
 For each unit, it records what the job's code does with a value (`value_trials`), and which keys of the result
-the value reaches. `evidence` draws the conclusions.
+the value reaches. `model.unit_evidence` draws the conclusions.
 
 A *treatment* is a hash of how an output changes with the value. A *place* is the number of that output. An
 *origin* is the device and the labels of a reading in some unit.
@@ -27,10 +27,10 @@ from gateway.mapreduce.model.operators import Collector, Grouping
 from gateway.mapreduce.model.payload_units import stated_unit, value_field
 from gateway.mapreduce.model.records import AnyRecord, Record
 from gateway.mapreduce.model.sorted_runs import Pair
+from gateway.mapreduce.model.unit_evidence import UnitUse
 from gateway.mapreduce.model.units import Watch
 from gateway.mapreduce.model.usage import may_read_payloads
 from gateway.mapreduce.unit_trials.equivalence import Equivalence, equivalence
-from gateway.mapreduce.unit_trials.evidence import UnitUse
 from gateway.mapreduce.unit_trials.value_trials import UNKNOWN_ORIGIN, Treatment, Trials, hash_of, outputs_of
 from underlay.data.meaning import base_unit, convert, unit_name
 from underlay.data.tables.headings import heading_of

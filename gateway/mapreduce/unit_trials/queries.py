@@ -1,4 +1,4 @@
-"""Checks whether an SQL query mixes units, by the rule of `model.units`.
+"""Observes what an SQL query does with each unit.
 
 A query has no keys to watch. Instead it is run on modified readings, to answer two questions.
 
@@ -15,25 +15,20 @@ Each *trial* changes `exported`, the DuckDB table behind the view `readings`, an
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from functools import cached_property, reduce
 from itertools import islice, pairwise, permutations
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Protocol
 
 import duckdb
 import numpy as np
-from msgspec.structs import replace
 from numpy.typing import NDArray
 from xxhash import xxh3_64_intdigest
 
 from gateway.mapreduce.model.inputs import InputPlan
 from gateway.mapreduce.model.payload_units import unit_in_name
-from gateway.mapreduce.model.units import Conversions, UnitReport, mixed_units
-from gateway.mapreduce.output.parquet import literal
-from gateway.mapreduce.sql.readings import field_columns
-from gateway.mapreduce.sql.usage import QueryUsage
-from gateway.mapreduce.unit_trials.evidence import UnitUse
+from gateway.mapreduce.model.unit_evidence import UnitUse
 from underlay.data.meaning import UNIT_NAMES, base_unit, convert, is_one_of, names_a_unit, unit_name
 from underlay.data.tables.units import units_as_read
 
@@ -50,41 +45,17 @@ Columns = list[NDArray[Any]]
 """The hashes of a result's cells. Empty if the query fails."""
 
 
-def may_convert(query: str) -> bool:
-    """Whether a query needs a trial on unconverted values. If not, the engine converts them at once."""
-    return _names_unit(query) or QueryUsage(query).has_arithmetic()
+class Words(Protocol):
+    """The names and string constants of a query."""
+
+    @property
+    def names(self) -> Collection[str]: ...
+
+    @property
+    def strings(self) -> Collection[str]: ...
 
 
-def check_units(
-    database: Any, query: str, plan: InputPlan, report: UnitReport | None, rule: str
-) -> Conversions:
-    """The conversions that `readings` still needs. Raises InputError if the query mixes other units."""
-    usage = QueryUsage(query)
-    # With a column `result_unit`, the user asks to combine the units anyway.
-    if report is None or rule == "keep" or "result_unit" in usage.names:
-        return ()
-    if "value" not in usage.names and not usage.may_select_all():
-        return ()
-    if rule == "convert":  # what could be converted has been
-        for kind in report.kinds:
-            remaining = report.stated_units_of(kind)
-            if len(remaining) > 1 and _Trials(database, query, plan, kind).units_read() > 1:
-                raise mixed_units("the query", kind, remaining)
-        return ()
-    uses = {}
-    for kind in report.kinds:
-        if len(report.stated_units_of(kind)) > 1:
-            uses[kind] = _Trials(database, query, plan, kind).uses()
-    report = replace(report, converts="if-alike", uses=uses)
-    conversions = tuple(report.conversions())
-    if conversions:
-        return conversions
-    for kind, units in report.clashes():
-        raise mixed_units("the query", kind, units)
-    return ()
-
-
-def _names_unit(query: str) -> bool:
+def names_unit(query: str) -> bool:
     return any(map(names_a_unit, re.findall(r"\w+", query)))
 
 
@@ -95,15 +66,17 @@ class _Series(NamedTuple):
     """Its rows of `exported`, in time order."""
 
 
-class _Trials:
-    """Tries a query with changes to the readings of one kind."""
+class QueryTrials:
+    """Tries a query with changes to the readings of one kind. `fields` has the SQL for their fields."""
 
-    def __init__(self, database: Any, query: str, plan: InputPlan, kind: str) -> None:
+    def __init__(
+        self, database: Any, query: str, plan: InputPlan, kind: str, *, usage: Words, fields: dict[str, str]
+    ) -> None:
         self._database = database
         self._query = query
-        self._usage = QueryUsage(query)
-        self._of_kind = f"kind = {literal(kind)}"
-        self._fields = field_columns(database, f"(FROM exported WHERE {self._of_kind})")
+        self._usage = usage
+        self._of_kind = f"kind = {_literal(kind)}"
+        self._fields = fields
         self._named_fields = [name for name in self._fields if name != "value" and self._names(name)]
         stated = [f"{cell}::VARCHAR" for name, cell in self._fields.items() if is_one_of(name, UNIT_NAMES)]
         unit = ", ".join([*stated, "''"])
@@ -116,7 +89,7 @@ class _Trials:
         if len(self._units) < 2 or any(map(unit_in_name, self._named_fields)) or self._converts_by_time():
             return {}
         combined = self._combined_columns()
-        if not combined and _names_unit(self._query):
+        if not combined and names_unit(self._query):
             return {}
         uses = {}
         for unit in self._units:
@@ -199,16 +172,16 @@ class _Trials:
                 GROUP BY {self._series_key} HAVING count(DISTINCT {self._fields[name]}) > 1
             """
             if not self._database.execute(changing).fetchall():
-                entries.append(f"{literal(name)}, {self._fields[name]}")
+                entries.append(f"{_literal(name)}, {self._fields[name]}")
         return f"json_object({', '.join(entries)})"
 
     def _attribution(self, series: _Series) -> str:
         """The statement that makes all readings look to the query like those of one series."""
         example = f"SELECT {self._labels} FROM exported WHERE rowid = {series.rows[0]}"
         ((labels,),) = self._database.execute(example).fetchall()
-        change = f"fields = json_merge_patch(fields, {literal(labels)})"
+        change = f"fields = json_merge_patch(fields, {_literal(labels)})"
         if self._names("device") or "natural" in self._usage.names:
-            change += f", device = {literal(series.device)}"
+            change += f", device = {_literal(series.device)}"
         return f"UPDATE exported SET {change} WHERE {self._of_kind}"
 
     def _use(self, attribution: str, combined: Sequence[int], unit: str) -> UnitUse:
@@ -291,6 +264,10 @@ class _Trials:
 def _in_unit(value: str, unit: str, target: str) -> str:
     offset = convert(0.0, unit, target)
     return f"{value} * {convert(1.0, unit, target) - offset!r} + {offset!r}"
+
+
+def _literal(text: str) -> str:
+    return str(duckdb.ConstantExpression(text))
 
 
 def _set_value(value: str, condition: str) -> str:
