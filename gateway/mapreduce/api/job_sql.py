@@ -126,7 +126,7 @@ def run_sql(
             loaded = replace(loaded, records=len(database.view("readings")))  # without the remainders
         spell_as_in_query(database, imported, usage)
         if needs_readings and not needs_source and selection == Selection():
-            _check_kind(database, usage)
+            diagnostics += _about_kind(database, usage)
         needed_units = check_units(database, query, plan, loaded.facts.units, rule)
         if not set(needed_units).issubset(units):
             # The query mixes units, so load the data again with conversions.
@@ -139,13 +139,14 @@ def run_sql(
     return replace(outcome, result=result, diagnostics=tuple(diagnostics), source=None)
 
 
-def _check_kind(database: Any, usage: QueryUsage) -> None:
-    """Raise InputError if a simple query requires a kind that the whole input lacks."""
+def _about_kind(database: Any, usage: QueryUsage) -> Iterator[Diagnostic]:
+    """Warn if a simple query requires a kind that the whole input lacks."""
     if not usage.excludes("kind", []):
         return
     kinds = [kind for (kind,) in database.sql("SELECT DISTINCT kind FROM readings ORDER BY 1").fetchall()]
     if kinds and usage.excludes("kind", kinds):
-        raise unknown_kind(next(name for name in usage.compared_with("kind") if name not in kinds), kinds)
+        unknown = next(name for name in usage.compared_with("kind") if name not in kinds)
+        yield rules.NO_MATCH(unknown_kind(unknown, kinds).problem)
 
 
 def _needs_readings(query: str, usage: QueryUsage, *, from_files: bool) -> bool:

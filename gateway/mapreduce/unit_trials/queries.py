@@ -267,7 +267,7 @@ def _in_unit(value: str, unit: str, target: str) -> str:
 
 
 def _literal(text: str) -> str:
-    return str(duckdb.ConstantExpression(text))
+    return str(duckdb.ConstantExpression(text.replace("\0", "\ufffd")))
 
 
 def _set_value(value: str, condition: str) -> str:
