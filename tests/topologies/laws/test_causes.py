@@ -135,11 +135,11 @@ PLANTED = {
     "the shared radio channel was saturated": spec_with(
         "unconfirmed spokes wifi", links=radio(shared=True, access="queue", rate_kbps=1)
     ),
-    "the load: the radio channel at": Case(  # Hidden terminals collide too, but the readings never fit.
+    "overloaded: the radio channel at": Case(  # Hidden terminals collide too, but the readings never fit.
         ("seconds", "gossip", "tree", "802.15.4", "shared-channel", "job-on-the-way", "narrow-links"),
         seed=3256,
     ).spec(),
-    "with the load: the radio channel at": Case(  # Frames collide, but would not fit in ideal turns either.
+    "is overloaded: the radio channel at": Case(  # Frames collide, but would not fit in ideal turns either.
         ("quarter-hours", "unconfirmed", "ring", "802.15.4", "positions", "narrow-links", "simple-radio"),
         seed=8053,
     ).spec(),
