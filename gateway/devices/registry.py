@@ -24,6 +24,7 @@ from edge.intervals import Intervals
 from edge.observation import Observation, ObservationId
 from gateway.import_records.tables import REMAINDER_KIND
 from gateway.messages import DeviceState, Latest
+from gateway.observations.readings import GAP_PAYLOAD
 from gateway.observations.times import (
     SKEW_S_MAX,
     UNIX_S_MIN,
@@ -121,6 +122,8 @@ class Registry:
         self, observation: Observation, size_bytes: int, now: float, made_s: float, *, for_tier: bool = False
     ) -> bool:
         """Count a new observation, made at `made_s` on the monotonic clock. True if it reuses a number."""
+        if observation.payload == GAP_PAYLOAD:  # a hub sends it for a dead device, so it is no sign of life
+            return False
         device, sequence = observation.id.device, observation.id.sequence
         record = self._heard(device, Moment(now))
         record.kept += 1
@@ -157,6 +160,9 @@ class Registry:
         estimate is `absent_s`: a recent monotonic time at which the tier did not have the observation.
         """
         if observation.kind == REMAINDER_KIND:
+            return
+        # A gap record never replaces a reading. It only lists a series that would otherwise be unknown.
+        if observation.payload == GAP_PAYLOAD and self.entry(observation.id.device, observation.kind):
             return
         self.update_clock(now, unix_now)
         device = observation.id.device

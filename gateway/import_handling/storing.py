@@ -17,10 +17,11 @@ from gateway.import_handling.planning import BATCH_READINGS_MAX, Item, batches, 
 from gateway.import_records.catalogue import read_status
 from gateway.import_records.readings import Import, ImportCounts, Imported, ImportUndone, OnNewest
 from gateway.import_records.tables import REMAINDER_KIND
+from gateway.observations.readings import GAP_PAYLOAD
 from gateway.retention import claims
 from gateway.retention.pages import Row
 from gateway.retention.recording import Recorder
-from gateway.series.block import Block
+from gateway.series.block import Block, reading_mask
 from gateway.series.codec import decode_block
 from gateway.series.editing import REPLACED_BLOCKS_MAX
 from gateway.series.reader import SeriesReader
@@ -50,10 +51,12 @@ class ImportScripts:
         if isinstance(readings, dict):
             for key, value in readings.items():
                 block = decode_block(key, value)
-                self._received[block.kind] += len(block)
+                self._received[block.kind] += int(reading_mask(block.shape).sum())
                 yield self._store_block(block)
         else:
-            self._received.update(reading.observation.kind for reading in readings)
+            self._received.update(
+                reading.observation.kind for reading in readings if reading.observation.payload != GAP_PAYLOAD
+            )
             for _, rows in groupby(readings, lambda reading: reading.observation.id.device):
                 yield self._store_rows(list(rows))
 
@@ -180,6 +183,9 @@ class ImportScripts:
         if self._request.measure:
             self._new_bytes[new.kind] += int(new.sizes_bytes().sum())
             return
+        new = new.take(reading_mask(new.shape))
+        if not new:
+            return
         self._new[new.kind] += len(new)
         (newest,) = new.take(slice(-1, None)).observations()
         self._on_newest(self._ctx, newest.key(), newest)
@@ -190,7 +196,7 @@ class ImportScripts:
             kind = new[key].reading.observation.kind
             if self._request.measure:
                 self._new_bytes[kind] += Row.of(key, new[key].value, stored_s=0).size_bytes
-            else:
+            elif new[key].reading.observation.payload != GAP_PAYLOAD:
                 self._new[kind] += 1
                 newest[kind] = key
         for key in newest.values():

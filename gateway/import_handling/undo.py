@@ -23,13 +23,14 @@ from edge.observation import alternate_keys
 from gateway.import_handling.undo_safety import Unsafe, check_permit, hold_restores, release_restores
 from gateway.import_records.catalogue import State, Status, read_description, update_status
 from gateway.import_records.tables import REMAINDER_KIND
+from gateway.observations.readings import GAP_PAYLOAD
 from gateway.retention import claims
 from gateway.retention.claims import UNMARKED, Claim, ClaimKey
 from gateway.retention.pages import Row, kind_of
 from gateway.retention.slot_access import chunk_owners
 from gateway.series.keys import PREFIX as BLOCKS
 from gateway.series.keys import BlockKey, end_of
-from gateway.storage.large_observations import Manifest
+from gateway.storage.large_observations import Manifest, stored_observation
 from gateway.storage.script import ROUTE_BY_KEY, Script
 
 STEPS_MAX = 40
@@ -121,6 +122,7 @@ def _block_step(import_id: str, device: str, start: bytes) -> Script[tuple[bytes
     Return the next position, or `_NEXT_DEVICE` after the last block, and the number of deleted readings.
     """
     from gateway.series import codec, editing, provenance  # noqa: PLC0415 (they load NumPy)
+    from gateway.series.block import reading_mask  # noqa: PLC0415
 
     prefix = BLOCKS + f"obs:{{{device}}}:".encode()
     cursor = start.removeprefix(_AMONG_BLOCKS) or prefix
@@ -136,7 +138,7 @@ def _block_step(import_id: str, device: str, start: bytes) -> Script[tuple[bytes
         if provenance.has_import(block, import_id):
             remains[key] = provenance.without_import(block, import_id)
             if block.kind != REMAINDER_KIND:
-                deleted += len(block) - len(remains[key])
+                deleted += int(reading_mask(block.shape).sum() - reading_mask(remains[key].shape).sum())
     if remains:
         unsafe = yield from check_permit(import_id)
         if unsafe:
@@ -179,7 +181,9 @@ def _withdraw(device: str, revision: int, claim: Claim, others: list[Claim]) -> 
         watched += live_keys
     commands = [(b"DEL", *deleted), *(heir.write_command() for heir in heirs.values())]
     committed = yield claims.fenced_undo(device, revision, commands, watched), ROUTE_BY_KEY
-    return len(readings) if committed else 0
+    observations = filter(None, map(stored_observation, readings.values()))
+    gaps = sum(observation.payload == GAP_PAYLOAD for observation in observations)
+    return len(readings) - gaps if committed else 0
 
 
 def _find_heir(others: list[Claim], key: bytes, mark: int) -> Claim | None:

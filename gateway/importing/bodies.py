@@ -11,7 +11,8 @@ import numpy as np
 from gateway.import_records.readings import BLOCK_READINGS_MAX, BLOCKS_MAX, READINGS_MAX, Imported
 from gateway.import_records.tables import REMAINDER_KIND
 from gateway.importing.columns import Columns, stretches
-from gateway.series.block import ENTRY_BYTES_MAX, Block, Coded
+from gateway.observations.readings import GAP_PAYLOAD
+from gateway.series.block import ENTRY_BYTES_MAX, Block, Coded, reading_mask
 from gateway.series.codec import ROWS_MAX, encode_blocks
 from gateway.series.keys import BlockKey
 from kv.limits import INLINE_BYTES_MAX
@@ -68,6 +69,7 @@ class _Blocks:
 
     def add(self, series: Columns) -> Iterator[Body]:
         _, kind = series.series.values[0]
+        twins = series.facts["twins"] * reading_mask(series.shape)
         start = 0
         while start < len(series):
             end = start + self._rows_max.get(kind, ROWS_MAX)
@@ -88,7 +90,7 @@ class _Blocks:
                 self._values[key] = value
                 self._rows += summary.rows
                 if kind != REMAINDER_KIND:
-                    self._twins += int(series.facts["twins"][start : start + summary.rows].sum())
+                    self._twins += int(twins[start : start + summary.rows].sum())
                 start += summary.rows
 
     def flush(self) -> Iterator[Body]:
@@ -113,7 +115,7 @@ class _Rows:
             self._rows.append(Imported(observation, copy))
             self._devices.add(observation.id.device)
             self._size_bytes += len(observation.payload) + _ENVELOPE_BYTES
-            if observation.kind != REMAINDER_KIND:
+            if observation.kind != REMAINDER_KIND and observation.payload != GAP_PAYLOAD:
                 self._twins += twins
             is_full = len(self._rows) == READINGS_MAX or self._size_bytes > REQUEST_BYTES
             if is_full or len(self._devices) == REQUEST_DEVICES_MAX:

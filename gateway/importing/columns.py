@@ -15,7 +15,7 @@ import numpy as np
 
 from edge.observation import Observation, ObservationId
 from gateway.import_records.tables import REMAINDER_KIND
-from gateway.series.block import ENTRY_BYTES_MAX, Coded, Integers
+from gateway.series.block import ENTRY_BYTES_MAX, Coded, Integers, reading_mask
 from gateway.series.shapes import Shape, split_payload
 
 FACTS = np.dtype(
@@ -82,9 +82,9 @@ class Columns:
             yield Observation(ObservationId(device, sequence), kind, t_event, t_gen, shape.payload(number))
 
     def count_readings(self) -> int:
-        """Count the rows that are not remainders."""
+        """Count the rows that are neither remainders nor gap records."""
         is_reading = np.array([kind != REMAINDER_KIND for _, kind in self.series.values], bool)
-        return int(np.count_nonzero(is_reading[self.series.codes]))
+        return int(np.count_nonzero(is_reading[self.series.codes] & reading_mask(self.shape)))
 
     def shape_bytes(self) -> Integers:
         """The size of each payload without its number."""

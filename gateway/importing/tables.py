@@ -29,9 +29,8 @@ from gateway.importing.units import with_unit
 from gateway.importing.usual_rows import Conversion, has_usual_rows, read_by_column
 from gateway.mapreduce.compute.files import blocks_of, records_of_file
 from gateway.mapreduce.model.inputs import FileSplit, Selection
-from gateway.mapreduce.model.markers import GAP_PAYLOAD
 from gateway.mapreduce.model.records import Record, Row
-from gateway.observations.readings import Notes, decode_reading, event_payload, with_notes
+from gateway.observations.readings import GAP_PAYLOAD, Notes, decode_reading, event_payload, with_notes
 from gateway.observations.validation import UNNUMBERED
 from underlay.data.database import connect
 from underlay.data.meaning import names_a_source

@@ -33,8 +33,8 @@ from gateway.mapreduce.columnar.batch import Mask
 from gateway.mapreduce.columnar.chunks import Chunk, Table, parquet_chunks, reading_errors, text_chunks
 from gateway.mapreduce.columnar.scan import without_lines
 from gateway.mapreduce.model.inputs import FileSplit
-from gateway.mapreduce.model.markers import GAP_PAYLOAD
 from gateway.mapreduce.model.records import Record
+from gateway.observations.readings import GAP_PAYLOAD
 from gateway.observations.validation import NAME
 from gateway.series.block import Coded, Integers
 from gateway.series.shapes import Shape

@@ -12,8 +12,11 @@ import msgspec
 from edge.observation import Observation
 from edge.sensors.datasets import Measurement, Motion
 from underlay.data.meaning import looks_like_a_time, value_fields
+from underlay.data.tables.cells import GAP_FIELDS
 
 JPEG_START = b"\xff\xd8"
+GAP_PAYLOAD = msgspec.msgpack.encode(GAP_FIELDS)
+"""Says that a sensor has no value from now on. Such a *gap record* is not a reading."""
 _EVENT_START = re.compile(rb"[\x81-\x84]\xa6\$event")
 """A msgpack map with one to four entries, whose first key is `$event`."""
 _NOTES = ("$bookkeeping", "$copy")

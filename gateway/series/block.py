@@ -16,6 +16,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from edge.observation import Observation, ObservationId, series_prefix
+from gateway.observations.readings import GAP_PAYLOAD
 from gateway.series.keys import ENTRY_KEY
 from gateway.series.shapes import Shape, split_payload
 
@@ -262,3 +263,8 @@ def packable(key: bytes, value: bytes) -> Observation | None:
 
 def _integer_bytes(numbers: Floats | Integers) -> Integers:
     return _INTEGER_BYTES[np.searchsorted(_INTEGER_BOUNDS, numbers, side="right")]
+
+
+def reading_mask(shapes: Coded[Shape]) -> NDArray[np.bool_]:
+    """Which rows are not gap records."""
+    return np.array([shape.head != GAP_PAYLOAD for shape in shapes.values], bool)[shapes.codes]

@@ -9,7 +9,14 @@ from typing import Annotated
 import msgspec
 
 from gateway.delivery.routing.routes import DEAD_LETTER, DROP, STORE, TABLE, UNMATCHED, Route, Table
-from gateway.delivery.routing.targets import Destination, Topic, Webhook, check_target, place_of
+from gateway.delivery.routing.targets import (
+    Destination,
+    Topic,
+    UpstreamGateway,
+    Webhook,
+    check_target,
+    place_of,
+)
 from gateway.formats.filters import overlap
 from gateway.formats.source import READY_MADE, Source
 from underlay.errors import InputError, unknown
@@ -43,7 +50,8 @@ class Routing(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     @property
     def table(self) -> Table:
         """The compiled routes."""
-        return Table(self.route, self.unmatched, self.dead_letter, self.webhooks)
+        gateways = [name for name, target in self.destination.items() if isinstance(target, UpstreamGateway)]
+        return Table(self.route, self.unmatched, self.dead_letter, self.webhooks, gateways)
 
     @property
     def webhooks(self) -> dict[str, Webhook]:

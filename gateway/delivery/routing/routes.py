@@ -11,6 +11,7 @@ import msgspec
 
 from edge.observation import Observation
 from gateway.delivery.reading_values import MainValue, condition_fields
+from gateway.observations.readings import GAP_PAYLOAD
 
 STORE = "store"
 """The built-in destination for the storage tier."""
@@ -161,8 +162,10 @@ class Table:
         unmatched: str = STORE,
         dead_letter: str = TABLE,
         webhooks: Collection[str] = (),
+        gateways: Collection[str] = (),
     ) -> None:
         routes = _named(routes)
+        self._gap_destinations = {STORE, *gateways}
         self.routes = tuple(route for route in routes if route.to not in webhooks)
         self.alerts = tuple(route for route in routes if route.to in webhooks)
         self.notices = tuple(Route(to=name, name=f"{name}:silence", priority=URGENT) for name in webhooks)
@@ -190,6 +193,8 @@ class Table:
                 self._names.clear()
             matching = tuple(self._matching(observation.kind, observation.id.device))
             self._names[cache_key] = matching
+        if observation.payload == GAP_PAYLOAD:
+            return self._routes_of_gap(matching, size_bytes, age_s)
         by_destination: dict[str, Route] = {}
         for number in matching:
             route = self.routes[number]
@@ -203,6 +208,8 @@ class Table:
 
     def match_alerts(self, observation: Observation, size_bytes: int, age_s: float) -> tuple[Route, ...]:
         """Return the matching alerts without `on_change`, only the first for each webhook."""
+        if observation.payload == GAP_PAYLOAD:
+            return ()
         by_destination: dict[str, Route] = {}
         for route in self.alerts:
             if route.on_change or not _has_names(route, observation.kind, observation.id.device):
@@ -218,6 +225,8 @@ class Table:
 
         An alert is left out if the reading cannot tell, as when it has failed or lacks the field.
         """
+        if observation.payload == GAP_PAYLOAD:
+            return
         for route in self.alerts:
             if not route.on_change or not _has_names(route, observation.kind, observation.id.device):
                 continue
@@ -262,6 +271,23 @@ class Table:
             if matches_everything and not route.goes_on:
                 yield from ((later, route) for later in self.routes[number + 1 :])
                 return
+
+    def _routes_of_gap(self, matching: tuple[int, ...], size_bytes: int, age_s: float) -> tuple[Route, ...]:
+        """The routes to each store that a reading of the series could reach, whatever its value.
+
+        Other destinations would take a gap record for a reading.
+        """
+        routes = []
+        for number in matching:
+            route = self.routes[number]
+            if not _problem_of_bounds(route, size_bytes, age_s):
+                routes.append(route)
+                if not route.where and not route.goes_on:
+                    break
+        if all(route.where for route in routes):
+            routes.append(self.unmatched)
+        by_destination = {route.to: route for route in reversed(routes) if route.to in self._gap_destinations}
+        return tuple(by_destination.values())
 
     def _matching(self, kind: str, device: str) -> Iterator[int]:
         for number, route in enumerate(self.routes):

@@ -22,6 +22,8 @@ _MONTHS_PER_UNIT = {"w": 0, "mo": 1, "y": 12}
 _OVERLAP_MAX = 1000
 EARLIER = -(1 << 52)
 """The start of the window of all times before `Windows.since_s`. It has no row in the result."""
+LATER = 1 << 52
+"""Likewise for all times from `Windows.until_s` on."""
 
 
 class Windows(msgspec.Struct, frozen=True, repr_omit_defaults=True):
@@ -42,6 +44,12 @@ class Windows(msgspec.Struct, frozen=True, repr_omit_defaults=True):
     """The longest gap that is filled, and the longest time for which a time-weighted value holds."""
     since_s: float = -inf
     """Earlier times share the window `EARLIER`, which tells a time-weighted job the value that holds."""
+    until_s: float = inf
+    """Times from here on share the window `LATER`, which tells such a job that a series continues."""
+    interval_s: float = 0
+    """The length of the interval that each reading describes, or 0 if it holds until the next one."""
+    lag_s: float = 0
+    """How long after the start of that interval a reading is stamped."""
 
     @classmethod
     def of(
@@ -102,6 +110,9 @@ class Windows(msgspec.Struct, frozen=True, repr_omit_defaults=True):
         >>> Windows.of("1h").starts(7199.9), Windows.of(10, 5).starts(12)
         ((3600,), (10, 5))
         """
+        t_s -= self.lag_s
+        if t_s >= self.until_s:
+            return (LATER,)
         if t_s < self.since_s:
             return (EARLIER,)
         if self.zone:
@@ -124,6 +135,8 @@ class Windows(msgspec.Struct, frozen=True, repr_omit_defaults=True):
         """The end of the window that starts at `start_s`."""
         if start_s == EARLIER:
             return self.since_s
+        if start_s == LATER:
+            return inf
         if self.zone:
             _, end_s = bounds(self.zone, int(self.size_s), self.months, floor(start_s), self.offset_s)
             return end_s
@@ -131,10 +144,12 @@ class Windows(msgspec.Struct, frozen=True, repr_omit_defaults=True):
 
     def next_start(self, start_s: float) -> float:
         """The start of the following window."""
-        if self.zone or start_s == EARLIER:
+        if self.zone or start_s in (EARLIER, LATER):
             return self.end(start_s)
         return (round(start_s / self.slide_s) + 1) * self.slide_s
 
     def is_open(self, start_s: float, watermark_s: float) -> bool:
         """Whether the window can still get events. `watermark_s` is the time of the newest event."""
-        return self.lateness_s is not None and watermark_s < self.end(start_s) + self.lateness_s
+        if self.lateness_s is None or start_s == LATER:
+            return False
+        return watermark_s < self.end(start_s) + self.lateness_s

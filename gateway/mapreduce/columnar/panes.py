@@ -40,7 +40,7 @@ def _end_of_pane(ordered: Doubles, first_row: int, starts: tuple[float, ...], wi
     end_s = time_s
     if starts:
         # The pane ends when a new window starts, or when the earliest of its windows ends.
-        end_s = min(windows.next_start(starts[0]), windows.end(starts[-1]))
+        end_s = min(windows.next_start(starts[0]), windows.end(starts[-1])) + windows.lag_s
     end = int(ordered.searchsorted(end_s))
     while end > first_row and windows.starts(ordered.item(end - 1)) != starts:  # `end_s` may be rounded
         end = (first_row + end) // 2

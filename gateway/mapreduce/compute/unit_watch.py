@@ -27,6 +27,7 @@ from gateway.mapreduce.aggregates import (
 )
 from gateway.mapreduce.columnar.batch import Batch
 from gateway.mapreduce.compute.profiling import series_of
+from gateway.mapreduce.model.directions import is_direction, names_radians
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import FileSplit
 from gateway.mapreduce.model.job import Job, JobSource, wanted_of
@@ -132,6 +133,7 @@ class UnitWatch:
         value_units += [(kind, unit) for kind, units in tables.items() for unit in sorted(units)]
         for kind, units in self._column_units.items():
             tables[kind] |= units
+        self._check_degrees(value_units)
         if not value_units and not tables and not self._field_units:
             return None
         return UnitReport(
@@ -145,6 +147,23 @@ class UnitWatch:
             uses=self._keys.report(),
             examples={kind: tuple(by_unit.values()) for kind, by_unit in self._examples.items()},
         )
+
+    def _check_degrees(self, value_units: list[tuple[str, str]]) -> None:
+        """Raise JobFailed if `MeanDirection` has got radians."""
+        for column in self._grouping.columns if self._grouping else ():
+            if not isinstance(column.aggregate, MeanDirection):
+                continue
+            named_units = value_units if column.value is VALUE else []
+            if isinstance(column.value, Field):
+                named_units = [
+                    (column.value.name, unit) for unit in sorted(self._field_units[column.value.name])
+                ]
+            for name, unit in named_units:
+                if names_radians(unit) or (is_direction(name) and names_radians(name)):
+                    raise JobFailed(
+                        f"{name} is in radians, but a mean direction needs degrees; in a job file, use "
+                        ".value(lambda record: math.degrees(record.value)).aggregate(mean=MeanDirection())"
+                    )
 
     def _add_record(self, record: Record) -> None:
         unit = stated_unit(record)

@@ -49,6 +49,8 @@ def job(
     by: str = "device",
     value: str = "",
     offset: str = "0h",
+    interval_start: str | None = None,
+    interval_end: str | None = None,
 ) -> Job:
     methods = METHODS | TIME_WEIGHTED
     if how not in methods:
@@ -60,7 +62,15 @@ def job(
     if how in TIME_WEIGHTED and by and "device" not in map(str.strip, by.split(",")):
         by += ",device"  # a value holds until the next one of the same device
     readings = series(Observations(kind, device, since=since, until=until), by, value)
-    windows = readings.window(window, timezone=timezone, offset=offset, fill=fill, gap_max=gap_max)
+    windows = readings.window(
+        window,
+        timezone=timezone,
+        offset=offset,
+        fill=fill,
+        gap_max=gap_max,
+        interval_start=interval_start,
+        interval_end=interval_end,
+    )
     if how in TIME_WEIGHTED:
         return windows.aggregate(n=(value or "value", Count()), value=methods[how], coverage=Coverage())
     return windows.aggregate(n=(value or "value", Count()), value=methods[how])

@@ -16,7 +16,7 @@ from gateway.mapreduce.model.sorted_runs import Pair
 
 _DIRECTION = re.compile(
     r"(.*(wind|gust|wave) ?(from )?(dir|direction|bearing|deg|richtung)|wdir|wd|mwd)"
-    r"( (avg|mean|deg|degt|degrees|\d+ ?m?))*"
+    r"( (avg|mean|deg|degt|degrees|rad|radians?|\d+ ?m?))*"
 )
 _MAY_BE_DIRECTION = re.compile(rb"(?i)wind|gust|wave|wd")
 """A quick test of a packed key."""
@@ -33,6 +33,11 @@ def is_direction(name: str) -> bool:
     return bool(_DIRECTION.fullmatch(" ".join(re.findall(r"[a-z\d]+", name.lower()))))
 
 
+def names_radians(text: str) -> bool:
+    """Whether a unit is the radian, or a name ends with it."""
+    return bool(re.search(r"(?i)(^|[\W_])rad(ians?)?\W*$", text))
+
+
 def without_direction_means(
     operator: Operator, rows: Iterable[Pair], warnings: dict[str, int]
 ) -> Iterator[Pair]:
@@ -45,7 +50,7 @@ def without_direction_means(
             yield key, row
             continue
         command = f"job run resample --set how=mean_direction --set {quote(choice)}"
-        warnings[f"directions have no plain mean, so it is left empty; use `{command}`"] = 1
+        warnings[f"directions have no plain mean or percentile, so it is left empty; use `{command}`"] = 1
         yield key, pack_value(unpack_value(row) | empty_means)
 
 

@@ -10,12 +10,12 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import chain, groupby, pairwise
 from math import inf, isfinite, nan, nextafter
-from typing import Any
+from typing import Any, NamedTuple
 from zlib import crc32
 
 from gateway.mapreduce.aggregates.increase import Increase
-from gateway.mapreduce.aggregates.time_weighted import Period, TimeWeighted, carrier_of
-from gateway.mapreduce.aggregates.windows import EARLIER, Windows
+from gateway.mapreduce.aggregates.time_weighted import Period, Span, TimeWeighted, carrier_of
+from gateway.mapreduce.aggregates.windows import EARLIER, LATER, Windows
 from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.operators import LAST_READINGS, BadValue, pack_value, unpack_value
 from gateway.mapreduce.model.sorted_runs import Pair
@@ -25,6 +25,13 @@ GAP_WINDOWS_MAX = 1_000_000
 """A longer gap usually comes from a wrong time, such as 1970, and would fill the disk."""
 
 Row = dict[str, Any]
+
+
+class _Window(NamedTuple):
+    start: float
+    row: Row
+    continues: bool
+    """Whether the series has records after this window."""
 
 
 def fill_method(given: str | float) -> str | float:
@@ -64,12 +71,20 @@ class Filling:
     directions: tuple[str, ...] = ()
 
     @property
-    def times_needed_s(self) -> tuple[float, float]:
-        """The bounds of the readings on which the time-weighted columns depend."""
-        if any(isinstance(aggregate, Increase) for _, aggregate in self.time_weighted):
-            # A counter's first step may begin at any time, and a reading at `until` ends its last step.
-            return -inf, nextafter(self.until_s, inf)
-        return self.since_s - self.windows.gap_max_s, self.until_s
+    def reads_counters(self) -> bool:
+        return any(isinstance(aggregate, Increase) for _, aggregate in self.time_weighted)
+
+    @property
+    def holds_until_next(self) -> bool:
+        """Whether the result assumes that each value lasts from its time to the next reading."""
+        return bool(self.time_weighted) and not self.reads_counters and not self.windows.interval_s
+
+    @property
+    def first_needed_s(self) -> float:
+        """The time of the earliest reading on which the time-weighted columns depend."""
+        if self.reads_counters:  # a counter's first step may begin at any time
+            return -inf
+        return self.since_s - self.windows.gap_max_s
 
     def apply(self, rows: Iterable[Pair], watermark_s: float) -> Iterator[Pair]:
         """Yield a reducer's sorted rows and the added ones. Raises BadValue for too long a gap."""
@@ -78,49 +93,74 @@ class Filling:
             windows = self._all_windows(series, keyed_rows, watermark_s)
             if self.time_weighted:
                 windows = self._weighted(windows, watermark_s)
-            for start, row in windows:
-                yield keys.pack((*series, start)), pack_value(row)
+            for window in windows:
+                yield keys.pack((*series, window.start)), pack_value(window.row)
 
     def _all_windows(
         self, series: tuple[Any, ...], keyed_rows: Iterable[tuple[Any, Row]], watermark_s: float
-    ) -> Iterator[tuple[float, Row]]:
+    ) -> Iterator[_Window]:
         before: tuple[float, Row | None] = (self.since_s, None)
-        for (*_, start), row in keyed_rows:
+        rows = ((key[-1], row) for key, row in keyed_rows)
+        end: tuple[float, Row] = (LATER, {})
+        for (start, row), (next_start, next_row) in pairwise(chain(rows, [end])):
+            # The rows at `EARLIER` and `LATER` hold readings from outside the bounds. They are not windows.
+            if start == LATER:
+                yield _Window(start, row, continues=False)
+                return
             last_readings = row.pop(LAST_READINGS, {})
-            # The row at `EARLIER` holds readings from before `since_s`. It is not a window.
             if start != EARLIER:
-                yield from self._gap(series, before, (start, row), watermark_s)
+                for added in self._gap(series, before, (start, row), watermark_s):
+                    yield _Window(*added, continues=True)
                 before = start, row | last_readings
-            yield start, row
-        # If all readings are earlier than `since_s`, only their row tells which columns there are.
-        template = row if start == EARLIER else None
-        yield from self._gap(series, before, (self.until_s, template), watermark_s)
+            end_s = self._end_s(row)
+            # The series may also continue in an open window, which has no row yet.
+            continues = bool(next_row) or self._meets_open_window(start, watermark_s)
+            yield _Window(start, row, continues)
+            if next_start == LATER:
+                # If all readings are earlier than `since_s`, only their row tells which columns there are.
+                template = row if start == EARLIER else None
+                for added in self._gap(series, before, (end_s, template), watermark_s):
+                    yield _Window(*added, continues=continues)
 
-    def _weighted(
-        self, windows: Iterable[tuple[float, Row]], watermark_s: float
-    ) -> Iterator[tuple[float, Row]]:
+    def _meets_open_window(self, start: float, watermark_s: float) -> bool:
+        """Whether the rows after the window at `start` are cut short by one that is still open."""
+        if self.windows.lateness_s is None:
+            return False
+        if self.until_s < inf:
+            return self.windows.is_open(self.windows.starts(nextafter(self.until_s, -inf))[0], watermark_s)
+        return start != EARLIER and self.windows.is_open(self.windows.end(start), watermark_s)
+
+    def _end_s(self, last_row: Row) -> float:
+        """Up to when rows are added after a series' last one. Its last interval may span several windows."""
+        if self.until_s < inf or not self.windows.interval_s:
+            return self.until_s
+        times_s = [Span(*last_row[name]).last_s for name, _ in self.time_weighted if last_row[name]]
+        return max(times_s, default=inf) - self.windows.lag_s + self.windows.interval_s
+
+    def _weighted(self, windows: Iterable[_Window], watermark_s: float) -> Iterator[_Window]:
         """Replace the summaries in the rows of one series by their results."""
         carriers = {
             name: carrier_of(aggregate, self.windows.gap_max_s) for name, aggregate in self.time_weighted
         }
-        end: tuple[float, Row] = (inf, {})
-        for (start, row), (_, following) in pairwise(chain(windows, [end])):
+        lag_s = self.windows.lag_s
+        for window, following in pairwise(chain(windows, [_Window(LATER, {}, continues=False)])):
+            start, row, continues = window
+            if start == LATER:
+                return
             if start == EARLIER:
                 period = Period(self.since_s, self.since_s, self.windows.size_s, ends_data=False)
             else:
                 end_s = self.windows.end(start)
-                # The series may continue where the job does not look: after `until`, or in an open window.
-                may_continue = self.until_s < inf or self.windows.is_open(end_s, watermark_s)
                 period = Period(
-                    start_s=max(start, self.since_s),
-                    end_s=min(end_s, self.until_s),
+                    start_s=max(start, self.since_s) + lag_s,
+                    end_s=min(end_s, self.until_s) + lag_s,
                     window_s=end_s - start,
-                    ends_data=not following and not may_continue,
+                    ends_data=not continues and not self.windows.interval_s,
                 )
             for name, carrier in carriers.items():
-                row[name] = carrier.advance(period, row[name], following.get(name))
-            if start != EARLIER and start < self.until_s:
-                yield start, row
+                row[name] = carrier.advance(period, row[name], following.row.get(name))
+            if start != EARLIER:
+                yield window
 
     def _gap(
         self,
@@ -137,7 +177,7 @@ class Filling:
             return
         windows = self.windows
         if left is None:
-            start = windows.starts(left_s)[-1]  # the earliest window that contains `since_s`
+            start = windows.starts(left_s + windows.lag_s)[-1]  # the earliest window that contains `since_s`
         else:
             start = windows.next_start(left_s)
         missing = (right_s - start) / windows.slide_s

@@ -9,10 +9,13 @@ An import stores each reading of a row as a separate record. A job that needs se
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from fnmatch import fnmatchcase
 
 import msgspec
 
+from gateway.formats.reading import device_name
 from gateway.import_records.tables import REMAINDER_KIND, ImportedTable
+from gateway.mapreduce.model.intervals import stated_edge
 from underlay.data.tables.event_logs import EVENT_KIND
 from underlay.data.tables.views import Wanted, column_called, kinds_called
 
@@ -53,6 +56,8 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
     row_kinds: tuple[str, ...] = ()
     """Patterns for the kinds from which rows with these columns are rebuilt."""
     has_wide_tables: bool = False
+    intervals: tuple[tuple[str, tuple[str, ...], tuple[str, ...]], ...] = ()
+    """For each table of intervals: the edge that its times mark, its kinds, and its devices (none: all)."""
 
     @classmethod
     def of(
@@ -87,7 +92,26 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
             row_columns=tuple(sorted(row_columns)),
             row_kinds=tuple(sorted(row_kinds)) if len(row_kinds) <= _KINDS_MAX else ("*",),
             has_wide_tables=any(table.layout.wide for table in tables),
+            intervals=tuple(
+                (
+                    stated_edge(table.layout),
+                    tuple(table.kinds),
+                    tuple(table.devices) if len(table.devices) <= _DEVICES_MAX else (),
+                )
+                for table in tables
+                if stated_edge(table.layout)
+            ),
         )
+
+    def interval_edge(self, wanted: Wanted) -> str:
+        """The `stated_edge` of a table of intervals that the job selects, or an empty string."""
+        names = [name for name in wanted.kinds if name != "*"] or list(wanted.aggregated)
+        names += [alias.kind for alias in self.kinds if alias.name in names]
+        device_names = [*wanted.devices, *map(device_name, wanted.devices)]
+        for edge, kinds, devices in self.intervals:
+            if _selects(names, kinds) and _selects(device_names, devices):
+                return edge
+        return ""
 
     def needs_rows(self, wanted: Wanted) -> bool:
         """Whether the job needs rebuilt rows. Aggregates of single columns do not need them."""
@@ -120,6 +144,13 @@ def imported_kinds(tables: Iterable[ImportedTable], names: Sequence[str]) -> lis
         listed_devices = tuple(sorted(device_names)) if len(device_names) <= _DEVICES_MAX else ()
         aliases.append(ImportedKind(name, kind, listed_devices, field))
     return aliases
+
+
+def _selects(patterns: Sequence[str], names: Sequence[str]) -> bool:
+    """Whether a pattern matches a name. An empty list stands for all."""
+    if not patterns or not names:
+        return True
+    return any(fnmatchcase(name, pattern) for name in names for pattern in patterns)
 
 
 def _kinds_called(name: str, table: ImportedTable) -> list[str]:

@@ -25,6 +25,7 @@ from msgspec.structs import replace
 
 from gateway.formats.reading import device_name, kind_name, stored_pattern
 from gateway.mapreduce.model.errors import JobFailed
+from gateway.mapreduce.model.intervals import refusal, stated_edge, usual_step
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.row_kinds import check_alias_units, with_aliases
@@ -367,6 +368,9 @@ def plan_inputs(inputs: Inputs, expected: ExpectedInput | None = None) -> InputP
         if not paths_to_read:  # all are empty tables; the first is read anyway
             paths_to_read = paths[:1]
         layouts = expected.layouts_of(paths_to_read)
+        for path, layout in zip(paths_to_read, layouts, strict=True):
+            if expected.wanted.holds_until_next and layout and stated_edge(layout):
+                raise BadFile(refusal(stated_edge(layout), usual_step(path, layout)), file=path)
         views = [layout and view(layout, expected.wanted) for layout in layouts]
         files = (
             FileSplit(

@@ -16,6 +16,7 @@ import warnings
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from math import inf
 from types import ModuleType
 from typing import Any
 from zlib import crc32
@@ -28,6 +29,7 @@ from gateway.mapreduce.model.errors import OBJECT_FILE, JobFailed, describe_erro
 from gateway.mapreduce.model.filling import Filling
 from gateway.mapreduce.model.imported_kinds import ImportedNames
 from gateway.mapreduce.model.inputs import BadFile, ExpectedInput, Selection, as_bad_file
+from gateway.mapreduce.model.intervals import refusal
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.keys import Key
@@ -247,6 +249,10 @@ def _load_uncached(source: JobSource) -> Job:
 
     with as_bad_file():
         job = replace(job, table=TableOptions.updated(job.table, table), imported=imported)
+    if job.filling and job.filling.holds_until_next:
+        edge = imported.interval_edge(wanted_of(source, job))
+        if edge:
+            raise JobFailed(f"job {source.name}: in an imported table, {refusal(edge)}")
     if IMPORTED_PARAMETER in source.parameters:
         job = replace(job, rebuilds_rows=imported.needs_rows(wanted_of(source, job)))
         if find_usage(job.does, source.text).may_read_fields:  # it may ask for any cell of a row
@@ -297,7 +303,7 @@ def _strings_in(text: str) -> list[str]:
 
 
 def with_bounds(job: Job, selection: Selection) -> Job:
-    """Narrow a job to a selection. A time-weighted job also reads the earlier values that may still hold."""
+    """Narrow a job to a selection. A time-weighted job also reads what holds before and follows after."""
     filling, grouping = job.filling, job.operator
     if filling is None:
         return replace(job, source=selection)
@@ -307,11 +313,10 @@ def with_bounds(job: Job, selection: Selection) -> Job:
     if not filling.time_weighted:
         return replace(job, source=selection, filling=filling)
     assert isinstance(grouping, Grouping)
-    windows = msgspec.structs.replace(filling.windows, since_s=since_s)
-    first_s, end_s = filling.times_needed_s
+    windows = msgspec.structs.replace(filling.windows, since_s=since_s, until_s=until_s)
     return replace(
         job,
-        source=msgspec.structs.replace(selection, since_s=first_s, until_s=end_s),
+        source=msgspec.structs.replace(selection, since_s=filling.first_needed_s, until_s=inf),
         operator=Grouping(grouping.key_parts, grouping.columns, grouping.where, windows),
         filling=filling,
     )
@@ -367,7 +372,10 @@ def wanted_of(source: JobSource, job: Job) -> Wanted:
     counts_by_kind = _is_count(job) and uses_kinds
     gaps = bool(job.filling and job.filling.time_weighted)
     return msgspec.structs.replace(
-        wanted, rows=wanted.rows or (job.counts_rows and not counts_by_kind), gaps=gaps
+        wanted,
+        rows=wanted.rows or (job.counts_rows and not counts_by_kind),
+        gaps=gaps,
+        holds_until_next=bool(job.filling and job.filling.holds_until_next),
     )
 
 

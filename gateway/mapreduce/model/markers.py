@@ -12,9 +12,9 @@ from typing import Any
 
 import msgspec
 
-from underlay.data.tables.cells import EMPTY_CELLS, GAP_FIELD, GAP_FIELDS, is_marker
+from gateway.observations.readings import GAP_PAYLOAD
+from underlay.data.tables.cells import EMPTY_CELLS, GAP_FIELD, is_marker
 
-GAP_PAYLOAD = msgspec.msgpack.encode(GAP_FIELDS)
 _NULL_PAYLOAD = msgspec.msgpack.encode(None)
 
 

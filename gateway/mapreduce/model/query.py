@@ -115,6 +115,8 @@ class Observations:
         fill: str | float | None = None,
         gap_max: str | float | None = None,
         offset: str | float = 0,
+        interval_start: str | float | None = None,
+        interval_end: str | float | None = None,
     ) -> Observations:
         """Also group by windows of `t_event`.
 
@@ -128,6 +130,8 @@ class Observations:
                 `"linear"` or a number.
             gap_max: the windows of a longer gap stay empty. A time-weighted value holds at most this long.
             offset: start the windows this much later. With `"12h"`, days run from noon to noon.
+            interval_start, interval_end: each time is the start, or the end, of an interval of this length.
+                A time-weighted value holds for that interval.
         """
         windows = Windows.of(size, slide, lateness, timezone, offset)
         selection = select(self.selection.kind, self.selection.device, *self._span, timezone)
@@ -135,6 +139,15 @@ class Observations:
             fill = fill_method(fill)
         if gap_max is not None:
             windows = structs.replace(windows, gap_max_s=duration_s(gap_max))
+        interval = interval_start if interval_end is None else interval_end
+        if interval is not None:
+            if sum(option is not None for option in (gap_max, interval_start, interval_end)) > 1:
+                raise ValueError("set only one of gap_max, interval_start and interval_end")
+            length_s = duration_s(interval)
+            if not 0 < length_s < inf:
+                raise ValueError(f"an interval must be a positive duration such as 30min, not {interval!r}")
+            lag_s = 0 if interval_end is None else length_s
+            windows = structs.replace(windows, gap_max_s=length_s, interval_s=length_s, lag_s=lag_s)
         # Only windows without a zone or a slide, and of whole seconds, can be given a zone later.
         can_move = not timezone and windows.slide_s == windows.size_s and windows.size_s.is_integer()
         in_zone = partial(_in_zone, self._span) if can_move else None
@@ -260,7 +273,11 @@ class Observations:
             raise TypeError(f"the column name {name!r} is reserved for the key; choose another")
         if type(definition) is Mean and self._quantity and is_direction(self._quantity):
             definition = MeanDirection()
-        skips_directions = self._quantity is not None and isinstance(definition, Mean | TimeWeightedMean)
+        if isinstance(definition, Quantile) and is_direction(self._quantity or ""):
+            raise ValueError("directions have no percentiles; use the job resample with how=mean_direction")
+        skips_directions = self._quantity is not None and isinstance(
+            definition, Mean | TimeWeightedMean | Quantile
+        )
         if isinstance(definition, TimeWeighted):
             self._check_time_weighted(name)
             return Column(name, definition, value, takes_times=True, skips_directions=skips_directions)
@@ -292,6 +309,9 @@ class Observations:
     def _filling(self, grouping: Grouping) -> Filling | None:
         if self._windows is None:
             return None
+        weighted = set(map(type, grouping.time_weighted.values()))
+        if self._windows.interval_s and (not weighted or Increase in weighted):
+            raise TypeError("an interval applies only to an integral, a time-weighted mean or the time on")
         if self._fill is None and not grouping.time_weighted:
             if self._windows.gap_max_s < inf:
                 raise TypeError('gap_max needs fill, such as fill="linear"')
@@ -352,7 +372,7 @@ def _in_zone(span: tuple[float | str | None, float | str | None], job: Job, zone
     # If the bounds are still those that were written, read them again in the new zone.
     if source == select(source.kind, source.device, *span):
         source = select(source.kind, source.device, *span, zone)
-    windows = structs.replace(grouping.windows, zone=zone, since_s=-inf)
+    windows = structs.replace(grouping.windows, zone=zone, since_s=-inf, until_s=inf)
     filling = job.filling and replace(job.filling, windows=windows, since_s=-inf, until_s=inf)
     operator = Grouping(grouping.key_parts, grouping.columns, grouping.where, windows)
     return with_bounds(replace(job, operator=operator, timezone=zone, filling=filling), source)

@@ -20,11 +20,10 @@ from gateway.formats.reading import CELSIUS_DIGITS, Reading, kind_name, stored_p
 from gateway.import_records.tables import REMAINDER_KIND
 from gateway.mapreduce.model.imported_kinds import ImportedKind, ImportedNames
 from gateway.mapreduce.model.inputs import Selection
-from gateway.mapreduce.model.markers import GAP_PAYLOAD
 from gateway.mapreduce.model.payload_units import Converter
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.split_file import observations_in
-from gateway.observations.readings import is_event
+from gateway.observations.readings import GAP_PAYLOAD, is_event
 from underlay.data.meaning import convert, key_of, plain_names, unit_name
 from underlay.data.tables.cells import number_of, value_parser
 from underlay.data.tables.headings import heading_of, kind_and_unit, released_kind

@@ -5,18 +5,22 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from gateway.delivery.routing.routes import Route, Table
+from gateway.devices.registry import Registry
 from gateway.formats.decoder import Decoder
 from gateway.formats.source import Source
 from gateway.importing import usual_rows
+from gateway.mapreduce import JobFailed
 from gateway.mapreduce.compute import map_attempt
 from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
-from gateway.mapreduce.model.job import JobSource, with_table
+from gateway.mapreduce.model.job import JobSource, load, with_imported, with_table
 from gateway.observations.readings import json_value
 from tests.gateway.importing.test_same_answers import Store, rows_of, written
 from tests.gateway.mapreduce.scene import IMPORT
 from underlay.data.tables.options import TableOptions
+from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration
 
@@ -96,3 +100,32 @@ def test_a_live_marker_ends_a_hold(store, topic):
             store.records += decoder.by_topic(topic, body, 0.0, 1_736_467_200.0 + 3600 * hour)
     for source, expected in [JOBS[0], JOBS[2]]:
         assert_ends_with(stored_rows(store, source), expected)
+
+
+def test_times_that_end_intervals_need_their_length(store):
+    rows = "".join(f"12345678901,2,2025-03-{time}Z\n" for time in ("01T23:00", "01T23:30", "02T00:00"))
+    path = Path(written("Account,Load (kW),Interval End Time\n" + rows))
+    store.add(path)
+    with pytest.raises(InputError, match="--set interval_end=30min"):
+        run_local(ready_made("resample", INTEGRAL), [path])
+    with pytest.raises(JobFailed, match="--set interval_end="):
+        load(with_imported(ready_made("resample", INTEGRAL), store.tables))
+    source = ready_made("resample", INTEGRAL | {"interval_end": "30min"})
+    assert_ends_with(rows_of(run_local(source, [path])), (3, 3, 1.5 / 24))
+    assert_ends_with(stored_rows(store, source), (3, 3, 1.5 / 24))
+
+
+def test_a_gap_reaches_only_stores_and_keeps_the_latest_reading():
+    registry = Registry()
+    reading, gap = (
+        Decoder([]).by_topic("birdhouse/shed/power", body, 0.0, 1_736_467_200.0 + second)[0]
+        for second, body in enumerate([b"10", b"nan"])
+    )
+    for observation in (reading, gap):
+        registry.kept(observation, 50, 0.0, 0.0)
+    assert registry.entry("shed", "power").latest.payload == reading.payload
+    routes = [{"to": "store", "where": {"value": {"above": 5}}}, {"to": "phone"}]
+    routes += [{"to": "hub", "continue": True}, {"to": "broker"}]
+    table = Table(msgspec.convert(routes, tuple[Route, ...]), webhooks=["phone"], gateways=["hub"])
+    assert {route.to for route in table.match(gap, 50, 0)} == {"store", "hub"}
+    assert [len(table.match_alerts(observation, 50, 0)) for observation in (reading, gap)] == [1, 0]

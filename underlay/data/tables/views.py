@@ -64,6 +64,8 @@ class Wanted(msgspec.Struct, frozen=True):
     """The strings to which a query compares the kind."""
     gaps: bool = False
     """Whether the job holds values over time, and so must see where a sensor has none."""
+    holds_until_next: bool = False
+    """Whether it assumes that each value lasts from its time to the next reading."""
 
 
 def with_spellings(layout: Layout, wanted: Wanted) -> Layout:

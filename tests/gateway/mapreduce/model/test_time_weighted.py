@@ -73,15 +73,25 @@ def resampled(folder, changes, **parameters):
             id="a vane turns the short way",
         ),
         pytest.param([(23, 10), (72, 0)], {"gap_max": "3h"}, [10, 20, None, None], id="a value expires"),
+        pytest.param([(0, 10), (2, 10)], {"until": "2025-01-12"}, [20, None], id="the log ends before until"),
+        pytest.param([(0, 10), (99, 0)], {"until": "2025-01-12"}, [240, 240], id="the log continues"),
+        pytest.param([(99, 1)], {"until": "2025-01-12"}, [], id="the log starts after until"),
+        pytest.param([(20, 1), (23, 2)], {"interval_start": "2h"}, [4, 2], id="intervals with a gap"),
+        pytest.param(
+            [(24, 1), (25, 2), (48, 4), (49, 8)],
+            {"interval_end": "1h", "since": "2025-01-11", "until": "2025-01-12"},
+            [6],
+            id="intervals end at the bounds",
+        ),
         pytest.param([(0, 1), (0, 2), (1, 0)], {}, [2], id="the largest of one time holds"),
         pytest.param(
-            [(0, 1)],
+            [(0, 1), (9000, 0)],
             {"timezone": "Europe/Berlin", "since": "2025-03-29", "until": "2025-03-31T06:00"},
             [24, 23, 6],
             id="from before since through a short day",
         ),
         pytest.param(
-            [(0, 1)],
+            [(0, 1), (9000, 0)],
             {"timezone": "Europe/Berlin", "since": "2025-10-26", "until": "2025-10-27"},
             [25],
             id="a long day",
@@ -91,13 +101,16 @@ def resampled(folder, changes, **parameters):
         ),
     ],
 )
-def test_known_answers(tmp_path, changes, parameters, expected):
+@pytest.mark.parametrize("by_columns", [False, True])
+def test_known_answers(tmp_path, monkeypatch, changes, parameters, expected, by_columns):
+    if by_columns:
+        monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
     assert resampled(tmp_path, changes, **parameters) == expected
 
 
 def exact_row(changes, start_s, end_s, hold_s):
     integral = covered_s = on_s = 0
-    for (time_s, value), (next_s, _) in pairwise([*sorted(changes), (inf, None)]):
+    for (time_s, value), (next_s, _) in pairwise(sorted(changes)):
         if value == "MM":
             continue
         until_s = min(next_s, end_s, Fraction(time_s) + hold_s)
