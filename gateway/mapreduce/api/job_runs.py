@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from gateway.mapreduce import jobs as ready
+from gateway.mapreduce.api.job_probes import check_levels, check_stored_fields
 from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.duplicates.planning import plan_job
 from gateway.mapreduce.executors.local import run_local
@@ -161,11 +162,25 @@ def run(
             result = run_on_dask(source, plan, scheduler=scheduler, workers=workers)
     if plan.tables and not result.findings:
         result = msgspec.structs.replace(result, findings=examine(source, plan.splits()))
+
+    def execute(probe: JobSource) -> Result:
+        return run_local(probe, paths) if paths else _run_over_store(probe, at)
+
+    check_levels(source, plan, result, execute)
     # If the store gave no records or values, fetch its series for the diagnostics.
     stored: Series = []
     if not paths and (not result.records or empty_fields(source, result)):
         stored = gateway(at).series()
+    if stored:
+        check_stored_fields(source, result, stored, execute)
     return outcome_of(source, plan, result, state, stored=stored)
+
+
+def _run_over_store(source: JobSource, at: str | ApiClient) -> Result:
+    from gateway.mapreduce.executors.deployed import run_deployed
+
+    _, result = run_deployed(gateway(at), source)
+    return result
 
 
 def _check_can_read_store(source: JobSource, executor: str) -> None:

@@ -37,6 +37,7 @@ from gateway.mapreduce.output.unknown_names import unknown_kind
 from gateway.mapreduce.sql.any_table import plan_source
 from gateway.mapreduce.sql.database import check_query, open_database, run_query, sql_zone
 from gateway.mapreduce.sql.export import export_source
+from gateway.mapreduce.sql.level_check import check_levels
 from gateway.mapreduce.sql.readings import readings_of_export, readings_of_files
 from gateway.mapreduce.sql.series_warnings import relevant_warnings
 from gateway.mapreduce.sql.source import FILE_COLUMN, source_of_files
@@ -122,9 +123,10 @@ def run_sql(
         elif needs_source:
             chosen = source_of_store(database, folder, loaded, imported, usage, table.timezone)
             if chosen:
-                outcome = replace(outcome, columns="from " + ", ".join(f"source.{name}" for name in chosen))
+                outcome = replace(outcome, columns="from " + ", ".join(chosen))
             loaded = replace(loaded, records=len(database.view("readings")))  # without the remainders
-        spell_as_in_query(database, imported, usage)
+        if reads_store:
+            spell_as_in_query(database, imported, usage)
         if needs_readings and not needs_source and selection == Selection():
             diagnostics += _about_kind(database, usage)
         needed_units = check_units(database, query, plan, loaded.facts.units, rule)
@@ -134,6 +136,8 @@ def run_sql(
             return run_sql(query, paths, table, since=since, until=until, at=at, casts=casts, units=units)
         if needs_source:  # its columns have the units of their headings, not those of the readings
             loaded = replace(loaded, facts=replace(loaded.facts, units=None))
+        stored_headings = [name for stored in imported for name in stored.layout.names]
+        check_levels(database, usage, plan, [*_headings(plan), *stored_headings])
         result = run_query(database, query, loaded, table.timezone, _headings(plan))
     diagnostics += _about_query(usage, plan, loaded, table.timezone)
     return replace(outcome, result=result, diagnostics=tuple(diagnostics), source=None)

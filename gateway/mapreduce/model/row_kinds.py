@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from gateway.formats.reading import CELSIUS_DIGITS, kind_name
 from gateway.formats.values import unit_field, unit_of
 from gateway.mapreduce.model.records import Record
+from underlay.data import rules
 from underlay.data.meaning import base_unit, convert, key_of, unit_name
 from underlay.data.tables.blocks import text_blocks
 from underlay.data.tables.cells import name_of
@@ -71,8 +72,35 @@ def with_aliases(path: Path, layout: Layout, wanted: Wanted) -> Layout:
     return replace(layout, kind_aliases=kind_aliases, value_aliases=value_aliases, row_units=row_units)
 
 
+def with_common_aliases(layouts: dict[Path, Layout], wanted: Wanted) -> dict[Path, Layout]:
+    """Apply `with_aliases` to all files. If spellings of a kind differ in unit, only the exact one counts.
+
+    Raises InputError if such a name is not an exact kind that the job selects.
+    """
+    resolved = {path: with_aliases(path, layout, wanted) for path, layout in layouts.items()}
+    clash = next(_unit_clashes(list(resolved.values())), None)
+    if clash is None:
+        return resolved
+    name, spellings, problem = clash
+    if name not in spellings or name not in (*wanted.kinds, *wanted.compared_kinds):
+        raise InputError(problem, hint="spell the kind alike, or read the files in separate jobs")
+    others = replace(
+        wanted,
+        kinds=tuple(kind for kind in wanted.kinds if kind != name),
+        compared_kinds=tuple(kind for kind in wanted.compared_kinds if kind != name),
+    )
+    note = rules.DATA_SKIPPED(f"{problem}; only {name!r} is selected", "To read both, spell the kind alike.")
+    return with_common_aliases({path: layout.noting(note) for path, layout in layouts.items()}, others)
+
+
 def check_alias_units(layouts: Sequence[Layout]) -> None:
-    """Raise InputError if a name joins kinds of several tables that differ in unit.
+    """Raise InputError if a name joins kinds of several tables that differ in unit."""
+    for _, _, problem in _unit_clashes(layouts):
+        raise InputError(problem, hint="spell the kind alike, or read the files in separate jobs")
+
+
+def _unit_clashes(layouts: Sequence[Layout]) -> Iterator[tuple[str, tuple[str, str], str]]:
+    """Yield each name that joins kinds in different units, with their spellings and a description.
 
     Tables are converted by their own spelling of a kind, so `Power` in kW stays beside `power` in W.
     """
@@ -91,8 +119,8 @@ def check_alias_units(layouts: Sequence[Layout]) -> None:
             for name in (kind, *layout.value_aliases.get(spelling, ())):
                 other, other_unit = firsts.setdefault(name, (spelling, unit))
                 if other != spelling and other_unit != unit:
-                    problem = f"{name!r} means both {other!r} in {other_unit} and {spelling!r} in {unit}"
-                    raise InputError(problem, hint="spell the kind alike, or read the files in separate jobs")
+                    problem = f"{name!r} could mean both {other!r} in {other_unit} and {spelling!r} in {unit}"
+                    yield name, (other, spelling), problem
 
 
 def aliased(layout: Layout, record: Record) -> Record:

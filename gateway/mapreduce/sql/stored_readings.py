@@ -11,6 +11,7 @@ from typing import Any
 
 from gateway.import_records.tables import ImportedTable
 from gateway.mapreduce.model.imported_kinds import imported_kinds
+from gateway.mapreduce.model.stored_names import live_kinds
 from gateway.mapreduce.output.parquet import literal
 from gateway.mapreduce.sql.cell_table import is_present
 from gateway.mapreduce.sql.usage import QueryUsage
@@ -23,7 +24,9 @@ def spell_as_in_query(database: Any, tables: Sequence[ImportedTable], usage: Que
     for table in tables:
         if _wants_kinds(usage, table):
             _split_events(database, table, usage)
-    for imported in imported_kinds(tables, sorted(usage.strings)):
+    stored = [kind for (kind,) in database.sql("SELECT DISTINCT kind FROM exported ORDER BY 1").fetchall()]
+    live = live_kinds(tables, usage.compared_with("kind"), stored)
+    for imported in (*imported_kinds(tables, sorted(usage.strings)), *live):
         # Rename a kind only if the query does not also use its stored name.
         if not imported.field and imported.kind not in usage.strings:
             # Without a list of devices, `device IN (device)` matches them all.

@@ -33,6 +33,7 @@ from gateway.mapreduce.sql.usage import QueryUsage
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
+from underlay.wording import abridged_list
 
 _ADDED = {"device": "device", "kind": "kind", "t_event": "to_timestamp(t_event)"}
 _REBUILT = {
@@ -53,7 +54,7 @@ def source_of_store(
     usage: QueryUsage,
     timezone: str,
 ) -> list[str]:
-    """Create `source` after `readings`, and return the names of the tables that were chosen for it."""
+    """Create `source` after `readings`, and describe the tables that were chosen for it."""
     database.execute(f"DELETE FROM exported WHERE kind = '{REMAINDER_KIND}'")
     groups = related(tables)
     # Try the stored records first. Rows are rebuilt only if the query has a name that those lack.
@@ -78,7 +79,15 @@ def source_of_store(
         is_chosen = any(number in groups.get(name, ()) for name in chosen)
         if is_chosen and _reads_several_values(usage, tables[number]):
             raise InputError(row.uncertainty())
-    return chosen
+    return [_described(name, [tables[number] for number in groups.get(name, ())]) for name in chosen]
+
+
+def _described(name: str, tables: list[ImportedTable]) -> str:
+    """A table is named after one device, so list its devices if it has more."""
+    devices = list(dict.fromkeys(device for table in tables for device in table.devices))
+    if len(devices) < 2:
+        return f"source.{name}"
+    return f"source.{name} ({len(devices)} devices: {abridged_list(devices, 8)})"
 
 
 def _check_means_records(

@@ -200,7 +200,10 @@ def _identifier(device: str) -> str:
 
 
 def _nodes(tree: Any) -> Iterator[dict[str, Any]]:
+    """The nodes of a syntax tree, without the tests for NULL, which choose no table."""
     if isinstance(tree, dict):
+        if tree.get("type") in ("OPERATOR_IS_NULL", "OPERATOR_IS_NOT_NULL"):
+            return
         yield tree
         tree = list(tree.values())
     if isinstance(tree, list):

@@ -67,6 +67,33 @@ class QueryUsage:
                 texts[at] = f'"{view.removeprefix("source.")}"'
         return "".join(texts)
 
+    def filtered(self, condition: str) -> str:
+        """The query over only those rows of `source` and `readings` that meet a condition.
+
+        >>> QueryUsage("select hive.a from source.hive").filtered("b")
+        'select hive.a from (from source.hive where b) "hive"'
+        """
+        texts = [text for kind, text in _raw_tokens(self.query) if kind != "comment"]
+        places = [*self._places_of("source"), *self._places_of("readings")]
+        qualifiers = {
+            token.text
+            for at, token in enumerate(self._tokens)
+            if at not in places and self._name_after_dot(at)
+        }
+        for at in places:
+            last = at + 2 if self._name_after_dot(at) else at
+            name = self._tokens[last].text
+            texts[at] = f"(from {texts[at]}"
+            texts[last] = f"{texts[last].rstrip()} where {condition}) "
+            if name in qualifiers:
+                texts[last] += f'"{name}" '
+        return "".join(texts).strip()
+
+    def adds_up(self) -> bool:
+        """Whether the query has a count or a sum that a repeated row would change."""
+        totals = ("count", "count_star", "count_if", "countif", "sum", "fsum")
+        return any(name in totals and first.text != "distinct" for name, first in self._calls())
+
     def _name_after_dot(self, at: int) -> str:
         match self._tokens[at + 1 : at + 3]:
             case [_Token("other", "."), name]:

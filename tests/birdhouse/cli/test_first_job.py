@@ -13,6 +13,8 @@ MAIN = "from birdhouse.cli import main; main()"
 CHATTY = """
 from birdhouse import Job
 
+print("loading")
+
 def mapper(line):
     print("mapping")
     yield line.text, 1
@@ -44,7 +46,7 @@ def test_prints_and_the_hint_about_keys_stay_out_of_the_result(tmp_path):
     job.write_text(CHATTY)
     words.write_text("wren\nwren\n")
     done = python(MAIN, "job", "run", job, "--input", words, "--format", "csv")
-    for text in ("mapping", "reducing", "reducer-repeats-key"):
+    for text in ("loading", "mapping", "reducing", "reducer-repeats-key"):
         assert text in done.stderr
     assert done.stdout == 'key,value\nwren,"[""wren"",2]"\n'
 

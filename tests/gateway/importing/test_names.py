@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import shlex
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -11,6 +12,7 @@ from gateway.http.reads import _EXPORTS
 from gateway.import_records.tables import REMAINDER_KIND
 from gateway.importing.checking import InputFiles
 from gateway.mapreduce.api import job_runs, job_sql
+from gateway.mapreduce.executors import deployed
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.output.diagnosis import diagnose
 from tests.gateway.importing.test_same_answers import answer, store, written  # noqa: F401
@@ -43,6 +45,9 @@ CASES = {
     "Soil (10 cm)": wide("Soil (10 cm) [%]", "Soil (20 cm) [%]"),
     "PM10": wide("PM10 (µg/m³)", "PM1.0 (µg/m³)"),
     "Höhe [m]": wide("Höhe [m]"),
+    "Temp (B)": wide("Temp (B)", "Temp (A)"),
+    "temp_a": wide("Temp (A)", "Temp (B)"),
+    "flow_2": wide("Flow (L/s)", "Flow (MGD)"),
     "power": long("Power", "kW"),
     "WindSpeed": long("wind speed"),
 }
@@ -135,8 +140,70 @@ def test_a_series_with_a_label_as_its_unit_is_continued(imports):
     assert figures(hourly(path, kind="temperature_2").result.rows()) == [(2, 71)]
 
 
-@pytest.mark.parametrize("parameter", ["kind", "value"])
-def test_two_spellings_of_a_kind_do_not_mix_their_units(imports, parameter):
+def test_two_spellings_of_a_kind_do_not_mix_their_units(imports):
     later = long("power", "W").replace("17000", "17001")
     with pytest.raises(InputError, match="'Power' in kW and 'power' in W"):
-        hourly(written(long("Power", "kW")), written(later, "b.csv"), **{parameter: "power"})
+        hourly(written(long("Power", "kW")), written(later, "b.csv"), value="power")
+    assert figures(hourly("a.csv", "b.csv", kind="power").result.rows()) == [(2, 71)]
+
+
+@pytest.fixture
+def rows_of(imports, monkeypatch):
+    """Runs a ready-made job over files, or over the store."""
+    client = SimpleNamespace(series=lambda: [(record.kind, record.id.device) for record in imports.records])
+    monkeypatch.setattr(job_runs, "gateway", lambda _: client)
+    monkeypatch.setattr(deployed, "run_deployed", lambda _, source, *__: (None, imports.result(source)))
+
+    def run(name, *paths, **parameters):
+        outcome = job_runs.run(ready_made(name, parameters), "local" if paths else "birdhouse", paths)
+        return list(outcome.result.rows())
+
+    return run
+
+
+@pytest.mark.parametrize("text", [wide("Haze (FTU)"), "time,Haze (FTU)\n1700000000,70\n1700000060,72\n"])
+def test_an_unlisted_unit_may_be_left_out(imports, rows_of, text):
+    imports.add(written(text))
+    for paths in ([], ["a.csv"]):
+        assert figures(rows_of("hourly", *paths, kind="haze")) == [(2, 71)]
+        assert figures(rows_of("hourly", *paths, value="haze")) == [(2, 71)]
+        assert answer("select avg(value) from readings where kind = 'haze'", *paths)[1] == [(71,)]
+
+
+def test_live_series_have_the_same_lookup(imports, rows_of):
+    imports.add(written(long("wind_speed")))
+    imports.tables = ()
+    assert figures(rows_of("hourly", kind="WindSpeed")) == [(2, 71)]
+    assert answer("select avg(value) from readings where kind = 'WindSpeed'")[1] == [(71,)]
+    for parameter in ("sum", "by"):
+        with pytest.raises(InputError, match=r"'gust'; the input has .*wind_speed"):
+            rows_of("count", **{parameter: "gust"})
+
+
+def test_an_offset_without_a_sign_is_a_question(imports):
+    with pytest.raises(InputError, match="UTC-05:00"):
+        hourly(written("Date Time Gmt 05:00,temperature\n2025-07-14 09:05,2\n"))
+
+
+@pytest.mark.parametrize("paths", [[], ["a.csv"]])
+def test_camtrap_levels_are_kept_but_not_added_up(imports, rows_of, paths):
+    header = "deploymentID,eventStart,observationLevel,observationType,scientificName,count\n"
+    levels = enumerate(["event", "media", "media"])
+    imports.add(
+        written(header + "".join(f"a,2025-05-01T05:0{n}Z,{level},animal,fox,1\n" for n, level in levels))
+    )
+    assert answer("select count(*) from source where observationLevel = 'media'", *paths)[1] == [(2,)]
+    assert answer("select count(distinct scientificName) from source", *paths)[1] == [(1,)]
+    assert answer("select count(*) from source group by eventStart", *paths)[1] == [(1,)] * 3
+    for query in ("select sum(count) from source", "select count(*) from readings"):
+        with pytest.raises(InputError, match="too high") as raised:
+            answer(query, *paths)
+        assert answer(shlex.split(raised.value.hint)[4], *paths)[1][0][-1] == 1
+    for job, parameters in [("count", {"sum": "count"}), ("hourly", {"kind": "count"})]:
+        with pytest.raises(InputError, match="by=device,observationLevel"):
+            rows_of(job, *paths, **parameters)
+        assert [row["n"] for _, row in rows_of(job, *paths, by="device,observationLevel", **parameters)] == [
+            1,
+            2,
+        ]
+    assert rows_of("count", *paths, since="2025-05-01T05:01Z") == [(("a",), {"n": 2})]

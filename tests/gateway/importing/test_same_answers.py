@@ -1,6 +1,7 @@
 """Jobs and SQL give the same answers over imported records as over their files. A list plays the store."""
 
 import shlex
+import shutil
 from pathlib import Path
 from random import Random
 
@@ -22,6 +23,7 @@ from gateway.mapreduce.model.facts import Facts, must_repeat, unit_targets
 from gateway.mapreduce.model.inputs import BadFile
 from gateway.mapreduce.model.job import JobSource, load, wanted_of, with_imported
 from gateway.mapreduce.model.sorted_runs import write_run
+from gateway.mapreduce.model.stored_names import with_stored_names
 from gateway.mapreduce.model.stored_view import StoredView
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
@@ -72,7 +74,12 @@ class Store:
         return Outcome("sql", result, diagnostics=tuple(task_diagnostics(result)), from_files=False)
 
     def job(self, source):
-        source, scratch = with_imported(source, self.tables), DiskScratch(Path("tasks"), isolated=False)
+        return rows_of(self.result(source))
+
+    def result(self, source):
+        source = with_stored_names(source, self.tables, sorted({record.kind for record in self.records}))
+        shutil.rmtree("tasks", ignore_errors=True)
+        scratch = DiskScratch(Path("tasks"), isolated=False)
         for data in map(Observation.encode, self.records):
             scratch.append("split", len(data).to_bytes(4) + data)
         readings = [table for table in self.tables if table.layout.shape == "readings"]
@@ -84,7 +91,7 @@ class Store:
             raise BadFile(mapped.failure)
         assert not any([mapped.failure, mapped.counters, mapped.facts and mapped.facts.suspect_series])
         reduce_task(ReduceRequest(source, tuple(f"m.{n}" for n in range(len(mapped.sizes))), "r"), scratch)
-        return rows_of(Result.of(load(source), [Path("tasks/r").read_bytes()], [mapped], []))
+        return Result.of(load(source), [Path("tasks/r").read_bytes()], [mapped], [])
 
 
 @pytest.fixture
@@ -390,6 +397,7 @@ YARD = "time,temperature,wind\n2024-05-01T10:00Z,14,3\n2024-05-01T11:00Z,16,5\n"
         ("select count(*) from source", True),
         ("select sum(value) from source", True),
         ("from source", True),
+        ("select avg(temperature) from source where device is not null", True),
     ],
 )
 def test_an_unrelated_import_changes_no_answer(store, query, asks):
@@ -411,7 +419,7 @@ def test_a_query_may_span_tables_and_the_outcome_names_them(store):
     assert len(store.tables) == 2
     outcome = job_sql.run_sql("select max(weight), sum(wind) from source", (), TableOptions(), at="store")
     assert list(outcome.result.table().rows) == [(41, 16)]
-    assert outcome.columns == "from source.hive, source.yard"
+    assert outcome.columns == "from source.hive, source.yard (2 devices: yard, another)"
     with pytest.raises(InputError, match="no table has all"):
         answer("select avg(temperature), max(weight), max(wind) from source")
     joined = "select avg(hive.temperature - yard.temperature) from source.hive join source.yard using (time)"

@@ -26,7 +26,7 @@ TABLES = {  # each has one reading, 2 at `AT`: its kind, the number of rows, and
     "an error code": ("rain", 2, HOBO),
     "a unit after a comma": ("light", 1, f'#,Date-Time (UTC),"Light , lux"\n1,{AT},2\n'),
     "a placeholder": ("confidence", 1, f"{SONGS}0,3,Wren,2\n"),
-    "two levels": ("count", 1, f'{CAMTRAP}a,{AT},media,animal,"red\nfox",1\na,{AT},event,animal,fox,2\n'),
+    "a pair of zones": ("level", 1, "Date Time (Est/Edt),level\n2025-07-14 09:05,2\n"),
     "only media": ("count", 1, f"{CAMTRAP}a,{AT},media,animal,fox,2\n"),
     "a comma in the time": ("temperature", 1, "Date/Time,Unit,Value\n7/14/25, 1:05:00 PM,C,2\n"),
     "and a final separator": ("temperature", 1, "Date/Time,Unit,Value,\n7/14/25, 1:05:00 PM,C,2,"),
@@ -71,7 +71,7 @@ def test_all_routes_find_the_one_reading(path, kind, row_count, text, monkeypatc
     assert row[-4:] == (1, 2, 2, 2)
 
 
-@pytest.mark.parametrize("name", ["a placeholder", "two levels", "a comma in the time"])
+@pytest.mark.parametrize("name", ["a placeholder", "a comma in the time"])
 def test_an_import_finds_the_one_reading(path, name):
     path.write_text(TABLES[name][-1])
     _, imported = read_and_sort(

@@ -17,7 +17,7 @@ from underlay.data import meaning
 from underlay.data.meaning import DEVICE_NAMES, TIME_NAMES, Platform
 from underlay.data.tables.cells import name_of
 from underlay.data.tables.layout import Field
-from underlay.data.tables.unit_symbols import is_unit
+from underlay.data.tables.unit_symbols import is_unit_of
 
 SPELLINGS = {
     "device": DEVICE_NAMES,
@@ -45,7 +45,7 @@ def kind_and_unit(heading: str) -> tuple[str, str]:
     """
     stem, suffix = heading_of(heading)
     parts = [part.strip() for part in re.split(r"[)\]]\s*[(\[]|, ", suffix)]
-    unit = next(filter(is_unit, reversed(parts)), "")
+    unit = next((part for part in reversed(parts) if is_unit_of(stem, part)), "")
     labels = " ".join(part for part in parts if part != unit)
     return "_".join([stem, *labels.lower().split()]), unit
 

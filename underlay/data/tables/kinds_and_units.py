@@ -43,7 +43,7 @@ class KindsAndUnits:
         The schema's unit is not used if the line of units has one for this column.
         """
         kind, _ = heading_of(self._names[at])
-        _, unit = kind_and_unit(self._names[at])
+        _, unit = self._from_heading(at)
         column = self._known.get(at)
         if column:
             if column.role == "reading":
@@ -67,13 +67,23 @@ class KindsAndUnits:
             if ending_in_kind == [self._names[at]]:
                 return self._stated_kind
         if at not in self._known or not self._known[at].name:
-            kind, _ = kind_and_unit(self._names[at])
+            kind, _ = self._from_heading(at)
         return kind
 
     def unit_of(self, at: int) -> str:
         """The unit that a column's heading or the schema states or implies, or an empty string."""
         kind, unit = self.declared(at)
         return unit or self._unit_in_name(kind)
+
+    def _from_heading(self, at: int) -> tuple[str, str]:
+        """Like `kind_and_unit`. `Flow (MGD)` keeps the kind `flow` if a later `Flow (L/s)` would take it."""
+        kind, unit = kind_and_unit(self._names[at])
+        stem, text = heading_of(self._names[at])
+        if len(text) > 1 and not unit:
+            for other_kind, other_unit in map(kind_and_unit, self._names[at + 1 :]):
+                if other_kind == stem and other_unit:
+                    return stem, text
+        return kind, unit
 
     def _unit_in_name(self, heading: str) -> str:
         """The unit of temperature that a heading implies, or "".

@@ -36,7 +36,6 @@ class SkipRule(msgspec.Struct, frozen=True, array_like=True):
 
     at: int
     cell: str
-    if_any: str = ""
     applies: bool = False
     """Whether readers follow the rule in this file. `skipped_rows` decides that."""
 

@@ -13,7 +13,9 @@ from underlay.data.tables.ambiguity import Choice, Question
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.times import OFFSETS_H
 
-_HEADING = re.compile(r"(?i)Date-Time \((?!local)([A-Z]{2,4}T(?:/[A-Z]{3,5})?|[A-Z][\w. ]+ Time)\)")
+_HEADING = re.compile(r"(?i)Date[-_ ]?Time[_ ]?\((?!local)([A-Z]{2,4}T(?:/[A-Z]{3,5})?|[A-Z][\w. ]+ Time)\)")
+_PAIR = re.compile(r"(?i)(?<![A-Z])(?=([A-Z]{2,3}T)[\W_]([A-Z]{2,3}T)(?![A-Z]))")
+_UNSIGNED_OFFSET = re.compile(r"(?i)(?:GMT|UTC)[ _]*(0?[1-9]|1[0-4])[:_ ]?(00|30|45)(?!\d)")
 _REGIONS = {
     "America/Los_Angeles": ("PDT/PST", "Pacific Standard Time", "Pacific Daylight Time"),
     "America/Denver": ("MDT/MST", "Mountain Standard Time", "Mountain Daylight Time"),
@@ -37,7 +39,7 @@ def named_zone(heading: str) -> str:
 
 def zone_question(heading: str) -> Question | None:
     """What to ask if `named_zone` has no answer. None if the heading names no zone."""
-    if not _HEADING.fullmatch(heading):
+    if not _HEADING.fullmatch(heading) and not _possible_zones(heading):
         return None
     zones = _possible_zones(heading) or ["UTC"]
     choices = tuple(Choice(f"the times are in {zone}", TableOptions(timezone=zone)) for zone in zones)
@@ -45,6 +47,13 @@ def zone_question(heading: str) -> Question | None:
 
 
 def _possible_zones(heading: str) -> list[str]:
+    offset = _UNSIGNED_OFFSET.search(heading)
+    if offset:  # a program that tidies headings has removed the sign
+        return [f"UTC{sign}{int(offset[1]):02}:{offset[2]}" for sign in "-+"]
+    pairs = {"/".join(sorted(pair)) for pair in _PAIR.findall(heading.upper())}
+    zones = [zone for zone, names in _REGIONS.items() if pairs.intersection(names)]
+    if zones:
+        return zones
     match = _HEADING.fullmatch(heading)
     if not match:
         return []

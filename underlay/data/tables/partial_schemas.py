@@ -48,9 +48,7 @@ def options_with(schema: Schema, options: TableOptions) -> TableOptions:
 
 def skip_rules_of(columns: Columns) -> tuple[SkipRule, ...]:
     """The rules for skipping rows that the columns state."""
-    return tuple(
-        SkipRule(at, column.skip, column.skip_if_any) for at, column in columns.items() if column.skip
-    )
+    return tuple(SkipRule(at, column.skip) for at, column in columns.items() if column.skip)
 
 
 def labelled(layout: Layout, schema: Schema, options: TableOptions) -> Layout:

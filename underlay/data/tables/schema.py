@@ -71,8 +71,6 @@ class Column(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
     """A regular expression that most of the column's first cells must match."""
     skip: str = ""
     """A row with this cell is not a record, like a placeholder for "nothing detected"."""
-    skip_if_any: str = ""
-    """If given, `skip` applies only to a file in which the column also has this cell."""
 
 
 class Schema(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):

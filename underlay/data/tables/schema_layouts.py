@@ -254,7 +254,7 @@ def _column_of(layout: Layout, at: int) -> Column:
     column = Column(layout.names[at], role, _cell_type(layout, at, typed_field), typed_field.unit, part=part)
     for rule in layout.skip_rules:
         if rule.at == at:
-            column = replace(column, skip=rule.cell, skip_if_any=rule.if_any)
+            column = replace(column, skip=rule.cell)
     if field is None:
         return column
     if role == "reading" or field.name != _field_name(column, layout.kind_name):

@@ -109,7 +109,7 @@ def _with_format_patterns(columns: list[Column], format_name: str) -> list[Colum
             # A schema that an earlier release has stored lacks the rules for skipping rows.
             for at, column in matched(known, headings).items():
                 if column.skip:
-                    columns[at] = replace(columns[at], skip=column.skip, skip_if_any=column.skip_if_any)
+                    columns[at] = replace(columns[at], skip=column.skip)
             # Tags that were only fields so far are checked again.
             tags = [at for at, column in matched(known, headings).items() if column.role == "tag"]
             kept = [column for at, column in enumerate(columns) if not (at in tags and column.optional)]

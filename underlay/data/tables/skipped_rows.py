@@ -6,28 +6,22 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from underlay.data import rules
 from underlay.data.tables.distinct import distinct_rows
 from underlay.data.tables.layout import Layout
 from underlay.errors import InputError
 
-_HINT = "save a schema with `birdhouse data look --save-schema`, and remove its key `skip`"
-
 
 def with_skipped_rows(path: Path, layout: Layout) -> Layout:
-    """Decide each rule. One with a condition takes a pass over the file. Raises InputError."""
+    """Decide each rule. For Parquet, that takes a pass over the file. Raises InputError."""
     decided = []
     for rule in layout.skip_rules:
         applies = True
-        if rule.if_any or layout.container == "parquet":
+        if layout.container == "parquet":
             rows = distinct_rows(path, replace(layout, skip_rules=()), [rule.at], rule.at)
             cells = {row[rule.at].strip() for row in rows}
-            applies = rule.cell in cells and (not rule.if_any or rule.if_any in cells)
+            applies = rule.cell in cells
         which = f"rows whose {layout.names[rule.at]} is {rule.cell!r}"
         if applies and layout.container == "parquet":  # DuckDB reads it directly
             raise InputError(f"{which} cannot be skipped in Parquet", hint="remove them, or use the CSV file")
-        if applies and rule.if_any:
-            problem = f"{which} are skipped, because they repeat those with {rule.if_any!r}"
-            layout = layout.noting(rules.DATA_SKIPPED(problem, f"To read them, {_HINT}."))
         decided.append(replace(rule, applies=applies))
     return replace(layout, skip_rules=tuple(decided))

@@ -18,6 +18,23 @@ _OTHERS = (
 )
 _PREFIX = "[pnμumcdhkg]|nano|micro|milli|centi|hecto|kilo|mega"
 _SYMBOL = re.compile(rf"(?:(?:{_PREFIX})?(?:{'|'.join(_PREFIXED.split())})|{'|'.join(_OTHERS.split())})s?")
+_NOT_A_CURRENT = re.compile(
+    r"(?<![a-z])(temp|hum|moist|soil|pressure|level|depth|weight|volt|probe|(rh|t)\b)"
+)
+_A_SIZE = re.compile("size|length|mem|heap|disk|data|payload|traffic|free|used|sent|received|[rt]x")
+
+
+def is_unit_of(stem: str, text: str) -> bool:
+    """Like `is_unit`, but `A` and `B` may name probes instead of amperes and bytes.
+
+    >>> is_unit_of("temp", "A"), is_unit_of("temp", "B"), is_unit_of("load", "A"), is_unit_of("heap", "B")
+    (False, False, True, True)
+    """
+    if text.upper() == "A":
+        return "current" in stem or not _NOT_A_CURRENT.search(stem)
+    if text.upper() == "B":
+        return bool(_A_SIZE.search(stem))
+    return is_unit(text)
 
 
 def is_unit(text: str) -> bool:
