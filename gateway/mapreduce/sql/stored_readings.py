@@ -24,8 +24,8 @@ def spell_as_in_query(database: Any, tables: Sequence[ImportedTable], usage: Que
     for table in tables:
         if _wants_kinds(usage, table):
             _split_events(database, table, usage)
-    stored = [kind for (kind,) in database.sql("SELECT DISTINCT kind FROM exported ORDER BY 1").fetchall()]
-    live = live_kinds(tables, usage.compared_with("kind"), stored)
+    kinds = [kind for (kind,) in database.sql("SELECT DISTINCT kind FROM exported ORDER BY 1").fetchall()]
+    live = live_kinds(tables, usage.compared_with("kind"), kinds)
     for imported in (*imported_kinds(tables, sorted(usage.strings)), *live):
         # Rename a kind only if the query does not also use its stored name.
         if not imported.field and imported.kind not in usage.strings:

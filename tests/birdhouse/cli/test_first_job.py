@@ -8,6 +8,14 @@ from typer.testing import CliRunner
 
 from birdhouse.cli import app
 from gateway.api_client import ApiClient, ApiError
+from gateway.mapreduce.compute.scratch import DiskScratch
+from gateway.mapreduce.compute.tasks import MapRequest, map_with_retries
+from gateway.mapreduce.jobs import ready_made
+from gateway.mapreduce.model.inputs import split_files
+from gateway.mapreduce.model.job import load
+from gateway.mapreduce.output.results import Result
+from gateway.mapreduce.output.task_diagnostics import task_diagnostics
+from underlay.diagnostics import visible
 
 MAIN = "from birdhouse.cli import main; main()"
 CHATTY = """
@@ -72,3 +80,14 @@ def test_listing_the_ready_made_jobs_needs_no_gateway(monkeypatch, options, stat
     output = CliRunner().invoke(app, ["job", "list", *options]).output
     assert "wordcount" in output
     assert ("refused" in output) == reported
+
+
+def test_a_record_that_killed_two_attempts_is_named_in_a_warning(tmp_path):
+    words = tmp_path / "words.txt"
+    words.write_text("wren\nrobin\n")
+    source = ready_made("wordcount")
+    request = MapRequest(source, split_files([words])[0], "m", skip=frozenset({1}))
+    mapped = map_with_retries(request, DiskScratch(tmp_path / "tasks", isolated=False))
+    (warning,) = visible(task_diagnostics(Result.of(load(source), [], [mapped], [])))
+    assert "skipped 1 record" in warning.message
+    assert "died twice at the record words.txt" in warning.message
