@@ -16,9 +16,8 @@ from gateway.import_records.catalogue import tables_of
 from gateway.mapreduce import jobs as ready
 from gateway.mapreduce.engine.replies import unreachable_problem
 from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.job import SOURCE_BYTES_MAX, JobSource, Plain
+from gateway.mapreduce.model.job import SOURCE_BYTES_MAX, JobSource, Plain, with_imported
 from gateway.mapreduce.model.key_ranges import KeyRanges
-from gateway.mapreduce.model.stored_names import with_stored_names
 from gateway.mapreduce.output.results import Result
 from gateway.messages import Devices
 from kv.slots import SLOTS
@@ -63,7 +62,7 @@ def add_jobs(app: FastAPI, coordinator: JobClient, node: NodeClient, bodies: Bod
             if not job_request.paths:
                 imports = await node.catalogue("list")
                 kinds = {latest.kind for device in await node.ask(Devices()) for latest in device.latest}
-                source = with_stored_names(source, tables_of(imports), sorted(kinds))
+                source = with_imported(source, tables_of(imports), tuple(sorted(kinds)))
             return json_response(await coordinator.submit(source, job_request.paths), 201)
         except (JobFailed, NodeError) as error:
             raise Problem(422, str(error)) from error

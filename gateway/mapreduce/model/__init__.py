@@ -9,7 +9,7 @@ Start with `job`. `query` builds a job declaratively, and `objects` wraps one fr
 - Which code belongs to it, and how does that get any column? `job_code`; `row_fields`.
 - Which units do its readings get? `units`, `unit_evidence` and `payload_units`.
 - How do stored records become rows again? `imported_rows`. They get their files' names for kinds and columns
-  from `stored_view`, `stored_names`, `imported_kinds` and `imported_columns`.
+  from `stored_view`, `imported_kinds` and `imported_columns`.
 - How is data encoded for and between tasks? `split_file`, `keys` and `sorted_runs`.
 - What does a task report? `counters`, `facts` and `errors`.
 """

@@ -16,7 +16,10 @@ import msgspec
 from gateway.formats.reading import device_name
 from gateway.import_records.tables import REMAINDER_KIND, ImportedTable
 from gateway.mapreduce.model.intervals import stated_edge
+from gateway.mapreduce.model.row_kinds import stored_kinds_called
+from underlay.data.meaning import key_of
 from underlay.data.tables.event_logs import EVENT_KIND
+from underlay.data.tables.headings import kind_and_unit
 from underlay.data.tables.views import Wanted, column_called, kinds_called
 
 _DEVICES_MAX = 200
@@ -151,6 +154,22 @@ def _selects(patterns: Sequence[str], names: Sequence[str]) -> bool:
     if not patterns or not names:
         return True
     return any(fnmatchcase(name, pattern) for name in names for pattern in patterns)
+
+
+def live_kinds(
+    tables: Sequence[ImportedTable], names: Sequence[str], stored: Sequence[str]
+) -> list[ImportedKind]:
+    """The kinds outside the catalogue that these names mean, among all `stored` kinds."""
+    imported = {kind for table in tables for kind in table.kinds}
+    aliases = []
+    for name in names:
+        _, unit = kind_and_unit(name)
+        if unit or name in ("value", *stored) or not key_of(name):  # a live series' unit is not known here
+            continue
+        kinds = stored_kinds_called(name, stored)
+        if len(kinds) == 1 and kinds[0] not in imported:
+            aliases.append(ImportedKind(name, kinds[0], devices=()))
+    return aliases
 
 
 def _kinds_called(name: str, table: ImportedTable) -> list[str]:

@@ -28,7 +28,7 @@ from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.intervals import refusal, stated_edge, usual_step
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.records import Record
-from gateway.mapreduce.model.row_kinds import check_alias_units, with_aliases
+from gateway.mapreduce.model.row_kinds import with_common_aliases
 from kv.slots import SLOTS, slot_of
 from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.blocks import BLOCK_BYTES, END, count_lines, parts
@@ -264,11 +264,7 @@ class ExpectedInput(msgspec.Struct, frozen=True):
         ]
         with as_bad_file():
             layouts = layouts_for(tables, self.options, self.kind, self.missed_keys, self.wanted)
-            by_path = {
-                path: with_aliases(path, layout, self.wanted)
-                for path, layout in zip(tables, layouts, strict=True)
-            }
-            check_alias_units(list(by_path.values()))
+            by_path = with_common_aliases(dict(zip(tables, layouts, strict=True)), self.wanted)
         for path, layout in by_path.items():
             if self.needs_sequence and layout.sequence < 0 and not layout.native:
                 problem = "has no column of sequence numbers, so no gaps can be counted"

@@ -27,12 +27,13 @@ from gateway.import_records.tables import ImportedTable
 from gateway.mapreduce.model.bounds import BOUNDS, narrowed
 from gateway.mapreduce.model.errors import OBJECT_FILE, JobFailed, describe_error
 from gateway.mapreduce.model.filling import Filling
-from gateway.mapreduce.model.imported_kinds import ImportedNames
+from gateway.mapreduce.model.imported_kinds import ImportedNames, live_kinds
 from gateway.mapreduce.model.inputs import BadFile, ExpectedInput, Selection, as_bad_file
 from gateway.mapreduce.model.intervals import refusal
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.keys import Key
+from gateway.mapreduce.model.levels import LEVEL_COLUMN
 from gateway.mapreduce.model.operators import Combiner, Field, Functions, Grouping, Mapper, Operator, Reducer
 from gateway.mapreduce.model.printing import printing_to_stderr
 from gateway.mapreduce.model.stored_view import stored_kind
@@ -267,7 +268,9 @@ def _load_uncached(source: JobSource) -> Job:
     return job
 
 
-def with_imported(source: JobSource, tables: tuple[ImportedTable, ...]) -> JobSource:
+def with_imported(
+    source: JobSource, tables: tuple[ImportedTable, ...], stored_kinds: tuple[str, ...] = ()
+) -> JobSource:
     """Add `IMPORTED_PARAMETER`. The gateway never executes a job, so any string in it may be a name."""
     names = _strings_in(source.text)
     if source.file != OBJECT_FILE:  # its parameters hold its pickle
@@ -281,8 +284,10 @@ def with_imported(source: JobSource, tables: tuple[ImportedTable, ...]) -> JobSo
     # These names mean attributes of a record. Only through `.fields` can `device` or `kind` be a column.
     attributes = {"value"} if ".fields" in source.text else {"value", "device", "kind"}
     fields = [name for name in columns if name and name not in attributes]
-    imported = ImportedNames.of(tables, names, fields)
-    if not tables:
+    imported = ImportedNames.of(tables, names, [*fields, LEVEL_COLUMN])
+    live = live_kinds(tables, names, stored_kinds)
+    imported = msgspec.structs.replace(imported, kinds=(*imported.kinds, *live))
+    if not tables and not live:
         return source
     parameters = {**source.parameters, IMPORTED_PARAMETER: msgspec.json.encode(imported).decode()}
     return msgspec.structs.replace(source, parameters=parameters)

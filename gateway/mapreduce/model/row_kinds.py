@@ -93,12 +93,6 @@ def with_common_aliases(layouts: dict[Path, Layout], wanted: Wanted) -> dict[Pat
     return with_common_aliases({path: layout.noting(note) for path, layout in layouts.items()}, others)
 
 
-def check_alias_units(layouts: Sequence[Layout]) -> None:
-    """Raise InputError if a name joins kinds of several tables that differ in unit."""
-    for _, _, problem in _unit_clashes(layouts):
-        raise InputError(problem, hint="spell the kind alike, or read the files in separate jobs")
-
-
 def _unit_clashes(layouts: Sequence[Layout]) -> Iterator[tuple[str, tuple[str, str], str]]:
     """Yield each name that joins kinds in different units, with their spellings and a description.
 

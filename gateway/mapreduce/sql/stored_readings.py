@@ -10,8 +10,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from gateway.import_records.tables import ImportedTable
-from gateway.mapreduce.model.imported_kinds import imported_kinds
-from gateway.mapreduce.model.stored_names import live_kinds
+from gateway.mapreduce.model.imported_kinds import imported_kinds, live_kinds
 from gateway.mapreduce.output.parquet import literal
 from gateway.mapreduce.sql.cell_table import is_present
 from gateway.mapreduce.sql.usage import QueryUsage

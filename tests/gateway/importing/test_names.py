@@ -144,6 +144,7 @@ def test_two_spellings_of_a_kind_do_not_mix_their_units(imports):
     later = long("power", "W").replace("17000", "17001")
     with pytest.raises(InputError, match="'Power' in kW and 'power' in W"):
         hourly(written(long("Power", "kW")), written(later, "b.csv"), value="power")
+    assert figures(hourly("a.csv", "b.csv", kind="power").result.rows()) == [(2, 71)]
 
 
 @pytest.fixture

@@ -23,7 +23,6 @@ from gateway.mapreduce.model.facts import Facts, must_repeat, unit_targets
 from gateway.mapreduce.model.inputs import BadFile
 from gateway.mapreduce.model.job import JobSource, load, wanted_of, with_imported
 from gateway.mapreduce.model.sorted_runs import write_run
-from gateway.mapreduce.model.stored_names import with_stored_names
 from gateway.mapreduce.model.stored_view import StoredView
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
@@ -77,7 +76,7 @@ class Store:
         return rows_of(self.result(source))
 
     def result(self, source):
-        source = with_stored_names(source, self.tables, sorted({record.kind for record in self.records}))
+        source = with_imported(source, self.tables, tuple(sorted({record.kind for record in self.records})))
         shutil.rmtree("tasks", ignore_errors=True)
         scratch = DiskScratch(Path("tasks"), isolated=False)
         for data in map(Observation.encode, self.records):
