@@ -24,7 +24,7 @@ from birdhouse.cli.tokens import (
     TokenOption,
     api_client,
 )
-from underlay.data.tables.options import TableOptions
+from underlay.data.tables.options import TableOptions, flags_of
 from underlay.security.credentials import Role
 
 _NO_GATEWAY = ""
@@ -141,6 +141,7 @@ def run(
     with loading():
         from birdhouse import job_plots
         from birdhouse.cli.job_tables import live_progress, output, save_plot
+        from birdhouse.cli.other_percentiles import check_percentile
         from gateway.mapreduce.api import job_outputs, job_runs
         from gateway.mapreduce.model.job import expected_input
         from underlay.data.tables.locations import input_files
@@ -148,6 +149,10 @@ def run(
     job_outputs.check_output(out, form.value, [Path(job)])  # before the job's code runs
     job_plots.check_plot(plot, plot_column, plot_unit)
     parameters = _parameters(settings, since=since, until=until)
+    if job == "percentiles":
+        places = [*(("input", path) for path in inputs or []), ("dir", directory), ("at", at)]
+        flags = [f"--{flag}={place}" for flag, place in places if place]
+        check_percentile(parameters, [*flags, *flags_of(table)])
     source = job_runs.source_of(job, parameters, table, reads_files=bool(inputs))
     paths = input_files(inputs or [], text=not expected_input(source).records)
     job_outputs.check_output(out, form.value, paths)

@@ -12,16 +12,24 @@ _DIGITS = 9
 _MEAN = Mean()
 _Components = tuple[Moments, Moments]
 """East and north."""
+_POINTS = ("N", "NNE", "NE", "ENE", "E", "ESE", "SE", "SSE", "S", "SSW", "SW", "WSW", "W", "WNW", "NW", "NNW")
+_DEGREES = {point: 22.5 * index for index, point in enumerate(_POINTS)}
 
 
-class MeanDirection(Aggregate[_Components, Number, "float | None"]):
-    """The mean of directions in degrees, from 0 to below 360; None if they cancel, as 90 and 270 do."""
+def compass_degrees(value: object) -> float | None:
+    """The direction of an English compass point such as `SSE`, or None for any other value."""
+    return _DEGREES.get(value.strip().upper()) if isinstance(value, str) else None
+
+
+class MeanDirection(Aggregate[_Components, Number | str, "float | None"]):
+    """The mean of degrees or compass points, from 0 to below 360; None if they cancel, as 90 and 270 do."""
 
     def zero(self) -> _Components:
         return _MEAN.zero(), _MEAN.zero()
 
-    def add(self, state: _Components, value: Number) -> _Components:
-        angle = radians(number(value) % 360)
+    def add(self, state: _Components, value: Number | str) -> _Components:
+        point = compass_degrees(value)
+        angle = radians(number(value) % 360 if point is None else point)
         east, north = state
         return _MEAN.add(east, sin(angle)), _MEAN.add(north, cos(angle))
 

@@ -2,7 +2,7 @@
 
 Start with `results`. `parquet` writes that format.
 
-- Why is a result empty or doubtful? `diagnosis`.
+- Why is a result empty or doubtful? `diagnosis`. Are the values angles? `unnamed_directions`.
 - Does the input mix series? `input_rules`. Which copies were left out? `copies`.
 - What did the tasks report? `task_diagnostics`, and `released_counters` for earlier releases.
 """

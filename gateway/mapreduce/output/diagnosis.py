@@ -39,6 +39,7 @@ from gateway.mapreduce.output.input_rules import check_input
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.mapreduce.output.unknown_names import Series, all_series, check_device, check_kind, check_value
+from gateway.mapreduce.output.unnamed_directions import check_plain_mean
 from gateway.observations.validation import EVENT_S_MAX
 from underlay.data.meaning import QUANTITIES, is_one_of
 from underlay.data.rules import AMBIGUOUS_ZONE, NON_NUMERIC, SENTINEL_VALUE, UTC_ASSUMED
@@ -131,7 +132,9 @@ def explaining_no_output(source: JobSource, plan: InputPlan) -> Iterator[None]:
     """Turn `NoOutput` into a `BadFile` that explains the cause, if the input reveals one.
 
     For example, a single bad row, such as a footer, fails a job that selects none of the good rows.
+    A job that would take the plain mean of directions is refused before it starts.
     """
+    check_plain_mean(source, _sample(plan.tables))
     try:
         yield
     except NoOutput as error:
@@ -301,6 +304,12 @@ def _check_key(source: JobSource, grouping: Grouping, tables: Sequence[FileSplit
         if any(key[at] is not None for key, _ in result.rows()):
             continue
         hint = _hint_if_unknown(part.name, tables)
+        is_export = bool(tables) and all(table.layout and table.layout.has_payloads for table in tables)
+        if hint and is_export and source.parameters.get("by") == part.name:
+            fields = dict.fromkeys(field for record in _sample(tables) for field in record.fields)
+            if not nearest(part.name, fields.keys() - {"value", "unit"}):
+                problem = f"no record has the field {part.name!r}; an export does not keep a table's headings"
+                raise Ambiguous(problem, [Choice("group by device", parameters={"by": "device"})])
         if hint:
             raise InputError(f"no record has the field {part.name!r}", file=source.file, key="key", hint=hint)
 

@@ -263,6 +263,9 @@ def _with_kind_of_column(layout: Layout, kind: str, options: TableOptions) -> La
         if not is_nested:
             return layout
         return with_kind_names(layout, {named.name: kind})
+    places = columns_called(kind, [column.name for column in layout.columns])
+    if len(places) == 1:  # a column of states, such as true and false, is a kind only on request
+        return replace(layout, fields=(*layout.fields, replace(layout.columns[places[0]], name=kind)))
     at = by_spelling("value", layout.names, [field.at for field in layout.fields])
     if at < 0:
         return layout

@@ -160,9 +160,18 @@ def _about_lines_above(rows: Rows, line: int, separator: str, options: TableOpti
 
 
 def no_header_error(layout: Layout, row: list[str]) -> InputError:
+    cells = dict(enumerate(map(str.strip, row), start=1))
+    times_at = [at for at, cell in cells.items() if times.is_date(cell) or re.match(r"1\d{9}", cell)]
+    time_at = min(times_at, default=1)
+    time = str(time_at)
+    if re.match(r"\d\d?:\d\d", cells.get(time_at + 1, "")):
+        time += f"+{time_at + 1}"
+    numbers = [at for at, cell in cells.items() if at != time_at and re.fullmatch(r"-?\d+([.,]\d+)?", cell)]
+    # A whole number is more often a counter or a code.
+    value_at = min(numbers, key=lambda at: (cells[at].isdigit(), at < time_at), default=time_at + 1)
     return NoTimeColumn(
         f"found no header above {layout.separator.join(row)!r:.60}",
-        hint="use column numbers, such as --columns t_event=1,value=2, or use --header-line",
+        hint=f"use column numbers, such as --columns t_event={time},value={value_at}, or use --header-line",
     )
 
 
