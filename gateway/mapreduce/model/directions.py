@@ -9,16 +9,19 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator
 from shlex import quote
+from unicodedata import normalize
 
 from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.operators import Grouping, Operator, pack_value, unpack_value
 from gateway.mapreduce.model.sorted_runs import Pair
 
 _DIRECTION = re.compile(
-    r"(.*(wind|gust|wave) ?(from )?(dir|direction|bearing|deg|richtung)|wdir|wd|mwd)"
+    r"(.*(wind|gust|wave) ?(from )?(dir|direction|bearing|deg|richtung|richting)|wdir|wd|mwd"
+    r"|vind ?(retning|riktning)|tuulen ?suunta|kierunek wiatru"
+    r"|dir(ection|eccion|ezione|ec?cao)? ?(du |del? |do )?(vent|viento|vento))"
     r"( (avg|mean|deg|degt|degrees|rad|radians?|\d+ ?m?))*"
 )
-_MAY_BE_DIRECTION = re.compile(rb"(?i)wind|gust|wave|wd")
+_MAY_BE_DIRECTION = re.compile(rb"(?i)wind|gust|wave|wd|vind|tuulen|wiatru|vi?ent")
 """A quick test of a packed key."""
 _UNNAMED_KINDS = ("value", "state", "sensor")
 """With these kinds, the device's name says what is measured, as in Home Assistant."""
@@ -30,7 +33,8 @@ def is_direction(name: str) -> bool:
     >>> [is_direction(name) for name in ("Wind Direction (°)", "WDIR", "wind_dir_std", "wind_speed")]
     [True, True, False, False]
     """
-    return bool(_DIRECTION.fullmatch(" ".join(re.findall(r"[a-z\d]+", name.lower()))))
+    unaccented = re.sub("[\u0300-\u036f]", "", normalize("NFD", name.lower()))
+    return bool(_DIRECTION.fullmatch(" ".join(re.findall(r"[a-z\d]+", unaccented))))
 
 
 def names_radians(text: str) -> bool:

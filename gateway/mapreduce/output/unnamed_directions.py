@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import glob
+import re
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from itertools import chain, pairwise
@@ -23,6 +24,8 @@ from underlay.data.meaning import QUANTITIES, is_one_of
 from underlay.data.tables.ambiguity import Choice
 
 _CROSSINGS_MIN = 3
+_SUGGESTIVE_NAME = re.compile(r"(?i)(?<![a-z])(dir|ddd?|drct|direction|heading|bearing|azimuth)(?![a-z])")
+"""Such a name needs less evidence. It is not enough, since `DD` also stands for degree days."""
 
 
 def check_plain_mean(source: JobSource, sample: Iterable[Record]) -> None:
@@ -54,24 +57,26 @@ def check_plain_mean(source: JobSource, sample: Iterable[Record]) -> None:
         if len(by_kind) == 1 and all(compass_degrees(value) is not None for value in chain(*series.values())):
             raise AmbiguousFile(f"{name!r} has compass points, which are not numbers", [circular])
         is_known = is_direction(name) or is_one_of(name, QUANTITIES)
-        if takes_plain_mean and not is_known and wraps_around(list(series.values())):
+        if takes_plain_mean and not is_known and wraps_around(name, list(series.values())):
             plain = Choice("the plain mean", parameters={"how": "mean"}, replaces_job=replaces_job)
             problem = f"{name!r} wraps around between 360 and 0, as a direction does"
             raise AmbiguousFile(problem, [circular, plain])
 
 
-def wraps_around(series: Sequence[Sequence[Any]]) -> bool:
+def wraps_around(name: str, series: Sequence[Sequence[Any]]) -> bool:
     """Whether the values of some series wander around a circle of 360 degrees. The limits are assumptions."""
     # A 0 says nothing, since it also stands for calm, darkness and off.
     numbers = [[value for value in values if isinstance(value, int | float) and value] for values in series]
     angles = list(chain(*numbers))
     if not all(0 < angle <= 360 for angle in angles):
         return False
+    steps = [after - before for values in numbers for before, after in pairwise(values)]
+    if _SUGGESTIVE_NAME.search(name):
+        return any(abs(step) > 270 for step in steps)
     # A load that switches between 5 W and 350 W is rarely in between.
     between = [angle for angle in angles if 30 <= angle < 330]
     if len(between) < len(angles) / 3 or len({angle // 30 for angle in between}) < 8:
         return False
-    steps = [after - before for values in numbers for before, after in pairwise(values)]
     # A counter wraps only one way. On a line, the longest jumps are the rarest. On a circle, half turns are.
     crossings = min(sum(step > 315 for step in steps), sum(step < -315 for step in steps))
     half_turns = sum(157.5 < abs(step) <= 202.5 for step in steps)

@@ -264,7 +264,8 @@ def _with_kind_of_column(layout: Layout, kind: str, options: TableOptions) -> La
             return layout
         return with_kind_names(layout, {named.name: kind})
     places = columns_called(kind, [column.name for column in layout.columns])
-    if len(places) == 1:  # a column of states, such as true and false, is a kind only on request
+    # A column of states, such as true and false, is a kind only on request.
+    if len(places) == 1 and places[0] not in (layout.device, *layout.time):
         return replace(layout, fields=(*layout.fields, replace(layout.columns[places[0]], name=kind)))
     at = by_spelling("value", layout.names, [field.at for field in layout.fields])
     if at < 0:

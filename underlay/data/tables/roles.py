@@ -539,6 +539,8 @@ class _Table:
                 continue
             name = self._names[at] or str(at + 1)
             if distinct_count == len(self._sample[at]):
+                if distinct_count > 20 and all(map(str.isdigit, cells)):
+                    continue  # it numbers the rows
                 unique_columns.append(name)
             else:
                 repeating_columns.append(name)

@@ -57,6 +57,16 @@ def resampled(folder, changes, **parameters):
             [(0, 100), (23, 105), (25, 107), (26, 1), (27, 3)], {"how": "increase"}, [5, 5], id="a reset"
         ),
         pytest.param([(0, 1000.1), (1, 1000), (2, 1000.3)], {"how": "increase"}, [0.2], id="jitter"),
+        pytest.param([(0, 100), (1, 105), (2, 0), (3, 106)], {"how": "increase"}, [6], id="a reboot"),
+        pytest.param(
+            [(0, 900), (1, 902), (23, 0), (24, 0), (49, 0), (50, 905)],
+            {"how": "increase"},
+            [2, 0, 3],
+            id="a meter reads 0 across windows",
+        ),
+        pytest.param(
+            [(0, 0), (23, 0.2), (24, 0), (25, 0.2)], {"how": "increase"}, [0.2, 0.2], id="one tip on each day"
+        ),
         pytest.param(
             [(0, 1), (24, 3), (48, 7), (72, 20)],
             {"how": "increase", "since": "2025-01-11", "until": "2025-01-12"},
@@ -108,6 +118,23 @@ def test_known_answers(tmp_path, monkeypatch, changes, parameters, expected, by_
     assert resampled(tmp_path, changes, **parameters) == expected
 
 
+def without_dropouts(numbers):
+    """Replace the zeros of a meter that returns to its count by that count."""
+    repaired, step = list(numbers), None
+    kept = [at for at, (_, value) in enumerate(numbers) if value or not at or numbers[at - 1][1] < 0]
+    for left, right in pairwise(kept):
+        before, after = numbers[left][1], numbers[right][1]
+        if right == left + 1:
+            step = after if 0 <= after < before * 9 / 10 else abs(after - before) or step
+        elif before * 9 / 10 <= after <= before * 10 / 9:
+            is_brief = numbers[right][0] - numbers[left + 1][0] <= 6 * HOUR_S
+            if is_brief if step is None else after > step * (10 if is_brief else 100):
+                repaired[left:right] = [(time_s, before) for time_s, _ in numbers[left:right]]
+        else:
+            step = abs(after)
+    return repaired
+
+
 def exact_row(changes, start_s, end_s, hold_s):
     integral = covered_s = on_s = 0
     for (time_s, value), (next_s, _) in pairwise(sorted(changes)):
@@ -119,6 +146,7 @@ def exact_row(changes, start_s, end_s, hold_s):
         covered_s += held_s
         on_s += held_s if value else 0
     numbers = [(time_s, Fraction(str(value))) for time_s, value in sorted(changes) if value != "MM"]
+    numbers = without_dropouts(numbers)
     steps = [
         after if 0 <= after < before * 9 / 10 else after - before
         for (_, before), (time_s, after) in pairwise(numbers)

@@ -1,0 +1,72 @@
+"""A job that cannot give the right answer prints a command that does."""
+
+import shlex
+from itertools import accumulate
+from random import Random
+
+import pytest
+from typer.testing import CliRunner
+
+from birdhouse.cli import app
+from gateway.mapreduce.output.unnamed_directions import wraps_around
+
+pytestmark = pytest.mark.integration
+
+
+def run(arguments):
+    return CliRunner().invoke(app, [*arguments, "--format", "csv"])
+
+
+def table(tmp_path, heading, cells):
+    path = tmp_path / "log.csv"
+    rows = [f"2025-05-01T10:{minute:02}Z,{minute + 1},2.5,{cell}\n" for minute, cell in enumerate(cells)]
+    path.write_text(f"time,state,power,{heading}\n{''.join(rows)}")
+    return str(path)
+
+
+@pytest.mark.parametrize(
+    ("job", "cells", "answers"),
+    [
+        ("hourly", [340, 40], [10, 190]),
+        ("hourly", ["NW", "---", "E"], [22.5]),
+        ("percentiles --set q=95 --set window=1h", [0, 200], [190]),
+    ],
+)
+def test_the_printed_commands_give_the_answers(tmp_path, job, cells, answers):
+    refusal = run(["job", "run", *job.split(), "--input", table(tmp_path, "DD", cells), "--set", "value=DD"])
+    assert refusal.exit_code == 2
+    commands = [shlex.split(line) for line in refusal.stderr.splitlines() if line.startswith("  birdhouse")]
+    assert [float(run(command[1:]).stdout.split(",")[-1]) for command in commands] == answers
+
+
+@pytest.mark.parametrize("heading", ["Windrichting", "Dirección del viento"])
+def test_a_direction_in_another_language_needs_no_question(tmp_path, heading):
+    path = table(tmp_path, heading, [340, 40])
+    assert run(["job", "run", "resample", "--input", path, "--set", f"value={heading}"]).stdout.endswith(
+        ",10.0\n"
+    )
+
+
+def test_a_kind_means_the_column_of_that_name(tmp_path):
+    path = table(tmp_path, "running", ["true"] * 15 + ["false"] * 16)
+    result = run(["job", "run", "resample", "--input", path, "--set", "kind=running", "--set", "how=time_on"])
+    assert result.stdout.split(",")[-2] == "0.25"
+
+
+def test_a_table_without_a_header_gets_its_own_column_numbers(tmp_path):
+    path = tmp_path / "soil.csv"
+    path.write_text("1;2021.04.07 12:00;4;3.3\n2;2021.04.07 12:15;4;3.2\n")
+    assert "t_event=2,value=4" in run(["job", "run", "hourly", "--input", str(path)]).stderr
+
+
+def test_only_a_vane_wraps_around():
+    rng = Random(1)
+    walk = list(accumulate(rng.gauss(0, 20) for _ in range(2000)))
+    series = {
+        "vane": [value % 360 for value in walk],
+        "light": [abs(value % 720 - 360) for value in walk],
+        "noise": [rng.uniform(0, 360) for _ in walk],
+        "load": [rng.choice([5, 5, 350, 350, rng.uniform(5, 350)]) for _ in walk],
+        "counter": [7 * step % 360 for step in range(2000)],
+    }
+    assert [name for name, values in series.items() if wraps_around("x", [values])] == ["vane"]
