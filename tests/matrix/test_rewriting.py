@@ -13,7 +13,11 @@ import pytest
 import birdhouse
 from birdhouse.queries import QueryResult
 from gateway.mapreduce.api import job_runs
+from gateway.mapreduce.jobs import names, ready_made
+from gateway.mapreduce.model.job import IMPORTED_PARAMETER, load
+from gateway.mapreduce.model.objects import object_source
 from tests.matrix.servers import Servers
+from underlay.errors import BirdhouseError
 
 pytestmark = pytest.mark.integration
 
@@ -38,9 +42,13 @@ def modules():
         (folder / f"moved_{case}.py").write_text(
             f"def g(r): return {body.format(repr(column))}\ndef f(r): return g(r)"
         )
+    installed = folder / "site-packages"
+    installed.mkdir()
+    (installed / "pond.py").write_text("def depth(r): return r.fields.get('depth', 0)")
     with pytest.MonkeyPatch.context() as patch:
-        patch.syspath_prepend(folder)
-        patch.setenv("PYTHONPATH", str(folder), prepend=os.pathsep)
+        for path in (folder, installed):
+            patch.syspath_prepend(path)
+            patch.setenv("PYTHONPATH", str(path), prepend=os.pathsep)
         yield folder
     shutil.rmtree(folder)
 
@@ -95,3 +103,108 @@ def test_rewriting_a_job_changes_no_result(data, tmp_path, case):
         path.write_text(f"from birdhouse import Mean, Observations, Sum\n{function}\njob = {job}\n")
         for file_or_object in (str(path), runpy.run_path(str(path))["job"]):
             assert [row["x"] for row in rows_of(file_or_object, data)] == [expected], form
+
+
+POND = "time,device,Water Temp (°F),depth\n2024-05-01T00:00:00Z,p,50,3\n2024-05-01T01:00:00Z,p,68,4\n"
+METERS = (
+    "time,device,kind,value,unit\n2024-05-01T00:00:00Z,m,power,500,W\n2024-05-01T00:00:00Z,n,power,2,kW\n"
+)
+PROBES = "station,sensor,time,moisture,salt\n" + "".join(
+    f"s,{sensor},2024-06-01T10:{n}0Z,{value},1.5\n"
+    for n in range(2)
+    for sensor, value in (("top", 30), ("low", 10))
+)
+WARM = "Observations('water_temp').where(lambda r: r.fields[{}] > 60).aggregate(x=Sum())"
+HIDDEN = {
+    "installed": (POND, "Observations().value(depth).aggregate(x=Sum())", 7),
+    "wrapped": (POND, "Observations().value(lambda r: depth(r)).aggregate(x=Sum())", 7),
+    "only_logged": (POND, "Observations(device='p').value(logged).aggregate(x=Sum())", 4),
+    "computed_kind": (POND, "Observations('Water ' + 'Temp (°F)').aggregate(x=Sum())", 118),
+    "fahrenheit": (POND, WARM.format("'Water ' + 'Temp'"), 68),
+    "unrelated": (
+        POND,
+        "Observations().value(lambda r, c='depth': r.fields.get(c, 1)).aggregate(x=Sum())",
+        7,
+    ),
+    "computed_unrelated": (
+        POND,
+        "Observations().value(lambda r: r.fields.get('DEPTH'.lower(), 1)).aggregate(x=Sum())",
+        7,
+    ),
+    "skips_unrelated": (
+        POND,
+        "Observations().value(lambda r, c='depth': r.fields.get(c)).aggregate(x=Sum())",
+        7,
+    ),
+    "kept_column": (POND, "Observations('water_temp', units='keep').aggregate(x=Sum())", 118),
+    "kept_rows": (
+        METERS,
+        "Observations('power', units='keep').value(lambda r: r.value).aggregate(x=Sum())",
+        502,
+    ),
+}
+MAY_STOP = ("wrapped", "fahrenheit", "unrelated", "computed_unrelated")
+HEAD = """from birdhouse import Observations, Sum
+from pond import depth
+def logged(r):
+    print(r.fields["DEPTH".lower()])
+    return 1
+"""
+
+
+@pytest.fixture(scope="module")
+def shared_servers():
+    with closing(Servers("off")) as servers:
+        yield servers
+
+
+@pytest.fixture
+def store(modules, shared_servers):
+    """A store with two unrelated tables."""
+    servers = shared_servers
+    for name, table in (("pond.csv", POND), ("meters.csv", METERS)):
+        if not (modules / name).exists():
+            (modules / name).write_text(table)
+            birdhouse.import_files(modules / name, servers.service.folder)
+    return servers.service.folder
+
+
+def rows_after_advice(path, data):
+    """The rows of a job file, after adding the line that its error suggests."""
+    try:
+        return rows_of(str(path), data)
+    except BirdhouseError as error:
+        path.write_text(path.read_text() + str(error).split("`")[1])
+    return rows_of(str(path), data)
+
+
+@pytest.mark.parametrize("route", ["file", "store"])
+@pytest.mark.parametrize("case", HIDDEN)
+def test_hidden_names_and_kept_units_give_one_result(store, tmp_path, case, route):
+    table, job, expected = HIDDEN[case]
+    path, file = tmp_path / "job.py", tmp_path / "in.csv"
+    path.write_text(f"{HEAD}job = {job}\n")
+    file.write_text(table)
+    data = store if route == "store" else file
+    rows = rows_after_advice(path, data) if case in MAY_STOP else rows_of(str(path), data)
+    assert [row["x"] for row in rows] == [expected]
+
+
+def test_a_computed_name_does_not_change_the_series(modules, tmp_path):
+    path, file = tmp_path / "job.py", tmp_path / "in.csv"
+    file.write_text(PROBES)
+    results = []
+    for name in ("'sensor'", "'sen' + 'sor'"):
+        job = f"Observations('moisture').where(lambda r: r.fields[{name}]).key('device').aggregate(x=Sum())"
+        path.write_text(f"{HEAD}job = {job}\n")
+        results.append(rows_after_advice(path, file))
+    assert results[0] == results[1]
+
+
+def test_imports_do_not_make_ready_made_or_declarative_jobs_read_other_kinds():
+    readings = birdhouse.Observations("light").key("device")
+    jobs = [readings.aggregate(x=birdhouse.Mean()), readings.join(birdhouse.Observations("rain"))]
+    for source in [*map(ready_made, names()), *(object_source(job, {}) for job in jobs)]:
+        without_imports = load(source).key_ranges
+        source.parameters[IMPORTED_PARAMETER] = "{}"
+        assert load(source).key_ranges == without_imports, source.name

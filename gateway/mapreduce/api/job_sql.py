@@ -96,7 +96,7 @@ def run_sql(
     if rule == "keep" or (not rule and may_convert(query)):
         export = _with_units(export, units)
     if needs_readings:
-        plan = _plan_readings(paths, export, usage)
+        plan = _plan_readings(paths, export, usage, rule)
     else:
         plan = plan_source(paths, table)
     if not _adds_up_devices(usage):
@@ -203,10 +203,13 @@ def _headings(plan: InputPlan) -> Iterator[str]:
             yield from file.layout.names
 
 
-def _plan_readings(paths: Sequence[Path], export: JobSource, usage: QueryUsage) -> InputPlan:
+def _plan_readings(paths: Sequence[Path], export: JobSource, usage: QueryUsage, rule: str) -> InputPlan:
     expected = expected_input(export)
     wanted = replace(
-        expected.wanted, strings=tuple(sorted(usage.strings)), compared_kinds=usage.compared_with("kind")
+        expected.wanted,
+        strings=tuple(sorted(usage.strings)),
+        compared_kinds=usage.compared_with("kind"),
+        keeps_units=rule == "keep",
     )
     if "device" in usage.names:
         wanted = replace(wanted, devices=wanted.strings)

@@ -12,6 +12,7 @@ import msgspec
 
 from gateway.mapreduce.compute.text import lines_of
 from gateway.mapreduce.model.inputs import BadFile, ExpectedInput, FileSplit, Selection, as_bad_file
+from gateway.mapreduce.model.lookups import Lookups
 from gateway.mapreduce.model.markers import is_gap_record
 from gateway.mapreduce.model.records import AnyRecord, Record, Row, UnnumberedRow
 from gateway.mapreduce.model.row_fields import Columns
@@ -32,17 +33,17 @@ def records_of_file(
     selection: Selection,
     left_out: OnSkipped = lambda where, why: None,
     *,
-    whole_rows: bool = False,
+    lookups: Lookups | None = None,
 ) -> Iterator[AnyRecord]:
     """Return the selected records of a split. Reading them raises BadFile if the file is malformed.
 
-    With `whole_rows`, a record supplies any column on request.
+    With `lookups`, a record supplies any column on request.
     """
-    return chain.from_iterable(_selected(file, selection, left_out, whole_rows) for file in split.files)
+    return chain.from_iterable(_selected(file, selection, left_out, lookups) for file in split.files)
 
 
 def _selected(
-    split: FileSplit, selection: Selection, left_out: OnSkipped, whole_rows: bool
+    split: FileSplit, selection: Selection, left_out: OnSkipped, lookups: Lookups | None
 ) -> Iterator[AnyRecord]:
     layout = layout_of(split)
     if layout is None:
@@ -51,7 +52,7 @@ def _selected(
     if layout.native:
         records = (record for _, record in _documents(split, layout))
     else:
-        records = _rows(split, layout, blocks_of(split), left_out, whole_rows)
+        records = _rows(split, layout, blocks_of(split), left_out, lookups)
     if layout.has_payloads and not layout.gaps:
         records = (record for record in records if not is_gap_record(record))
     if layout.kind_aliases or layout.value_aliases:
@@ -134,9 +135,9 @@ def _rows(
     layout: Layout,
     text_blocks: Iterable[Block],
     left_out: OnSkipped,
-    whole_rows: bool = False,
+    lookups: Lookups | None = None,
 ) -> Iterator[Record]:
-    complete = Columns(layout).completed if whole_rows and not layout.has_payloads else None
+    complete = Columns(layout, layout, lookups).completed if lookups and not layout.has_payloads else None
     return readings(
         layout,
         text_blocks,

@@ -51,6 +51,7 @@ from gateway.mapreduce.model.imported_columns import RowView
 from gateway.mapreduce.model.inputs import FOLLOWING, TABLES, BadFile, FileSplit, Selection
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, target_units, wanted_of
 from gateway.mapreduce.model.keys import BadKey
+from gateway.mapreduce.model.lookups import Lookups
 from gateway.mapreduce.model.operators import Collector, Grouping, UserCodeError
 from gateway.mapreduce.model.payload_units import Converter, unit_in_name
 from gateway.mapreduce.model.query import TIMED, VALUE, reading
@@ -59,6 +60,7 @@ from gateway.mapreduce.model.same_instant import distinct
 from gateway.mapreduce.model.split_file import unpacks_to
 from gateway.mapreduce.model.stored_view import StoredView
 from gateway.mapreduce.model.usage import DeclaresUsage, find_usage
+from gateway.mapreduce.unit_trials.value_trials import outputs_of
 from underlay.data.database import connect, has_duckdb
 
 COLUMNAR_BYTES_MIN: float = 1 << 17
@@ -85,8 +87,10 @@ class MapAttempt:
         self._may_read_fields = find_usage(job.does, order.job.text).may_read_fields
         self._globals = JobGlobals(order.job)
         self._convert = Converter((*target_units(order.job), *order.units))
+        wanted = wanted_of(order.job, job)
+        self._lookups = Lookups(wanted)
         self._view = StoredView(
-            wanted_of(order.job, job),
+            wanted,
             self._convert,
             counts_rows=job.counts_rows and not job.needs_sequence,
             groups_by_heading=job.groups_by_heading,
@@ -97,8 +101,10 @@ class MapAttempt:
         if job.rebuilds_rows and isinstance(order.given, str):
             with scratch.reading(order.given + TABLES) as file:
                 tables = msgspec.msgpack.decode(file.read(), type=list[ImportedTable])
-            if tables:
-                self._rows = RowView(tables, wanted_of(order.job, job), self._view)
+            self._lookups = Lookups(wanted, [table.layout for table in tables])
+            tables = [table for table in tables if table.devices]
+            if tables or self._may_read_fields:
+                self._rows = RowView(tables, wanted, self._view, self._lookups)
         counts_once = order.job.parameters.get(SAME_INSTANT_PARAMETER) == "once"
         self._drops_stored_copies = counts_once and isinstance(order.given, str)
         self._scratch = scratch
@@ -126,6 +132,7 @@ class MapAttempt:
         files_bytes = sum(map(_file_bytes, files))
         if self._order.checks:
             problem = self._check_on_sample()
+            self._lookups.check()
             if problem:
                 raise JobFailed(f"job {self._order.job.name}: {problem}")
         self._units = UnitWatch(self._order.job, self._job, self._order.units)  # forget the sample
@@ -289,6 +296,7 @@ class MapAttempt:
             self._output.spill(collector.drain())
 
     def _outcome(self, collector: Collector, counters: Counters) -> Mapped:
+        self._lookups.check()
         split = self._order.given
         if isinstance(split, str):
             with suppress(FileNotFoundError), Counters(), self._scratch.reading(split + FOLLOWING) as file:
@@ -433,6 +441,7 @@ class MapAttempt:
             with self._scratch.reading(split) as stored:
                 if self._rows:
                     records = self._rows.records(stored, selection, self._units.watched)
+                    records = self._lookups.watched(records, self._has_output)
                 else:
                     records = self._view.records(stored, selection)
                 if self._drops_stored_copies:
@@ -440,13 +449,19 @@ class MapAttempt:
                 else:
                     yield self._units.watched(records)
 
+    def _has_output(self, record: Record) -> bool:
+        with Counters():  # the job's own counters must not count this call
+            return bool(outputs_of(self._operator, record))
+
     def _records_of(
         self, file: FileSplit, number: int, left_out: OnSkipped, profiler: Profiler | None
     ) -> Iterable[AnyRecord]:
         self._units.begin_file(file)
         # A profiler counts the records that are not selected, so it applies the selection itself.
         selection = Selection() if profiler else self._job.source
-        records = records_of_file(file, selection, left_out, whole_rows=self._may_read_fields)
+        records = records_of_file(
+            file, selection, left_out, lookups=self._lookups if self._may_read_fields else None
+        )
         if profiler:
             records = profiler.selected(records, number)
         if file.layout and file.layout.has_payloads:

@@ -30,7 +30,7 @@ from gateway.mapreduce.compute.profiling import series_of
 from gateway.mapreduce.model.directions import is_direction, names_radians
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import FileSplit
-from gateway.mapreduce.model.job import Job, JobSource, wanted_of
+from gateway.mapreduce.model.job import Job, JobSource, unit_rule, wanted_of
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.operators import Collector, Column, Field, Functions, Grouping
 from gateway.mapreduce.model.payload_units import stated_unit
@@ -67,7 +67,7 @@ class UnitWatch:
         self._job = job
         self._wanted = wanted_of(source, job)
         usage = find_usage(job.does, source.text)
-        self._keeps_units = job.units == "keep"
+        self._keeps_units = "keep" in (job.units, unit_rule(source.parameters))
         self._reads_fields = "fields" in usage.attributes
         self._may_read_fields = self._reads_fields or usage.may_read_fields
         self._reads_device = "device" in usage.attributes | usage.declared

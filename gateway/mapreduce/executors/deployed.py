@@ -16,7 +16,7 @@ from gateway.mapreduce.engine.messages import JobState, SplitPlan
 from gateway.mapreduce.engine.query_copies import is_query
 from gateway.mapreduce.model.errors import JobFailed, NoOutput
 from gateway.mapreduce.model.inputs import BadFile
-from gateway.mapreduce.model.job import JobSource
+from gateway.mapreduce.model.job import JobSource, with_names
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.output.results import Result
 from underlay.messages import MESSAGE_BYTES_MAX
@@ -120,7 +120,7 @@ def run_deployed(
 
     The result of a query's job is then removed from the store.
     """
-    job_id = gateway.submit(source, paths).id
+    job_id = gateway.submit(source if paths else with_names(source), paths).id
     try:
         state = gateway.follow(job_id, on_progress)
         return state, gateway.result(state)

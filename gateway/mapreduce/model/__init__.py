@@ -6,7 +6,7 @@ Start with `job`. `query` builds a job declaratively, and `objects` wraps one fr
 - What applies its logic? `operators`, `joining`, and `filling` for empty windows and time weighting.
 - What is its input? `inputs`, with `bounds`, `levels` and `same_instant`.
 - Which fields does it read? `usage`. Which storage keys? `key_ranges`.
-- Which code belongs to it, and how does that get any column? `job_code`; `row_fields`.
+- Which code belongs to it, and how does that get any column? `job_code`; `row_fields` and `lookups`.
 - Which units do its readings get? `units`, `unit_evidence` and `payload_units`.
 - How do stored records become rows again? `imported_rows`. They get their files' names for kinds and columns
   from `stored_view`, `imported_kinds` and `imported_columns`.

@@ -21,15 +21,17 @@ from gateway.formats.values import unit_of
 from gateway.import_records.tables import ImportedTable
 from gateway.mapreduce.model.imported_rows import Exported, RowBuilder, TableRow
 from gateway.mapreduce.model.inputs import BadFile, Selection
+from gateway.mapreduce.model.lookups import Lookups
 from gateway.mapreduce.model.markers import is_gap_record
+from gateway.mapreduce.model.payload_units import Converter
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.row_fields import Columns, RowFields
 from gateway.mapreduce.model.split_file import observations_in
 from gateway.mapreduce.model.stored_view import StoredView
 from underlay.data.meaning import unit_name
 from underlay.data.tables.cells import EMPTY_CELLS, value_parser
-from underlay.data.tables.layout import Field
-from underlay.data.tables.views import Wanted, view
+from underlay.data.tables.layout import Field, Layout
+from underlay.data.tables.views import Wanted, needs_rows, unconverted, view
 
 Watch = Callable[[Iterable[Record]], Iterable[object]]
 """Notes the units of readings that reach the job only as cells of a row."""
@@ -38,10 +40,14 @@ Watch = Callable[[Iterable[Record]], Iterable[object]]
 class RowView:
     """Like `StoredView`, with the rest of each imported row."""
 
-    def __init__(self, tables: Sequence[ImportedTable], wanted: Wanted, stored: StoredView) -> None:
+    def __init__(
+        self, tables: Sequence[ImportedTable], wanted: Wanted, stored: StoredView, lookups: Lookups
+    ) -> None:
         self._stored = stored
         self._builder = RowBuilder(tables)
-        self._tables = [_TableView(table, wanted, stored) for table in tables]
+        self._tables = [_TableView(table, wanted, stored, lookups) for table in tables]
+        self._no_columns = Columns(Layout(), Layout(), lookups)
+        self._may_select_tables = needs_rows("readings", wanted, names_columns=True)
 
     def records(self, file: BinaryIO, selection: Selection, watch: Watch) -> Iterator[Record]:
         """The selected records in a file of `SplitReader`. Raises BadFile."""
@@ -51,7 +57,7 @@ class RowView:
             if self._builder.may_join(observation.id.device, observation.kind):
                 joinable.append(observation)
             else:
-                yield from self._stored.selected([observation], takes)
+                yield from map(self._watched, self._stored.selected([observation], takes))
 
         instant = attrgetter("id.device", "t_event", "id.sequence")
         for _, of_instant in groupby(sorted(joinable, key=instant), instant):
@@ -65,20 +71,29 @@ class RowView:
                     for record in self._stored.selected([observations[row]], takes):
                         if is_gap_record(record):
                             record.fields = labels | record.fields
-                        yield record
+                        yield self._watched(record)
+
+    def _watched(self, record: Record) -> Record:
+        """Make a record of no table report the names that it lacks."""
+        if self._may_select_tables:
+            return self._no_columns.completed(record, [])
+        return record
 
 
 class _TableView:
     """How one job reads the rows of one table."""
 
-    def __init__(self, table: ImportedTable, wanted: Wanted, stored: StoredView) -> None:
+    def __init__(self, table: ImportedTable, wanted: Wanted, stored: StoredView, lookups: Lookups) -> None:
         self._table = table
         self._wanted = wanted
         self._stored = stored
         self._layout = layout = view(table.layout, wanted)
         self._by_row = table.layout.wide and not layout.wide
         """Whether the job gets one record for a row that has a column for each kind."""
-        self._columns = Columns(table.layout)
+        self._columns = Columns(
+            unconverted(table.layout) if wanted.keeps_units else table.layout, layout, lookups
+        )
+        self._lookups = lookups
         self._values = table.value_columns()
         fields = layout.named if layout.wide else (*layout.fields, *layout.named)
         self._named = [field for field in fields if field.name in (*wanted.columns, *wanted.words)]
@@ -106,6 +121,10 @@ class _TableView:
                         raise BadFile(row.uncertainty())
                     reading = self._in_file_unit(observations[exported], row)
                     value = reading.value
+                    if "value" in self._wanted.attributes and takes(reading):
+                        planned = self._reading(observations[exported], row)
+                        if unit_of(planned.fields) != unit_of(reading.fields):
+                            self._lookups.contradict(field.name, "the unit of the values")
                     reading.add_field(field.name, value)
                     list(watch([reading]))
                     return value
@@ -125,7 +144,10 @@ class _TableView:
         row_observations = [observations[reading] for reading in row.readings]
         needs_row_record = self._by_row and not self._stored.needs_columns
         if not self._named and not needs_row_record:  # the stored readings are enough
-            yield from self._stored.selected(row_observations, takes)
+            for observation in row_observations:
+                record = self._reading(observation, row)
+                if takes(record) and not self._stored.is_foreign(record):
+                    yield self._stored.with_columns(record)
             return
         readings = {self._values[record.kind].at: self._reading(record, row) for record in row_observations}
         records = list(readings.values())
@@ -163,7 +185,7 @@ class _TableView:
 
         A filter such as `fields["Air"] < 32` needs the file's unit, although the store has °C.
         """
-        if self._values[observation.kind].at not in self._inspected:
+        if self._values[observation.kind].at not in self._inspected and not self._wanted.keeps_units:
             return self._stored.record(observation)
         return self._in_file_unit(observation, row)
 
@@ -171,7 +193,11 @@ class _TableView:
         column = self._values[observation.kind]
         unit_at = self._layout.unit
         stated_unit = row.cells[unit_at] if unit_at >= 0 else ""
-        return self._stored.record(observation, unit_name(stated_unit or column.unit))
+        unit = unit_name(stated_unit or column.unit)
+        record = self._stored.record(observation, unit)
+        if self._wanted.keeps_units and unit:  # undo the import's conversion
+            return Converter(((record.kind, unit),))(record)
+        return record
 
     def _row_record(self, readings: dict[int, Record], example: Observation) -> Record:
         """Return one record for a whole row.

@@ -92,8 +92,8 @@ class Job:
         in_zone: moves the job's windows to a time zone. `Observations.window` sets it if they name none.
         imported: the imported series and columns that the job may name. The gateway sets it.
         rebuilds_rows: whether tasks join imported readings to rows. It follows from `imported`.
-        units: `"convert"` gives the job each kind in one unit. With `"keep"`, stored and exported readings
-            keep their own units.
+        units: `"convert"` gives the job each kind in one unit. With `"keep"`, each reading has the unit
+            in which it was written.
     """
 
     mapper: Mapper | None = None
@@ -254,13 +254,16 @@ def _load_uncached(source: JobSource) -> Job:
         edge = imported.interval_edge(wanted_of(source, job))
         if edge:
             raise JobFailed(f"job {source.name}: in an imported table, {refusal(edge)}")
+    # As a parameter, `keep` leaves tables converted, because jobs of release 0.4.0 rely on that.
+    if unit_rule(source.parameters) == "convert":
+        job = replace(job, units="convert")
     if IMPORTED_PARAMETER in source.parameters:
         job = replace(job, rebuilds_rows=imported.needs_rows(wanted_of(source, job)))
-        if find_usage(job.does, source.text).may_read_fields:  # it may ask for any cell of a row
+        # The job may ask for any cell of a row, or needs the cell with the row's unit.
+        if find_usage(job.does, source.text).may_read_fields or job.units == "keep":
             job = replace(
                 job, rebuilds_rows=True, imported=msgspec.structs.replace(imported, row_kinds=("*",))
             )
-    job = replace(job, units=unit_rule(source.parameters) or job.units)
     if bounds:
         job = _bounded(source, job, bounds)
     if same_instant == "once" and not isinstance(job.operator, Grouping):
@@ -291,6 +294,22 @@ def with_imported(
         return source
     parameters = {**source.parameters, IMPORTED_PARAMETER: msgspec.json.encode(imported).decode()}
     return msgspec.structs.replace(source, parameters=parameters)
+
+
+def with_names(source: JobSource) -> JobSource:
+    """Append the names that a job computes or imports to its text, where `with_imported` finds them."""
+    try:
+        wanted = wanted_of(source, load(source))
+    except JobFailed:  # its modules may be installed only on the workers
+        return source
+    shown = {*_strings_in(source.text), *source.parameters.values()}
+    hidden = [
+        name for name in dict.fromkeys((*wanted.kinds, *wanted.columns, *wanted.words)) if name not in shown
+    ]
+    text = source.text + "".join(f"\n{name!r}\n" for name in hidden if len(name) <= _NAME_LENGTH_MAX)
+    if len(text.encode(errors="replace")) > SOURCE_BYTES_MAX:
+        return source
+    return msgspec.structs.replace(source, text=text)
 
 
 def _strings_in(text: str) -> list[str]:
@@ -380,6 +399,7 @@ def wanted_of(source: JobSource, job: Job) -> Wanted:
         wanted,
         rows=wanted.rows or (job.counts_rows and not counts_by_kind),
         gaps=gaps,
+        keeps_units=job.units == "keep",
         holds_until_next=bool(job.filling and job.filling.holds_until_next),
     )
 

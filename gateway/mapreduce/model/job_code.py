@@ -3,20 +3,26 @@
 from __future__ import annotations
 
 import ast
+import dis
 import sys
 import warnings
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from functools import lru_cache
 from importlib.util import decode_source, find_spec, resolve_name
 from pathlib import Path
+from types import CodeType
 
 _OWN_PACKAGES = ("birdhouse", "edge", "gateway", "kv", "topologies", "underlay")
 LOG_FUNCTIONS = ("print", "pprint", "debug", "info", "warn", "warning", "error", "critical")
 """A statement that only calls one of these is a log line."""
 
 
-def nodes_of(text: str) -> list[ast.AST]:
-    """The nodes that can affect a job's result. Unused functions and log lines are left out."""
+def nodes_of(text: str, packages: frozenset[str]) -> list[ast.AST]:
+    """The nodes that can affect a job's result. Unused functions and log lines are left out.
+
+    `packages` define the functions that take the job's records. They count even if they are installed.
+    """
     nodes = _own_nodes(_without_logs(parse(text)))
     pending = list(_imported(nodes, nodes, package=""))
     seen: set[tuple[str, str]] = set()
@@ -27,7 +33,7 @@ def nodes_of(text: str) -> list[ast.AST]:
             continue
         seen.add((module, name))
         if module not in modules:
-            modules[module] = _user_module(module)
+            modules[module] = _user_module(module, packages)
         tree, package = modules[module]
         definition = [
             node for statement in tree.body if _defines(statement, name) for node in ast.walk(statement)
@@ -62,6 +68,23 @@ def may_hide_lookups(text: str) -> bool:
         if isinstance(node, ast.ImportFrom) and not _is_known(node.module or ""):
             return True
     return False
+
+
+@lru_cache(maxsize=256)
+def log_offsets(code: CodeType) -> frozenset[int]:
+    """The offsets in the bytecode of the arguments of log calls whose result is discarded."""
+    steps = list(dis.get_instructions(code))
+    skipped: set[int] = set()
+    for end, step in enumerate(steps[:-1]):
+        call = step.positions
+        if not (step.opname.startswith("CALL") and steps[end + 1].opname == "POP_TOP" and call):
+            continue
+        for other in steps[:end]:
+            at = other.positions
+            begins_call = at and (at.lineno, at.col_offset) == (call.lineno, call.col_offset)
+            if begins_call and other.opname != "LOAD_CONST" and other.argval in LOG_FUNCTIONS:
+                skipped.update(range(other.offset, step.offset))
+    return frozenset(skipped)
 
 
 def parse(text: str) -> ast.Module:
@@ -119,13 +142,14 @@ def _is_known(module: str) -> bool:
     return package in _OWN_PACKAGES or package in sys.stdlib_module_names
 
 
-def _user_module(name: str) -> tuple[ast.Module, str]:
+def _user_module(name: str, packages: frozenset[str]) -> tuple[ast.Module, str]:
     """A module's tree and package. The tree is empty for an installed library, whose names would mislead."""
     with suppress(ImportError, AttributeError, ValueError, OSError, SyntaxError):
         spec = None if _is_known(name) else find_spec(name)
         if spec and spec.origin:
             path = Path(spec.origin)
-            if path.suffix == ".py" and {"site-packages", "dist-packages"}.isdisjoint(path.parts):
+            is_local = {"site-packages", "dist-packages"}.isdisjoint(path.parts)
+            if path.suffix == ".py" and (is_local or name.partition(".")[0] in packages):
                 return _without_logs(parse(decode_source(path.read_bytes()))), spec.parent or ""
     return parse(""), ""
 

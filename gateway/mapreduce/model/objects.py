@@ -25,7 +25,7 @@ from gateway.mapreduce.model import query
 from gateway.mapreduce.model.bounds import BOUNDS
 from gateway.mapreduce.model.errors import OBJECT_FILE
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, UNIT_PARAMETER, Job, JobSource, Plain
-from gateway.mapreduce.model.job_code import LOG_FUNCTIONS
+from gateway.mapreduce.model.job_code import log_offsets
 from gateway.mapreduce.model.usage import find_wanted
 from underlay.errors import InputError
 
@@ -102,22 +102,6 @@ def _imports(function: FunctionType) -> Iterator[tuple[str, str]]:
             yield module, name
 
 
-def _without_logs(code: CodeType) -> Iterator[dis.Instruction]:
-    """The instructions, without the arguments of log calls whose result is discarded."""
-    steps = list(dis.get_instructions(code))
-    skipped: set[int] = set()
-    for end, step in enumerate(steps[:-1]):
-        call = step.positions
-        if not (step.opname.startswith("CALL") and steps[end + 1].opname == "POP_TOP" and call):
-            continue
-        for start, other in enumerate(steps[:end]):
-            at = other.positions
-            begins_call = at and (at.lineno, at.col_offset) == (call.lineno, call.col_offset)
-            if begins_call and other.opname != "LOAD_CONST" and other.argval in LOG_FUNCTIONS:
-                skipped.update(range(start, end))
-    return (step for index, step in enumerate(steps) if index not in skipped)
-
-
 def _bound_values(function: Any) -> list[Any]:
     """The values that a callable carries with it, such as defaults and the variables of its closure."""
     if isinstance(function, FunctionType):
@@ -138,7 +122,7 @@ def _reads(code: CodeType, variables: dict[str, Any]) -> Iterator[str]:
     ["record.fields['tag']", "'tag'", 'record.value']
     """
     chain = ""  # attributes of a local variable, such as `record.fields.get`
-    steps = list(_without_logs(code))
+    steps = [step for step in dis.get_instructions(code) if step.offset not in log_offsets(code)]
     for index, step in enumerate(steps):
         value = variables.get(step.argval) if step.opname == "LOAD_GLOBAL" else step.argval
         if step.opname in ("LOAD_ATTR", "LOAD_METHOD"):

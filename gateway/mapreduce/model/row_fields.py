@@ -7,6 +7,7 @@ from functools import lru_cache
 from typing import Any
 
 from gateway.mapreduce.model.inputs import as_bad_file
+from gateway.mapreduce.model.lookups import Lookups
 from gateway.mapreduce.model.records import Record
 from underlay.data.tables.cells import EMPTY_CELLS, value_parser
 from underlay.data.tables.layout import Field, Layout
@@ -17,21 +18,32 @@ _NO_COLUMNS = ("", "value", EMPTY_CELLS)
 
 
 class Columns:
-    """Finds and parses the columns of one table."""
+    """Finds and parses the columns of one table. `viewed` is its layout as the job reads it."""
 
-    def __init__(self, layout: Layout) -> None:
+    def __init__(self, layout: Layout, viewed: Layout, lookups: Lookups) -> None:
         self._layout = layout
-        self.called = lru_cache(maxsize=1024)(self._find)
+        self._viewed = viewed
+        self._lookups = lookups
+        self._called = lru_cache(maxsize=1024)(self._find)
         self.parser = lru_cache(maxsize=1024)(lambda field: value_parser(layout, field))
+
+    def called(self, name: object) -> Field | None:
+        """The column for a name that a record's fields lack."""
+        if not isinstance(name, str) or name in _NO_COLUMNS:
+            return None
+        field = self._called(name)
+        if field:
+            self._lookups.on_column(self._viewed, field)
+        else:
+            self._lookups.on_absent(name)
+        return field
 
     def completed(self, record: Record, cells: list[str]) -> Record:
         """Give a record access to the other cells of a file's row."""
         record.fields = RowFields.of(record.fields, self, lambda field: self.parser(field)(cells[field.at]))
         return record
 
-    def _find(self, name: object) -> Field | None:
-        if not isinstance(name, str) or name in _NO_COLUMNS:
-            return None
+    def _find(self, name: str) -> Field | None:
         with as_bad_file():
             return column_called(self._layout, name)
 

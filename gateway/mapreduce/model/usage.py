@@ -2,7 +2,7 @@
 
 A job that names its keys and values declares this, and its file is not examined. A mapper or another function
 declares nothing, so for such a job the answer comes from its syntax (`job_code`). A column that is not found
-there is supplied when the job asks for it (`row_fields`).
+there is supplied when the job asks for it (`row_fields`), and checked against the plan (`lookups`).
 """
 
 from __future__ import annotations
@@ -75,15 +75,18 @@ def find_usage(operator: Operator, text: str) -> Usage:
     """The usage of the job that runs `operator` and was loaded from `text`."""
     if isinstance(operator, DeclaresUsage):
         return operator.usage
+    functions = _user_functions(operator)
+    packages = frozenset(str(getattr(function, "__module__", "")).partition(".")[0] for function in functions)
     if not isinstance(operator, Grouping):
-        return _usage_of_code(text)
+        usage = _usage_of_code(text, packages)
+        return usage if functions else replace(usage, may_read_fields=False)
     getters = _getters(operator)
     declared = _attributes(getters)
     if any(isinstance(getter, Field) for getter in getters):
         declared.add("fields")
-    if all(map(_is_built_in, getters)):
+    if not functions:
         return Usage(declared=frozenset(declared))
-    return replace(_usage_of_code(text), declared=frozenset(declared))
+    return replace(_usage_of_code(text, packages), declared=frozenset(declared))
 
 
 def may_read_payloads(operator: Operator) -> bool:
@@ -200,6 +203,19 @@ def _getters(operator: Operator) -> list[object]:
     return [inner for getter in getters for inner in _unwrapped(getter)]
 
 
+def _user_functions(operator: Operator) -> list[object]:
+    """The user's code that is called with a record."""
+    functions = _getters(operator)
+    if _sides(operator):
+        filters = (inner for side in _sides(operator) for inner in _unwrapped(side.takes))
+        functions += [inner for inner in filters if getattr(inner, "__module__", "") != Selection.__module__]
+    elif isinstance(operator, Functions):
+        functions += _unwrapped(operator.mapper)
+    elif not isinstance(operator, Grouping):
+        functions.append(operator)
+    return [function for function in functions if not _is_built_in(function)]
+
+
 def _attributes(getters: Iterable[object]) -> set[str]:
     names: set[str] = set()
     for getter in getters:
@@ -229,8 +245,8 @@ def _is_built_in(getter: object) -> bool:
 
 
 @lru_cache(maxsize=32)
-def _usage_of_code(text: str) -> Usage:
-    nodes = nodes_of(text)
+def _usage_of_code(text: str, packages: frozenset[str]) -> Usage:
+    nodes = nodes_of(text, packages)
     variables = _local_names(nodes) - {"self", "cls"}
     methods = {node.func for node in nodes if isinstance(node, ast.Call)}
     attributes: set[str] = set()

@@ -11,6 +11,7 @@ from math import isclose
 from typing import NamedTuple
 
 from gateway.mapreduce.model.units import Origin
+from gateway.mapreduce.unit_trials.proofs import converts_operands, differ_by_calibration
 from gateway.mapreduce.unit_trials.value_trials import Leaves, Trials, hash_of, response_of
 from underlay.data.meaning import base_unit, convert, unit_name
 
@@ -43,9 +44,20 @@ def equivalence(
     numbers = _numbers(own)
     if not numbers:
         return None
-    is_proven = _is_labelled(own, unit) or all(
-        _are_close(numbers, _numbers(results(trials.with_origin(origin), origin.unit))) for origin in origins
-    )
+
+    def converts(origin: Origin) -> bool:
+        other = trials.with_origin(origin)
+        others = _numbers(results(other, origin.unit))
+        if _are_close(numbers, others) or differ_by_calibration(numbers, others, unit, origin.unit):
+            return True
+
+        def formula(own_value: float, other_value: float) -> list[float]:
+            leaves = trials.joint_result(own_value, other, other_value, place)
+            return [_number(word) for words in leaves.values() for word in words]
+
+        return converts_operands(formula, unit, origin.unit)
+
+    is_proven = _is_labelled(own, unit) or all(map(converts, origins))
     fixed = [[f"{number:.5g}" for number in row] for row in _numbers(own[:-1])]
     return Equivalence(hash_of(fixed) if fixed else None, is_proven)
 

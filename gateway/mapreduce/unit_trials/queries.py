@@ -17,18 +17,20 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
-from functools import cached_property, reduce
+from functools import cache, cached_property, reduce
 from itertools import islice, pairwise, permutations
 from typing import Any, NamedTuple, Protocol
 
 import duckdb
 import numpy as np
+from msgspec.structs import replace
 from numpy.typing import NDArray
 from xxhash import xxh3_64_intdigest
 
 from gateway.mapreduce.model.inputs import InputPlan
 from gateway.mapreduce.model.payload_units import unit_in_name
 from gateway.mapreduce.model.unit_evidence import UnitUse
+from gateway.mapreduce.unit_trials.proofs import converts_operands, differ_by_calibration
 from underlay.data.meaning import UNIT_NAMES, base_unit, convert, is_one_of, names_a_unit, unit_name
 from underlay.data.tables.units import units_as_read
 
@@ -102,7 +104,15 @@ class QueryTrials:
             selected_uses = (use for use in tried if use.scales)
             uses[unit] = sum(islice(selected_uses, _COMPARED_MAX), UnitUse())
         if not any(use.scales for use in uses.values()):  # no unit gives a result alone, as in a ratio
-            return dict.fromkeys(uses, UnitUse(reached=tuple(combined), unproven_at=tuple(combined)))
+            uses = dict.fromkeys(uses, UnitUse(reached=tuple(combined), unproven_at=tuple(combined)))
+        is_in_doubt = any(one.is_in_doubt_with(other) for one, other in permutations(uses.values(), 2))
+        is_convertible = len(set(map(base_unit, self._units))) == 1
+        if (
+            is_in_doubt
+            and is_convertible
+            and (self._converts_operands(combined) or self._calibrates(combined))
+        ):
+            return {unit: replace(use, unproven_at=()) for unit, use in uses.items()}
         return uses
 
     def units_read(self) -> int:
@@ -118,6 +128,49 @@ class QueryTrials:
             if result(f"DELETE FROM exported WHERE rowid IN (SELECT unnest('{rows}'::BIGINT[]))") != complete:
                 count += 1
         return count
+
+    def _converts_operands(self, combined: Sequence[int]) -> bool:
+        if len(self._units) != 2:
+            return False
+        unit, other_unit = self._units
+        rows = [row for series in self._series if series.unit == unit for row in series.rows]
+
+        def formula(value: float, other_value: float) -> list[float]:
+            return self._numbers(
+                combined,
+                _set_value(repr(other_value), self._of_kind),
+                _set_value(repr(value), f"rowid IN (SELECT unnest('{rows}'::BIGINT[]))"),
+            )
+
+        return converts_operands(formula, unit, other_unit)
+
+    def _calibrates(self, combined: Sequence[int]) -> bool:
+        """Whether equal quantities give the same results for all series, apart from a calibration."""
+        if len(self._series) > _TRIED_MAX:
+            return False
+
+        @cache
+        def results(attribution: str, unit: str) -> list[list[float]]:
+            quantities = (_in_unit(f"({value})", base_unit(unit), unit) for value in _SIZES)
+            return [
+                self._numbers(combined, attribution, _set_value(value, self._of_kind)) for value in quantities
+            ]
+
+        cases = dict.fromkeys((self._attribution(series), series.unit) for series in self._series)
+        for (one, unit), (other, other_unit) in permutations(cases, 2):
+            rows = results(one, unit)
+            if all(row == rows[0] for row in rows):
+                return False
+            if unit != other_unit and not differ_by_calibration(
+                rows, results(other, other_unit), unit, other_unit
+            ):
+                return False
+        return True
+
+    def _numbers(self, columns: Sequence[int], *changes: str) -> list[float]:
+        """The cells of some columns after the changes. Each column is sorted."""
+        result = self._run(*changes, shown="coalesce(try_cast({} AS DOUBLE), 0)")
+        return [float(cell) for at in columns if at < len(result) for cell in np.sort(result[at])]
 
     def _names(self, field: str) -> bool:
         """Whether the query mentions a field, as a name or inside a string."""
@@ -239,8 +292,8 @@ class QueryTrials:
         delete = f"DELETE FROM exported WHERE {self._of_kind} AND rowid <> {row}"
         return _responses([self._run(delete, _set_value(str(value), self._of_kind)) for value in values])
 
-    def _run(self, *changes: str) -> Columns:
-        """Apply the changes, run the query and roll back. Return the hashes of its cells."""
+    def _run(self, *changes: str, shown: str = "hash({})") -> Columns:
+        """Apply the changes, run the query and roll back. Return the SQL `shown` of each cell."""
         self._database.begin()
         try:
             for change in changes:
@@ -253,7 +306,7 @@ class QueryTrials:
                 for at, type_ in enumerate(result.types, start=1):
                     # The last digits of a sum depend on the order of its terms.
                     cell = f"try_cast(#{at} AS FLOAT)" if type_.id == "double" else f"#{at}"
-                    hashes.append(f"hash({cell}) AS c{at}")
+                    hashes.append(f"{shown.format(cell)} AS c{at}")
                 if hashes:
                     return list(result.project(", ".join(hashes)).fetchnumpy().values())
             return []

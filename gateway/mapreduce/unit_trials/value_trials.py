@@ -125,6 +125,12 @@ class Trials:
                     return results
         return [_leaves(series[0].get(place, ())) for series in outputs]
 
+    def joint_result(self, value: float, other: Trials, other_value: float, place: int) -> Leaves:
+        """The reducer's result for one value of this record and one of another."""
+        if not isinstance(self._operator, Functions):
+            return {}
+        return _reduced(self._operator, [self.outputs(value), other.outputs(other_value)], place, copies=1)
+
     def _trial_series(self, value: float) -> list[Outputs]:
         """The outputs for a few readings that start at `value`."""
         return [self.outputs(value * growth, step) for step, growth in enumerate(_GROWTH)]

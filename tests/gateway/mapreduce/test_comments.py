@@ -16,7 +16,9 @@ PROBES = "station,sensor,time,temperature\n" + "".join(
     f"a,air,2024-06-01T10:{n}0Z,30\na,soil,2024-06-01T10:{n}1Z,10\n" for n in range(2)
 )
 KINDS = "device,kind,t_event,value,ok\na,motion,1,0,false\na,light,2,5,true\n"
-CONFLICT = "device,kind,t_event,value,gain\n" + "".join(f"a,t,{min(n, 30)},{n},{n}.5\n" for n in range(32))
+CONFLICT = "device,kind,t_event,value,gain\n" + "".join(
+    f"a,t,{min(n, 30)},{n},{n % 2}.5\n" for n in range(32)
+)
 MEAN = "job = Observations('temperature'){}.key('device').aggregate(mean=Mean())"
 SUM = "def mapper(r):\n    yield 1, {}\njob = Job(mapper, lambda key, values: sum(values))"
 CASES = {

@@ -440,3 +440,47 @@ def test_a_rule_that_cannot_be_followed_is_refused(tmp_path, rule, problem):
         run_local(job(MAPPER, parameters), [path])
     with pytest.raises(InputError, match=problem):
         run_sql(SQL, [path], TableOptions(), parameters=parameters)
+
+
+@pytest.mark.parametrize(
+    ("formula", "expected"),
+    [
+        ("A / (B * 1000)", 0.25),
+        ("A / B / 10", 25),
+        ("A / 1000 - B", -1.5),
+        ("A + B * 1000", 2500),
+        ("A / B", None),
+        ("A - B", None),
+        ("A * B", None),
+        ("1 - B / A", None),
+    ],
+)
+def test_a_formula_of_two_devices_runs_only_if_it_converts(tmp_path, formula, expected):
+    path = export(tmp_path, [("a", 500, "W"), ("b", 2, "kW")])
+    operands = "max(value) filter (device = 'a') A, max(value) filter (device = 'b') B"
+    for query in (
+        mapper("[(0, (r.device.upper(), r.value))]", f"(lambda A, B: {formula})(**dict(values))"),
+        f"select {formula} as mean from (select {operands} from readings)",
+    ):
+        if expected:
+            assert means(result_of(query, path)) == [expected]
+        else:
+            with pytest.raises(InputError, match="unconverted"):
+                result_of(query, path)
+
+
+@pytest.mark.parametrize(
+    "query",
+    [
+        mapper("[(0, r.value * {'m0': 0.98, 'm1': 1030}[r.device])]"),
+        "select avg(value * if(device = 'm1', 1030, 0.98)) as mean from readings",
+    ],
+)
+def test_a_factor_may_both_convert_and_calibrate(tmp_path, query):
+    assert means(result_of(query, export(tmp_path, METERS[:2]))) == [1005]
+
+
+def test_keep_as_a_parameter_converts_a_table_only_for_jobs_as_released(tmp_path):
+    path, parameters = table(tmp_path, METERS[:2]), {"input.unit.*": "keep"}
+    assert means(run_local(job(MAPPER, parameters), [path])) == [1000]
+    assert means(run_sql(SQL, [path], TableOptions(), parameters=parameters).result) == [500.5]

@@ -64,6 +64,8 @@ class Wanted(msgspec.Struct, frozen=True):
     """The strings to which a query compares the kind."""
     gaps: bool = False
     """Whether the job holds values over time, and so must see where a sensor has none."""
+    keeps_units: bool = False
+    """Whether it needs each value in the unit in which the table has it."""
     holds_until_next: bool = False
     """Whether it assumes that each value lasts from its time to the next reading."""
 
@@ -93,6 +95,8 @@ def view(layout: Layout, wanted: Wanted) -> Layout:
         layout = replace(layout, gaps=True)
     if layout.has_payloads:
         return layout
+    if wanted.keeps_units:
+        layout = unconverted(layout)
     headings = [word for word in wanted.words if word in layout.names]
     named: dict[str, Field] = {}
     for name in (*wanted.columns, *headings):
@@ -118,6 +122,15 @@ def view(layout: Layout, wanted: Wanted) -> Layout:
         # A named column replaces the field of that name, and leaves `named` so that it is not read twice.
         fields = tuple(named.pop(field.name, field) for field in layout.fields)
     return replace(layout, fields=tuple(map(typed, fields)), named=tuple(map(typed, named.values())))
+
+
+def unconverted(layout: Layout) -> Layout:
+    """The layout without its conversions of units."""
+    row_units = set(layout.row_units)
+    for device, kind, target in layout.row_units:
+        conversions = layout.units.get(kind) or layout.units.get("", {})
+        row_units.update((device, kind, unit) for unit in conversions if conversions[unit] == target)
+    return replace(layout, units={}, row_units=tuple(sorted(row_units)))
 
 
 def as_rows(layout: Layout) -> Layout:
