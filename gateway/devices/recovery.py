@@ -32,7 +32,7 @@ from gateway.devices.registry import LatestEntry, Registry
 from gateway.messages import Latest
 from gateway.observations.times import GatewayClock, future_begins_s
 from gateway.series import DamagedBlock
-from gateway.series.ends import END_MS, OBSERVATION_KEY, Ends, Series, next_keys, time_ms
+from gateway.series.ends import END_MS, OBSERVATION_KEY, Ends, Series, is_gap, next_keys, time_ms
 from gateway.series.reader import read_value
 from gateway.storage.identity import says_the_same
 from gateway.storage.large_observations import Manifest, stored_observation
@@ -326,7 +326,11 @@ class Recovery:
             is_known = has_latest and key in (old.last_past, old.last_future)
             if key and not is_known:
                 value = yield from read_value(key, has_blocks=series.has_blocks)
-                self._take(key, value)
+                reading = None
+                if is_gap(value):
+                    first_ms = time_ms(old.last_past or entry.latest.key) if entry and has_latest else 0
+                    reading = yield from series.reading_before(key, first_ms)
+                self._take(*(reading or (key, value)))
         if new != old:
             self._ends.put(series.prefix, new)
             self._round.changed.append((series.prefix, old, new))

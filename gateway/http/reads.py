@@ -41,7 +41,7 @@ from gateway.messages import (
     StoredSeries,
     TimeRange,
 )
-from gateway.observations.readings import JPEG_START, to_cell
+from gateway.observations.readings import GAP_PAYLOAD, JPEG_START, to_cell
 from gateway.observations.validation import EVENT_S_MAX
 from gateway.queries import PAGE_MAX
 from gateway.storage.large_observations import stored_observation
@@ -112,7 +112,7 @@ def add_reads(app: FastAPI, node: NodeClient) -> None:
         """List observations by `t_event`: one page (json), or the whole range as a stream (ndjson, csv)."""
         wanted = _time_range(device, kind, since, until, limit, after)
         if format == "json":
-            page: Page = await node.ask(wanted)
+            page = await _page_of_readings(node, wanted)
             following = _page_token(page.next) or None
             return json_response(
                 {
@@ -205,6 +205,21 @@ def _add_gallery(app: FastAPI, node: NodeClient) -> None:
         if not jpeg:
             return tagged_response(request, placeholder.body, placeholder.media_type)
         return tagged_response(request, jpeg, "image/jpeg")
+
+
+async def _page_of_readings(node: NodeClient, wanted: TimeRange) -> Page:
+    """A page without gap records. It is empty only at the end of the range."""
+    limit = wanted.limit
+    while True:
+        page: Page = await node.ask(msgspec.structs.replace(wanted, limit=limit))
+        places = [at for at, stored in enumerate(page.observations) if stored.payload != GAP_PAYLOAD]
+        if len(places) > wanted.limit:  # read it again, to learn where the next page starts
+            limit = places[wanted.limit]
+        elif places or not page.next:
+            return msgspec.structs.replace(page, observations=tuple(page.observations[at] for at in places))
+        else:
+            wanted = msgspec.structs.replace(wanted, after=page.next)
+            limit = PAGE_MAX
 
 
 async def _while_connected(request: Request, read: Awaitable[T]) -> T:

@@ -15,12 +15,15 @@ from dataclasses import dataclass
 
 import msgspec
 
+from gateway.observations.readings import GAP_PAYLOAD
 from gateway.series.keys import PREFIX
 from gateway.series.keys import after as key_after
 from gateway.series.reader import SeriesReader, read_page
+from gateway.storage.large_observations import stored_observation
 from gateway.storage.script import Script
 
 PAGE_KEYS = 32
+_SCAN_KEYS = 256
 END_MS = 10**13
 """Later than every `t_event`."""
 OBSERVATION_KEY = re.compile(rb"(obs:\{[^{}]+\}:[^:]+:)(\d{13})\.(\d{3}):")
@@ -70,6 +73,29 @@ class Series:
             last = yield from self._last_key_after(self.prefix, end_ms)
         return last
 
+    def reading_before(self, gap_key: bytes, first_ms: int) -> Script[tuple[bytes, bytes] | None]:
+        """The key and value of the last reading from `first_ms` up to a gap record.
+
+        Keys can only be read forwards, so ever longer spans are searched, the latest first.
+        """
+        end, span_ms = gap_key, 60_000
+        while end > self._key_at(first_ms):
+            start = after = self._key_at(max(first_ms, time_ms(gap_key) - span_ms))
+            reading = None
+            while True:
+                page = yield from read_page(after, end, has_blocks=self.has_blocks, limit=_SCAN_KEYS)
+                entries = page.entries(_SCAN_KEYS)
+                if not entries:
+                    break
+                for key, value in entries.items():
+                    if not is_gap(value):
+                        reading = key, value
+                after = key_after(max(entries))
+            if reading:
+                return reading
+            end, span_ms = start, span_ms * 2
+        return None
+
     def _last_key_after(self, after: bytes, end_ms: int) -> Script[bytes]:
         last = yield from self._bisect(after, end_ms, packed=False)
         if not self.has_blocks:
@@ -112,6 +138,12 @@ class Series:
 
     def _key_at(self, at_ms: int) -> bytes:
         return self.prefix + b"%013d.%03d" % divmod(at_ms, 1000)
+
+
+def is_gap(value: bytes | None) -> bool:
+    """Whether a stored value is a gap record."""
+    observation = stored_observation(value)
+    return observation is not None and observation.payload == GAP_PAYLOAD
 
 
 def time_ms(key: bytes) -> int:

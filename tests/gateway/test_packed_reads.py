@@ -1,12 +1,17 @@
 """Pages, objects and latest values are the same whether a series is loose, packed or both."""
 
+import asyncio
 import random
+from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
 from edge.observation import Observation
+from gateway.http.reads import _page_of_readings
 from gateway.messages import Devices, Fetch, TimeRange
 from gateway.node import GatewayConfig
+from gateway.observations.readings import GAP_PAYLOAD
 from gateway.series.codec import encode_blocks
 from gateway.series.ends import Ends, Series, time_ms
 from gateway.series.reader import read_page
@@ -112,3 +117,23 @@ def test_a_page_starts_over_if_its_revision_is_compacted():
     first = next(script)
     script.send([7, [], [], 0])
     assert script.throw(CommandFailed("COMPACTED revision 7")) == first
+
+
+@pytest.mark.parametrize("packed", [False, True])
+def test_gap_records_are_neither_the_latest_value_nor_in_a_page(packed):
+    scene = Scene(config=SERVICE)
+    rows = make_observations(*range(1, 10))
+    rows = [row if row.id.sequence in (3, 4, 6) else replace(row, payload=GAP_PAYLOAD) for row in rows]
+    (pack if packed else put)(scene, entries_of(rows))
+    assert latest(scene) == ["cam1:6"]
+
+    async def ask(question):
+        return scene.ask(question, 0.1)
+
+    after, pages = b"", []
+    while after or not pages:
+        wanted = TimeRange("cam1", "temperature", limit=1, after=after)
+        page = asyncio.run(_page_of_readings(SimpleNamespace(ask=ask), wanted))
+        pages.append([row.id.sequence for row in page.observations])
+        after = page.next
+    assert pages == [[3], [4], [6]]

@@ -5,9 +5,15 @@ The rule for resets is that of Home Assistant's state class `total_increasing`.
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from fractions import Fraction
+from itertools import chain, groupby, islice, pairwise
+from operator import itemgetter
+from struct import iter_unpack
 from typing import Any, NamedTuple
+
+import numpy as np
 
 from gateway.mapreduce.aggregates.exact import rounded
 from gateway.mapreduce.aggregates.ordered import SortedPoints
@@ -19,13 +25,17 @@ RESET_BELOW = 0.9
 _STEPS_IF_BRIEF = 10
 _STEPS_IF_LONG = 100
 _BRIEF_S = 6 * 3600
+_FIRST_RUNS = 12
+"""The zeros at the start of a log, the first count, and ten changes."""
+
+_Point = tuple[float, float]
 
 
 class Increase(TimeWeighted):
     """By how much a counter rose in a window; None if that is unknown.
 
     A fall by more than 10 % is a restart from 0. A smaller one is subtracted, so that jitter cancels.
-    Zeros are ignored if the counter then jumps back to its old count.
+    A fall is ignored if the counter then jumps back to its old count.
     """
 
     def divisor_s(self, covered_s: Fraction) -> Fraction:
@@ -59,8 +69,8 @@ class _Counter:
                 self.zero_since_s = time_s
             return
         elif self.zero_since_s is not None:
-            is_near = RESET_BELOW * self.count <= value <= self.count / RESET_BELOW
-            if not is_near or not self._is_dropout(value, time_s - self.zero_since_s):
+            is_near = self.is_near(value)
+            if not is_near or not self.is_dropout(value, time_s - self.zero_since_s):
                 self.carried += _decimal(self.count)
             if not is_near:
                 self.step = abs(value)
@@ -72,26 +82,18 @@ class _Counter:
                 self.step = value
         self.count = value
 
-    def _is_dropout(self, value: float, zero_s: float) -> bool:
-        """Whether a jump from 0 to about the old count is too large to be new use.
+    def is_near(self, value: float) -> bool:
+        return self.count is not None and RESET_BELOW * self.count <= value <= self.count / RESET_BELOW
+
+    def is_dropout(self, jump: float, low_s: float) -> bool:
+        """Whether a jump back to about the old count is too large to be new use.
 
         A rain gauge that tips once on each of two days reads 0.2, 0 and 0.2, and has really been reset.
         """
-        is_brief = zero_s <= _BRIEF_S
+        is_brief = low_s <= _BRIEF_S
         if self.step is None:
             return is_brief
-        return value > self.step * (_STEPS_IF_BRIEF if is_brief else _STEPS_IF_LONG)
-
-
-class _Steps(NamedTuple):
-    """The numbers of a window."""
-
-    head: list[tuple[float, float]]
-    """The times and values up to the first step. What they mean depends on earlier windows."""
-    rise: str
-    """The rise after them, as a fraction."""
-    end: tuple[float | None, float | None, float | None] | None
-    """The last `count`, `step` and `zero_since_s`, or None if `head` tells everything."""
+        return jump > self.step * (_STEPS_IF_BRIEF if is_brief else _STEPS_IF_LONG)
 
 
 class _HeldCounter(HeldValue):
@@ -103,56 +105,75 @@ class _HeldCounter(HeldValue):
     def __init__(self, aggregate: TimeWeighted, hold_max_s: float) -> None:
         super().__init__(aggregate, hold_max_s)
         self._counter = _Counter()
+        self._points: Iterator[_Point] = iter(())
+        self._next: _Point | None = None
 
     def summarize(self, readings: SortedPoints) -> Any:
-        return span_of(readings, self._hold_max_s), _steps_of(readings)
+        changes = []
+        for block in readings.blocks():
+            points = block[block[:, 1] != NO_VALUE]
+            # One repeated value shows that the rise is 0 rather than unknown. More add nothing.
+            is_kept = np.ones(len(points), bool)
+            is_kept[2:] = points[2:, 1] != points[1:-1, 1]
+            changes.append(points[is_kept].astype("<f8").tobytes())
+        return span_of(readings, self._hold_max_s), b"".join(changes)
 
-    def advance(self, period: Period, summary: Any, following: Any) -> float | None:
-        span, packed_steps = summary or (None, None)
-        _, covered_s = self._integrate(period, span)
-        rises: list[Fraction] = []
-        if packed_steps:
-            steps = _Steps(*packed_steps)
-            for time_s, value in steps.head:
-                rises += self._read(time_s, value, period)
-            if steps.end:
-                rises.append(Fraction(steps.rise))
-                self._counter = _Counter(*steps.end)
-        _, packed_steps = following or (None, None)
-        if packed_steps:
-            time_s, value = _Steps(*packed_steps).head[0]
-            if time_s == period.end_s:  # the next window reads it again, which changes nothing
-                rises += self._read(time_s, value, period)
-        if not rises and not covered_s:
+    def look_ahead(self, summaries: Iterable[Any]) -> None:
+        points = chain.from_iterable(iter_unpack("<dd", changes) for _, changes in filter(None, summaries))
+        runs = (_Run(value, [time_s for time_s, _ in run]) for value, run in groupby(points, itemgetter(1)))
+        repaired = _without_dips(_without_leading_zeros(runs))
+        self._points = ((time_s, run.value) for run in repaired for time_s in run.times_s)
+        self._next = next(self._points, None)
+
+    def advance(self, period: Period, summary: Any) -> float | None:
+        _, covered_s = self._integrate(period, summary and summary[0])
+        counter = self._counter
+        self._read_until(period.start_s)
+        before = counter.rise
+        has_step = self._read_until(period.end_s)
+        if counter.count is None or not (has_step or covered_s):
             return None
-        return rounded(sum(rises, Fraction(0)))
+        return rounded(counter.rise - before)
 
-    def _read(self, time_s: float, value: float, period: Period) -> list[Fraction]:
-        """Take a reading, and return its step if it ends one in the period."""
-        ends_step = self._counter.count is not None and time_s > period.start_s
-        before = self._counter.rise
-        self._counter.read(time_s, value)
-        return [self._counter.rise - before] if ends_step else []
+    def _read_until(self, end_s: float) -> bool:
+        """Take the readings up to and at a time. Return whether one of them ends a step."""
+        has_step = False
+        while self._next and self._next[0] <= end_s:
+            has_step = self._counter.count is not None
+            self._counter.read(*self._next)
+            self._next = next(self._points, None)
+        return has_step
 
 
-def _steps_of(readings: SortedPoints) -> _Steps | None:
-    points = (point for block in readings.blocks() for point in block[block[:, 1] != NO_VALUE].tolist())
-    head: list[tuple[float, float]] = []
+class _Run(NamedTuple):
+    """Consecutive readings of one value."""
+
+    value: float
+    times_s: list[float]
+
+
+def _without_leading_zeros(runs: Iterator[_Run]) -> Iterator[_Run]:
+    """Drop the zeros at the start of a log if the jump from them is too large to be use."""
+    head = list(islice(runs, _FIRST_RUNS))
+    counts = [run.value for run in head if run.value]
+    step = max((abs(after - before) for before, after in pairwise(counts)), default=0)
+    if step and head[0].value == 0 and counts[0] > step * _STEPS_IF_LONG:
+        del head[0]
+    return chain(head, runs)
+
+
+def _without_dips(runs: Iterator[_Run]) -> Iterator[_Run]:
+    """Replace a passing fall to a value above 0 by the count before it. `_Counter` handles zeros."""
     counter = _Counter()
-    for time_s, value in points:
-        # One repeated value shows that the rise is 0 rather than unknown. More add nothing.
-        if len(head) < 2 or value != head[-1][1]:
-            head.append((time_s, value))
-        if value or counter.count is not None:  # leading zeros may belong to a dropout
-            counter.read(time_s, value)
-        if counter.step is not None:
-            break
-    else:
-        return _Steps(head, "0", None) if head else None
-    before = counter.rise
-    for time_s, value in points:
-        counter.read(time_s, value)
-    return _Steps(head, str(counter.rise - before), (counter.count, counter.step, counter.zero_since_s))
+    for run, following in pairwise(chain(runs, [None])):
+        assert run is not None
+        value, count = run.value, counter.count or 0
+        if following and 0 < value < RESET_BELOW * count and counter.is_near(following.value):
+            low_s = following.times_s[0] - run.times_s[0]
+            if counter.is_dropout(following.value - value, low_s):
+                value = count
+        counter.read(run.times_s[0], value)
+        yield _Run(value, run.times_s)
 
 
 def _decimal(value: float) -> Fraction:

@@ -89,7 +89,9 @@ class TimeWeighted(OrderedAggregate[_Reading]):
             return None
         carrier = self._carrier(inf)
         period = Period(span.first_s, span.last_s, span.last_s - span.first_s, ends_data=True)
-        return carrier.advance(period, carrier.summarize(state), following=None)
+        summary = carrier.summarize(state)
+        carrier.look_ahead([summary])
+        return carrier.advance(period, summary)
 
     def pack_points(self, points: Points) -> bytes:
         return points.astype("<f8").tobytes()
@@ -187,8 +189,11 @@ class HeldValue:
         """Reduce a window's readings to what `advance` needs, in a form that a row can hold."""
         return span_of(readings, self._hold_max_s)
 
-    def advance(self, period: Period, summary: Any, following: Any) -> float | None:
-        """Return the next window's result, from its summary and the following one. Both may be None."""
+    def look_ahead(self, summaries: Iterable[Any]) -> None:
+        """Offer all summaries of the series before the first `advance`. Only a counter needs them."""
+
+    def advance(self, period: Period, summary: Any) -> float | None:
+        """Return the next window's result, from its summary, which may be None."""
         integral, covered_s = self._integrate(period, summary)
         if not covered_s:
             return None
@@ -223,7 +228,7 @@ class _HeldSwitch(HeldValue):
 
 
 class _HeldCoverage(HeldValue):
-    def advance(self, period: Period, summary: Any, following: Any) -> float:
+    def advance(self, period: Period, summary: Any) -> float:
         _, covered_s = self._integrate(period, summary)
         return rounded(covered_s / Fraction(period.window_s)) if covered_s else 0.0
 

@@ -30,10 +30,17 @@ from gateway.mapreduce.model.job import (
     load,
     with_table,
 )
-from gateway.mapreduce.output.diagnosis import diagnose, empty_fields, explaining_no_output, layouts_as_read
+from gateway.mapreduce.output.diagnosis import (
+    diagnose,
+    empty_fields,
+    explaining_no_output,
+    layouts_as_read,
+    with_sampled_directions,
+)
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.mapreduce.output.unknown_names import Series
+from gateway.mapreduce.output.unnamed_directions import check_stored_mean
 from underlay.data.tables import times
 from underlay.data.tables.compatibility import kind_instead_of_default
 from underlay.data.tables.options import TableOptions
@@ -145,6 +152,7 @@ def run(
     paths = plan.paths
     if not paths:
         _check_can_read_store(source, executor)
+    source = with_sampled_directions(source, plan)
     state = None
     with explaining_no_output(source, plan):
         if executor == "birdhouse":
@@ -167,6 +175,8 @@ def run(
         return run_local(probe, paths) if paths else _run_over_store(probe, at)
 
     check_levels(source, plan, result, execute)
+    if not paths:
+        check_stored_mean(source, result)
     # If the store gave no records or values, fetch its series for the diagnostics.
     stored: Series = []
     if not paths and (not result.records or empty_fields(source, result)):

@@ -13,8 +13,9 @@ def job(
     by: str = "device",
     value: str = "",
     offset: str = "0h",
+    interval_end: str | None = None,
 ) -> Job:
     kind = kind or ("*" if value else "temperature")
     readings = series(Observations(kind, device), by, value)
-    windows = readings.window(window, timezone=timezone, offset=offset, fill=fill)
+    windows = readings.window(window, timezone=timezone, offset=offset, fill=fill, interval_end=interval_end)
     return windows.aggregate(n=(value or reading, Count()), mean=Mean(), min=Min(), max=Max())

@@ -6,13 +6,16 @@ has summed them alike by the time it knows their names, so it can only leave the
 
 from __future__ import annotations
 
+import json
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from shlex import quote
+from typing import Any
 from unicodedata import normalize
 
 from gateway.mapreduce.model import keys
-from gateway.mapreduce.model.operators import Grouping, Operator, pack_value, unpack_value
+from gateway.mapreduce.model.job import DIRECTIONS_PARAMETER, JobSource, load
+from gateway.mapreduce.model.operators import Grouping, pack_value, unpack_value
 from gateway.mapreduce.model.sorted_runs import Pair
 
 _DIRECTION = re.compile(
@@ -43,19 +46,55 @@ def names_radians(text: str) -> bool:
 
 
 def without_direction_means(
-    operator: Operator, rows: Iterable[Pair], warnings: dict[str, int]
+    source: JobSource, rows: Iterable[Pair], warnings: dict[str, int]
 ) -> Iterator[Pair]:
     """Empty the plain means of directions in a ready-made job's rows, and add the reason to `warnings`."""
+    job = load(source)
+    operator = job.operator
+    is_unnamed = _unnamed_test(source)
     columns = operator.columns if isinstance(operator, Grouping) else ()
     empty_means = {column.name: None for column in columns if column.skips_directions}
     for key, row in rows:
         choice = _choice_of_direction(key) if empty_means and _MAY_BE_DIRECTION.search(key) else ""
+        if empty_means and is_unnamed:
+            parts: Any = keys.unpack(key)
+            if is_unnamed(parts):
+                choice = f"kind={parts[job.key_names.index('kind')]}"
         if not choice:
             yield key, row
             continue
-        command = f"job run resample --set how=mean_direction --set {quote(choice)}"
-        warnings[f"directions have no plain mean or percentile, so it is left empty; use `{command}`"] = 1
+        warnings[about_empty_mean(choice)] = 1
         yield key, pack_value(unpack_value(row) | empty_means)
+
+
+def about_empty_mean(choice: str) -> str:
+    command = f"job run resample --set how=mean_direction --set {quote(choice)}"
+    return f"directions have no plain mean or percentile, so it is left empty; use `{command}`"
+
+
+def _unnamed_test(source: JobSource) -> Callable[[Any], bool] | None:
+    """A test for the keys whose mean a job leaves empty, or None if there are none."""
+    job = load(source)
+    in_files = json.loads(str(source.parameters.get(DIRECTIONS_PARAMETER, "[]")))
+    if not (in_files or job.imported.directions) or not takes_default_mean(source):
+        return None
+
+    def test(key: Any) -> bool:
+        parts = dict(zip(job.key_names, key, strict=True))
+        kind = parts["kind"]
+        stored_kinds = [kind, *(alias.kind for alias in job.imported.kinds if alias.name == kind)]
+        return kind in in_files or any(
+            series.kind in stored_kinds
+            and ("device" not in parts or series.covers(parts["device"], series.kind))
+            for series in job.imported.directions
+        )
+
+    return test
+
+
+def takes_default_mean(source: JobSource) -> bool:
+    """Whether a job has the name of a ready-made one that averages, and the user chose no method."""
+    return source.name in ("hourly", "resample") and "how" not in source.parameters
 
 
 def _choice_of_direction(key: bytes) -> str:

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from itertools import chain, groupby, pairwise
-from math import inf, isfinite, nan, nextafter
+from itertools import chain, groupby, pairwise, tee
+from math import inf, isfinite, nan
+from operator import itemgetter
 from typing import Any, NamedTuple
 from zlib import crc32
 
@@ -60,6 +61,7 @@ class Filling:
         counts: the columns that are 0 in an added row, whatever the method.
         time_weighted: the columns in which the latest value holds, whatever the method.
         directions: the columns in degrees, which `linear` fills along the shorter arc.
+        sums: whether this is a ready-made job that adds up the values of each window.
     """
 
     windows: Windows
@@ -69,6 +71,7 @@ class Filling:
     counts: tuple[str, ...] = ()
     time_weighted: tuple[tuple[str, TimeWeighted], ...] = ()
     directions: tuple[str, ...] = ()
+    sums: bool = False
 
     @property
     def reads_counters(self) -> bool:
@@ -76,7 +79,9 @@ class Filling:
 
     @property
     def holds_until_next(self) -> bool:
-        """Whether the result assumes that each value lasts from its time to the next reading."""
+        """Whether the result assumes that each value describes the time from it to the next reading."""
+        if self.sums:
+            return not self.windows.lag_s
         return bool(self.time_weighted) and not self.reads_counters and not self.windows.interval_s
 
     @property
@@ -113,22 +118,13 @@ class Filling:
                     yield _Window(*added, continues=True)
                 before = start, row | last_readings
             end_s = self._end_s(row)
-            # The series may also continue in an open window, which has no row yet.
-            continues = bool(next_row) or self._meets_open_window(start, watermark_s)
+            continues = bool(next_row)
             yield _Window(start, row, continues)
             if next_start == LATER:
                 # If all readings are earlier than `since_s`, only their row tells which columns there are.
                 template = row if start == EARLIER else None
                 for added in self._gap(series, before, (end_s, template), watermark_s):
                     yield _Window(*added, continues=continues)
-
-    def _meets_open_window(self, start: float, watermark_s: float) -> bool:
-        """Whether the rows after the window at `start` are cut short by one that is still open."""
-        if self.windows.lateness_s is None:
-            return False
-        if self.until_s < inf:
-            return self.windows.is_open(self.windows.starts(nextafter(self.until_s, -inf))[0], watermark_s)
-        return start != EARLIER and self.windows.is_open(self.windows.end(start), watermark_s)
 
     def _end_s(self, last_row: Row) -> float:
         """Up to when rows are added after a series' last one. Its last interval may span several windows."""
@@ -143,9 +139,13 @@ class Filling:
             name: carrier_of(aggregate, self.windows.gap_max_s) for name, aggregate in self.time_weighted
         }
         lag_s = self.windows.lag_s
-        for window, following in pairwise(chain(windows, [_Window(LATER, {}, continues=False)])):
-            start, row, continues = window
-            if start == LATER:
+        if self.reads_counters:
+            for name, carrier in carriers.items():
+                windows, ahead = tee(windows)
+                carrier.look_ahead(map(itemgetter(name), (window.row for window in ahead)))
+                del ahead  # a copy that nobody reads would keep all rows in memory
+        for start, row, continues in windows:
+            if start == LATER or self.windows.is_open(start, watermark_s):
                 return
             if start == EARLIER:
                 period = Period(self.since_s, self.since_s, self.windows.size_s, ends_data=False)
@@ -157,10 +157,9 @@ class Filling:
                     window_s=end_s - start,
                     ends_data=not continues and not self.windows.interval_s,
                 )
-            for name, carrier in carriers.items():
-                row[name] = carrier.advance(period, row[name], following.row.get(name))
+            results = {name: carrier.advance(period, row[name]) for name, carrier in carriers.items()}
             if start != EARLIER:
-                yield window
+                yield _Window(start, row | results, continues)
 
     def _gap(
         self,

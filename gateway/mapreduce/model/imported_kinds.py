@@ -15,8 +15,8 @@ import msgspec
 
 from gateway.formats.reading import device_name
 from gateway.import_records.tables import REMAINDER_KIND, ImportedTable
-from gateway.mapreduce.model.intervals import stated_edge
-from gateway.mapreduce.model.row_kinds import stored_kinds_called
+from gateway.mapreduce.model.intervals import ends_intervals
+from gateway.mapreduce.model.row_kinds import differ_in_label, stored_kinds_called
 from underlay.data.meaning import key_of
 from underlay.data.tables.event_logs import EVENT_KIND
 from underlay.data.tables.headings import kind_and_unit
@@ -59,8 +59,10 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
     row_kinds: tuple[str, ...] = ()
     """Patterns for the kinds from which rows with these columns are rebuilt."""
     has_wide_tables: bool = False
-    intervals: tuple[tuple[str, tuple[str, ...], tuple[str, ...]], ...] = ()
-    """For each table of intervals: the edge that its times mark, its kinds, and its devices (none: all)."""
+    intervals: tuple[tuple[tuple[str, ...], tuple[str, ...]], ...] = ()
+    """For each table whose times end intervals: its kinds, and its devices (none: all)."""
+    directions: tuple[ImportedKind, ...] = ()
+    """The series whose values look like directions, although their names do not."""
 
     @classmethod
     def of(
@@ -96,25 +98,21 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
             row_kinds=tuple(sorted(row_kinds)) if len(row_kinds) <= _KINDS_MAX else ("*",),
             has_wide_tables=any(table.layout.wide for table in tables),
             intervals=tuple(
-                (
-                    stated_edge(table.layout),
-                    tuple(table.kinds),
-                    tuple(table.devices) if len(table.devices) <= _DEVICES_MAX else (),
-                )
-                for table in tables
-                if stated_edge(table.layout)
+                (tuple(table.kinds), _devices_of(table)) for table in tables if ends_intervals(table.layout)
+            ),
+            directions=tuple(
+                ImportedKind(kind, kind, _devices_of(table)) for table in tables for kind in table.directions
             ),
         )
 
-    def interval_edge(self, wanted: Wanted) -> str:
-        """The `stated_edge` of a table of intervals that the job selects, or an empty string."""
+    def selects_interval_ends(self, wanted: Wanted) -> bool:
+        """Whether the job selects a table whose times are the ends of intervals."""
         names = [name for name in wanted.kinds if name != "*"] or list(wanted.aggregated)
         names += [alias.kind for alias in self.kinds if alias.name in names]
         device_names = [*wanted.devices, *map(device_name, wanted.devices)]
-        for edge, kinds, devices in self.intervals:
-            if _selects(names, kinds) and _selects(device_names, devices):
-                return edge
-        return ""
+        return any(
+            _selects(names, kinds) and _selects(device_names, devices) for kinds, devices in self.intervals
+        )
 
     def needs_rows(self, wanted: Wanted) -> bool:
         """Whether the job needs rebuilt rows. Aggregates of single columns do not need them."""
@@ -132,6 +130,7 @@ def imported_kinds(tables: Iterable[ImportedTable], names: Sequence[str]) -> lis
     """The series that each name would select from the files, if they are stored under another kind."""
     # The keys are (the job's name, the stored kind, the event's field).
     devices: dict[tuple[str, str, str], set[str]] = {}
+    headings: dict[tuple[str, str], set[str]] = {}
     for table in tables:
         for name in names:
             kinds = _kinds_called(name, table)
@@ -141,12 +140,23 @@ def imported_kinds(tables: Iterable[ImportedTable], names: Sequence[str]) -> lis
             field = table.event_kinds.get(kinds[0], "")
             kind = EVENT_KIND if field else kinds[0]
             devices.setdefault((name, kind, field), set()).update(table.devices)
+            column = table.value_columns().get(kind)
+            if column:
+                for device in table.devices:
+                    headings.setdefault((name, device), set()).add(table.layout.names[column.at])
+    ambiguous = {name for (name, _), of_device in headings.items() if differ_in_label(of_device)}
 
     aliases: list[ImportedKind] = []
     for (name, kind, field), device_names in devices.items():
+        if name in ambiguous:
+            continue
         listed_devices = tuple(sorted(device_names)) if len(device_names) <= _DEVICES_MAX else ()
         aliases.append(ImportedKind(name, kind, listed_devices, field))
     return aliases
+
+
+def _devices_of(table: ImportedTable) -> tuple[str, ...]:
+    return tuple(table.devices) if len(table.devices) <= _DEVICES_MAX else ()
 
 
 def _selects(patterns: Sequence[str], names: Sequence[str]) -> bool:

@@ -25,7 +25,7 @@ from msgspec.structs import replace
 
 from gateway.formats.reading import device_name, kind_name, stored_pattern
 from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.intervals import refusal, stated_edge, usual_step
+from gateway.mapreduce.model.intervals import ends_intervals, refusal, usual_step
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.row_kinds import with_common_aliases
@@ -64,6 +64,9 @@ class Selection(msgspec.Struct, frozen=True):
     device: str = "*"
     since_s: float = -inf
     until_s: float = inf
+
+    def shifted(self, by_s: float) -> Selection:
+        return replace(self, since_s=self.since_s + by_s, until_s=self.until_s + by_s)
 
     def takes(self) -> Callable[[Record], bool]:
         """Compile the selection into a predicate."""
@@ -365,8 +368,8 @@ def plan_inputs(inputs: Inputs, expected: ExpectedInput | None = None) -> InputP
             paths_to_read = paths[:1]
         layouts = expected.layouts_of(paths_to_read)
         for path, layout in zip(paths_to_read, layouts, strict=True):
-            if expected.wanted.holds_until_next and layout and stated_edge(layout):
-                raise BadFile(refusal(stated_edge(layout), usual_step(path, layout)), file=path)
+            if expected.wanted.holds_until_next and layout and ends_intervals(layout):
+                raise BadFile(refusal(usual_step(path, layout)), file=path)
         views = [layout and view(layout, expected.wanted) for layout in layouts]
         files = (
             FileSplit(

@@ -1,4 +1,4 @@
-"""Refuses to hold values from reading to reading if a table says that each describes an interval.
+"""Refuses to hold or add up values if a table says that each describes the interval before its time.
 
 The job must then state the interval's length, because missing rows look like longer intervals.
 """
@@ -15,17 +15,14 @@ from underlay.data.tables.layout import Layout
 from underlay.data.tables.rows import readings
 
 _INTERVAL = {"interval", "period", "hour"}
-_EDGES = {"end": {"end", "ending"}, "start": {"start", "starting", "begin", "beginning"}}
+_END = {"end", "ending"}
 
 
-def stated_edge(layout: Layout) -> str:
-    """`start` or `end` if the times have a heading such as `Interval End`, or else an empty string."""
+def ends_intervals(layout: Layout) -> bool:
+    """Whether the times have a heading such as `Interval End`."""
     heading = " ".join(layout.names[at] for at in layout.time if 0 <= at < len(layout.names))
     words = {word.lower() for word in re.findall(r"[A-Z]?[a-z]+|[A-Z]+", heading)}
-    for edge, spellings in _EDGES.items():
-        if words & _INTERVAL and words & spellings:
-            return edge
-    return ""
+    return bool(words & _INTERVAL and words & _END)
 
 
 def usual_step(path: Path, layout: Layout) -> str:
@@ -39,11 +36,11 @@ def usual_step(path: Path, layout: Layout) -> str:
     return f"{step_s:g}s" if step_s % 60 else f"{step_s / 60:g}min"
 
 
-def refusal(edge: str, length: str = "") -> str:
+def refusal(length: str = "") -> str:
     """The error's text, with the setting that solves it."""
     example = "" if length else ", such as 30min"
-    setting = f"interval_{edge}={length or 'LENGTH'}"
+    setting = f"interval_end={length or 'LENGTH'}"
     return (
-        f"each time is the {edge} of an interval, so the job needs its length{example}; "
-        f"add --set {setting}, or give interval_{edge} to .window() in a job file"
+        f"each time is the end of an interval, so the job needs its length{example}; "
+        f"add --set {setting}, or give interval_end to .window() in a job file"
     )

@@ -34,7 +34,16 @@ from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.keys import Key
 from gateway.mapreduce.model.levels import LEVEL_COLUMN
-from gateway.mapreduce.model.operators import Combiner, Field, Functions, Grouping, Mapper, Operator, Reducer
+from gateway.mapreduce.model.operators import (
+    Combiner,
+    Field,
+    Functions,
+    Grouping,
+    Mapper,
+    Operator,
+    Reducer,
+    lag_of,
+)
 from gateway.mapreduce.model.printing import printing_to_stderr
 from gateway.mapreduce.model.stored_view import stored_kind
 from gateway.mapreduce.model.units import UNIT_RULE_PARAMETER, UNIT_RULES, Conversions
@@ -56,6 +65,8 @@ SAME_INSTANT_PARAMETER = "input.same_instant"
 copy of a reading counts. With `once`, equal readings count once even within a file. See `duplicates`."""
 IMPORTED_PARAMETER = "input.imported"
 """`Job.imported` as JSON. The gateway adds it from its catalogue."""
+DIRECTIONS_PARAMETER = "input.directions"
+"""The kinds in the job's files whose values look like directions, as JSON."""
 UNIT_PARAMETER = "input.unit."
 """Followed by a kind: the unit to which its stored readings are converted."""
 
@@ -226,6 +237,7 @@ def _load_uncached(source: JobSource) -> Job:
         name: value for name, value in source.parameters.items() if not name.startswith(UNIT_PARAMETER)
     }
     parameters.pop("input.copy_minutes", None)  # a hint that clients of release 0.3.0 send
+    parameters.pop(DIRECTIONS_PARAMETER, None)
     same_instant = parameters.pop(SAME_INSTANT_PARAMETER, "keep")
     table_json = str(parameters.pop(TABLE_PARAMETER, "{}"))
     imported_json = str(parameters.pop(IMPORTED_PARAMETER, "{}"))
@@ -250,10 +262,12 @@ def _load_uncached(source: JobSource) -> Job:
 
     with as_bad_file():
         job = replace(job, table=TableOptions.updated(job.table, table), imported=imported)
-    if job.filling and job.filling.holds_until_next:
-        edge = imported.interval_edge(wanted_of(source, job))
-        if edge:
-            raise JobFailed(f"job {source.name}: in an imported table, {refusal(edge)}")
+    if (
+        job.filling
+        and job.filling.holds_until_next
+        and imported.selects_interval_ends(wanted_of(source, job))
+    ):
+        raise BadFile(f"job {source.name}: in an imported table, {refusal()}")
     # As a parameter, `keep` leaves tables converted, because jobs of release 0.4.0 rely on that.
     if unit_rule(source.parameters) == "convert":
         job = replace(job, units="convert")
@@ -329,13 +343,14 @@ def _strings_in(text: str) -> list[str]:
 def with_bounds(job: Job, selection: Selection) -> Job:
     """Narrow a job to a selection. A time-weighted job also reads what holds before and follows after."""
     filling, grouping = job.filling, job.operator
+    stamped = selection.shifted(lag_of(grouping))
     if filling is None:
-        return replace(job, source=selection)
+        return replace(job, source=stamped)
     since_s = max(selection.since_s, filling.since_s)
     until_s = min(selection.until_s, filling.until_s)
     filling = replace(filling, since_s=since_s, until_s=until_s)
     if not filling.time_weighted:
-        return replace(job, source=selection, filling=filling)
+        return replace(job, source=stamped, filling=filling)
     assert isinstance(grouping, Grouping)
     windows = msgspec.structs.replace(filling.windows, since_s=since_s, until_s=until_s)
     return replace(
@@ -501,7 +516,9 @@ def _declares(module: ModuleType, parameter: str) -> bool:
 
 def _bounded(source: JobSource, job: Job, bounds: Mapping[str, Plain]) -> Job:
     try:
-        selection = narrowed(job.source, bounds, job.timezone or job.table.timezone)
+        selection = narrowed(
+            job.source.shifted(-lag_of(job.operator)), bounds, job.timezone or job.table.timezone
+        )
     except ValueError as error:
         raise JobFailed(f"job {source.name}: {error}") from error
     return with_bounds(job, selection)

@@ -125,12 +125,15 @@ def pack_row(row: dict[str, Any]) -> bytes:
     try:
         return pack_value(row)
     except BadValue:
-        doubles = {
-            name: Exact(cell).divided_by(1)
-            for name, cell in row.items()
-            if type(cell) is int and cell not in _PACKABLE_INTEGERS
-        }
-        return pack_value(row | doubles)
+        return pack_value(_with_doubles(row))
+
+
+def _with_doubles(row: dict[str, Any]) -> dict[str, Any]:
+    return row | {
+        name: Exact(cell).divided_by(1)
+        for name, cell in row.items()
+        if type(cell) is int and cell not in _PACKABLE_INTEGERS
+    }
 
 
 def unpack_value(data: bytes) -> Any:
@@ -460,11 +463,16 @@ class Grouping:
                 row[column.name] = column.aggregate.finish(states[at])
         if self._last_indexes:
             row[LAST_READINGS] = {name: Last().finish(states[at]) for name, at in self._last_indexes.items()}
+        if self.time_weighted:  # `Filling` replaces the summaries, and then checks the row's size
+            return (_encode(_with_doubles(row)),)
         return (pack_row(row),)
 
     def is_open(self, key: bytes, watermark_s: float) -> bool:
-        """Whether the key's window still waits for late records, and so has no row."""
-        if self.windows is None or self.windows.lateness_s is None:
+        """Whether the key's window still waits for late records, and so has no row.
+
+        A time-weighted row is dropped later, because it tells `Filling` that its series continues.
+        """
+        if self.windows is None or self.windows.lateness_s is None or self.time_weighted:
             return False
         unpacked = keys.unpack(key)
         assert isinstance(unpacked, tuple)
@@ -512,6 +520,13 @@ class Grouping:
             states = map(call, self._unpackers, _decode(value))
             merged = list(map(call, self._mergers, merged, states))
         return merged
+
+
+def lag_of(operator: Operator | None) -> float:
+    """How many seconds before its `t_event` a reading counts. See `Windows.lag_s`."""
+    if isinstance(operator, Grouping) and operator.windows:
+        return operator.windows.lag_s
+    return 0
 
 
 class _States:

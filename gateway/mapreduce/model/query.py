@@ -46,7 +46,16 @@ from gateway.mapreduce.model.filling import Filling, fill_method, partition_by_s
 from gateway.mapreduce.model.inputs import Selection
 from gateway.mapreduce.model.job import REDUCES, Job, with_bounds
 from gateway.mapreduce.model.joining import DIRECTIONS, NearestJoin, Side
-from gateway.mapreduce.model.operators import Column, Combiner, Field, Grouping, Mapper, Reducer, key_getter
+from gateway.mapreduce.model.operators import (
+    Column,
+    Combiner,
+    Field,
+    Grouping,
+    Mapper,
+    Reducer,
+    key_getter,
+    lag_of,
+)
 from underlay.data.tables.options import TableOptions
 from underlay.data.times import parse_bound
 from underlay.durations import duration_s
@@ -131,7 +140,7 @@ class Observations:
             gap_max: the windows of a longer gap stay empty. A time-weighted value holds at most this long.
             offset: start the windows this much later. With `"12h"`, days run from noon to noon.
             interval_start, interval_end: each time is the start, or the end, of an interval of this length.
-                A time-weighted value holds for that interval.
+                A reading counts where its interval starts. A time-weighted value holds for that interval.
         """
         windows = Windows.of(size, slide, lateness, timezone, offset)
         selection = select(self.selection.kind, self.selection.device, *self._span, timezone)
@@ -161,7 +170,11 @@ class Observations:
         names = tuple(name for name, _ in self._keys)
         result_columns = [self._column(name, definition) for name, definition in columns.items()]
         types = {column.name: _TYPES.get(type(column.aggregate), "") for column in result_columns}
-        grouping = Grouping(getters, result_columns, self._where, self._windows)
+        windows = self._windows
+        is_weighted = any(isinstance(column.aggregate, TimeWeighted) for column in result_columns)
+        if windows and windows.interval_s and not is_weighted:  # the interval only decides the window
+            windows = structs.replace(windows, gap_max_s=inf, interval_s=0)
+        grouping = Grouping(getters, result_columns, self._where, windows)
         filling = self._filling(grouping)
         # A job that only finds gaps in each device's sequence numbers reads a row as one record.
         finds_gaps = [
@@ -307,20 +320,22 @@ class Observations:
                 raise TypeError(f"{name} is weighted by time, so group by {part!r} or select one {part}")
 
     def _filling(self, grouping: Grouping) -> Filling | None:
-        if self._windows is None:
+        windows = grouping.windows
+        if windows is None:
             return None
-        weighted = set(map(type, grouping.time_weighted.values()))
-        if self._windows.interval_s and (not weighted or Increase in weighted):
-            raise TypeError("an interval applies only to an integral, a time-weighted mean or the time on")
+        if windows.interval_s and Increase in map(type, grouping.time_weighted.values()):
+            raise TypeError("a counter is read at an instant, so its increase takes no interval")
         if self._fill is None and not grouping.time_weighted:
-            if self._windows.gap_max_s < inf:
+            if windows.gap_max_s < inf:
                 raise TypeError('gap_max needs fill, such as fill="linear"')
             return None
         counts = [
             column.name for column in grouping.columns if isinstance(column.aggregate, Count | Distinct)
         ]
         return Filling(
-            self._windows,
+            windows,
+            sums=self._quantity is not None
+            and any(type(column.aggregate) is Sum for column in grouping.columns),
             method="empty" if self._fill is None else self._fill,
             counts=tuple(counts),
             time_weighted=tuple(grouping.time_weighted.items()),
@@ -363,7 +378,7 @@ def series(query: Observations, by: str, value: str) -> Observations:
 def _in_zone(span: tuple[float | str | None, float | str | None], job: Job, zone: str) -> Job:
     """The job as if `window` had been given the zone. `span` has its bounds as they were written."""
     grouping = job.operator
-    source = job.source
+    source = job.source.shifted(-lag_of(grouping))
     if not isinstance(grouping, Grouping) or not grouping.windows:
         return job
     # Undo the wider bounds that `with_bounds` gave to a time-weighted job.

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -20,9 +20,9 @@ from underlay.data import rules
 from underlay.data.meaning import base_unit, convert, key_of, unit_name
 from underlay.data.tables.blocks import text_blocks
 from underlay.data.tables.cells import name_of
-from underlay.data.tables.headings import kind_and_unit
+from underlay.data.tables.headings import heading_of, kind_and_unit
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.views import Wanted, column_called, kinds_called
+from underlay.data.tables.views import Wanted, column_called, columns_called, kinds_called
 from underlay.errors import InputError
 
 _HASH = re.compile(r"-[0-9a-f]{8}$")
@@ -77,6 +77,7 @@ def with_common_aliases(layouts: dict[Path, Layout], wanted: Wanted) -> dict[Pat
 
     Raises InputError if such a name is not an exact kind that the job selects.
     """
+    _check_short_names(layouts.values(), wanted)
     resolved = {path: with_aliases(path, layout, wanted) for path, layout in layouts.items()}
     clash = next(_unit_clashes(list(resolved.values())), None)
     if clash is None:
@@ -91,6 +92,36 @@ def with_common_aliases(layouts: dict[Path, Layout], wanted: Wanted) -> dict[Pat
     )
     note = rules.DATA_SKIPPED(f"{problem}; only {name!r} is selected", "To read both, spell the kind alike.")
     return with_common_aliases({path: layout.noting(note) for path, layout in layouts.items()}, others)
+
+
+def differ_in_label(headings: Collection[str]) -> bool:
+    """Whether headings differ in bracketed text that may be an unknown unit.
+
+    >>> differ_in_label(["Haze (FTU)", "Haze (XYZ)"]), differ_in_label(["Load (W)", "Load (kW)"])
+    (True, False)
+    """
+    bracketed = [heading for heading in headings if heading_of(heading)[1]]
+    texts = {heading_of(heading)[1].casefold() for heading in bracketed}
+    return len(texts) > 1 and not all(kind_and_unit(heading)[1] for heading in bracketed)
+
+
+def _check_short_names(layouts: Collection[Layout], wanted: Wanted) -> None:
+    """Raise InputError if a name such as `haze` would join `Haze (FTU)` and `Haze (XYZ)`."""
+    names = [*wanted.kinds, *wanted.compared_kinds]
+    if "kind" not in wanted.attributes:  # otherwise the columns stay apart as kinds
+        names += [name for name in wanted.numbers if name != "value"]
+    all_headings = {heading for layout in layouts for heading in layout.names}
+    if not differ_in_label(all_headings):
+        return
+    for name in names:
+        headings = set()
+        for layout in layouts:
+            places = columns_called(name, list(layout.names))
+            if len(places) == 1 and "*" not in name:
+                headings.add(layout.names[places[0]])
+        if differ_in_label(headings):
+            listed = " and ".join(map(repr, sorted(headings)))
+            raise InputError(f"{name!r} could mean {listed}", hint="select one by its whole heading")
 
 
 def _unit_clashes(layouts: Sequence[Layout]) -> Iterator[tuple[str, tuple[str, str], str]]:

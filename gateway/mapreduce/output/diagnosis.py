@@ -39,7 +39,7 @@ from gateway.mapreduce.output.input_rules import check_input
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.mapreduce.output.unknown_names import Series, all_series, check_device, check_kind, check_value
-from gateway.mapreduce.output.unnamed_directions import check_plain_mean
+from gateway.mapreduce.output.unnamed_directions import with_directions
 from gateway.observations.validation import EVENT_S_MAX
 from underlay.data.meaning import QUANTITIES, is_one_of
 from underlay.data.rules import AMBIGUOUS_ZONE, NON_NUMERIC, SENTINEL_VALUE, UTC_ASSUMED
@@ -127,14 +127,17 @@ def layouts_as_read(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[
         yield layout
 
 
+def with_sampled_directions(source: JobSource, plan: InputPlan) -> JobSource:
+    """Apply `with_directions` to the first records of the job's tables and exports."""
+    return with_directions(source, _sample([file for file in plan.files if file.layout]))
+
+
 @contextmanager
 def explaining_no_output(source: JobSource, plan: InputPlan) -> Iterator[None]:
     """Turn `NoOutput` into a `BadFile` that explains the cause, if the input reveals one.
 
     For example, a single bad row, such as a footer, fails a job that selects none of the good rows.
-    A job that would take the plain mean of directions is refused before it starts.
     """
-    check_plain_mean(source, _sample(plan.tables))
     try:
         yield
     except NoOutput as error:

@@ -70,3 +70,23 @@ def test_only_a_vane_wraps_around():
         "counter": [7 * step % 360 for step in range(2000)],
     }
     assert [name for name, values in series.items() if wraps_around("x", [values])] == ["vane"]
+
+
+def test_a_short_name_does_not_join_unknown_units(tmp_path):
+    for unit in ("FTU", "XYZ"):
+        (tmp_path / f"{unit}.csv").write_text(f"time,Haze ({unit}),temp\n2025-05-01T10:00Z,1,2\n")
+    refusal = run(["job", "run", "hourly", "--input", str(tmp_path), "--set", "kind=haze"])
+    assert refusal.exit_code == 2
+    assert "'Haze (FTU)' and 'Haze (XYZ)'" in refusal.stderr
+
+
+def test_an_upper_heading_may_be_wider_than_the_lower_one(tmp_path):
+    path = tmp_path / "console.txt"
+    lines = [
+        "                 Temp  Hi Solar",
+        "  Date      Time   Out     Rad.",
+        "2025-05-01 10:00   8.2      700",
+    ]
+    path.write_text("\n".join([*lines, "2025-05-01 10:10   8.2      800\n"]))
+    result = run(["job", "run", "resample", "--input", str(path), "--set", "value=Hi Solar Rad."])
+    assert result.stdout.endswith(",750.0\n")

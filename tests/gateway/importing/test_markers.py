@@ -10,12 +10,15 @@ from gateway.devices.registry import Registry
 from gateway.formats.decoder import Decoder
 from gateway.formats.source import Source
 from gateway.importing import usual_rows
-from gateway.mapreduce import JobFailed
+from gateway.mapreduce.api.job_runs import run
 from gateway.mapreduce.compute import map_attempt
 from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
+from gateway.mapreduce.model.directions import about_empty_mean
+from gateway.mapreduce.model.facts import Facts
 from gateway.mapreduce.model.job import JobSource, load, with_imported, with_table
+from gateway.mapreduce.output.unnamed_directions import check_stored_mean
 from gateway.observations.readings import json_value
 from tests.gateway.importing.test_same_answers import Store, rows_of, written
 from tests.gateway.mapreduce.scene import IMPORT
@@ -108,7 +111,9 @@ def test_times_that_end_intervals_need_their_length(store):
     store.add(path)
     with pytest.raises(InputError, match="--set interval_end=30min"):
         run_local(ready_made("resample", INTEGRAL), [path])
-    with pytest.raises(JobFailed, match="--set interval_end="):
+    with pytest.raises(InputError, match="--set interval_end=30min"):
+        run_local(ready_made("resample", {"how": "sum"}), [path])
+    with pytest.raises(InputError, match="--set interval_end="):
         load(with_imported(ready_made("resample", INTEGRAL), store.tables))
     source = ready_made("resample", INTEGRAL | {"interval_end": "30min"})
     assert_ends_with(rows_of(run_local(source, [path])), (3, 3, 1.5 / 24))
@@ -129,3 +134,21 @@ def test_a_gap_reaches_only_stores_and_keeps_the_latest_reading():
     table = Table(msgspec.convert(routes, tuple[Route, ...]), webhooks=["phone"], gateways=["hub"])
     assert {route.to for route in table.match(gap, 50, 0)} == {"store", "hub"}
     assert [len(table.match_alerts(observation, 50, 0)) for observation in (reading, gap)] == [1, 0]
+
+
+def test_an_unnamed_direction_has_no_plain_mean_on_any_route(store):
+    path = Path(written("time,DD,power\n2025-05-01T10:00Z,340,1\n2025-05-01T10:10Z,40,2\n"))
+    store.add(path)
+    source = ready_made("hourly", {"kind": "*"})
+    results = [run(source, "local", [file]).result for file in (path, exported(store))]
+    for result in (*results, store.result(source)):
+        assert {key[1]: row["mean"] for key, row in result.rows()} == {"dd": None, "power": 1.5}
+    for choice in ({"kind": "DD"}, {"value": "DD"}):
+        assert_ends_with(store.job(ready_made("resample", choice)), (2, None))
+        assert_ends_with(store.job(ready_made("resample", choice | {"how": "mean"})), (2, 190))
+        with pytest.raises(InputError, match="wraps around"):
+            run(ready_made("resample", choice), "local", [exported(store)])
+    source = ready_made("hourly", {"kind": "dd"})
+    facts = Facts(suspect_series={about_empty_mean("kind=dd"): 1})  # `Store` drops the reducer's warnings
+    with pytest.raises(InputError, match="wraps around"):
+        check_stored_mean(source, msgspec.structs.replace(store.result(source), facts=facts))

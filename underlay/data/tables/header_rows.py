@@ -92,11 +92,15 @@ def stacked(path: Path, layout: Layout, first: int) -> Layout | None:
     if not lower or upper[0].start() < lower[0].end() or has_data(lines[0].split()):
         return None
     words_above: list[list[str]] = [[] for _ in lower]
-    for word in upper:
+    at = next_start = -1
+    for word in reversed(upper):
         overlaps = [min(word.end(), below.end()) - max(word.start(), below.start()) for below in lower]
-        if max(overlaps) < 0:
+        if max(overlaps) >= 0:
+            at = overlaps.index(max(overlaps))
+        elif word.end() + 1 != next_start:  # otherwise it begins a phrase, as in `Hi Solar` above `Rad.`
             return None
-        words_above[overlaps.index(max(overlaps))].append(word[0])
+        words_above[at].insert(0, word[0])
+        next_start = word.start()
     names = tuple(" ".join([*above, below[0]]) for above, below in zip(words_above, lower, strict=True))
     return replace(layout, names=names, first_line=first + 2, header_rows=2, unit_lines=0)
 

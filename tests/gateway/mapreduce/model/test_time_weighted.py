@@ -58,6 +58,14 @@ def resampled(folder, changes, **parameters):
         ),
         pytest.param([(0, 1000.1), (1, 1000), (2, 1000.3)], {"how": "increase"}, [0.2], id="jitter"),
         pytest.param([(0, 100), (1, 105), (2, 0), (3, 106)], {"how": "increase"}, [6], id="a reboot"),
+        pytest.param([(0, 100), (22, 105), (23, 7), (25, 106)], {"how": "increase"}, [5, 1], id="a dip"),
+        pytest.param([(0, 0), (25, 9000), (49, 9004)], {"how": "increase"}, [None, 0, 4], id="leading zeros"),
+        pytest.param(
+            [(n / 400, 0 if n % 2 else 900) for n in range(4001)],
+            {"how": "increase"},
+            [0],
+            id="many dropouts",
+        ),
         pytest.param(
             [(0, 900), (1, 902), (23, 0), (24, 0), (49, 0), (50, 905)],
             {"how": "increase"},
@@ -226,3 +234,32 @@ def test_moving_a_job_to_a_zone_moves_its_bounds():
 def test_mistakes_are_named(query, problem):
     with pytest.raises(JobFailed, match=problem):
         combinable(job(query))
+
+
+@pytest.mark.sweep(2, fresh=0)
+def test_times_that_end_intervals_equal_times_that_start_them(seed, tmp_path, monkeypatch):
+    rng = Random(seed)
+    if seed % 2:
+        monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+    length_s = rng.choice([900, 1800, 3600])
+    steps = sorted(rng.sample(range(100), 90))
+    readings = [(MIDNIGHT_S + step * length_s, rng.randrange(99)) for step in steps]
+    bounds = {"since": readings[9][0], "until": readings[80][0], "window": "6h"}
+
+    def rows(name, lag_s, **parameters):
+        path = written(tmp_path, [("a", time_s + lag_s, value) for time_s, value in readings])
+        return list(run_local(ready_made(name, bounds | parameters), [path]).rows())
+
+    end = {"interval_end": f"{length_s}s"}
+    assert rows("hourly", length_s, kind="power", **end) == rows("hourly", 0, kind="power")
+    assert rows("resample", length_s, how="sum", **end) == rows("resample", 0, how="sum")
+    from_starts = rows("resample", 0, how="integral", interval_start=f"{length_s}s")
+    assert rows("resample", length_s, how="integral", **end) == from_starts
+
+
+def test_only_a_series_that_continues_holds_up_to_an_open_window(tmp_path):
+    hours = [("dead", 0), ("dead", 2), ("live", 0), ("live", 50)]
+    path = written(tmp_path, [(device, MIDNIGHT_S + hour * HOUR_S, 1) for device, hour in hours])
+    query = "Observations('power', until='2025-01-13').key('device').window('1d', lateness='1h')"
+    result = run_local(job(f"{query}.aggregate(i=Integral())"), [path])
+    assert [row["i"] for _, row in result.rows()] == [2, None, 24, 24]
