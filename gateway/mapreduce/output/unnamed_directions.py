@@ -78,7 +78,7 @@ def check_stored_mean(source: JobSource, result: Result) -> None:
             return
         kinds.add(key[result.key_names.index("kind")])
     if len(kinds) == 1:
-        (kind,) = kinds
+        kind = min(kinds)
         if not _is_known(kind) and about_empty_mean(f"kind={kind}") in result.facts.suspect_series:
             raise _question(source, kind)
 
