@@ -17,5 +17,10 @@ def job(
 ) -> Job:
     kind = kind or ("*" if value else "temperature")
     readings = series(Observations(kind, device), by, value)
-    windows = readings.window(window, timezone=timezone, offset=offset, fill=fill, interval_end=interval_end)
-    return windows.aggregate(n=(value or reading, Count()), mean=Mean(), min=Min(), max=Max())
+    if window:
+        readings = readings.window(
+            window, timezone=timezone, offset=offset, fill=fill, interval_end=interval_end
+        )
+    elif fill or interval_end or offset != "0h":
+        raise ValueError("fill, offset and interval_end need a window, such as window=1d")
+    return readings.aggregate(n=(value or reading, Count()), mean=Mean(), min=Min(), max=Max())

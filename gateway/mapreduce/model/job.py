@@ -272,7 +272,11 @@ def _load_uncached(source: JobSource) -> Job:
     if unit_rule(source.parameters) == "convert":
         job = replace(job, units="convert")
     if IMPORTED_PARAMETER in source.parameters:
-        job = replace(job, rebuilds_rows=imported.needs_rows(wanted_of(source, job)))
+        wanted = wanted_of(source, job)
+        # The gateway could not look up a computed kind, so tasks need the tables to check it.
+        shown = {*_strings_in(source.text), *source.parameters.values()}
+        hides_kinds = source.file != OBJECT_FILE and not shown.issuperset(wanted.kinds)
+        job = replace(job, rebuilds_rows=hides_kinds or imported.needs_rows(wanted))
         # The job may ask for any cell of a row, or needs the cell with the row's unit.
         if find_usage(job.does, source.text).may_read_fields or job.units == "keep":
             job = replace(
