@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterable
 from typing import Any
 
@@ -12,8 +11,8 @@ from gateway.mapreduce.model.inputs import InputPlan
 from gateway.mapreduce.model.levels import LEVELS, MIXED_LEVELS, level_column
 from gateway.mapreduce.output.parquet import quoted
 from gateway.mapreduce.sql.usage import QueryUsage
+from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.distinct import distinct_rows
-from underlay.errors import InputError
 
 
 def check_levels(database: Any, usage: QueryUsage, plan: InputPlan, headings: Iterable[str]) -> None:
@@ -39,8 +38,8 @@ def check_levels(database: Any, usage: QueryUsage, plan: InputPlan, headings: It
         if not usage.reads_from("readings") or not _levels_in(plan).issuperset(LEVELS):
             return
         without_media = f"select {quoted(column)}, count(*) from source group by all"
-    inputs = [word for path in plan.paths for word in ("--input", str(path))]
-    raise InputError(MIXED_LEVELS, hint=f"run: birdhouse job sql {shlex.join([without_media, *inputs])}")
+    choice = Choice("keep the levels apart", replaces_job=(usage.written, without_media))
+    raise Ambiguous(MIXED_LEVELS, [choice])
 
 
 def _levels_in(plan: InputPlan) -> set[str]:

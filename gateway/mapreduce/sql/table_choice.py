@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import json
 import re
-import shlex
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
@@ -19,6 +18,7 @@ from gateway.mapreduce.output.parquet import quoted
 from gateway.mapreduce.sql.database import distinct_names
 from gateway.mapreduce.sql.source import united
 from gateway.mapreduce.sql.usage import QueryUsage
+from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.errors import InputError, unknown
 
 ALL = "all"
@@ -111,10 +111,13 @@ def tells_apart(database: Any, usage: QueryUsage, columns: set[str]) -> bool:
 
 def question(usage: QueryUsage, names: Sequence[str], together: str = f"source.{ALL}") -> InputError:
     """The error that offers the query for each table, and for all of them together."""
-    views = [*(f"source.{name}" for name in names), together]
-    commands = [f"  birdhouse job sql {shlex.quote(usage.with_source(view))}" for view in views]
-    problem = "`source` could mean several unrelated tables. Choose one, or all with the last query:"
-    return InputError("\n".join([problem, *commands]))
+    choices = [_choice(f"only {name}", usage, f"source.{name}") for name in names]
+    choices.append(_choice("all tables", usage, together))
+    return Ambiguous("`source` could mean several unrelated tables", choices)
+
+
+def _choice(description: str, usage: QueryUsage, view: str) -> Choice:
+    return Choice(description, replaces_job=(usage.written, usage.with_source(view)))
 
 
 def _choose(
@@ -152,9 +155,8 @@ def _owners(
     counts = {column: sum(column in table.columns for table in owners) for column in columns}
     if any(count == 0 or (count > 1 and column not in shared) for column, count in counts.items()):
         names = ", ".join(f"source.{table.name}" for table in tables if table.columns & set(columns))
-        command = f"birdhouse job sql {shlex.quote(usage.with_source(f'source.{ALL}'))}"
-        hint = f"write one of {names} for each `source`, or read all tables with: {command}"
-        raise InputError(f"no table has all of the columns {', '.join(columns)}", hint=hint)
+        choice = _choice(f"all tables (or write one of {names} for each `source`)", usage, f"source.{ALL}")
+        raise Ambiguous(f"no table has all of the columns {', '.join(columns)}", [choice])
     return [_with_values(table, columns) for table in owners]
 
 

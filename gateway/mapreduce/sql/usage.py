@@ -33,8 +33,10 @@ _ARITHMETIC = ("*", "/", "//", "+", "-", "<", "<=", ">", ">=", "between")
 class QueryUsage:
     """The names, string constants and function calls of a query."""
 
-    def __init__(self, query: str) -> None:
+    def __init__(self, query: str, written: str = "") -> None:
         self.query = query
+        self.written = written or query
+        """The query as the user wrote it, with its comments."""
         self._tokens = list(_tokens(query))
         self.names = {token.text for token in self._tokens if token.kind == "name"}
         self.strings = {token.text for token in self._tokens if token.kind == "string"}

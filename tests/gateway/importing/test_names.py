@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import shlex
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -198,7 +197,7 @@ def test_camtrap_levels_are_kept_but_not_added_up(imports, rows_of, paths):
     for query in ("select sum(count) from source", "select count(*) from readings"):
         with pytest.raises(InputError, match="too high") as raised:
             answer(query, *paths)
-        assert answer(shlex.split(raised.value.hint)[4], *paths)[1][0][-1] == 1
+        assert answer(raised.value.choices[0].replaces_job[1], *paths)[1][0][-1] == 1
     for job, parameters in [("count", {"sum": "count"}), ("hourly", {"kind": "count"})]:
         with pytest.raises(InputError, match="by=device,observationLevel"):
             rows_of(job, *paths, **parameters)

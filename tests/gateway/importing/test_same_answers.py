@@ -9,6 +9,7 @@ import duckdb
 import msgspec
 import pytest
 
+from birdhouse.cli.choices import with_commands
 from edge.observation import Observation, ObservationId
 from gateway.import_records.tables import REMAINDER_KIND, ImportedTable, merged
 from gateway.importing.checking import InputFiles
@@ -405,8 +406,11 @@ def test_an_unrelated_import_changes_no_answer(store, query, asks):
     store.add(written(YARD, "yard.csv"))
     if asks:
         with pytest.raises(InputError, match="unrelated tables") as raised:
-            answer(query)
-        query, *others = (shlex.split(line)[-1] for line in str(raised.value).splitlines()[1:])
+            answer(query + " -- why")
+        message = with_commands(raised.value, ["job", "sql", query + " -- why", "--dir", "st"])
+        commands = [shlex.split(line) for line in message.splitlines()[2::2]]
+        assert all(words[4:] == ["--dir", "st"] for words in commands)
+        query, *others = (words[3] for words in commands)
         assert all(answer(other)[1] for other in others)
     assert answer(query) == before
 

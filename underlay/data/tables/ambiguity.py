@@ -22,7 +22,7 @@ class Choice(msgspec.Struct, frozen=True):
     parameters: dict[str, str] = {}
     """The job's parameters, as given with `--set`."""
     replaces_job: tuple[str, str] | None = None
-    """The ready-made job that was run, and the one to run instead."""
+    """The ready-made job or the SQL query that was run, and the one to run instead."""
 
     def arguments(self) -> str:
         """The choice as arguments of `birdhouse.query`.

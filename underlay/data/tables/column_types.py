@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from underlay.data.meaning import QUANTITIES
 from underlay.data.tables.cells import LONG_DIGITS, MISSING_WORDS, QUANTITY, number_of, quantities
+from underlay.data.tables.unit_symbols import is_unit
 
 _NAMES = (
     "id code tag tagid pit pittag rfid transponder ring animal bird individual serial mac sim imei imsi "
@@ -32,6 +33,9 @@ _ERROR_CODE = re.compile(r"(?i)(e|err|error)\d+")
 _PADDED = re.compile(r"0\d+")
 _LIST = re.compile(r"\d+([,. ] ?\d+)+")
 _TRIPLES = re.compile(r"\d{3}(,\d{3}){2,}")
+_WITH_ATTACHED_UNIT = re.compile(r"[-+]?\d+(?:\.\d+)?(?P<unit>[^\W\d][^\s\d]{0,7})")
+_MEASURED_WORDS = frozenset(f"{QUANTITIES} temp level speed".split())
+"""Under other headings, a cell such as `10cm` may be the label of a probe."""
 _CODE_LENGTH_MIN = 8
 """The shortest hexadecimal identifier. A letter in a shorter number is more likely a transmission error."""
 _INT64_LIMIT = 1 << 63
@@ -59,6 +63,11 @@ def type_of(heading: str, cells: Iterable[str]) -> ColumnType:
     """
     values = values_in(cells)
     distinct = list(dict.fromkeys(values))
+    unit = _attached_unit(distinct)
+    if unit and not is_identifier(heading):
+        # A label keeps the unit too, for a job that computes with it.
+        is_measured = not _MEASURED_WORDS.isdisjoint(_words(heading)[-1:])
+        return ColumnType(numeric=is_measured, unit=unit, has_numbers=is_measured, text=not is_measured)
     if _are_names(heading, distinct):
         return ColumnType(numeric=False, unit="", has_numbers=False, text=True, identifies=True)
     numeric, unit = quantities(values)
@@ -97,6 +106,18 @@ def ambiguous_list(cells: Iterable[str]) -> str:
     first = next(filled, "")
     if _TRIPLES.fullmatch(first) and all(map(_TRIPLES.fullmatch, filled)):
         return first
+    return ""
+
+
+def _attached_unit(cells: Sequence[str]) -> str:
+    """The one unit that directly follows the number in most cells, or "".
+
+    >>> [_attached_unit(cells) for cells in (["0.79m", "1m", "ERR"], ["1m", "80cm"], ["4th", "5th"])]
+    ['m', '', '']
+    """
+    units = [match["unit"] for match in map(_WITH_ATTACHED_UNIT.fullmatch, cells) if match]
+    if len(units) > len(cells) / 2 and len(set(units)) == 1 and is_unit(units[0]):
+        return units[0]
     return ""
 
 

@@ -180,8 +180,12 @@ def kind_instead_of_default(layouts: Sequence[Layout], wanted: Wanted) -> str:
 
 def with_released_devices(path: Path, layout: Layout, missed: MissedKeys, wanted: Wanted) -> Layout:
     """The layout whose devices have the names that a job expects."""
+    inspected = {at for name in wanted.inspected for at in columns_called(name, list(layout.names))}
+    relies_on_device = missed == "leave" and "device" in wanted.attributes and not wanted.counts
     for question in layout.questions:
-        if _takes_likely_answer(question, missed, wanted):
+        # A job that reads only other fields cannot separate the series itself.
+        misses_keys = question.is_clear and bool(inspected) and not inspected.issuperset(question.likely)
+        if (relies_on_device and misses_keys) or _takes_likely_answer(question, missed, wanted):
             return with_device_columns(_answered(layout, "device"), sorted(question.likely))
     if "device" not in wanted.attributes or not layout.added_to_device:
         return layout

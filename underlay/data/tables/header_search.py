@@ -28,7 +28,7 @@ from underlay.data.tables import times
 from underlay.data.tables.blocks import text_blocks
 from underlay.data.tables.cells import QUANTITY, name_of
 from underlay.data.tables.header_rows import below_rule, loses_stated, stacked, with_second_row
-from underlay.data.tables.headers import filled_rows, has_data
+from underlay.data.tables.headers import filled_rows, has_data, is_unit
 from underlay.data.tables.headings import is_known
 from underlay.data.tables.known_formats import known_formats
 from underlay.data.tables.layout import Layout
@@ -56,7 +56,7 @@ def with_header(path: Path, layout: Layout, options: TableOptions) -> Layout:
     if not rows:
         return layout
     if options.header_line is None:
-        line = _header_line(rows, options)
+        line = _below_group_labels(_header_line(rows, options), dict(rows))
     else:
         line = options.header_line
     if line == 0:
@@ -180,6 +180,8 @@ def _is_upper_heading(cells: list[str], header: list[str]) -> bool:
     filled = [cell for cell in map(str.strip, cells) if cell]
     if len(filled) < 2 or cells[0].strip():
         return False
+    if len(filled) == len(header) - 1 and len(set(filled)) == 1 and not is_unit(filled[0]):
+        return False  # one label for all columns is a title
     are_words = not any(QUANTITY.fullmatch(cell) or times.is_date(cell) for cell in filled)
     return are_words and len(cells) > len(header) / 2
 
@@ -269,6 +271,22 @@ def _header_line(rows: Rows, options: TableOptions) -> int:
                 best_known_count = known_count
                 has_data_below = False
     return best_line
+
+
+def _below_group_labels(line: int, rows: dict[int, list[str]]) -> int:
+    """Move the header past lines that label groups of columns, such as a device's model and serial number.
+
+    One such line alone is the upper level of the header. See `header_rows`.
+    """
+    width = len(rows.get(line, []))
+    at = line
+    while at in rows and len(rows[at]) == width and not rows[at][0].strip():
+        labels = [cell for cell in map(name_of, rows[at]) if cell]
+        if len(set(labels)) > len(labels) / 2:
+            are_headings = not has_data(labels) and not all(map(is_unit, labels))
+            return at if are_headings and at > line + 1 else line
+        at += 1
+    return line
 
 
 def _has_known_format(header: list[str]) -> bool:

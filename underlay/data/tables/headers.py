@@ -57,6 +57,8 @@ def below_units(path: Path, layout: Layout) -> Layout:
     if layout.container not in ("text", "workbook") or layout.has_payloads:
         return layout
     rows = list(islice(filled_rows(path, layout), 20))
+    without_units = layout.fields
+    has_units = False
     for n, (line, cells) in enumerate(rows[:UNIT_LINES_MAX]):
         follows_gap = line != layout.first_line
         if layout.time and follows_gap:
@@ -67,9 +69,18 @@ def below_units(path: Path, layout: Layout) -> Layout:
             problem = f"line {line}, {layout.separator.join(cells)!r:.60}, is read as units and not as a row"
             layout = layout.noting(rules.DATA_SKIPPED(problem))
         fields = layout.fields
-        if n == 0:  # only the first of these lines has the units
+        shows_units = any(is_unit(name_of(cells[field.at])) for field in fields)
+        # The first line has the units, unless only a later one looks like it.
+        if n == 0 or (shows_units and not has_units):
+            has_units = shows_units
             units = [name_of(cell).strip("[]()") for cell in cells]
-            fields = tuple(replace(field, unit=field.unit or units[field.at]) for field in fields)
+            fields = tuple(replace(field, unit=field.unit or units[field.at]) for field in without_units)
+            if shows_units:  # also for a job that names a column by its heading
+                by_place = {field.at: field.unit for field in fields}
+                columns = (
+                    replace(each, unit=each.unit or by_place.get(each.at, "")) for each in layout.columns
+                )
+                layout = replace(layout, columns=tuple(columns))
         layout = replace(layout, fields=fields, first_line=line + 1, unit_lines=layout.unit_lines + 1)
     return layout
 

@@ -48,6 +48,7 @@ from underlay.data.tables.survey import sample_blocks
 from underlay.data.tables.times import PER_SECOND, WRONG_SCALE_S, time_parser
 from underlay.data.tables.totals import with_total
 from underlay.data.tables.units import Usage, units_in, with_one_unit
+from underlay.data.tables.views import Wanted
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
@@ -116,17 +117,23 @@ def in_one_unit(paths: Sequence[Path], layouts: Sequence[Layout], options: Table
     return with_one_unit(paths, layouts, used)
 
 
-def summary(layouts: Iterable[Layout], others: str = "not used") -> str:
+def summary(layouts: Iterable[Layout], others: str = "not used", wanted: Wanted | None = None) -> str:
     """Say in one line which columns are the device, the time and the value. `others` labels the rest."""
-    lines = list(dict.fromkeys(_summary(layout, others) for layout in layouts))
+    lines = list(dict.fromkeys(_summary(layout, others, wanted or Wanted()) for layout in layouts))
     text = " | ".join(lines[:3])
     if len(lines) > 3:
         text += f" | and {len(lines) - 3} more"
     return text
 
 
-def _summary(layout: Layout, others: str) -> str:
+def _summary(layout: Layout, others: str, wanted: Wanted) -> str:
     parts = [_describe_device(layout), _describe_time(layout), _describe_value(layout)]
+    read = tuple(field for field in (*layout.fields, *layout.named) if field.name in wanted.inspected)
+    if read and not (wanted.numbers or wanted.counts or "value" in wanted.attributes):
+        # The job takes its values from fields, so it never sees the table's default value.
+        parts[-1] = f"fields {_headings(layout, sorted({field.at for field in read}))}"
+        if "device" not in wanted.attributes:
+            del parts[0]
     if layout.kind >= 0:
         parts.append(f"kind from {_headings(layout, [layout.kind])}")
     if layout.sequence >= 0:

@@ -168,6 +168,10 @@ class _Sample:
         """Count the different combinations of cells in these columns."""
         return len(set(self.hashes(*places).tolist()))
 
+    def rows_with_values(self) -> int:
+        """Count the rows that could be in conflict."""
+        return sum(any(row[at].strip() for at in self.values) for row in self.rows)
+
     def varies(self, at: int, keys: Sequence[int] = ()) -> bool:
         """Whether a column varies within a series."""
         return self.distinct(*self.known, *keys, at) > self.distinct(*self.known, *keys)
@@ -312,7 +316,7 @@ def _about_conflicts(sample: _Sample, keys: list[int], *, stated: bool) -> Quest
     if not rows:
         return None
     clashing = _Sample(layout, rows)
-    are_conflicts_common = 2 * len(clashing.rows) >= len(sample.rows)
+    are_conflicts_common = 2 * clashing.rows_with_values() >= sample.rows_with_values()
     labels = list(islice(filter(sample.is_label, free), _CANDIDATES_MAX))
     names = [at for at in labels if sample.is_identifier(at) or sample.has_text(at)]
     # Keep a numeric column only if its values recur often, as a probe's depth does. A measurement recurs only

@@ -16,7 +16,9 @@ from underlay.errors import InputError, nearest
 _TIME_OF_DAY = re.compile(r"\d\d?(:\d|\.\d\d\.\d\d$)")
 _HALF_DAY = re.compile(r"[ap]\.?m\.?", re.IGNORECASE)
 _HOUR = re.compile(r"(?<![\d:])(?P<hour>\d\d?):\d\d?(:\d\d?)?\s*$")
-_OF_HANDLING = re.compile(r"receiv|insert|upload|ingest|updat|stored|export", re.IGNORECASE)
+_OF_HANDLING = re.compile(
+    r"receiv|insert|upload|ingest|updat|stored|export|scrape|fetch|download|retriev", re.IGNORECASE
+)
 """Such a column says when a reading was handled, not when it was taken."""
 _UNIX_TIME = re.compile(r"time|epoch|unix|^ts?_", re.IGNORECASE)
 _TIME_PARTS = (
