@@ -25,12 +25,14 @@ def test_headings_and_units_are_found_below_repeated_labels(tmp_path):
 
 
 @pytest.mark.parametrize("heading", ["river_level", "stage"])
+@pytest.mark.integration
 def test_values_with_attached_units_have_the_time_of_measurement(tmp_path, heading):
     rows = [f"2025-01-03T00:0{day}:00Z,{day}.5m,2025-01-0{day}T10:00:00Z" for day in (1, 2)]
     path = table(tmp_path, f"scrape_time,{heading},measurement_time", *rows)
     assert [row["max"] for row in query("hourly", path, parameters={"value": heading}).rows] == [1.5, 2.5]
 
 
+@pytest.mark.integration
 def test_rows_without_values_do_not_hide_the_column_that_separates_series(tmp_path):
     rows = []
     for n in range(10):
