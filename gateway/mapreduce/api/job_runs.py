@@ -220,7 +220,7 @@ def outcome_of(
         from_files=bool(plan.paths),
         source=source,
         inputs=plan.paths,
-        columns=summary(layouts_as_read(source, plan.tables)),
+        columns=summary(layouts_as_read(source, plan.tables), wanted=expected_input(source).wanted),
     )
 
 
