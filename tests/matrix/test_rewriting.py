@@ -13,6 +13,7 @@ import pytest
 import birdhouse
 from birdhouse.queries import QueryResult
 from gateway.mapreduce.api import job_runs
+from gateway.mapreduce.executors import deployed
 from gateway.mapreduce.jobs import names, ready_made
 from gateway.mapreduce.model.job import IMPORTED_PARAMETER, load
 from gateway.mapreduce.model.objects import object_source
@@ -114,6 +115,7 @@ PROBES = "station,sensor,time,moisture,salt\n" + "".join(
     for n in range(2)
     for sensor, value in (("top", 30), ("low", 10))
 )
+VISITS = "time,Bird Species\n2024-05-01T00:01:00Z,tit\n2024-05-01T00:01:00Z,wren\n2024-05-01T00:08:00Z,tit\n"
 WARM = "Observations('water_temp').where(lambda r: r.fields[{}] > 60).aggregate(x=Sum())"
 HIDDEN = {
     "installed": (POND, "Observations().value(depth).aggregate(x=Sum())", 7),
@@ -134,6 +136,11 @@ HIDDEN = {
     "skips_unrelated": (
         POND,
         "Observations().value(lambda r, c='depth': r.fields.get(c)).aggregate(x=Sum())",
+        7,
+    ),
+    "adds_zero_for_unrelated": (
+        POND,
+        "Observations().value(lambda r, c='depth': r.fields.get(c, 0)).aggregate(x=Sum())",
         7,
     ),
     "kept_column": (POND, "Observations('water_temp', units='keep').aggregate(x=Sum())", 118),
@@ -160,9 +167,9 @@ def shared_servers():
 
 @pytest.fixture
 def store(modules, shared_servers):
-    """A store with two unrelated tables."""
+    """A store with unrelated tables."""
     servers = shared_servers
-    for name, table in (("pond.csv", POND), ("meters.csv", METERS)):
+    for name, table in (("pond.csv", POND), ("meters.csv", METERS), ("visits.csv", VISITS)):
         if not (modules / name).exists():
             (modules / name).write_text(table)
             birdhouse.import_files(modules / name, servers.service.folder)
@@ -190,15 +197,53 @@ def test_hidden_names_and_kept_units_give_one_result(store, tmp_path, case, rout
     assert [row["x"] for row in rows] == [expected]
 
 
-def test_a_computed_name_does_not_change_the_series(modules, tmp_path):
+SPELLINGS = {
+    "series": (PROBES, "('moisture').where(lambda r: r{}).key('device')", "sensor"),
+    "device": (PROBES, "('moisture').where(lambda r: r.fields['sensor']).key(lambda r: r{})", ".device"),
+    "value": (POND, "(device='p').value(lambda r: r.fields['depth'] * (r{} or 0))", ".value"),
+    "kind": (POND, "(device='p').value(lambda r: r.fields['depth']).key(lambda r: r{})", ".kind"),
+    "length": (POND, "('water_temp').where(lambda r: r{}).value(lambda r: len(r.fields))", "depth"),
+    "listed": (
+        POND,
+        "('water_temp').where(lambda r: r{}).value(lambda r: int(3 in r.fields.values()))",
+        "depth",
+    ),
+    "event": (VISITS, "('event').value(lambda r: len(r{} or ''))", "bird species"),
+    "only_events": (VISITS, "().value(lambda r: len(r{} or '?'))", "Bird Species"),
+}
+"""A table, a job, and the column or attribute that it reads."""
+
+
+@pytest.mark.parametrize("case", SPELLINGS)
+def test_a_computed_name_gives_the_result_of_a_literal(store, tmp_path, case):
+    table, job, name = SPELLINGS[case]
     path, file = tmp_path / "job.py", tmp_path / "in.csv"
-    file.write_text(PROBES)
-    results = []
-    for name in ("'sensor'", "'sen' + 'sor'"):
-        job = f"Observations('moisture').where(lambda r: r.fields[{name}]).key('device').aggregate(x=Sum())"
-        path.write_text(f"{HEAD}job = {job}\n")
-        results.append(rows_after_advice(path, file))
-    assert results[0] == results[1]
+    file.write_text(table)
+    literal, computed = f".fields.get({name!r})", f".fields.get({name[::-1]!r}[::-1])"
+    if name.startswith("."):
+        literal, computed = name, f".__getattribute__({name!r}[1:])"
+    for data in [file] if table == PROBES else [file, store]:
+        path.write_text(f"{HEAD}job = Observations{job.format(literal)}.aggregate(x=Sum())\n")
+        expected = rows_of(str(path), data)
+        assert expected
+        path.write_text(f"{HEAD}job = Observations{job.format(computed)}.aggregate(x=Sum())\n")
+        assert rows_after_advice(path, data) == expected, data
+
+
+def test_a_computed_kind_needs_no_help_from_the_client(store, tmp_path, monkeypatch):
+    monkeypatch.setattr(deployed, "with_names", lambda source: source)  # as with plain HTTP
+    _, job, expected = HIDDEN["computed_kind"]
+    path = tmp_path / "job.py"
+    path.write_text(f"{HEAD}job = {job}\n")
+    assert [row["x"] for row in rows_after_advice(path, store)] == [expected]
+
+
+def test_sql_keeps_the_units_of_imported_tables(store):
+    keep = {"input.unit.*": "keep"}
+    query = "SELECT value FROM readings WHERE kind IN ('power', 'water_temp') ORDER BY 1"
+    assert [row["value"] for row in birdhouse.query(query, store, parameters=keep).rows] == [2, 50, 68, 500]
+    with pytest.raises(BirdhouseError, match="only one of"):
+        birdhouse.query("SELECT depth, r.value FROM source, readings r", store, parameters=keep)
 
 
 def test_imports_do_not_make_ready_made_or_declarative_jobs_read_other_kinds():

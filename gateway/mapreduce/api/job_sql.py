@@ -92,7 +92,15 @@ def run_sql(
     needs_readings = _needs_readings(query, usage, from_files=bool(paths))
     reads_store = bool(at) and needs_readings and not paths
     imported = _imported_tables(at) if reads_store else ()
-    export = with_table(export_source(selection, remainders=needs_source and bool(imported)), table)
+    has_converted_columns = any(stored.is_whole for stored in imported)
+    file_units = rule == "keep" and has_converted_columns and usage.needs_table("readings")
+    if file_units and needs_source:
+        raise InputError(
+            "an import has converted units, so with keep a query can read only one of readings and source",
+            hint="select only from source, which has the files' units",
+        )
+    export = export_source(selection, remainders=needs_source and bool(imported), file_units=file_units)
+    export = with_table(export, table)
     if rule == "keep" or (not rule and may_convert(query)):
         export = _with_units(export, units)
     if needs_readings:

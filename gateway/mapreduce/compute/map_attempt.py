@@ -22,7 +22,7 @@ import msgspec
 from msgspec.structs import replace
 
 from gateway.import_records.tables import REMAINDER_KIND, ImportedTable
-from gateway.mapreduce.aggregates import Unsuitable
+from gateway.mapreduce.aggregates import Sum, Unsuitable
 from gateway.mapreduce.columnar.batch import Batch
 from gateway.mapreduce.columnar.grouping import (
     aggregated,
@@ -102,6 +102,7 @@ class MapAttempt:
             with scratch.reading(order.given + TABLES) as file:
                 tables = msgspec.msgpack.decode(file.read(), type=list[ImportedTable])
             self._lookups = Lookups(wanted, [table.layout for table in tables])
+            self._lookups.check_kinds(tables, job.imported)
             tables = [table for table in tables if table.devices]
             if tables or self._may_read_fields:
                 self._rows = RowView(tables, wanted, self._view, self._lookups)
@@ -451,7 +452,14 @@ class MapAttempt:
 
     def _has_output(self, record: Record) -> bool:
         with Counters():  # the job's own counters must not count this call
-            return bool(outputs_of(self._operator, record))
+            outputs = outputs_of(self._operator, record)
+        grouping = self._operator
+        if not isinstance(grouping, Grouping) or grouping.key_parts or grouping.windows:
+            return bool(outputs)  # even a zero may add a row to the result
+        return not all(
+            isinstance(grouping.columns[place].aggregate, Sum) and value == 0
+            for place, (_, value) in outputs.items()
+        )
 
     def _records_of(
         self, file: FileSplit, number: int, left_out: OnSkipped, profiler: Profiler | None

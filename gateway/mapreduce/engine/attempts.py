@@ -134,7 +134,7 @@ class MapAttempt:
             self._reader.start(ctx)
 
     def _imported_tables(self, split: RangeSplit) -> Script[list[ImportedTable]]:
-        """The tables of readings. Those without a device in the split list no devices."""
+        """The tables. Event logs, and tables without a device in the split, list no devices."""
         catalogues = self._resources.catalogues
         if self.id.job not in catalogues:
             entries = yield from read_catalogue()
@@ -144,8 +144,8 @@ class MapAttempt:
         for table in catalogues[self.id.job]:
             device_slots = (slot_of(device.encode()) for device in table.devices)
             is_in_split = any(first <= slot <= last for slot in device_slots for first, last in slots)
-            if table.layout.shape == "readings":
-                tables.append(table if is_in_split else msgspec.structs.replace(table, devices={}))
+            has_rows = is_in_split and table.layout.shape == "readings"
+            tables.append(table if has_rows else msgspec.structs.replace(table, devices={}))
         return tables
 
     def _on_tables(self, ctx: Context, tables: list[ImportedTable] | None) -> None:

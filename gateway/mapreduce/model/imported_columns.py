@@ -11,6 +11,7 @@ keep the records of each instant together (`KeyRanges.whole_rows`). The task the
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import lru_cache
 from itertools import groupby
 from operator import attrgetter
 from typing import Any, BinaryIO
@@ -25,9 +26,10 @@ from gateway.mapreduce.model.lookups import Lookups
 from gateway.mapreduce.model.markers import is_gap_record
 from gateway.mapreduce.model.payload_units import Converter
 from gateway.mapreduce.model.records import Record
-from gateway.mapreduce.model.row_fields import Columns, RowFields
+from gateway.mapreduce.model.row_fields import Columns
 from gateway.mapreduce.model.split_file import observations_in
 from gateway.mapreduce.model.stored_view import StoredView
+from gateway.observations.readings import is_event
 from underlay.data.meaning import unit_name
 from underlay.data.tables.cells import EMPTY_CELLS, value_parser
 from underlay.data.tables.layout import Field, Layout
@@ -47,6 +49,7 @@ class RowView:
         self._builder = RowBuilder(tables)
         self._tables = [_TableView(table, wanted, stored, lookups) for table in tables]
         self._no_columns = Columns(Layout(), Layout(), lookups)
+        self._event_columns = lru_cache(maxsize=1024)(lambda names: _event_columns(names, lookups))
         self._may_select_tables = needs_rows("readings", wanted, names_columns=True)
 
     def records(self, file: BinaryIO, selection: Selection, watch: Watch) -> Iterator[Record]:
@@ -74,10 +77,19 @@ class RowView:
                         yield self._watched(record)
 
     def _watched(self, record: Record) -> Record:
-        """Make a record of no table report the names that it lacks."""
+        """Make a record of no table report the names that it lacks. An event has its whole row."""
+        if is_event(record.payload):
+            cells = {name: cell for name, cell in record.fields.items() if name not in record.added_fields}
+            names = tuple(cells)
+            return self._event_columns(names).attached(record, lambda field: cells[names[field.at]])
         if self._may_select_tables:
             return self._no_columns.completed(record, [])
         return record
+
+
+def _event_columns(names: tuple[str, ...], lookups: Lookups) -> Columns:
+    layout = Layout(names=names, columns=tuple(Field(name, at) for at, name in enumerate(names)))
+    return Columns(layout, layout, lookups)
 
 
 class _TableView:
@@ -131,8 +143,7 @@ class _TableView:
             return self._columns.parser(field)(row.cells[field.at])
 
         for record in self._with_named_cells(row, observations, takes, watch):
-            record.fields = RowFields.of(record.fields, self._columns, cell)
-            yield record
+            yield self._columns.attached(record, cell)
 
     def _with_named_cells(
         self,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable
 from functools import lru_cache
 from typing import Any
@@ -23,7 +24,9 @@ class Columns:
     def __init__(self, layout: Layout, viewed: Layout, lookups: Lookups) -> None:
         self._layout = layout
         self._viewed = viewed
-        self._lookups = lookups
+        self.lookups = lookups
+        self._deciding = lookups.deciding_attributes(viewed)
+        self._watching: Callable[[type], type[Record]] = lru_cache(self._subclass)
         self._called = lru_cache(maxsize=1024)(self._find)
         self.parser = lru_cache(maxsize=1024)(lambda field: value_parser(layout, field))
 
@@ -33,19 +36,50 @@ class Columns:
             return None
         field = self._called(name)
         if field:
-            self._lookups.on_column(self._viewed, field)
+            self.lookups.on_column(self._viewed, field)
         else:
-            self._lookups.on_absent(name)
+            self.lookups.on_absent(name)
         return field
 
     def completed(self, record: Record, cells: list[str]) -> Record:
         """Give a record access to the other cells of a file's row."""
-        record.fields = RowFields.of(record.fields, self, lambda field: self.parser(field)(cells[field.at]))
+        return self.attached(record, lambda field: self.parser(field)(cells[field.at]))
+
+    def attached(self, record: Record, cell: Callable[[Field], Any]) -> Record:
+        """Make a record get its other columns from `cell`, and report what the job reads."""
+        record.fields = RowFields.of(record.fields, self, cell)
+        if self._deciding:
+            record.__class__ = self._watching(type(record))
         return record
+
+    def _subclass(self, base: type[Record]) -> type[Record]:
+        """A class that reports reads of the deciding attributes. Other records do not pay for that."""
+        members: dict[str, Any] = {name: self._property(base, name) for name in self._deciding}
+        members["__reduce__"] = lambda record: (object.__new__, (base,), vars(record))
+        return type(base.__name__, (base,), members)
+
+    def _property(self, base: type[Record], name: str) -> property:
+        def read(record: Record) -> Any:
+            self.lookups.on_attribute(name, self._deciding[name], sys._getframe(1))
+            if name in vars(record):
+                return vars(record)[name]
+            return getattr(base, name).__get__(record)  # a cached property
+
+        return property(read, lambda record, value: vars(record).update({name: value}))
 
     def _find(self, name: str) -> Field | None:
         with as_bad_file():
             return column_called(self._layout, name)
+
+
+def _listing(method: Callable[[Any], Any]) -> Any:
+    """Wrap a method of `dict` whose result depends on which columns the job names."""
+
+    def reported(fields: RowFields) -> Any:
+        fields._columns.lookups.on_listing(sys._getframe(1))
+        return method(fields)
+
+    return reported
 
 
 class RowFields(dict[str, Any]):
@@ -55,12 +89,21 @@ class RowFields(dict[str, Any]):
     _columns: Columns
     _cell: Callable[[Field], Any]
 
+    __iter__ = _listing(dict.__iter__)
+    __len__ = _listing(dict.__len__)
+    items = _listing(dict.items)
+    keys = _listing(dict.keys)
+    values = _listing(dict.values)
+
     @classmethod
     def of(cls, fields: dict[str, Any], columns: Columns, cell: Callable[[Field], Any]) -> RowFields:
         row = cls(fields)
         row._columns = columns
         row._cell = cell
         return row
+
+    def __bool__(self) -> bool:
+        return dict.__len__(self) > 0
 
     def __missing__(self, name: str) -> Any:
         field = self._columns.called(name)

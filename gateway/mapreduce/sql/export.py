@@ -42,15 +42,18 @@ except ImportError:  # a gateway of release 0.3.0
 _encode = msgspec.json.Encoder(enc_hook=str).encode
 
 
-def export_source(selection: Selection, *, remainders: bool = False) -> JobSource:
+def export_source(selection: Selection, *, remainders: bool = False, file_units: bool = False) -> JobSource:
     """The job file that exports the records in the time span of `selection`.
 
     With `remainders`, it adds those of imported rows. Only a gateway with a catalogue knows this parameter.
+    With `file_units`, it undoes the conversions of imports, and has no remainders.
     """
     # As text, because JSON has no infinity.
     parameters: dict[str, Plain] = {"since": str(selection.since_s), "until": str(selection.until_s)}
     if remainders:
         parameters["remainders"] = True
+    if file_units:
+        parameters["file_units"] = True
     return JobSource("sql", "sql.py", _JOB_FILE, parameters)
 
 
@@ -61,7 +64,9 @@ def job(since: str, until: str, remainders: bool = False) -> Job:
     )
 
 
-def job_with_columns(since: str, until: str, remainders: bool = False) -> Job:
+def job_with_columns(since: str, until: str, remainders: bool = False, file_units: bool = False) -> Job:
+    if file_units:  # each reading needs its row
+        return replace(job(since, until), units="keep")
     return replace(job(since, until), operator=_ColumnExport(remainders=remainders))
 
 
