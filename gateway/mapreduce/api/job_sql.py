@@ -85,8 +85,8 @@ def run_sql(
     except ValueError as error:
         raise InputError(str(error)) from error
     check_query(query)
-    query = without_comments(query)
-    usage = QueryUsage(query)
+    usage = QueryUsage(without_comments(query), written=query)
+    query = usage.query
     paths = input_files(inputs)
     needs_source = _needs_source(usage)
     needs_readings = _needs_readings(query, usage, from_files=bool(paths))
@@ -141,7 +141,9 @@ def run_sql(
         if not set(needed_units).issubset(units):
             # The query mixes units, so load the data again with conversions.
             units += needed_units
-            return run_sql(query, paths, table, since=since, until=until, at=at, casts=casts, units=units)
+            return run_sql(
+                usage.written, paths, table, since=since, until=until, at=at, casts=casts, units=units
+            )
         if needs_source:  # its columns have the units of their headings, not those of the readings
             loaded = replace(loaded, facts=replace(loaded.facts, units=None))
         stored_headings = [name for stored in imported for name in stored.layout.names]
