@@ -406,8 +406,8 @@ def test_an_unrelated_import_changes_no_answer(store, query, asks):
     store.add(written(YARD, "yard.csv"))
     if asks:
         with pytest.raises(InputError, match="unrelated tables") as raised:
-            answer(query)
-        message = with_commands(raised.value, ["job", "sql", query, "--dir", "st"])
+            answer(query + " -- why")
+        message = with_commands(raised.value, ["job", "sql", query + " -- why", "--dir", "st"])
         commands = [shlex.split(line) for line in message.splitlines()[2::2]]
         assert all(words[4:] == ["--dir", "st"] for words in commands)
         query, *others = (words[3] for words in commands)
