@@ -13,14 +13,8 @@ def job(
     by: str = "device",
     value: str = "",
     offset: str = "0h",
-    interval_end: str | None = None,
 ) -> Job:
     kind = kind or ("*" if value else "temperature")
     readings = series(Observations(kind, device), by, value)
-    if window:
-        readings = readings.window(
-            window, timezone=timezone, offset=offset, fill=fill, interval_end=interval_end
-        )
-    elif fill or interval_end or offset != "0h":
-        raise ValueError("fill, offset and interval_end need a window, such as window=1d")
-    return readings.aggregate(n=(value or reading, Count()), mean=Mean(), min=Min(), max=Max())
+    windows = readings.window(window, timezone=timezone, offset=offset, fill=fill)
+    return windows.aggregate(n=(value or reading, Count()), mean=Mean(), min=Min(), max=Max())

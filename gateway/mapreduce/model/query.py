@@ -131,6 +131,7 @@ class Observations:
 
         Args:
             size: the length, such as `"15min"`, `"1h"`, `"1d"`, `"1w"`, `"1mo"`, `"1y"` or seconds.
+                With `""`, there are no windows.
             slide: the interval between window starts. The default is `size`.
             lateness: emit a window only if the latest event is this far past its end. `"0s"` requires any
                 event after its end. By default, every window is emitted.
@@ -142,6 +143,20 @@ class Observations:
             interval_start, interval_end: each time is the start, or the end, of an interval of this length.
                 A reading counts where its interval starts. A time-weighted value holds for that interval.
         """
+        if size == "":
+            if (
+                slide
+                or lateness
+                or gap_max
+                or interval_start
+                or interval_end
+                or fill
+                or offset not in (0, "0h")
+            ):
+                raise ValueError("fill, offset and similar options need a window, such as window=1d")
+            return self._with(
+                selection=select(self.selection.kind, self.selection.device, *self._span, timezone)
+            )
         windows = Windows.of(size, slide, lateness, timezone, offset)
         selection = select(self.selection.kind, self.selection.device, *self._span, timezone)
         if fill is not None:

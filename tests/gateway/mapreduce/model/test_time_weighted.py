@@ -251,7 +251,7 @@ def test_times_that_end_intervals_equal_times_that_start_them(seed, tmp_path, mo
         return list(run_local(ready_made(name, bounds | parameters), [path]).rows())
 
     end = {"interval_end": f"{length_s}s"}
-    assert rows("hourly", length_s, kind="power", **end) == rows("hourly", 0, kind="power")
+    assert rows("resample", length_s, **end) == rows("resample", 0)
     assert rows("resample", length_s, how="sum", **end) == rows("resample", 0, how="sum")
     from_starts = rows("resample", 0, how="integral", interval_start=f"{length_s}s")
     assert rows("resample", length_s, how="integral", **end) == from_starts
@@ -263,3 +263,9 @@ def test_only_a_series_that_continues_holds_up_to_an_open_window(tmp_path):
     query = "Observations('power', until='2025-01-13').key('device').window('1d', lateness='1h')"
     result = run_local(job(f"{query}.aggregate(i=Integral())"), [path])
     assert [row["i"] for _, row in result.rows()] == [2, None, 24, 24]
+
+
+def test_an_empty_window_covers_the_whole_input(tmp_path):
+    path = written(tmp_path, [("a", MIDNIGHT_S, 1), ("a", MIDNIGHT_S + 50 * HOUR_S, 3)])
+    result = run_local(ready_made("hourly", {"kind": "power", "window": ""}), [path])
+    assert list(result.rows()) == [(("a", "power"), {"n": 2, "mean": 2, "min": 1, "max": 3})]
