@@ -5,10 +5,12 @@ The rule for resets is that of Home Assistant's state class `total_increasing`.
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from fractions import Fraction
-from itertools import chain, groupby, islice, pairwise
+from itertools import chain, groupby, islice, pairwise, takewhile
+from math import inf
 from operator import itemgetter
 from struct import iter_unpack
 from typing import Any, NamedTuple
@@ -25,6 +27,7 @@ RESET_BELOW = 0.9
 _STEPS_IF_BRIEF = 10
 _STEPS_IF_LONG = 100
 _BRIEF_S = 6 * 3600
+_DIP_RUNS_MAX = 100
 _FIRST_RUNS = 12
 """The zeros at the start of a log, the first count, and ten changes."""
 
@@ -165,15 +168,27 @@ def _without_leading_zeros(runs: Iterator[_Run]) -> Iterator[_Run]:
 def _without_dips(runs: Iterator[_Run]) -> Iterator[_Run]:
     """Replace a passing fall to a value above 0 by the count before it. `_Counter` handles zeros."""
     counter = _Counter()
-    for run, following in pairwise(chain(runs, [None])):
-        assert run is not None
-        value, count = run.value, counter.count or 0
-        if following and 0 < value < RESET_BELOW * count and counter.is_near(following.value):
-            low_s = following.times_s[0] - run.times_s[0]
-            if counter.is_dropout(following.value - value, low_s):
-                value = count
-        counter.read(run.times_s[0], value)
-        yield _Run(value, run.times_s)
+    ahead = deque(islice(runs, _DIP_RUNS_MAX + 1))
+    while ahead:
+        for at in range(_dip_length(counter, ahead)):
+            ahead[at] = _Run(counter.count or 0, ahead[at].times_s)
+        run = ahead.popleft()
+        counter.read(run.times_s[0], run.value)
+        yield run
+        ahead.extend(islice(runs, 1))
+
+
+def _dip_length(counter: _Counter, ahead: deque[_Run]) -> int:
+    """How many of the next runs are low values after which the counter jumps back."""
+    low = list(takewhile(lambda run: 0 <= run.value < RESET_BELOW * (counter.count or 0), ahead))
+    if len(low) == len(ahead) or not any(run.value for run in low):
+        return 0
+    back = ahead[len(low)]
+    # Several low values look like use after a reset, so they need as large a jump as a long dropout.
+    low_s = back.times_s[0] - low[0].times_s[0] if len(low) == 1 else inf
+    if counter.is_near(back.value) and counter.is_dropout(back.value - low[-1].value, low_s):
+        return len(low)
+    return 0
 
 
 def _decimal(value: float) -> Fraction:

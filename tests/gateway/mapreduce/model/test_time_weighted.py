@@ -59,6 +59,15 @@ def resampled(folder, changes, **parameters):
         pytest.param([(0, 1000.1), (1, 1000), (2, 1000.3)], {"how": "increase"}, [0.2], id="jitter"),
         pytest.param([(0, 100), (1, 105), (2, 0), (3, 106)], {"how": "increase"}, [6], id="a reboot"),
         pytest.param([(0, 100), (22, 105), (23, 7), (25, 106)], {"how": "increase"}, [5, 1], id="a dip"),
+        pytest.param(
+            [(0, 9000), (1, 9005), (2, 0), (3, 2), (4, 4), (5, 9010)],
+            {"how": "increase"},
+            [10],
+            id="a long dip",
+        ),
+        pytest.param(
+            [(0, 4.8), (1, 5), (2, 0), (3, 0.2), (4, 5)], {"how": "increase"}, [5.2], id="a cloudburst"
+        ),
         pytest.param([(0, 0), (25, 9000), (49, 9004)], {"how": "increase"}, [None, 0, 4], id="leading zeros"),
         pytest.param(
             [(n / 400, 0 if n % 2 else 900) for n in range(4001)],
