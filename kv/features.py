@@ -32,7 +32,7 @@ class Level(IntEnum):
     BLOCKS = 2
     """Release 0.4.0: watched ranges, packed blocks, shared retention, import records and device tokens."""
     ANNOUNCED = 3
-    """Hosts announce their level and refuse older hosts."""
+    """Hosts announce their level and refuse older hosts. Their jobs know gap records."""
 
 
 NEWEST = max(Level)

@@ -8,12 +8,12 @@ from gateway.http.errors import json_response
 from kv.features import NEWEST, Features, Level
 
 _NEEDED_LEVELS = (
-    ("POST", "/api/v1/imports", Level.BLOCKS),
-    ("PUT", "/api/v1/imports", Level.BLOCKS),
+    ("POST", "/api/v1/imports", Level.ANNOUNCED),
+    ("PUT", "/api/v1/imports", Level.ANNOUNCED),
     ("DELETE", "/api/v1/imports", Level.BLOCKS),
     ("POST", "/api/v1/deletions", Level.BLOCKS),
     ("POST", "/api/v1/device-tokens", Level.BLOCKS),
-    ("POST", "/api/v1/jobs", Level.BLOCKS),
+    ("POST", "/api/v1/jobs", Level.ANNOUNCED),
     ("GET", "/api/v1/splits", Level.BLOCKS),
     ("GET", "/api/v1/retention", Level.BLOCKS),
 )

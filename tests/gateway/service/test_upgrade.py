@@ -167,8 +167,7 @@ def check_that_new_features_wait(farm):
 
 def check_that_old_features_go_on(farm):
     farm.machines["a"].until("the upgrade is not complete: upgrade c (release 0.4.0)")
-    before = len(farm.acknowledged)
-    assert farm.count_by_sql() >= before
+    assert "upgrade c (release 0.4.0)" in farm.run_sql(exit_code=1)  # it would count gaps as readings
     until(lambda: blocks_in(farm.admin), POLL_S)
 
 
