@@ -147,10 +147,25 @@ def texts(picture):
     return re.findall(r">([^<]+)</text>", picture.read_text(encoding="utf-8"))
 
 
+LONG = ("cascade", "connect", "elasticity", "many-failures", "replication", "unpredictable")
+
+
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("name", bundled())
+@pytest.mark.parametrize("name", [name for name in bundled() if name not in LONG])
 @pytest.mark.slow
 def test_the_answer(name, tmp_path):
+    check_answer(name, tmp_path)
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("name", LONG)
+@pytest.mark.sweep(0, cost=1_000_000)
+def test_the_answer_of_a_long_question(name, seed, tmp_path):
+    """This runs once in `make soak`. The question has its own seeds."""
+    check_answer(name, tmp_path)
+
+
+def check_answer(name, tmp_path):
     answer, page = birdhouse.question(name, out=tmp_path / name, workers=1), PAGE.read_text(encoding="utf-8")
     assert with_answer(page, name, answer) == page, f"python -m tools.make_course {name}"
     assert texts(answer.picture) == texts(picture_of(name))
