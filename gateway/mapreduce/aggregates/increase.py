@@ -185,7 +185,8 @@ def _dip_length(counter: _Counter, ahead: deque[_Run]) -> int:
         return 0
     back = ahead[len(low)]
     # Several low values look like use after a reset, so they need as large a jump as a long dropout.
-    low_s = back.times_s[0] - low[0].times_s[0] if len(low) == 1 else inf
+    is_single = len(low) == 1 and counter.zero_since_s is None
+    low_s = back.times_s[0] - low[0].times_s[0] if is_single else inf
     if counter.is_near(back.value) and counter.is_dropout(back.value - low[-1].value, low_s):
         return len(low)
     return 0
