@@ -31,7 +31,7 @@ from underlay.data.tables.copies import EACH_FILE
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.named_zones import named_zone
 from underlay.data.tables.options import TableOptions, flags_of
-from underlay.data.tables.recording_times import FROM_NAME
+from underlay.data.tables.recording_times import FROM_NAME, pattern_and_day
 from underlay.data.tables.rows import Reading
 from underlay.data.tables.schema import Role
 from underlay.errors import InputError
@@ -259,7 +259,8 @@ def _as_read_by(earlier: Remembered, layout: Layout) -> Layout:
         zone = schema.timezone or named_zone(layout.names[time[0]]) or layout.timezone
         if zone != (layout.timezone or "UTC"):
             layout = replace(layout, timezone=zone)
-        if schema.time_format not in (FROM_NAME, layout.time_format):
+        time_format, _ = pattern_and_day(layout.time_format)
+        if schema.time_format not in (FROM_NAME, time_format):
             layout = replace(layout, time=time, time_format=schema.time_format, time_range_s=None)
     device = columns_with("device")
     if not device:

@@ -203,6 +203,9 @@ def test_a_bad_row_is_reported_and_spoils_no_other(row, why):
         ("time\tt\n1\t1,234\n", {}, r"1234 or 1\.234.*\n.*decimal='\.'"),
         ("time,t\n1.71846E+09,1\n1.71846E+09,2\n", {}, "rounded the times"),
         ("time,t\n13:30,1\n", {}, "not a known date and time format"),
+        ("time,t\n23:50,1\n00:10,2\n", {"time_format": "%H:%M"}, "go backwards in line 3"),
+        ("time,t\n0:01,1\n0:02,2\n0:01,3\n", {"time_format": "%M:%S", "shape": "events"}, "go backwards"),
+        ("time,level\n1,0.5m\n2,50cm\n", {"shape": "readings"}, "mix the units 'cm', 'm'"),
         ("a,b\n1,2\n", {}, "no column of times"),
         (PLAIN.removeprefix(HEADER), {}, "no header"),
         (PLAIN, {"columns": "value=valeu"}, "did you mean 'value'"),
@@ -220,3 +223,19 @@ def test_a_bad_row_is_reported_and_spoils_no_other(row, why):
 def test_an_error_names_the_file_and_the_cause(data, options, cause):
     with pytest.raises(InputError, match=rf"garden\.CSV: .*{cause}"):
         read(data, **options)
+
+
+@pytest.mark.parametrize("hours", [(1, 2), (2, 1)])
+def test_times_of_day_get_the_date_in_each_files_name(hours):
+    days = {
+        Path("2022-01-01.csv"): "2022-01-01",
+        Path("a_20220102.csv"): "2022-01-02",
+        Path("b.csv"): "1900-01-01",
+    }
+    for path in days:
+        path.write_text("time,t\n" + "".join(f"0{hour}:00,5\n" for hour in hours))
+    layouts = checked_layouts(list(days), TableOptions(time_format="%H:%M"))
+    for (path, day), layout in zip(days.items(), layouts, strict=True):
+        times_s = [row.t_event for row in readings(layout, blocks(path, layout), Reading, print)]
+        assert times_s == [datetime.fromisoformat(f"{day}T0{hour}:00Z").timestamp() for hour in hours]
+        assert any("no date" in note.message for note in layout.diagnostics) == (path.stem == "b")

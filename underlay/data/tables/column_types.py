@@ -11,7 +11,9 @@ from typing import NamedTuple
 
 from underlay.data.meaning import QUANTITIES
 from underlay.data.tables.cells import LONG_DIGITS, MISSING_WORDS, QUANTITY, number_of, quantities
+from underlay.data.tables.headings import listed
 from underlay.data.tables.unit_symbols import is_unit
+from underlay.errors import InputError
 
 _NAMES = (
     "id code tag tagid pit pittag rfid transponder ring animal bird individual serial mac sim imei imsi "
@@ -107,6 +109,18 @@ def ambiguous_list(cells: Iterable[str]) -> str:
     if _TRIPLES.fullmatch(first) and all(map(_TRIPLES.fullmatch, filled)):
         return first
     return ""
+
+
+def no_numbers_error(names: Sequence[str], columns: Iterable[Sequence[str]]) -> InputError:
+    """The error for a table without values, given a sample of each column."""
+    problem = f"found no column of numbers among {listed(names)}"
+    for name, cells in zip(names, columns, strict=False):
+        matches = filter(None, map(_WITH_ATTACHED_UNIT.fullmatch, values_in(cells)))
+        units = sorted({match["unit"] for match in matches})
+        if len(units) > 1 and all(map(is_unit, units)) and not is_identifier(name):
+            hint = "write them in one unit, or move the units to a column named unit"
+            return InputError(f"{problem}; the cells of {name!r} mix the units {listed(units)}", hint=hint)
+    return InputError(problem, hint="use --columns value=NAME, or count the rows with the job `count`")
 
 
 def _attached_unit(cells: Sequence[str]) -> str:

@@ -24,7 +24,7 @@ from underlay.data.tables.notations import evidence_in, with_notations
 from underlay.data.tables.option_checks import checked
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.partial_schemas import labelled, matched, options_with, skip_rules_of
-from underlay.data.tables.recording_times import format_for_file, is_offset
+from underlay.data.tables.recording_times import format_for_file
 from underlay.data.tables.repeated_hours import with_second_pass
 from underlay.data.tables.schema import Schema
 from underlay.data.tables.schema_layouts import check_day_order, check_times, pinned
@@ -84,9 +84,8 @@ def sniff(path: Path, options: TableOptions) -> Layout:
 
 def renamed(layout: Layout, source: Path, path: Path, options: TableOptions) -> Layout:
     """Adapt the layout of `source` to the file `path`, whose name may give its device or its start time."""
-    if is_offset(layout.time_format):
-        form = format_for_file(layout.time_format, path.name, time_columns=len(layout.time))
-        layout = replace(layout, time_format=form)
+    form = format_for_file(layout.time_format, path.name, time_columns=len(layout.time))
+    layout = replace(layout, time_format=form)
     if layout.device >= 0 or options.device or "device" in partition_roles(path, layout, options):
         return layout
     old_device = device_of_file(source, layout)

@@ -2,13 +2,15 @@
 
 With the time format `name`, a row has the recording's name and then the offset in seconds. A table with
 only offsets is itself named after the recording. Its format becomes `s since 2025-05-01T05:00:00`, so that
-the readers of its rows need no path.
+the readers of its rows need no path. Likewise, the pattern `%H:%M` becomes `%H:%M on 2025-05-01` in a file
+whose name has that date.
 """
 
 from __future__ import annotations
 
 import re
-from datetime import datetime
+from contextlib import suppress
+from datetime import date, datetime
 from functools import lru_cache
 
 from underlay.errors import InputError
@@ -20,11 +22,26 @@ _START = re.compile(
     r"(Z(?![A-Za-z])|[-+][01]\d(?:00|30|45)(?!\d))?"
 )
 _OFFSET_S_MAX = 1e9
+_DAY = re.compile(r"(?<!\d)((?:19|20)\d\d)[-_.]?(\d\d)[-_.]?(\d\d)(?!\d)")
 
 
 def is_offset(form: str) -> bool:
     """Whether the columns of a time format hold names and offsets, and so are no timestamps themselves."""
     return form == FROM_NAME or form.startswith(_SINCE)
+
+
+def lacks_date(form: str) -> bool:
+    """Whether a time format is a pattern for only the time of day."""
+    return "%" in form and not re.search("%[^HIMSfpXzZ]", form)
+
+
+@lru_cache(maxsize=1024)
+def pattern_and_day(form: str) -> tuple[str, date | None]:
+    """Split a file's time format into that of its source and the date from its name, if any."""
+    match = re.fullmatch(r"(.*) on (\d{4}-\d\d-\d\d)", form)
+    if not match:
+        return form, None
+    return match[1], date.fromisoformat(match[2])
 
 
 @lru_cache(maxsize=1024)
@@ -41,6 +58,13 @@ def start_in(path: str) -> datetime | None:
 
 def format_for_file(form: str, file_name: str, *, time_columns: int) -> str:
     """The time format of one file, given that of its source. Raises InputError."""
+    if lacks_date(form):
+        pattern, _ = pattern_and_day(form)
+        days = _DAY.findall(file_name)
+        if len(days) == 1:
+            with suppress(ValueError):
+                return f"{pattern} on {date(*map(int, days[0]))}"
+        return pattern
     if not is_offset(form) or time_columns != 1:
         return form
     start = start_in(file_name)

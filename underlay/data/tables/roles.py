@@ -25,7 +25,14 @@ from msgspec.structs import replace
 from underlay.data import meaning, rules
 from underlay.data.meaning import DEVICE_NAMES, QUANTITIES, UNIT_NAMES, is_one_of
 from underlay.data.tables import event_logs
-from underlay.data.tables.column_types import ColumnType, has_fractions, is_identifier, type_of, values_in
+from underlay.data.tables.column_types import (
+    ColumnType,
+    has_fractions,
+    is_identifier,
+    no_numbers_error,
+    type_of,
+    values_in,
+)
 from underlay.data.tables.devices import further_device_columns, with_device_columns
 from underlay.data.tables.event_logs import EVENT_KIND
 from underlay.data.tables.headings import (
@@ -34,7 +41,6 @@ from underlay.data.tables.headings import (
     by_spelling,
     distinct_fields,
     heading_key,
-    listed,
     platform_of,
 )
 from underlay.data.tables.kinds_and_units import KindsAndUnits, are_units
@@ -94,8 +100,7 @@ def assign(
     fields = table.fields()
     if table.wide:
         if not fields and shape != "events":
-            hint = "use --columns value=NAME, or count the rows with the job `count`"
-            raise InputError(f"found no column of numbers among {listed(layout.names)}", hint=hint)
+            raise no_numbers_error(layout.names, sample)
         if shape == "readings" and not known and "t_event" not in options.column_map():
             notes += table.other_times(fields)
         notes += _about_equal_names(fields)

@@ -26,7 +26,7 @@ from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.notations import shown_day_order, shown_decimal, zone_of_times
 from underlay.data.tables.options import TableOptions, mismatch
 from underlay.data.tables.partial_schemas import skip_rules_of
-from underlay.data.tables.recording_times import FROM_NAME, format_for_file, is_offset
+from underlay.data.tables.recording_times import FROM_NAME, format_for_file, is_offset, pattern_and_day
 from underlay.data.tables.rows import time_cell
 from underlay.data.tables.schema import (
     OPTIONAL_ROLES,
@@ -49,7 +49,7 @@ _ERROR_WORDS_MAX = 2
 
 def schema_of(path: Path, layout: Layout, options: TableOptions) -> Schema:
     """The schema of a layout that was found with `options`."""
-    time_format = layout.time_format if layout.time else ""
+    time_format, _ = pattern_and_day(layout.time_format if layout.time else "")
     if is_offset(time_format):
         time_format = FROM_NAME
     is_text = layout.container == "text"

@@ -16,16 +16,18 @@ from msgspec.structs import replace
 
 from underlay.data.tables import compatibility
 from underlay.data.tables.ambiguity import Ambiguous, Question
+from underlay.data.tables.column_types import no_numbers_error
 from underlay.data.tables.event_logs import EVENT_KIND
 from underlay.data.tables.file_rules import apart
-from underlay.data.tables.headings import listed
+from underlay.data.tables.headers import first_rows
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.data.tables.series import in_one_unit, meanings_of
+from underlay.data.tables.sniffing import blaming
 from underlay.data.tables.time_columns import NoTimeColumn
+from underlay.data.tables.undated import checked_clock
 from underlay.data.tables.untimed import untimed_layout
 from underlay.data.tables.views import Wanted, possible_values, value_question, with_spellings
-from underlay.errors import InputError
 
 _EVERYTHING = Wanted()
 
@@ -46,10 +48,12 @@ def layouts_for(
             raise NoTimeColumn("the schema has no column with the role t_event", file=path)
         layout = compatibility.with_released_kinds(path, meaning, options, kind, wanted)
         layout = compatibility.with_released_devices(path, layout, missed, wanted)
+        if wanted.time:
+            layout = checked_clock(path, layout)
         _check_questions(path, layout, options, missed, wanted)
         if layout.kind_name == EVENT_KIND and kind not in ("", EVENT_KIND) and not options.kind:
-            hint = "use --columns value=NAME, or count the rows with the job `count`"
-            raise InputError(f"found no column of numbers among {listed(layout.names)}", file=path, hint=hint)
+            with blaming(path):
+                raise no_numbers_error(layout.names, zip(*first_rows(path, layout), strict=False))
         layouts.append(with_spellings(replace(layout, questions=()), wanted))
     return in_one_unit(paths, apart(paths, layouts, options, missed), options)
 

@@ -14,7 +14,7 @@ from statistics import median_low
 from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.cells import number_of
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.recording_times import FROM_NAME, is_offset, start_and_offset_s
+from underlay.data.tables.recording_times import FROM_NAME, is_offset, pattern_and_day, start_and_offset_s
 from underlay.data.tables.short_years import SHORT_DATE, is_unlikely_with_year_last, short_dates, year_place
 from underlay.data.times import OFFSET, parse_iso, zone_names, zone_of
 from underlay.errors import InputError
@@ -131,7 +131,9 @@ def moment_of(cell: str, form: str) -> datetime:
         start, offset_s = start_and_offset_s(text, form)
         return start + timedelta(seconds=offset_s)
     if "%" in form:
-        return datetime.strptime(text, form)  # noqa: DTZ007
+        pattern, day = pattern_and_day(form)
+        moment = datetime.strptime(text, pattern)  # noqa: DTZ007
+        return datetime.combine(day, moment.timetz()) if day else moment
     if text.isdecimal():
         compact = _COMPACT.fullmatch(text)
         if not compact:

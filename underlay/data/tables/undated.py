@@ -1,0 +1,51 @@
+"""Checks a table whose times have no date. All its rows are put on one day (see `recording_times`)."""
+
+from __future__ import annotations
+
+from collections import deque
+from pathlib import Path
+
+from underlay.data import rules
+from underlay.data.tables.blocks import blocks
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.recording_times import lacks_date, pattern_and_day
+from underlay.data.tables.rows import Reading, readings
+from underlay.errors import InputError
+
+_HALF_DAY_S = 12 * 3600
+
+
+def checked_clock(path: Path, layout: Layout) -> Layout:
+    """Note a date that is only assumed. Raises InputError if the rows do not belong to one day or run."""
+    if not lacks_date(layout.time_format):
+        return layout
+    line = _restart_line(path, layout)
+    if line:
+        raise InputError(
+            f"the times have no date and go backwards in line {line}, as at midnight or in an appended run",
+            file=path,
+            hint="add the dates, or put each day or run into its own file, in order of time",
+        )
+    _, day = pattern_and_day(layout.time_format)
+    if day:
+        return layout
+    problem = "the times have no date and are read as on 1900-01-01"
+    return layout.noting(rules.TIME_FORMAT_GUESSED(problem, "Name the file like oak_2025-05-01.csv."))
+
+
+def _restart_line(path: Path, layout: Layout) -> int:
+    """The first line where a series' time falls. It is 0 if there is none, or if the newest row is first."""
+    line = deque([0], maxlen=1)
+    latest_s: dict[tuple[str, str], float] = {}
+    first_fall = 0
+    advances = False
+    for row in readings(layout, blocks(path, layout), Reading, lambda *_: None, before_row=line.append):
+        step_s = row.t_event - latest_s.get((row.device, row.kind), row.t_event)
+        latest_s[row.device, row.kind] = row.t_event
+        if step_s < 0 and not first_fall:
+            first_fall = line[0]
+        if step_s > 0 or step_s < -_HALF_DAY_S:  # so long a fall is a step across midnight
+            advances = True
+        if first_fall and advances:
+            return first_fall
+    return 0
