@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from fractions import Fraction
 from itertools import chain, groupby, islice, pairwise, takewhile
 from math import inf
@@ -30,6 +30,9 @@ _BRIEF_S = 6 * 3600
 _DIP_RUNS_MAX = 100
 _FIRST_RUNS = 12
 """The zeros at the start of a log, the first count, and ten changes."""
+# Assumptions: a step holds the use of an outage if it is this many times each of so many earlier changes.
+_OUTAGE_STEPS = 10
+_RECENT_STEPS = 10
 
 _Point = tuple[float, float]
 
@@ -85,6 +88,14 @@ class _Counter:
                 self.step = value
         self.count = value
 
+    def read_step(self, time_s: float, value: float) -> float:
+        """Like `read`, but return about how much the reading adds to `rise`."""
+        count, carried = self.count, self.carried
+        self.read(time_s, value)
+        if count is None or self.count is None:
+            return 0
+        return self.count - count if self.carried is carried else value
+
     def is_near(self, value: float) -> bool:
         return self.count is not None and RESET_BELOW * self.count <= value <= self.count / RESET_BELOW
 
@@ -102,7 +113,8 @@ class _Counter:
 class _HeldCounter(HeldValue):
     """Counts each step in the window where it ends. A step that ends at midnight belongs to the day before.
 
-    A meter keeps counting while it is unavailable, so a step may span a gap.
+    A meter keeps counting while it is unavailable, so a step may span a gap. If an unusually large step
+    spans a whole window, nothing says when that use occurred, so all windows that it touches are unknown.
     """
 
     def __init__(self, aggregate: TimeWeighted, hold_max_s: float) -> None:
@@ -110,6 +122,8 @@ class _HeldCounter(HeldValue):
         self._counter = _Counter()
         self._points: Iterator[_Point] = iter(())
         self._next: _Point | None = None
+        self._read_s = inf
+        self._recent_steps: deque[float] = deque(maxlen=_RECENT_STEPS)
 
     def summarize(self, readings: SortedPoints) -> Any:
         changes = []
@@ -118,6 +132,7 @@ class _HeldCounter(HeldValue):
             # One repeated value shows that the rise is 0 rather than unknown. More add nothing.
             is_kept = np.ones(len(points), bool)
             is_kept[2:] = points[2:, 1] != points[1:-1, 1]
+            is_kept[-1:] = True  # an outage may begin here
             changes.append(points[is_kept].astype("<f8").tobytes())
         return span_of(readings, self._hold_max_s), b"".join(changes)
 
@@ -133,17 +148,34 @@ class _HeldCounter(HeldValue):
         counter = self._counter
         self._read_until(period.start_s)
         before = counter.rise
+        starts_in_outage = self._is_outage(period)
         has_step = self._read_until(period.end_s)
+        if starts_in_outage or self._is_outage(period):
+            return None
         if counter.count is None or not (has_step or covered_s):
             return None
         return rounded(counter.rise - before)
+
+    def _is_outage(self, period: Period) -> bool:
+        """Whether the next step touches this window, spans it or a neighbour, and is unusually large."""
+        if not self._next or not self._recent_steps or self._read_s >= period.end_s:
+            return False
+        next_s, value = self._next
+        first_s = period.start_s - period.skipped_s
+        starts_s = (first_s - period.window_s, first_s, first_s + period.window_s)
+        if not any(self._read_s <= start_s < next_s - period.window_s for start_s in starts_s):
+            return False
+        return replace(self._counter).read_step(next_s, value) > _OUTAGE_STEPS * max(self._recent_steps)
 
     def _read_until(self, end_s: float) -> bool:
         """Take the readings up to and at a time. Return whether one of them ends a step."""
         has_step = False
         while self._next and self._next[0] <= end_s:
             has_step = self._counter.count is not None
-            self._counter.read(*self._next)
+            self._read_s, value = self._next
+            step = self._counter.read_step(self._read_s, value)
+            if step:
+                self._recent_steps.append(abs(step))
             self._next = next(self._points, None)
         return has_step
 

@@ -37,6 +37,8 @@ class Period(NamedTuple):
     """The length of the whole window."""
     ends_data: bool
     """Whether nothing is known about the time after its last record."""
+    skipped_s: float = 0.0
+    """How much of the window lies before `start_s`."""
 
 
 class Span(NamedTuple):

@@ -156,6 +156,7 @@ class Filling:
                     end_s=min(end_s, self.until_s) + lag_s,
                     window_s=end_s - start,
                     ends_data=not continues and not self.windows.interval_s,
+                    skipped_s=max(0, self.since_s - start),
                 )
             results = {name: carrier.advance(period, row[name]) for name, carrier in carriers.items()}
             if start != EARLIER:

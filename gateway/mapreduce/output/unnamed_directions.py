@@ -31,6 +31,8 @@ from underlay.data.tables.ambiguity import Choice
 
 _SAMPLE_RECORDS = 10_000
 _CROSSINGS_MIN = 3
+_NARROW_ARC_DEG = 20
+"""Within such an arc, the plain and the circular mean differ by less than 0.05° in any window."""
 _SUGGESTIVE_NAME = re.compile(r"(?i)(?<![a-z])(dir|ddd?|drct|direction|heading|bearing|azimuth)(?![a-z])")
 """Such a name needs less evidence. It is not enough, since `DD` also stands for degree days."""
 
@@ -105,7 +107,7 @@ def _is_known(name: str) -> bool:
 
 
 def _question(source: JobSource, name: str) -> AmbiguousFile:
-    return AmbiguousFile(f"{name!r} wraps around between 360 and 0, as a direction does", _choices(source))
+    return AmbiguousFile(f"{name!r} looks like a direction, which wraps around at 360", _choices(source))
 
 
 def _choices(source: JobSource) -> list[Choice]:
@@ -123,9 +125,9 @@ def wraps_around(name: str, series: Sequence[Sequence[Any]]) -> bool:
     angles = list(chain(*numbers))
     if not all(0 < angle <= 360 for angle in angles):
         return False
+    if _SUGGESTIVE_NAME.search(re.sub(r"(?<=[a-z])(?=[A-Z])", " ", name)):
+        return max(angles, default=0) - min(angles, default=0) > _NARROW_ARC_DEG
     steps = [after - before for values in numbers for before, after in pairwise(values)]
-    if _SUGGESTIVE_NAME.search(name):
-        return any(abs(step) > 270 for step in steps)
     # A load that switches between 5 W and 350 W is rarely in between.
     between = [angle for angle in angles if 30 <= angle < 330]
     if len(between) < len(angles) / 3 or len({angle // 30 for angle in between}) < 8:

@@ -59,6 +59,12 @@ def test_a_table_without_a_header_gets_its_own_column_numbers(tmp_path):
     assert "t_event=2,value=4" in run(["job", "run", "hourly", "--input", str(path)]).stderr
 
 
+@pytest.mark.parametrize("name", ["har_dir", "harDir", "heading"])
+def test_a_suggestive_name_needs_no_crossing_of_north(name):
+    series = ([90, 100, 250], [1, 2, 1], [90, 700])
+    assert [wraps_around(name, [values]) for values in series] == [True, False, False]
+
+
 def test_only_a_vane_wraps_around():
     rng = Random(1)
     walk = list(accumulate(rng.gauss(0, 20) for _ in range(2000)))

@@ -2,7 +2,7 @@
 
 from fractions import Fraction
 from itertools import pairwise
-from math import inf
+from math import ceil, inf
 from random import Random
 
 import pytest
@@ -57,6 +57,13 @@ def resampled(folder, changes, **parameters):
             [(0, 100), (23, 105), (25, 107), (26, 1), (27, 3)], {"how": "increase"}, [5, 5], id="a reset"
         ),
         pytest.param([(0, 1000.1), (1, 1000), (2, 1000.3)], {"how": "increase"}, [0.2], id="jitter"),
+        pytest.param(
+            [(0, 100), (1, 101), (25, 102), (73, 150), (97, 151)],
+            {"how": "increase"},
+            [1, None, None, None, 1],
+            id="an outage",
+        ),
+        pytest.param([(0, 100), (1, 101), (49, 102)], {"how": "increase"}, [1, 0, 1], id="an idle meter"),
         pytest.param([(0, 100), (1, 105), (2, 0), (3, 106)], {"how": "increase"}, [6], id="a reboot"),
         pytest.param([(0, 100), (22, 105), (23, 7), (25, 106)], {"how": "increase"}, [5, 1], id="a dip"),
         pytest.param(
@@ -164,14 +171,19 @@ def exact_row(changes, start_s, end_s, hold_s):
         on_s += held_s if value else 0
     numbers = [(time_s, Fraction(str(value))) for time_s, value in sorted(changes) if value != "MM"]
     numbers = without_dropouts(numbers)
-    steps = [
-        after if 0 <= after < before * 9 / 10 else after - before
-        for (_, before), (time_s, after) in pairwise(numbers)
-        if start_s < time_s <= end_s
-    ]
+    steps, sizes, in_outage = [], [], False
+    for (before_s, before), (time_s, after) in pairwise(numbers):
+        step = after if 0 <= after < before * 9 / 10 else after - before
+        if start_s < time_s <= end_s:
+            steps.append(step)
+        skips_window = ceil(time_s / HOUR_S) - ceil(before_s / HOUR_S) > 1
+        if skips_window and before_s < end_s and time_s > start_s:
+            in_outage |= step > 10 * max(sizes[-10:], default=inf)
+        if step:
+            sizes.append(abs(step))
     row = {
         "n": sum(start_s <= time_s < end_s for time_s, _ in changes),
-        "use": float(sum(steps)) if steps or covered_s else None,
+        "use": float(sum(steps)) if (steps or covered_s) and not in_outage else None,
         "share": float(covered_s / HOUR_S),
     }
     if not covered_s:
