@@ -26,6 +26,11 @@ _DIRECTION = re.compile(
 )
 _MAY_BE_DIRECTION = re.compile(rb"(?i)wind|gust|wave|wd|vind|tuulen|wiatru|vi?ent")
 """A quick test of a packed key."""
+_SUGGESTIVE_END = re.compile(r"(?i)(?<![a-z])(dir|direction|heading|bearing|azimuth)$")
+_MAY_SUGGEST = re.compile(rb"(?i)dir|heading|bearing|azimuth")
+_DIRECT_RADIATION = re.compile(r"(?i)rad|solar|irr|^sw|^par")
+NARROW_ARC_DEG = 20
+"""Within such an arc, the plain and the circular mean differ by less than 0.05° in any window."""
 _UNNAMED_KINDS = ("value", "state", "sensor")
 """With these kinds, the device's name says what is measured, as in Home Assistant."""
 
@@ -60,11 +65,24 @@ def without_direction_means(
             parts: Any = keys.unpack(key)
             if is_unnamed(parts):
                 choice = f"kind={parts[job.key_names.index('kind')]}"
+        if empty_means and not choice and _MAY_SUGGEST.search(key) and takes_default_mean(source):
+            parts = keys.unpack(key)
+            kind = parts[job.key_names.index("kind")]
+            if may_average_angles(kind, unpack_value(row)):
+                choice = f"kind={kind}"
         if not choice:
             yield key, row
             continue
         warnings[about_empty_mean(choice)] = 1
         yield key, pack_value(unpack_value(row) | empty_means)
+
+
+def may_average_angles(kind: str, row: dict[str, Any]) -> bool:
+    """Judge a series from one row of its result. Unlike a file, a live sensor has no sample to look at."""
+    if not _SUGGESTIVE_END.search(kind) or _DIRECT_RADIATION.search(kind) or row.get("n", 0) < 2:
+        return False
+    lowest, highest = row.get("min", 0), row.get("max", row.get("value"))
+    return highest is not None and bool(0 <= lowest < highest - NARROW_ARC_DEG and highest <= 360)
 
 
 def about_empty_mean(choice: str) -> str:

@@ -20,7 +20,12 @@ from gateway.mapreduce.aggregates import Mean
 from gateway.mapreduce.aggregates.direction import compass_degrees
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.jobs import ready_made
-from gateway.mapreduce.model.directions import about_empty_mean, is_direction, takes_default_mean
+from gateway.mapreduce.model.directions import (
+    NARROW_ARC_DEG,
+    about_empty_mean,
+    is_direction,
+    takes_default_mean,
+)
 from gateway.mapreduce.model.inputs import AmbiguousFile, FileSplit, Selection
 from gateway.mapreduce.model.job import DIRECTIONS_PARAMETER, JobSource, load
 from gateway.mapreduce.model.operators import Grouping
@@ -31,8 +36,6 @@ from underlay.data.tables.ambiguity import Choice
 
 _SAMPLE_RECORDS = 10_000
 _CROSSINGS_MIN = 3
-_NARROW_ARC_DEG = 20
-"""Within such an arc, the plain and the circular mean differ by less than 0.05° in any window."""
 _SUGGESTIVE_NAME = re.compile(r"(?i)(?<![a-z])(dir|ddd?|drct|direction|heading|bearing|azimuth)(?![a-z])")
 """Such a name needs less evidence. It is not enough, since `DD` also stands for degree days."""
 
@@ -126,7 +129,7 @@ def wraps_around(name: str, series: Sequence[Sequence[Any]]) -> bool:
     if not all(0 < angle <= 360 for angle in angles):
         return False
     if _SUGGESTIVE_NAME.search(re.sub(r"(?<=[a-z])(?=[A-Z])", " ", name)):
-        return max(angles, default=0) - min(angles, default=0) > _NARROW_ARC_DEG
+        return max(angles, default=0) - min(angles, default=0) > NARROW_ARC_DEG
     steps = [after - before for values in numbers for before, after in pairwise(values)]
     # A load that switches between 5 W and 350 W is rarely in between.
     between = [angle for angle in angles if 30 <= angle < 330]

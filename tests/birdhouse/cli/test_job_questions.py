@@ -8,6 +8,8 @@ import pytest
 from typer.testing import CliRunner
 
 from birdhouse.cli import app
+from gateway.mapreduce.executors.local import run_local
+from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.output.unnamed_directions import wraps_around
 
 pytestmark = pytest.mark.integration
@@ -96,3 +98,24 @@ def test_an_upper_heading_may_be_wider_than_the_lower_one(tmp_path):
     path.write_text("\n".join([*lines, "2025-05-01 10:10   8.2      800\n"]))
     result = run(["job", "run", "resample", "--input", str(path), "--set", "value=Hi Solar Rad."])
     assert result.stdout.endswith(",750.0\n")
+
+
+@pytest.mark.parametrize(("job", "column"), [("hourly", "mean"), ("resample", "value")])
+@pytest.mark.parametrize(
+    ("kind", "cells", "mean"),
+    [("mast_dir", [340, 20], None), ("rad_dir", [340, 20], 180), ("dir", [1, 2], 1.5)],
+)
+def test_a_series_that_was_not_sampled_is_judged_by_its_row(tmp_path, job, column, kind, cells, mean):
+    result = run_local(ready_made(job, {"kind": kind}), [tmp_path / table(tmp_path, kind, cells)])
+    assert [row[column] for _, row in result.rows()] == [mean]
+
+
+@pytest.mark.parametrize(
+    ("name", "how", "refused"), [("a", "max", False), ("a", "integral", True), ("2025-05-01", "max", True)]
+)
+def test_a_clock_that_restarts_is_refused_if_it_matters(tmp_path, name, how, refused):
+    path = tmp_path / f"{name}.csv"
+    path.write_text("time,power\n23:50,1\n00:10,2\n")
+    result = run(["job", "run", "resample", "--input", str(path), "--time-format=%H:%M", f"--set=how={how}"])
+    assert result.exit_code == (2 if refused else 0)
+    assert ("go backwards in line 3" in result.stderr) == refused

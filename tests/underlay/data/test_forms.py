@@ -203,8 +203,6 @@ def test_a_bad_row_is_reported_and_spoils_no_other(row, why):
         ("time\tt\n1\t1,234\n", {}, r"1234 or 1\.234.*\n.*decimal='\.'"),
         ("time,t\n1.71846E+09,1\n1.71846E+09,2\n", {}, "rounded the times"),
         ("time,t\n13:30,1\n", {}, "not a known date and time format"),
-        ("time,t\n23:50,1\n00:10,2\n", {"time_format": "%H:%M"}, "go backwards in line 3"),
-        ("time,t\n0:01,1\n0:02,2\n0:01,3\n", {"time_format": "%M:%S", "shape": "events"}, "go backwards"),
         ("time,level\n1,0.5m\n2,50cm\n", {"shape": "readings"}, "mix the units 'cm', 'm'"),
         ("a,b\n1,2\n", {}, "no column of times"),
         (PLAIN.removeprefix(HEADER), {}, "no header"),

@@ -49,7 +49,7 @@ def layouts_for(
         layout = compatibility.with_released_kinds(path, meaning, options, kind, wanted)
         layout = compatibility.with_released_devices(path, layout, missed, wanted)
         if wanted.time:
-            layout = checked_clock(path, layout)
+            layout = checked_clock(path, layout, needs_order=wanted.gaps)
         _check_questions(path, layout, options, missed, wanted)
         if layout.kind_name == EVENT_KIND and kind not in ("", EVENT_KIND) and not options.kind:
             with blaming(path):

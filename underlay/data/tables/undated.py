@@ -15,18 +15,19 @@ from underlay.errors import InputError
 _HALF_DAY_S = 12 * 3600
 
 
-def checked_clock(path: Path, layout: Layout) -> Layout:
+def checked_clock(path: Path, layout: Layout, *, needs_order: bool) -> Layout:
     """Note a date that is only assumed. Raises InputError if the rows do not belong to one day or run."""
     if not lacks_date(layout.time_format):
         return layout
-    line = _restart_line(path, layout)
+    _, day = pattern_and_day(layout.time_format)
+    # Without any date, a mean by hour of the day is right in any order.
+    line = _restart_line(path, layout) if day or needs_order else 0
     if line:
         raise InputError(
             f"the times have no date and go backwards in line {line}, as at midnight or in an appended run",
             file=path,
             hint="add the dates, or put each day or run into its own file, in order of time",
         )
-    _, day = pattern_and_day(layout.time_format)
     if day:
         return layout
     problem = "the times have no date and are read as on 1900-01-01"
