@@ -143,7 +143,8 @@ class Follower:
 
     def _note_progress(self, ctx: Context) -> None:
         """Record progress, and adapt the timeout to slow links: twice the time that this step took."""
-        self._acknowledged_s = ctx.now
-        took_s = min(ctx.now - self.window.progress_s, _PROGRESS_INTERVAL_S_MAX)
-        self.window.progress_s = ctx.now
+        now_s = ctx.now
+        self._acknowledged_s = now_s
+        took_s = min(now_s - self.window.progress_s, _PROGRESS_INTERVAL_S_MAX)
+        self.window.progress_s = now_s
         self.window.timeout_s = max(self._settings.election_timeout_s, 2.0 * took_s)

@@ -238,7 +238,8 @@ class DeviceLoop:
         """Flush the trace, then send the messages issued before any write."""
         if self._trace is not None:
             self._trace.flush()
-        self._do(self._early)
+        if self._early:
+            self._do(self._early)
 
     def disturb_disk(self, commit_s: float, fails: bool) -> None:
         """From now on a commit takes at least `commit_s`, or the next one fails."""
@@ -326,8 +327,10 @@ class DeviceLoop:
 
     def trace(self, event: Event, node: str | None) -> None:
         """Buffer a trace event of a node, or of the device if `node` is None."""
+        if self._trace is None:
+            return
         t_s = self.t()
-        if self._trace is not None and t_s <= self.incarnation.duration_s:
+        if t_s <= self.incarnation.duration_s:
             self._close_interval(t_s)
             self._trace.write(t_s, event, self.incarnation.device, node)
 

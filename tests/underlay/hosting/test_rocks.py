@@ -460,3 +460,21 @@ def test_scans_of_a_queue_do_not_step_over_its_old_deletions(path, short_steps):
             disk.commit()
             assert next(queue.scan(b"q", b"r")) == (b"q%03d" % number, b"")
             queue.delete(b"q%03d" % number)
+
+
+def test_small_commits_share_writes_to_the_tables_and_each_is_readable_and_durable(tmp_path, monkeypatch):
+    expected = {b"%04d" % number: bytes(124) for number in range(100)}
+    write_to_tables, key_counts = tables.Tables.write, []
+
+    def counted(self, ranges, prefix, batch):
+        write_to_tables(self, ranges, prefix, batch)
+        key_counts.append(len(batch))
+
+    with opened(tmp_path / "store") as disk:
+        monkeypatch.setattr(tables.Tables, "write", counted)
+        for key, value in expected.items():
+            disk.store("g1").put(key, value)
+            disk.commit()
+            assert disk.store("g1").get(key) == value
+        assert key_counts == [64, 1], "Compare one client's writes in `bench.kv` before changing this count."
+    assert contents(tmp_path / "store") == [expected, {}]

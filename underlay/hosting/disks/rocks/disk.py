@@ -178,6 +178,7 @@ class RocksDisk:
         self._journal = CommitJournal(
             self._path, first_segment, lambda payload: self._apply(tables, _decode(payload))
         )
+        tables.drain()
         self._health = msgspec.msgpack.decode(_read_metadata(tables, _HEALTH), type=_Health)
         self.torn |= self._journal.torn
         tables.on_damage = self._on_damage
@@ -206,7 +207,7 @@ class RocksDisk:
                 self._deletions.measure(tables, ranges, [prefix + key for key in deleted])
             elif ranges or deleted:
                 self._deletions.size_bytes = inf
-            tables.write(ranges, prefix, batch)
+            tables.write_buffered(ranges, prefix, batch)
             self._unflushed.record(prefix, batch)
             self._ranges_since_checkpoint += len(ranges)
 
@@ -244,6 +245,7 @@ class RocksDisk:
                 journal.rotate()
                 self._begin_checkpoint(tables, journal, compact=reclaim)
             elif now_s >= self._retry_at_s:
+                tables.drain()
                 self._checkpoint = self._thread.submit(self._compact, tables)
         except Damaged as damage:
             self._on_damage(damage)

@@ -26,12 +26,14 @@ from underlay.hosting.disks.rocks.manifest import check_manifests
 from underlay.hosting.disks.rocks.prefetch import Prefetcher
 from underlay.hosting.disks.rocks.writeback import WRITE_BYTES, Writeback
 from underlay.kernel.system import threads_named
-from underlay.store import Batch, Damaged
+from underlay.store import Batch, Damaged, size_of
 
 CACHE_BYTES = 16 << 20
 """Size of the block cache. A read from the kernel's page cache costs less than growing into new memory."""
 COMPACTION_NICENESS = 10
 """Beside a busy event loop, compaction still gets a tenth of a core, so it cannot starve."""
+BUFFER_BYTES = 8192
+"""Small writes are collected up to this size. One write to RocksDB costs much more than one further key."""
 _BLOCK_BYTES = 4096
 _RECORD_BYTES = 16
 """The overhead of one record in a table, in addition to its key and value."""
@@ -48,6 +50,9 @@ class Tables:
         self._cursors = WeakSet[Cursor]()
         self._compacts_itself = True
         self._gaps = Gaps(self._neighbours)
+        self._buffer: Batch = {}
+        """Writes that RocksDB has not received yet, by their full keys."""
+        self._buffered_bytes = 0
         check_manifests(folder)
         options = _options(create)
         try:
@@ -80,6 +85,8 @@ class Tables:
         return bool(self._db.property_int_value("rocksdb.num-snapshots"))
 
     def get(self, key: bytes) -> bytes | None:
+        if key in self._buffer:
+            return self._buffer[key]
         lookup = self.prefetcher.take(key)
         if lookup is not None:
             prefetched = lookup.result()
@@ -93,6 +100,7 @@ class Tables:
 
     def cursor(self, end: bytes, *, fill_cache: bool = True, lookups: bool = False) -> Cursor:
         """Return a cursor over a snapshot of all keys before `end`. Set `lookups` to use `Cursor.get`."""
+        self.drain()
         options: Any = rocksdict.ReadOptions()
         options.fill_cache(fill_cache)
         options.set_iterate_upper_bound(end)
@@ -102,8 +110,26 @@ class Tables:
         self._cursors.add(cursor)
         return cursor
 
+    def write_buffered(self, ranges: Sequence[Range], prefix: bytes, batch: Batch) -> None:
+        """Like `write`, but flushes and compactions may miss it until the next `write` or `drain`."""
+        size_bytes = size_of(batch)
+        if ranges or self._buffered_bytes + size_bytes > BUFFER_BYTES:
+            self.write(ranges, prefix, batch)
+            return
+        self._buffered_bytes += size_bytes
+        for key, value in batch.items():
+            self._buffer[prefix + key] = value
+
+    def drain(self) -> None:
+        """Pass the buffered writes to RocksDB."""
+        if self._buffer:
+            batch, self._buffer = self._buffer, {}
+            self._buffered_bytes = 0
+            self.write((), b"", batch)
+
     def write(self, ranges: Sequence[Range], prefix: bytes, batch: Batch) -> None:
         """Delete the ranges, then apply the batch with `prefix` before each key."""
+        self.drain()
         writes = rocksdict.WriteBatch(raw_mode=True)
         for start, end in ranges:
             writes.delete_range(start, end)
@@ -128,7 +154,7 @@ class Tables:
             raise self._failure(error) from None
 
     def flush(self) -> None:
-        """Make all writes durable. Another thread may call this, so it does not call `on_damage`."""
+        """Make every `write` durable. Another thread may call this, so it does not call `on_damage`."""
         try:
             self._db.flush(True)
         except Exception as error:
