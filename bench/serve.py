@@ -166,16 +166,16 @@ def peaks_mb() -> Iterator[float]:
                     yield int(line.split()[1]) * 1024 / 1e6
 
 
+def http_batches(count: int, *, tls: bool) -> Cost:
+    with serving(tls=tls) as service:
+        return measure(partial(post, service, list(json_batches(count))))
+
+
 def measurements(folder: Path, small: int, large: int, rounds: int) -> Iterator[tuple[str, int, Cost]]:
     table = write_table(folder / "readings.csv", small)
     for _ in range(rounds):
         for tls, suffix in ((True, ""), (False, ", no TLS")):
-            with serving(tls=tls) as service:
-                yield (
-                    f"HTTP batches{suffix}",
-                    small,
-                    measure(partial(post, service, list(json_batches(small)))),
-                )
+            yield f"HTTP batches{suffix}", small, http_batches(small, tls=tls)
             with serving(tls=tls) as service:
                 yield f"import{suffix}", small, measure(partial(load, service, table))
     for count in (small, large):
@@ -228,9 +228,15 @@ def main() -> None:
     parser.add_argument("small", type=int, nargs="?", default=200_000)
     parser.add_argument("large", type=int, nargs="?", default=2_000_000)
     parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--only-http", action="store_true", help="only HTTP batches of the small size")
     args = parser.parse_args()
     if not HOUR_READINGS <= args.small < args.large or args.rounds < 1:
         parser.error(f"needs {HOUR_READINGS} <= small < large, and at least one round")
+    if args.only_http:
+        for _ in range(args.rounds):
+            cost = http_batches(args.small, tls=True)
+            print(f"HTTP batches, {args.small:,}: wall {cost.wall_s:.2f} s, CPU {cost.cpu_s:.2f} s")
+        return
     runs: dict[tuple[str, int], list[Cost]] = {}
     with tempfile.TemporaryDirectory(prefix="birdhouse-bench-") as folder:
         for name, count, cost in measurements(Path(folder), args.small, args.large, args.rounds):

@@ -273,7 +273,8 @@ class Gateway(Node):
             case DurableReply(to, reply):
                 ctx.send(to, reply)
             case Offered():
-                self._replier.on_offered(ctx, sender, message)
+                with self._registry.batch():
+                    self._replier.on_offered(ctx, sender, message)
             case HandOn() | Part():
                 self._replier.on_handed_on(ctx, sender, message)
             case Unreadable():

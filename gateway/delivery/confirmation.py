@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from functools import partial
+from functools import cache, partial
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -81,8 +81,10 @@ class Confirmations:
             respond(ctx, ())
             return
         request = self._open(ctx, [observation.id for observation in observations], respond)
+        devices = dict.fromkeys(observation.id.device for observation in observations)
+        outages = {device: self._outage(device) for device in devices}
         for position, observation in enumerate(observations):
-            problem = self._outage(observation.id.device)
+            problem = outages[observation.id.device]
             if problem:
                 self._refuse(ctx, request, position, problem)
             elif needs_shared_date(observation):
@@ -116,10 +118,11 @@ class Confirmations:
 
         Call when the timer `CHECK` fires.
         """
+        outage = cache(self._outage)
         for request in list(self._requests):
             is_overdue = ctx.now >= request.started_s + request.wait_s
             for position, observation_id in list(request.unsettled.items()):
-                problem = self._outage(observation_id.device)
+                problem = outage(observation_id.device)
                 if problem:
                     self._refuse(ctx, request, position, problem)
                 elif is_overdue:

@@ -14,7 +14,8 @@ in the handler that spools the observation, so the two are durable together.
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 
 import msgspec
@@ -96,6 +97,8 @@ class Registry:
         """Least recently seen first."""
         self._store: Store | None = None
         self._clock = GatewayClock()
+        self._unsaved: dict[tuple[str, str], None] | None = None
+        """Within `batch`: the device and kind of each series that has changed."""
 
     def __len__(self) -> int:
         return len(self._devices)
@@ -118,6 +121,19 @@ class Registry:
         for row in sorted(rows, key=lambda row: row.latest.t_kept):
             self._restore(row, now, all_for_tier=all_for_tier)
 
+    @contextmanager
+    def batch(self) -> Iterator[None]:
+        """Save each series once at the end, instead of after every observation. Use it within one handler."""
+        unsaved = self._unsaved = {}
+        try:
+            yield
+        finally:
+            self._unsaved = None
+        for device, kind in unsaved:
+            entry = self.entry(device, kind)
+            if entry is not None:  # otherwise its device was evicted
+                self._save(entry)
+
     def kept(
         self, observation: Observation, size_bytes: int, now: float, made_s: float, *, for_tier: bool = False
     ) -> bool:
@@ -125,7 +141,8 @@ class Registry:
         if observation.payload == GAP_PAYLOAD:  # a hub sends it for a dead device, so it is no sign of life
             return False
         device, sequence = observation.id.device, observation.id.sequence
-        record = self._heard(device, Moment(now))
+        arrival = Moment(now)
+        record = self._heard(device, arrival)
         record.kept += 1
         reused = sequence < UNNUMBERED_MIN and sequence in record.numbers
         if reused:
@@ -139,7 +156,7 @@ class Registry:
         record.newest = self._later(record.newest, generated_at)
         record.direct_newest = self._later(record.direct_newest, generated_at)
         latest = _latest(observation, observation.key(), size_bytes)
-        entry = LatestEntry(device, latest, Moment(now), for_tier)
+        entry = LatestEntry(device, latest, arrival, for_tier)
         previous = record.entries.get(observation.kind)
         if previous is None or self._rank(previous) <= self._rank(entry):
             self._put(entry)
@@ -339,9 +356,9 @@ class Registry:
         return replace(entry.latest, t_kept=self._clock.date_s(entry.arrival), t_rank=t_rank)
 
     def _later(self, first: Moment | None, second: Moment) -> Moment:
-        if first is None:
+        if first is None or self._clock.date_s(second) > self._clock.date_s(first):
             return second
-        return max(first, second, key=self._clock.date_s)
+        return first
 
     def _newest_s(self, record: _DeviceRecord) -> float:
         if record.newest is None:
@@ -355,7 +372,9 @@ class Registry:
             self._save(entry)
 
     def _save(self, entry: LatestEntry) -> None:
-        if self._store is not None:
+        if self._unsaved is not None:
+            self._unsaved[entry.device, entry.latest.kind] = None
+        elif self._store is not None:
             record = self._devices[entry.device]
             row = _Saved(self._dated(entry), self._newest_s(record), entry.for_tier, entry.is_found)
             if record.direct_heard and record.direct_newest:

@@ -108,7 +108,7 @@ class Admitter:
             self._trace_rate_limits(ctx, observation_id, routes)
 
         # Check all routes first, so that a refused observation is in none of their spools.
-        refused = self._refusal(ctx, routes, device, len(data))
+        refused = self._refusal(ctx, routes, device, len(data), now)
         if refused:
             route_name, refusal = refused
             if may_drop_surplus and refusal.others_fit:
@@ -118,17 +118,14 @@ class Admitter:
         for route in routes:
             self._counters[route.name].matched += 1
             if route.to != DROP:
-                self._spool(ctx, route, observation, data, fingerprint, hops)
+                self._spool(ctx, route, observation, data, fingerprint, now, hops)
         if is_retry:
             self._registry.repeated(device, now)
             return Admission(Decision(observation_id, "duplicate"), fingerprint)
 
-        for route in self._table.match_alerts(observation, len(data), now - made_s):
-            self.spool_alert(ctx, route, observation)
-        for route, holds in self._table.judge_conditions(observation, len(data), now - made_s):
-            if not self._changes.add(ctx, route, observation, fingerprint, holds=holds):
-                self._counters[route.name].dropped += 1
-        for_tier = any(route.to == STORE for route in routes)
+        if self._table.alerts:
+            self._alert(ctx, observation, fingerprint, len(data), now - made_s)
+        for_tier = STORE in [route.to for route in routes]
         if not hops and not for_tier:
             ctx.emit(RoutedElsewhere(observation_id, tuple(route.to for route in routes)))
         self._duplicates.add(observation, fingerprint, undated=undated)
@@ -140,10 +137,19 @@ class Admitter:
         """Spool an alert, or drop it if there is no room: a dead webhook must not stall ingest."""
         data = alert.encode()
         self._counters[route.name].matched += 1
-        if self._refusal(ctx, (route,), alert.id.device, len(data)):
+        if self._refusal(ctx, (route,), alert.id.device, len(data), ctx.now):
             self._counters[route.name].dropped += 1
         else:
-            self._spool(ctx, route, alert, data, alert.exact_fingerprint())
+            self._spool(ctx, route, alert, data, alert.exact_fingerprint(), ctx.now)
+
+    def _alert(
+        self, ctx: Context, observation: Observation, fingerprint: bytes, size_bytes: int, age_s: float
+    ) -> None:
+        for route in self._table.match_alerts(observation, size_bytes, age_s):
+            self.spool_alert(ctx, route, observation)
+        for route, holds in self._table.judge_conditions(observation, size_bytes, age_s):
+            if not self._changes.add(ctx, route, observation, fingerprint, holds=holds):
+                self._counters[route.name].dropped += 1
 
     def _validate(
         self, observation: Observation, size: int, made_s: float, now: float, hops: int
@@ -179,14 +185,14 @@ class Admitter:
         return admission
 
     def _refusal(
-        self, ctx: Context, routes: tuple[Route, ...], device: str, size_bytes: int
+        self, ctx: Context, routes: tuple[Route, ...], device: str, size_bytes: int, now: float
     ) -> tuple[str, Refusal] | None:
         """Return the first route that refuses, and why. An observation must fit on all of its routes."""
         for route in routes:
             if route.to != DROP:
                 spool = self._writers[route.to].spool
                 refusal = spool.refusal(
-                    device, size_bytes, ctx.now, route.name, len(self._registry), ctx.room_bytes
+                    device, size_bytes, now, route.name, len(self._registry), ctx.room_bytes
                 )
                 if refusal:
                     return route.name, refusal
@@ -199,12 +205,13 @@ class Admitter:
         observation: Observation,
         data: bytes,
         fingerprint: bytes,
+        now: float,
         hops: int = 0,
     ) -> None:
         spool = self._writers[route.to].spool
         if route.to == STORE and self._audited:
             ctx.emit(Spooled(str(observation.id)))
-        dropped = spool.add(ctx.store, observation, data, ctx.now, route.name, hops, fingerprint)
+        dropped = spool.add(ctx.store, observation, data, now, route.name, hops, fingerprint)
         for entry in dropped:
             self._counters[entry.route].dropped += 1
             ctx.emit(DroppedOldest(entry.id, entry.route, route.to))

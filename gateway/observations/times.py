@@ -62,7 +62,8 @@ class GatewayClock:
 
     def date_s(self, moment: Moment) -> float:
         """The gateway time of a moment."""
-        return min(moment.date_s, self.gateway_s(moment.learned_s))
+        learned_s = moment.learned_s + self._gateway_offset_s
+        return learned_s if learned_s < moment.date_s else moment.date_s
 
 
 def gateway_time(now: float, unix_now: float) -> float:

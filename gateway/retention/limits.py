@@ -45,8 +45,9 @@ class Retention(msgspec.Struct, frozen=True):
 
     @property
     def enabled(self) -> bool:
-        limits_age = bool(self.keep_days) or any(kind.keep_days for kind in self.kinds.values())
-        return self.limits_size or limits_age
+        if self.keep_days or self.keep_bytes:
+            return True
+        return any(kind.keep_days or kind.keep_bytes for kind in self.kinds.values())
 
     @property
     def limits_size(self) -> bool:
@@ -111,6 +112,8 @@ class Retention(msgspec.Struct, frozen=True):
 
         Storing it would make retention delete everything older, and then the observation itself.
         """
+        if not self.keep_bytes and not self.kinds:
+            return ""
         kind_limit_bytes = self.kinds.get(observation.kind, KindLimits()).keep_bytes
         limit_bytes = min(kind_limit_bytes or inf, self.keep_bytes or inf)
         if 4 * size_bytes < limit_bytes:  # keys add much less than that

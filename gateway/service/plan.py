@@ -51,6 +51,8 @@ _NODES = (WORKER, NODE, JOBS, STUB, COAP_INGEST, MQTT_INGEST)
 """In the order of their ports. All machines must agree on it, so new nodes go last."""
 _PLACEHOLDER_PORT = 0
 """`_with_ports` replaces it with the node's real port."""
+_BATCH_OBSERVATIONS = 128
+"""More than in an experiment, because a service reads the store several times before each write."""
 
 
 def site_of(
@@ -133,7 +135,11 @@ def _gateway(
     limits = cluster.limits_following(limit_status)
     config = GatewayConfig(
         limits=limits,
-        routing=msgspec.structs.replace(routing, spool_bytes=_spool_bytes(cluster)),
+        routing=msgspec.structs.replace(
+            routing,
+            spool_bytes=_spool_bytes(cluster),
+            batch_observations=routing.batch_observations or _BATCH_OBSERVATIONS,
+        ),
         peers=tuple(gateway for gateway in cluster.gateways if gateway != device),
         retention=cluster.retention,
         limit_status=limit_status,

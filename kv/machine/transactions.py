@@ -13,7 +13,7 @@ from kv.machine.draft import Draft
 from kv.machine.records import Reference
 from kv.machine.slot import Slot
 from kv.operations import Command, Outcome, UnknownFormat
-from kv.slots import slot_of
+from kv.slots import slot_if_common, slot_of
 from kv.steps import WORK_BYTES, Steps
 from kv.transactions import EXEC, Transaction, has_unknown_fields, joined
 
@@ -86,9 +86,10 @@ def _validated(command: Command) -> Steps[Transaction]:
         keys += keys_of(queued)
     routing_key = command[1]
     slot_number = slot_of(routing_key)
+    is_one_slot = slot_if_common([routing_key, *keys]) is not None
     for key in keys:
         yield 1 + len(key) // WORK_BYTES
-        if slot_of(key) != slot_number:
+        if not is_one_slot and slot_of(key) != slot_number:
             raise Refused(CROSSSLOT)
     return transaction
 

@@ -4,13 +4,16 @@ A *packed* reading is a row of a compressed block, and has no key of its own in 
 A reading's *usual key* is `Observation.key()`. If that holds a different reading, it gets another key.
 
 Usually a batch is newer than all packed blocks and all claims (the records of which readings an import
-brought). It then costs one read, one more read for each kind, and the write (`_append`).
+brought). It then costs one read, one more read for each kind, and the write (`_append`). Readings that
+are not current also need a search for earlier copies (`_are_unused`).
 
 Otherwise its readings may already be stored. `_merge` looks at every key that they could have, and makes the
 readings that it finds permanent, so that undoing an import does not delete them.
 """
 
 from __future__ import annotations
+
+from bisect import bisect_right
 
 from gateway.delivery.device_write import DeviceWrite, TooManyBlocks, are_outside_blocks
 from gateway.retention import claims
@@ -20,13 +23,15 @@ from gateway.series.ends import time_ms
 from gateway.series.reader import SeriesReader
 from gateway.storage.identity import is_stored_as, live_keys
 from gateway.storage.large_observations import stored_alternate_keys, stored_observation, stored_time_s
-from gateway.storage.script import ROUTE_BY_KEY, Script, is_vacant
+from gateway.storage.script import ROUTE_BY_KEY, Script
 from kv.limits import INLINE_BYTES_MAX
 from kv.transactions import Transaction
 from underlay.node import Context
 
 CURRENT_S = 60.0
 """A reading this close to the current time counts as new if its usual key is free."""
+_EXTRA_READS_MAX = 3
+"""Reads of `_are_unused` beyond one for each kind. A batch that needs more goes to `_merge`."""
 
 _Items = list[tuple[bytes, bytes]]
 
@@ -63,15 +68,35 @@ def _append(ctx: Context, recorder: Recorder, device: str, items: _Items) -> Scr
     outside_blocks = yield from are_outside_blocks(reader, keys)
     if not outside_blocks:
         return False
-    not_current = [key for key in keys if abs(time_ms(key) / 1000 - ctx.unix_now) > CURRENT_S]
-    if not_current:
-        vacant = yield from is_vacant(not_current)
-        if not vacant:
-            return False
+    unix_now = ctx.unix_now
+    not_current = [key for key in keys if abs(time_ms(key) / 1000 - unix_now) > CURRENT_S]
+    unused = yield from _are_unused(not_current)
+    if not unused:
+        return False
     insertion = recorder.insertion(ctx, values)
     write = Transaction((insertion,), watched_ranges=tuple(reader.block_ranges))
     outcomes = yield write.command(keys[0]), ROUTE_BY_KEY
     return outcomes is not None and all(written for written, _ in outcomes)
+
+
+def _are_unused(usual_keys: list[bytes]) -> Script[bool]:
+    """Whether a few reads prove that no stored key starts with one of these keys.
+
+    All keys that a reading can have start with its usual key. Other readings lie between the keys if the
+    batch has several kinds, or if requests have overtaken each other. Each read skips one run of those.
+    """
+    keys = sorted(usual_keys)
+    if not keys:
+        return True
+    for _ in range(len(claims.by_series(keys)) + _EXTRA_READS_MAX):
+        _, stored, _, _ = yield (b"BH.RANGE", keys[0], keys[-1] + b"\xff", b"1"), ROUTE_BY_KEY
+        if not stored:
+            return True
+        passed_count = bisect_right(keys, stored[0])
+        if stored[0].startswith(keys[passed_count - 1]):
+            return False
+        del keys[:passed_count]
+    return False
 
 
 def _merge(

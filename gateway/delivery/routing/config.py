@@ -45,7 +45,7 @@ class Routing(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     writes_max: Annotated[int, msgspec.Meta(ge=1, le=1024)] | None = None
     """Concurrent writes to the store, each of another device. Default: 32."""
     batch_observations: Annotated[int, msgspec.Meta(ge=1, le=1000)] | None = None
-    """The most observations in one write to the store, within 16 KiB. Default: 32."""
+    """The most observations in one write to the store, within 16 KiB. Default: 32, or 128 in a service."""
 
     @property
     def table(self) -> Table:
