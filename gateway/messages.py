@@ -146,6 +146,8 @@ class StoredRange(Question, frozen=True, array_like=True, tag=True):
 
     start: bytes
     end: bytes
+    block_reads: int = 1
+    """See `SeriesReader.page`."""
 
 
 class StoredSeries(Question, frozen=True, array_like=True, tag=True):

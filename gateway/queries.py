@@ -113,8 +113,8 @@ class QueryHandler:
                 self._fetch(ctx, key, respond)
             case TimeRange():
                 self._time_range(ctx, question, respond)
-            case StoredRange(start, end):
-                script = read_page(start, end, has_blocks=self._has_blocks)
+            case StoredRange(start, end, block_reads):
+                script = read_page(start, end, has_blocks=self._has_blocks, block_reads=block_reads)
                 self._run(ctx, script, then=respond, respond=respond)
             case StoredSeries(device) if device:
                 self._run(ctx, series_of_device(device), then=respond, respond=respond)

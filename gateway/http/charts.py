@@ -28,6 +28,7 @@ from gateway.storage.large_observations import stored_observation
 
 _CACHED_BYTES_MAX = 256
 _DECODED_PER_TURN = 500
+_BLOCK_READS = 16
 
 
 async def read_chart(node: NodeClient, wanted: TimeRange) -> Chart:
@@ -35,8 +36,11 @@ async def read_chart(node: NodeClient, wanted: TimeRange) -> Chart:
     builder = ChartBuilder()
     stored_count = 0
     start, end = wanted.key_range()
+    block_reads = 1
     while start < end:
-        page: SeriesPage = await node.ask(StoredRange(start, end))
+        page: SeriesPage = await node.ask(StoredRange(start, end, block_reads))
+        # Loose readings may end a page early, and the blocks after them would be read in vain.
+        block_reads = 1 if page.loose else _BLOCK_READS
         for times_s, column in _columns(page, wanted.kind):
             stored_count += len(times_s)
             values, units = await _decode(column, wanted.kind)

@@ -71,9 +71,19 @@ class SeriesReader:
         self._has_blocks = has_blocks
         """False for an experiment's store, which has no blocks. The reader then does not search for any."""
 
-    def page(self, start: bytes, end: bytes, *, limit: int = PAGE_KEYS) -> Script[SeriesPage]:
-        """Read the first page of a range in one series: at most `limit` loose keys and `limit` blocks."""
-        blocks, end = yield from self.stored_blocks(start, end, limit=limit)
+    def page(
+        self, start: bytes, end: bytes, *, limit: int = PAGE_KEYS, block_reads: int = 1
+    ) -> Script[SeriesPage]:
+        """Read the first page of a range in one series. Each read has at most `limit` loose keys or blocks.
+
+        One block may fill the store's reply. Several `block_reads` share one search for loose keys.
+        """
+        blocks, searched_to = yield from self.stored_blocks(start, end, limit=limit)
+        for _ in range(block_reads - 1):
+            if searched_to < end:
+                further_blocks, searched_to = yield from self.stored_blocks(searched_to, end, limit=limit)
+                blocks |= further_blocks
+        end = searched_to
         keys, values, more = yield from self._read_range(start, end, limit)
         if more:
             end = keys[-1] + b"\0"  # the smallest key after it
@@ -144,14 +154,18 @@ class SeriesReader:
         return list(page)
 
 
-def read_page(start: bytes, end: bytes, *, has_blocks: bool, limit: int = PAGE_KEYS) -> Script[SeriesPage]:
+def read_page(
+    start: bytes, end: bytes, *, has_blocks: bool, limit: int = PAGE_KEYS, block_reads: int = 1
+) -> Script[SeriesPage]:
     """One page at the current revision. It starts over if the store drops that revision meanwhile."""
     for _ in range(_RETRIES_MAX):
         try:
-            return (yield from SeriesReader(has_blocks=has_blocks).page(start, end, limit=limit))
+            reader = SeriesReader(has_blocks=has_blocks)
+            return (yield from reader.page(start, end, limit=limit, block_reads=block_reads))
         except CommandFailed as error:
             if not error.has_code("COMPACTED"):
                 raise
+            block_reads = 1  # a short page needs its revision for less time
     return (yield from SeriesReader(has_blocks=has_blocks).page(start, end, limit=limit))
 
 

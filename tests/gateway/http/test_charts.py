@@ -5,6 +5,7 @@ import random
 from fractions import Fraction
 from itertools import groupby
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import httpx
 from msgspec.msgpack import encode
@@ -33,13 +34,14 @@ def app_of(ask):
     return make_app(SimpleNamespace(ask=ask), SupervisorClient(NetworkInfo(), None), None, token="t")
 
 
-def get(stored):
+def get(stored, on_request=lambda: None):
     store = Store()
     for key, value in stored.items():
         store.do(b"SET", key, value)
 
     async def ask(question):
-        return store.run(read_page(question.start, question.end, has_blocks=True))
+        script = read_page(question.start, question.end, has_blocks=True, block_reads=question.block_reads)
+        return store.run(script, on_request)
 
     async def request():
         async with httpx.AsyncClient(transport=httpx.ASGITransport(app_of(ask))) as http:
@@ -55,6 +57,14 @@ def chart_of(entries):
     answer = get(entries)
     assert answer.text == get(encode_blocks(block_of(entries))).text == get(mixed).text
     return answer.json()
+
+
+def test_a_chart_needs_little_more_than_one_request_for_each_block(monkeypatch):
+    monkeypatch.setattr("gateway.series.codec.ROWS_MAX", 2)
+    monkeypatch.setattr("kv.machine.reading.RANGE_BYTES_MAX", 1)  # a noisy block fills a reply
+    entries, on_request = entries_of(range(66)), Mock()
+    assert get(encode_blocks(block_of(entries)), on_request).json() == chart_of(entries)
+    assert on_request.call_count == 33 + 3, "search for loose keys once for many blocks"
 
 
 def test_each_interval_has_the_exact_minimum_mean_and_maximum(monkeypatch):

@@ -51,7 +51,7 @@ def test_an_overwritten_block_is_an_error():
 def read_all(store, start, end, limit):
     entries = []
     while start < end:
-        page = store.run(SeriesReader().page(start, end, limit=limit))
+        page = store.run(SeriesReader().page(start, end, limit=limit, block_reads=1 + len(entries) % 3))
         entries += page.entries(10**6).items()
         start = page.end
     return entries
