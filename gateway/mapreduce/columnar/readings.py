@@ -18,6 +18,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from gateway.mapreduce.columnar.batch import (
+    NO_TEXT,
     WHOLE_LIMIT,
     Batch,
     Integers,
@@ -108,7 +109,7 @@ class Readings:
                 rows &= ~copies_in(self._stretches)
             batch = Batch(
                 device=self._device,
-                kind=self._kind_of(column),
+                kind=aliased_kinds(self._layout, self._kind_of(column)),
                 t_event=self._t_event,
                 t_gen=self._t_gen,
                 sequence=self._sequence,
@@ -158,7 +159,7 @@ class Readings:
             rows &= self._device.test(takes_device)
         takes_kind = matcher(selection.kind)
         if takes_kind and not self._layout.wide:  # in a wide table, `sources_of` selects the kinds
-            rows &= self._kind.test(takes_kind)
+            rows &= aliased_kinds(self._layout, self._kind).test(takes_kind)
         return rows
 
     def _sequences(self) -> Integers:
@@ -188,7 +189,19 @@ class Readings:
             if self._wanted.gaps and field and name in self._wanted.numeric:
                 self.usual &= ~self._selected | values.present() | self._is_no_reading(field)
             by_name[name] = values
+        for name, field in sources.items():
+            if layout.value_aliases and name != VALUE and not field:
+                by_name[name] = self._aliased_values(name, by_name[VALUE])
         return by_name
+
+    def _aliased_values(self, name: str, values: Values) -> Values:
+        """The values of the kinds that the job reads as the field `name`, and None in other rows."""
+        has_field = self._kind.test(lambda kind: name in self._layout.value_aliases.get(kind, ()))
+        if name in self._wanted.numeric:
+            is_odd = np.isnan(values.numbers) if self._wanted.gaps else values.texts.codes >= 0
+            self.usual &= ~(self._selected & has_field & is_odd)
+        texts = Texts(values.texts.values, np.where(has_field, values.texts.codes, NO_TEXT))
+        return Values(np.where(has_field, values.numbers, nan), values.whole & has_field, texts)
 
     def _is_no_reading(self, field: Field) -> Mask:
         """Which cells are empty cells of a wide table."""
@@ -281,6 +294,13 @@ def names_of(cells: Texts) -> Texts:
     if names == cells.values:
         return cells
     return Texts.of(names).take(cells.codes)
+
+
+def aliased_kinds(layout: Layout, kinds: Texts) -> Texts:
+    """The kinds as the job spells them."""
+    if not layout.kind_aliases:
+        return kinds
+    return Texts.of(layout.kind_aliases.get(kind, kind) for kind in kinds.values).take(kinds.codes)
 
 
 def devices_of(layouts: Sequence[Layout], sources: Integers, names_at: Callable[[int], Texts]) -> Texts:

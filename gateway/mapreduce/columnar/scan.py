@@ -24,6 +24,7 @@ from gateway.mapreduce.columnar.readings import Readings, Wanted, sources_of
 from gateway.mapreduce.columnar.summary import Summarizer, Summary
 from gateway.mapreduce.model.inputs import FileSplit
 from gateway.mapreduce.model.records import Record, Row, UnnumberedRow
+from gateway.mapreduce.model.row_kinds import aliased
 from underlay.data.tables import rows
 from underlay.data.tables.blocks import Block
 from underlay.data.tables.layout import Layout
@@ -68,8 +69,6 @@ def obstacle(split: FileSplit) -> str:
             return "the file is not a table"
         if layout.has_payloads:
             return "the file is in the gateway's export format"
-        if layout.kind_aliases or layout.value_aliases:
-            return "the job does not select the kind as the file spells it"
         if not layout.time:
             return "the table has no times"
     return ""
@@ -180,7 +179,7 @@ def _others(chunk: Chunk, usual: Mask, left_out: OnSkipped) -> Iterator[tuple[in
         for block in blocks(~taken):
             remaining, skipped = without_lines(block, taken_lines)
             for record in rows.readings(table.layout, remaining, row_type, partial(on_bad, table), skipped):
-                yield table.number, record
+                yield table.number, aliased(table.layout, record)
 
 
 def without_lines(block: Block, taken: Integers) -> tuple[list[Block], set[int]]:

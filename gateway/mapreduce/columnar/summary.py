@@ -31,6 +31,7 @@ from gateway.mapreduce.columnar.panes import panes_of
 from gateway.mapreduce.columnar.readings import (
     VALUE,
     Wanted,
+    aliased_kinds,
     devices_of,
     missing_numbers,
     names_of,
@@ -94,6 +95,8 @@ class Summarizer:
         self.is_paying = False
         """Whether the last attempt succeeded, so that the next chunk needs no trial."""
         self._failures = self._chunks_to_skip = 0
+        self._seeks_sentinels = False
+        """The search takes a fifth of a query's time, so it starts once a group's range includes one."""
 
     def summarize(self, chunk: Chunk) -> Summarized | None:
         """Aggregate a chunk inside DuckDB. None if all rows are left to `Readings`. Raises BadFile."""
@@ -118,13 +121,24 @@ class Summarizer:
         summarized = None
         self._database.execute("drop table if exists chunk_rest")
         with reading_errors(chunk.stretches[0].table), suppress(OutOfMemoryException):
-            summarized = _Query(self._database, chunk, self._wanted, self._windows).run()
+            query = _Query(
+                self._database, chunk, self._wanted, self._windows, seeks_sentinels=self._seeks_sentinels
+            )
+            summarized = query.run()
         self._database.execute("drop table if exists chunk_groups")
         if summarized is None:
             self.is_paying = False
             self._chunks_to_skip = 4**self._failures
             self._failures += 1
+        elif not self._seeks_sentinels and any(map(_may_have_sentinel, summarized.summaries)):
+            self._seeks_sentinels = True
+            return self._query(chunk)
         return summarized
+
+
+def _may_have_sentinel(summary: Summary) -> bool:
+    lows, highs = summary.figures["min"], summary.figures["max"]
+    return any(((lows <= sentinel) & (sentinel <= highs)).any() for sentinel in SENTINELS)
 
 
 def _is_supported(chunk: Chunk, wanted: Wanted) -> bool:
@@ -157,7 +171,10 @@ class _Groups(NamedTuple):
 class _Query:
     """Creates and interprets the table `chunk_groups`."""
 
-    def __init__(self, database: Any, chunk: Chunk, wanted: Wanted, windows: Windows | None) -> None:
+    def __init__(
+        self, database: Any, chunk: Chunk, wanted: Wanted, windows: Windows | None, *, seeks_sentinels: bool
+    ) -> None:
+        self._seeks_sentinels = seeks_sentinels
         self._database = database
         self._chunk = chunk
         self._selection = wanted.selection
@@ -275,15 +292,20 @@ class _Query:
         is_marker = [f"{cell.number} = '{marker!r}'::double" for marker in missing_numbers(layout)]
         has_no_value = " or ".join([is_text, *is_marker])
         value = named(f"if({has_no_value}, null, {cell.number})")
-        sentinel = named(_sentinel_bit(value))
+        ordinary_value = value
+        sentinels = "0"
+        if self._seeks_sentinels:
+            bit = named(_sentinel_bit(value))
+            ordinary_value = f"if({bit} = 0, {value}, null)"
+            sentinels = f"bit_or({bit})"
         figures = {
             "numbers": f"count({value})",
             "zeros": f"coalesce(count_if({value} = 0), 0)::bigint",
             "min": f"coalesce(min({value}), 'inf'::double)",
             "max": f"coalesce(max({value}), '-inf'::double)",
-            "low": or_nan(f"min(if({sentinel} = 0, {value}, null))"),
-            "high": or_nan(f"max(if({sentinel} = 0, {value}, null))"),
-            "sentinels": f"bit_or({sentinel})",
+            "low": or_nan(f"min({ordinary_value})"),
+            "high": or_nan(f"max({ordinary_value})"),
+            "sentinels": sentinels,
         }
         if layout.wide:  # an empty cell is no record
             ticks = f"if({value} is null, null, {self._clock.ticks})"
@@ -311,7 +333,7 @@ class _Query:
         device = devices_of(layouts, columns["source"], lambda at: names_of(texts[f"name{at}"]))
         kind = Texts([layout.kind_name], constant(0, len(device.codes)))
         if layout.kind >= 0:
-            kind = names_of(texts[f"name{layout.kind}"])
+            kind = aliased_kinds(layout, names_of(texts[f"name{layout.kind}"]))
         hour_columns = [texts[f"hour{n}"] for n in range(len(self._clock.hour))]
         in_seconds = self._clock.converter(hour_columns)
         first_s = in_seconds(columns["earliest"])

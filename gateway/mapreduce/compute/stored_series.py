@@ -96,9 +96,11 @@ class StoredSeries:
         for at in np.flatnonzero(same_series & same_instant & different_value):
             self._waiting.append(((series[codes[at]], _Trait.CONFLICT, ""), batch.t_event[at], nan))
         traits = {_Trait.READING: "", _Trait.FIELD: name, _Trait.UNIT: unit or _unit_in(name)}
+        # All traits describe the same readings, so these are profiled once.
+        profile = Profile()
+        profile.add(Coded(series, codes), batch.t_event, numbers)
         for trait, label in traits.items():
-            keys = Coded([(series_key, trait, label) for series_key in series], codes)
-            self._profile.add(keys, batch.t_event, numbers)
+            self._profile.merge([(series_key, trait, label) for series_key in profile.rows], profile.table)
 
     def end_piece(self, following: Iterable[Record]) -> None:
         """Look at the first record of the next piece of this slot.

@@ -103,7 +103,9 @@ def _compared(number: int, file: FileSplit, layout: Layout, labels: Collection[s
         extra_fields += [column for column in _other_columns(layout) if column.name in labels]
     if layout.sequence >= 0 and layout.sequence not in layout.bookkeeping:
         extra_fields.append(Field(SEQUENCE_FIELD, layout.sequence))
-    row_layout = replace(layout, wide=False, sequence=-1, t_gen=-1, named=tuple(extra_fields))
+    row_layout = replace(
+        layout, wide=False, sequence=-1, t_gen=-1, named=tuple(extra_fields), value_aliases={}
+    )
     if layout.wide and layout.shape == "events":
         cells = tuple(layout.columns[field.at] for field in fields)
         return Compared(number, file, replace(row_layout, fields=cells, kind_name=EVENT_KIND, units={}))

@@ -104,6 +104,16 @@ def test_dirty_tables_give_the_records_and_bad_rows_of_the_row_reader(seed, case
     assert compare(database, splits, selection, rng.choice([1, 1 << 24])) > 0.4
 
 
+@pytest.mark.parametrize("kind", ["*", "t", "T"])
+def test_aliases_give_the_records_of_the_row_reader(kind, database, tmp_path):
+    path = tmp_path / "a.csv"
+    rows = product(["T", "t", "X", "other"], ["1", "2.5", "", "word", 2**60])
+    path.write_text("".join(f"{n + 1};{value};{name}\n" for n, (name, value) in enumerate(rows)) * 2)
+    aliases = {"kind_aliases": {"T": "t", "other": "T"}, "value_aliases": {"X": ("x",), "T": ("Tag",)}}
+    layout = replace(TIME_AND_VALUE, names=("t", "v", "k"), kind=2, **aliases)
+    assert compare(database, [whole(path, layout)], Selection(kind)) == 4 / 5
+
+
 def outcome(query, splits, folder):
     """The result's bytes, the number of records, the watermark and the bad records."""
     folder.mkdir()
