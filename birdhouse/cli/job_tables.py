@@ -72,16 +72,14 @@ def save_plot(outcome: Outcome, plot: Path | None, columns: list[str] | None, un
 
 
 def _print_result(outcome: Outcome, form: str, rows_max: int) -> None:
-    table = outcome.result.table()
-    if form == "csv":
-        sys.stdout.write(table.csv())
-    elif form == "jsonl":
-        sys.stdout.write(table.json_lines())
+    result = outcome.result
+    if form in ("csv", "jsonl"):
+        sys.stdout.writelines(job_outputs.texts(result, form))
     else:
-        _print_preview(table, rows_max, "--rows, --format csv, --out FILE")
+        _print_preview(result.head(rows_max), result.row_count, rows_max, "--rows, --format csv, --out FILE")
 
 
-def _print_preview(table: Table, rows_max: int, rest_hint: str, title: str = "") -> None:
+def _print_preview(table: Table, row_count: int, rows_max: int, rest_hint: str, title: str = "") -> None:
     from rich.markup import escape
 
     names = list(map(escape, table.columns))
@@ -90,8 +88,8 @@ def _print_preview(table: Table, rows_max: int, rest_hint: str, title: str = "")
         cells = map(cell_text, row)
         rows.append(dict(zip(names, cells, strict=True)))
     _print_rows(rows, title)
-    if len(table.rows) > rows_max:
-        print(f"... and {counted(len(table.rows) - rows_max, 'more row')} ({rest_hint})")
+    if row_count > rows_max:
+        print(f"... and {counted(row_count - rows_max, 'more row')} ({rest_hint})")
 
 
 def print_jobs(listed: dict[str, Any], *, as_json: bool) -> None:
@@ -179,7 +177,9 @@ def print_run_jobs(runs: Sequence[tuple[Path, str, Sequence[JobResult]]]) -> Non
         _print_statistics(name, [(run, job) for run, job, _ in entries])
         for run, job, plot in entries:
             if job.table.rows:
-                _print_preview(job.table, PREVIEW_ROWS, "see its CSV file", f"{name} in {run}")
+                _print_preview(
+                    job.table, len(job.table.rows), PREVIEW_ROWS, "see its CSV file", f"{name} in {run}"
+                )
                 print(f"plot: {plot}")
                 break
 

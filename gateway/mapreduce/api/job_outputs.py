@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from gateway.mapreduce.api.job_runs import Outcome
-from gateway.mapreduce.model.sorted_runs import pairs_of
 from gateway.mapreduce.output.results import Result
 from underlay.diagnostics import visible
 from underlay.errors import InputError
@@ -19,7 +18,7 @@ _FORMS = {".csv": "csv", ".jsonl": "jsonl", ".ndjson": "jsonl", ".parquet": "par
 
 def summary_lines(outcome: Outcome) -> list[str]:
     result, state = outcome.result, outcome.state
-    rows = sum(1 for part in result.parts for _ in pairs_of(part))
+    rows = result.row_count
     lines = [f"{counted(result.records, 'record')}, {counted(rows, 'row')}; sha256 {result.digest[:16]}"]
     if state is not None:
         maps = counted(state.maps, "map")
@@ -79,18 +78,23 @@ def write(outcome: Outcome, path: Path, form: str) -> str:
     """
     form = _form_of(path, form)
     result = outcome.result
-    table = result.table()
     if form == "parquet":
         from gateway.mapreduce.output.parquet import write_parquet
 
         metadata = _parquet_metadata(outcome)
-        types = write_parquet(table, path, column_types(result), metadata)
+        batches = result.batches()
+        types = write_parquet(next(batches), path, column_types(result), metadata, further=batches)
         columns = ", ".join(f"{name} {sql_type}" for name, sql_type in types.items())
         return f"{path} ({columns})"
-    text = table.csv() if form == "csv" else table.json_lines()
-    with writing(path), replacing(path, durable=False) as partial:
-        partial.write_bytes(text.encode())
+    with writing(path), replacing(path, durable=False) as partial, partial.open("wb") as file:
+        file.writelines(map(str.encode, texts(result, form)))
     return str(path)
+
+
+def texts(result: Result, form: str) -> Iterator[str]:
+    """Format a result as "csv" or "jsonl", one batch of rows at a time."""
+    for number, table in enumerate(result.batches()):
+        yield table.csv(header=number == 0) if form == "csv" else table.json_lines()
 
 
 def _parquet_metadata(outcome: Outcome) -> dict[str, str]:

@@ -42,7 +42,7 @@ from gateway.mapreduce.sql.readings import readings_of_export, readings_of_files
 from gateway.mapreduce.sql.series_warnings import relevant_warnings
 from gateway.mapreduce.sql.source import FILE_COLUMN, source_of_files
 from gateway.mapreduce.sql.stored_readings import spell_as_in_query
-from gateway.mapreduce.sql.stored_source import source_of_store
+from gateway.mapreduce.sql.stored_source import views_of_store
 from gateway.mapreduce.sql.unit_check import check_units, may_convert
 from gateway.mapreduce.sql.usage import QueryUsage, without_comments
 from underlay.data.tables.locations import InputName, input_files
@@ -114,7 +114,12 @@ def run_sql(
 
     outcome = Outcome("sql", Result((), 0.0, ()), from_files=True, inputs=plan.paths)
     with open_database(table.timezone) as (database, folder):
-        if needs_readings:
+        if needs_source and not paths:
+            outcome = run(export, "birdhouse", plan, at=at)
+            chosen = views_of_store(database, folder, outcome.result, imported, usage, table.timezone)
+            if chosen:
+                outcome = replace(outcome, columns="from " + ", ".join(chosen))
+        elif needs_readings:
             outcome = _load_readings(database, folder, export, plan, at)
         loaded = outcome.result
         diagnostics = list(outcome.diagnostics)
@@ -129,9 +134,6 @@ def run_sql(
                 diagnostics += dropped_copies(plan.files)
                 loaded = replace(loaded, records=len(database.view("source")))
         elif needs_source:
-            chosen = source_of_store(database, folder, loaded, imported, usage, table.timezone)
-            if chosen:
-                outcome = replace(outcome, columns="from " + ", ".join(chosen))
             loaded = replace(loaded, records=len(database.view("readings")))  # without the remainders
         if reads_store:
             spell_as_in_query(database, imported, usage)

@@ -33,9 +33,16 @@ _BATCH_ROWS = 4096
 
 
 def write_parquet(
-    table: Table, path: Path, declared: Mapping[str, str], metadata: Mapping[str, str]
+    table: Table,
+    path: Path,
+    declared: Mapping[str, str],
+    metadata: Mapping[str, str],
+    further: Iterable[Table] = (),
 ) -> dict[str, str]:
-    """Write the file atomically, with key-value `metadata`. Returns the column types. Raises JobFailed."""
+    """Write the file atomically, with key-value `metadata`. Returns the column types. Raises JobFailed.
+
+    The rows of the `further` tables are appended, and must have the same types.
+    """
     if not table.rows:
         table = Table(tuple(dict.fromkeys((*table.columns, *declared))), (), table.keys)
     if not table.columns:  # Parquet needs one
@@ -55,7 +62,8 @@ def write_parquet(
         lines = Path(folder, "rows.jsonl")
         try:
             with lines.open("wb") as file:
-                file.writelines(_json_lines(list(types), table.rows))
+                for batch in chain([table], further):
+                    file.writelines(_json_lines(list(types), batch.rows))
             with replacing(path, durable=False) as partial, connect(_MEMORY_MB) as connection:
                 source = connection.read_json(str(lines), format="newline_delimited", columns=types)
                 source.project(", ".join(renamings)).create_view("result")

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime
 from functools import cache
 from hashlib import sha256
-from itertools import chain, repeat
+from itertools import chain, islice, repeat
 from operator import itemgetter
 from types import NoneType
 from typing import Any
@@ -98,6 +98,11 @@ class Result(msgspec.Struct, frozen=True):
         """SHA-256 of `data`, in hex."""
         return sha256(self.data).hexdigest()
 
+    @property
+    def row_count(self) -> int:
+        """The number of rows in all partitions."""
+        return sum(1 for part in self.parts for _ in pairs_of(part))
+
     def rows(self) -> Iterator[tuple[Any, Any]]:
         """Yield (key, row) from all partitions in key order."""
         for key, value in merged([pairs_of(part) for part in self.parts]):
@@ -113,6 +118,17 @@ class Result(msgspec.Struct, frozen=True):
         rows = [decode(value) for _, value in pairs]
         return _table(self.key_names, self.window_s, row_keys, rows, self.timezone)
 
+    def batches(self) -> Iterator[Table]:
+        """Yield the rows of `table` as one or more tables, which have the same columns and types."""
+        yield self.table()
+
+    def head(self, count: int) -> Table:
+        """The first rows of `table`."""
+        batches = self.batches()
+        first = next(batches)
+        rows = chain.from_iterable(table.rows for table in chain([first], batches))
+        return Table(first.columns, tuple(islice(rows, min(count, self.row_count))), first.keys)
+
 
 class Table(msgspec.Struct, frozen=True):
     """Named columns and rows of plain values."""
@@ -122,12 +138,12 @@ class Table(msgspec.Struct, frozen=True):
     keys: int
     """The number of leading columns that form the key."""
 
-    def csv(self) -> str:
+    def csv(self, *, header: bool = True) -> str:
         """Format as RFC 4180, with nested values as JSON. An apostrophe escapes spreadsheet formulas."""
         columns = [_csv_cells(_column_at(self.rows, at)) for at in range(len(self.columns))]
-        header = _csv_cells(self.columns)
+        headers = [_csv_cells(self.columns)] if header else []
         rows = zip(*columns, strict=True)
-        lines = map(",".join, chain([header], rows))
+        lines = map(",".join, chain(headers, rows))
         if len(columns) == 1:  # readers skip an empty line
             return "".join((line or '""') + "\r\n" for line in lines)
         return "\r\n".join(lines) + "\r\n"
@@ -195,6 +211,8 @@ def _types(cells: Iterable[Any]) -> set[type]:
 
 def _csv_cells(column: Sequence[Any]) -> Iterable[str]:
     types = _types(column)
+    if types == {str, NoneType}:
+        return _csv_cells([text or "" for text in column])
     if types == {str}:
         special_texts = filter(_SPECIAL.search, dict.fromkeys(column))
         escaped = {text: _quoted(_cell(text)) for text in special_texts}

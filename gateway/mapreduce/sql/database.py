@@ -1,23 +1,18 @@
-"""Runs a query in a private DuckDB database, and converts its rows to a `Result`."""
+"""Runs a query in a private DuckDB database."""
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
-from datetime import UTC
-from io import BytesIO
+from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 from zoneinfo import ZoneInfo
 
 import duckdb
-import msgspec
 
-from gateway.mapreduce.model import keys
-from gateway.mapreduce.model.sorted_runs import Pair, write_run
 from gateway.mapreduce.output.parquet import literal
-from gateway.mapreduce.output.results import Result, iso_time
+from gateway.mapreduce.output.results import Result
+from gateway.mapreduce.sql.result_rows import with_rows
 from gateway.mapreduce.sql.usage import QueryUsage
 from gateway.mapreduce.sql.zone_rules import check_zone_rules
 from underlay.data.database import connect
@@ -26,19 +21,8 @@ from underlay.errors import InputError
 from underlay.kernel.temporary import temporary_folder
 
 _SELECTING = ("select", "from", "with", "pivot", "pivot_wider", "describe", "summarize", "(")
-_RESULT_TYPES = {
-    **dict.fromkeys(("tinyint", "smallint", "integer", "bigint", "hugeint"), "BIGINT"),
-    **dict.fromkeys(("utinyint", "usmallint", "uinteger", "ubigint", "uhugeint"), "UBIGINT"),
-    **dict.fromkeys(("float", "double", "decimal"), "DOUBLE"),
-    **dict.fromkeys(("timestamp", "timestamp_s", "timestamp_ms", "timestamp_ns"), "TIMESTAMP"),
-    **dict.fromkeys(("list", "array", "struct", "map"), "JSON"),
-    "timestamp with time zone": "TIMESTAMPTZ",
-    "date": "DATE",
-    "boolean": "BOOLEAN",
-}
-"""By DuckDB's type id. Other types become text."""
-_RANGES = {"BIGINT": range(-(2**63), 2**63), "UBIGINT": range(2**64)}
-"""A column with a larger number becomes text, which keeps all its digits."""
+_LOADING_MEMORY_MB = 384
+T = TypeVar("T")
 
 
 def check_query(query: str) -> None:
@@ -71,6 +55,24 @@ def open_database(timezone: str = "") -> Iterator[tuple[duckdb.DuckDBPyConnectio
                 raise InputError(_one_line(error)) from error
 
 
+def load_on_disk(connection: duckdb.DuckDBPyConnection, folder: Path, load: Callable[[], T]) -> T:
+    """Call `load` with limited memory, and keep the tables that it creates compressed in a file.
+
+    The query has no such limit. If the rows are too wide for the limit, they are loaded again without it.
+    """
+    connection.execute(f"ATTACH {literal(str(folder / 'tables.duckdb'))} AS on_disk; USE on_disk")
+    connection.execute("PRAGMA disable_checkpoint_on_shutdown")
+    ((usual_limit,),) = connection.execute("SELECT current_setting('memory_limit')").fetchall()
+    try:
+        with suppress(duckdb.OutOfMemoryException, duckdb.TransactionException):
+            connection.execute(f"SET memory_limit = '{_LOADING_MEMORY_MB}MB'")
+            return load()
+    finally:
+        connection.execute(f"SET memory_limit = {literal(usual_limit)}")
+    connection.execute("USE memory; DETACH on_disk")
+    return load()
+
+
 def run_query(
     connection: duckdb.DuckDBPyConnection,
     query: str,
@@ -82,10 +84,10 @@ def run_query(
     connection.execute("RESET threads")
     check_zone_rules(connection, timezone)
     try:
-        part, types = _packed(connection.sql(query), timezone)
+        relation = connection.sql(query)
+        return with_rows(loaded, connection, relation, distinct_names(relation.columns), timezone)
     except (duckdb.BinderException, duckdb.CatalogException) as error:
         raise InputError(_one_line(error), hint=_hint(connection, query, headings)) from error
-    return msgspec.structs.replace(loaded, key_names=(), parts=(part,), timezone=timezone, column_types=types)
 
 
 def distinct_names(names: Iterable[str]) -> list[str]:
@@ -130,49 +132,3 @@ def _hint(connection: duckdb.DuckDBPyConnection, query: str, headings: Iterable[
     if "source" not in columns:
         hints.append("the table source has the input's own columns")
     return "; ".join(hints)
-
-
-def _cast(column: str, sql_type: str) -> str:
-    """The expression that fetches a column as one of the result's types."""
-    if sql_type == "TIMESTAMPTZ":  # DuckDB would need pytz to return a time with a zone
-        return f"{column} AT TIME ZONE 'UTC'"
-    if sql_type in _RANGES:  # the range is checked after fetching
-        return column
-    return f"({column})::{sql_type}"
-
-
-def _packed(relation: duckdb.DuckDBPyRelation, timezone: str) -> tuple[bytes, dict[str, str]]:
-    """The rows as one run, and the column types. All keys are empty, which keeps the query's order."""
-    columns = zip(distinct_names(relation.columns), relation.types, strict=True)
-    types = {name: _RESULT_TYPES.get(type_.id, "VARCHAR") for name, type_ in columns}
-    # In DuckDB, `#1` is the first column.
-    casts = (_cast(f"#{at}", type_) for at, type_ in enumerate(types.values(), start=1))
-    selected = relation.project(", ".join(casts))
-    converters: dict[str, Callable[[Any], Any]] = {
-        "TIMESTAMPTZ": lambda time: iso_time(time.replace(tzinfo=UTC), timezone),
-        "JSON": json.loads,
-    }
-    converted = {name: converters[type_] for name, type_ in types.items() if type_ in converters}
-
-    def pairs() -> Iterator[Pair]:
-        key = keys.pack(())
-        rows = selected.fetchall()
-        for at, (name, type_) in enumerate(types.items()):
-            if type_ not in _RANGES:
-                continue
-            if any(cells[at] not in _RANGES[type_] for cells in rows if cells[at] is not None):
-                types[name] = "VARCHAR"
-                converted[name] = str
-        for cells in rows:
-            row = dict(zip(types, cells, strict=True))
-            row |= {name: convert(row[name]) for name, convert in converted.items() if row[name] is not None}
-            yield key, msgspec.msgpack.encode(row)
-
-    run = BytesIO()
-    try:
-        write_run(run, pairs())
-    except OverflowError as error:
-        raise InputError(
-            f"a value of the result is out of range: {error}", hint="cast it to varchar"
-        ) from error
-    return run.getvalue(), types

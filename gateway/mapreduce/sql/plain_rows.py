@@ -38,13 +38,21 @@ _SAME_INSTANT = """reading.device = irregular.device AND reading.t_event = irreg
     AND reading.sequence IS NOT DISTINCT FROM irregular.sequence"""
 
 
-def rebuild_plain(database: Any, tables: Sequence[ImportedTable]) -> None:
-    """Insert regular readings into `rebuilt`. Put the others in `exported_lines`, for `RowBuilder`."""
+def create_templates(database: Any, tables: Sequence[ImportedTable]) -> None:
+    """Create the table `row_templates`, which `rebuild_plain` needs."""
     database.execute(
         f"CREATE TABLE row_templates AS SELECT unnest(from_json(?, '{_TEMPLATES_TYPE}'), max_depth := 2)",
         [msgspec.json.encode(_templates(database, tables)).decode()],
     )
-    _set_aside_irregular_instants(database)
+
+
+def rebuild_plain(database: Any, tables: Sequence[ImportedTable], in_span: str) -> None:
+    """Insert regular readings into `rebuilt`. Put the others in `exported_lines`, for `RowBuilder`.
+
+    `in_span` is a condition on `t_event` that selects the readings.
+    """
+    database.execute(f"CREATE OR REPLACE TEMP VIEW span_readings AS FROM plain_readings WHERE {in_span}")
+    _set_aside_irregular_instants(database, in_span)
     # A reading that belongs to no imported table stays a record of its own.
     database.execute(f"""
         INSERT INTO rebuilt BY NAME
@@ -54,15 +62,13 @@ def rebuild_plain(database: Any, tables: Sequence[ImportedTable]) -> None:
         _insert_rows(database, number, table)
 
 
-def _set_aside_irregular_instants(database: Any) -> None:
+def _set_aside_irregular_instants(database: Any, in_span: str) -> None:
     """Copy their readings to `exported_lines`, and create the view `regular_readings` of the rest."""
-    with_other_records = f"SELECT {_INSTANT} FROM exported_lines"
-    without_template = f"SELECT {_INSTANT} FROM plain_readings ANTI JOIN row_templates USING (series)"
-    with_repeated_kind = (
-        f"SELECT {_INSTANT} FROM plain_readings GROUP BY {_INSTANT}, kind HAVING count(*) > 1"
-    )
+    with_other_records = f"SELECT {_INSTANT} FROM exported_lines WHERE {in_span}"
+    without_template = f"SELECT {_INSTANT} FROM span_readings ANTI JOIN row_templates USING (series)"
+    with_repeated_kind = f"SELECT {_INSTANT} FROM span_readings GROUP BY {_INSTANT}, kind HAVING count(*) > 1"
     database.execute(f"""
-        CREATE TABLE irregular_instants AS
+        CREATE OR REPLACE TEMP TABLE irregular_instants AS
         {with_other_records} UNION {without_template} UNION {with_repeated_kind}
     """)
     # A SEMI JOIN keeps the rows that have a match, and an ANTI JOIN those that have none.
@@ -71,12 +77,12 @@ def _set_aside_irregular_instants(database: Any) -> None:
             device: device, kind: kind, t_event: t_event,
             value: if(is_whole, to_json(value::BIGINT), to_json(value)), sequence: sequence, fields: fields
         }})
-        FROM plain_readings AS reading
+        FROM span_readings AS reading
         SEMI JOIN irregular_instants AS irregular ON {_SAME_INSTANT}
     """)
     database.execute(f"""
-        CREATE VIEW regular_readings AS
-        SELECT * FROM plain_readings AS reading JOIN row_templates USING (series)
+        CREATE OR REPLACE TEMP VIEW regular_readings AS
+        SELECT * FROM span_readings AS reading JOIN row_templates USING (series)
         ANTI JOIN irregular_instants AS irregular ON {_SAME_INSTANT}
     """)
 

@@ -2,16 +2,20 @@
 
 Imported rows are rebuilt as text, and get their types from the code that reads files.
 
-The DuckDB table `exported` has the stored records (`readings`), and `rebuilt` gets the rows. A *remainder* is
-a record with the cells of an imported row that its readings do not hold (`gateway.import_records.tables`). A
-row is *uncertain* if the store cannot tell which readings belong to it (`model.imported_rows`).
+The DuckDB table `exported` has the stored records (`readings`). To bound the memory, `rebuilt` gets the rows
+of one span of time after another, and passes them on to a table of cells for each imported table.
+
+A *remainder* is a record with the cells of an imported row that its readings do not hold
+(`gateway.import_records.tables`). A row is *uncertain* if the store cannot tell which readings belong to it
+(`model.imported_rows`).
 """
 
 from __future__ import annotations
 
 import glob
 from collections.abc import Iterator, Sequence
-from itertools import groupby
+from itertools import groupby, pairwise
+from math import ceil, inf
 from operator import attrgetter
 from pathlib import Path
 from typing import Any
@@ -24,16 +28,21 @@ from gateway.mapreduce.output.parquet import literal
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.sql.cell_table import CellTable
 from gateway.mapreduce.sql.column_types import typed_columns
-from gateway.mapreduce.sql.database import distinct_names
+from gateway.mapreduce.sql.database import distinct_names, load_on_disk
 from gateway.mapreduce.sql.export import write_export
-from gateway.mapreduce.sql.plain_rows import rebuild_plain
-from gateway.mapreduce.sql.readings import field_columns
+from gateway.mapreduce.sql.plain_rows import create_templates, rebuild_plain
+from gateway.mapreduce.sql.readings import field_columns, readings_of_export
 from gateway.mapreduce.sql.table_choice import LIVE, KeyColumns, create_source, question, related, tells_apart
 from gateway.mapreduce.sql.usage import QueryUsage
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 from underlay.wording import abridged_list
+
+IN_MEMORY_RECORDS_MAX = 2_000_000
+"""More records are kept on disk, where compressing them takes time."""
+SPAN_RECORDS = 300_000
+"""About how many records are joined and sorted at once."""
 
 _ADDED = {"device": "device", "kind": "kind", "t_event": "to_timestamp(t_event)"}
 _REBUILT = {
@@ -44,6 +53,25 @@ _REBUILT = {
 """`imported` is the number of a row's table, and NULL for any other record."""
 _TIMES = {"instant": "to_timestamp(c{}::DOUBLE)", "date": "c{}::DATE"}
 _FETCHED_ROWS = 10_000
+
+
+def views_of_store(
+    database: Any,
+    folder: Path,
+    exported: Result,
+    tables: Sequence[ImportedTable],
+    usage: QueryUsage,
+    timezone: str,
+) -> list[str]:
+    """Create `readings` and `source`, and describe the tables that were chosen for `source`."""
+
+    def load() -> list[str]:
+        readings_of_export(database, folder, exported)
+        return source_of_store(database, folder, exported, tables, usage, timezone)
+
+    if exported.records > IN_MEMORY_RECORDS_MAX:
+        return load_on_disk(database, folder, load)
+    return load()
 
 
 def source_of_store(
@@ -66,13 +94,12 @@ def source_of_store(
         if not usage.fails_to_bind(database):
             _check_means_records(database, tables, groups, usage)
             return []
-    uncertain_rows = _rebuild(database, folder, exported, tables)
+    uncertain_rows = _rebuild(database, folder, exported, tables, usage)
     selects = {
         name: [_rows(database, number, tables[number], usage) for number in numbers]
         for name, numbers in groups.items()
     }
-    database.execute("CREATE VIEW other_records AS FROM rebuilt WHERE imported IS NULL")
-    if len(database.view("other_records")) or not tables:
+    if len(database.table("other_records")) or not tables:
         selects[LIVE] = [_records(database, "other_records", timezone)]
     chosen = sorted({table.name for table in create_source(database, selects, usage, KeyColumns.of(tables))})
     for number, row in uncertain_rows.items():
@@ -137,59 +164,104 @@ def _records(database: Any, records: str, timezone: str) -> str:
 
 
 def _rows(database: Any, number: int, table: ImportedTable, usage: QueryUsage) -> str:
-    """Select the rows of an imported table. They have the columns of `_ADDED` if the query names them."""
+    """Select the rows of an imported table."""
+    cells = CellTable(database, f"source_cells{number}")
+    columns, _ = typed_columns(cells, table.layout, table.options, _time_column(table))
+    return cells.select([*columns, *_added_columns(table, usage)])
+
+
+def _time_column(table: ImportedTable) -> dict[int, str]:
+    """The position and the SQL of the column that follows from `t_event`, if there is one."""
+    if table.time_type not in _TIMES:
+        return {}
+    at = table.layout.time[0]
+    return {at: _TIMES[table.time_type].format(at)}
+
+
+def _added_columns(table: ImportedTable, usage: QueryUsage) -> list[str]:
+    """The columns of `_ADDED` that the query names and the table lacks."""
+    headings = {name.lower() for name in table.layout.names}
+    return [name for name in _ADDED if usage.refers_to(name) and name not in headings]
+
+
+def _cells(database: Any, number: int, table: ImportedTable, usage: QueryUsage) -> str:
+    """Select an imported table's rows from `rebuilt`, with the columns of a `CellTable`."""
     layout = table.layout
-    name = f"source_cells{number}"
-    known = {}
-    if table.time_type in _TIMES:
-        known[layout.time[0]] = _TIMES[table.time_type].format(layout.time[0])
     values = [f"nullif(cells[{at + 1}], '')" for at in range(len(layout.names))]
     for at, type_ in enumerate(table.parquet_types):
-        if type_ and at not in known:
+        if type_ and at not in _time_column(table):
             values[at] = f"try_cast({values[at]} AS {database.sqltype(type_)})"
-    numbered = ", ".join(f"{value} AS c{at}" for at, value in enumerate(values))
+    if table.time_type == "instant":  # much smaller than its text
+        values[layout.time[0]] = "t_event"
     if layout.wide and len(layout.fields) > 1:
         kind = "NULL::VARCHAR"
     else:
         kind = f"nullif(kind, '{REMAINDER_KIND}')"
-    database.execute(f"""
-        CREATE TABLE {name} AS SELECT {numbered}, later, device, {kind} AS kind, t_event
-        FROM rebuilt WHERE imported = {number}
-    """)
-    cells = CellTable(database, name)
-    columns, _ = typed_columns(cells, layout, table.options, known)
-    for added, value in _ADDED.items():
-        if usage.refers_to(added) and added not in map(str.lower, layout.names):
-            columns.append(f"{value} AS {added}")
-    return cells.select(columns)
+    added = _ADDED | {"kind": kind}
+    columns = [f"{value} AS c{at}" for at, value in enumerate(values)]
+    columns += [f"{added[name]} AS {name}" for name in _added_columns(table, usage)]
+    return f"SELECT {', '.join(columns)}, later FROM rebuilt WHERE imported = {number}"
 
 
 def _rebuild(
-    database: Any, folder: Path, exported: Result, tables: Sequence[ImportedTable]
+    database: Any, folder: Path, exported: Result, tables: Sequence[ImportedTable], usage: QueryUsage
 ) -> dict[int, TableRow]:
-    """Create the table `rebuilt`, and return each table's first uncertain row."""
-    uncertain_rows: dict[int, TableRow] = {}
+    """Create the tables of cells and `other_records`, and return each table's first uncertain row."""
     definitions = ", ".join(f"{name} {sql_type}" for name, sql_type in _REBUILT.items())
-    database.execute(f"CREATE TABLE rebuilt ({definitions})")
+    clear_rebuilt = f"CREATE OR REPLACE TEMP TABLE rebuilt ({definitions})"
+    database.execute(clear_rebuilt)
+    selects = {f"source_cells{n}": _cells(database, n, table, usage) for n, table in enumerate(tables)}
+    selects["other_records"] = "FROM rebuilt WHERE imported IS NULL"
+    for name, select in selects.items():
+        database.execute(f"CREATE TABLE {name} AS {select}")
     _load_lines(database, folder, exported)
+    database.execute("SET enable_external_file_cache = false")  # each span rewrites one file
     has_plain = len(database.table("plain_series")) > 0
+    order = ""
     if has_plain:
-        rebuild_plain(database, tables)
+        create_templates(database, tables)
+        # The types of columns are detected from the first rows.
+        order = "ORDER BY rebuilt.t_event, rebuilt.device, sequence, rebuilt.kind, rowid"
     builder = RowBuilder(tables)
+    uncertain_rows: dict[int, TableRow] = {}
+    for in_span in _spans(database, exported.records):
+        if has_plain:
+            rebuild_plain(database, tables, in_span)
+        for number, row in _rebuild_lines(database, folder, builder, in_span).items():
+            uncertain_rows.setdefault(number, row)
+        for name, select in selects.items():
+            database.execute(f"INSERT INTO {name} {select} {order}")
+        database.execute(clear_rebuilt)
+    return uncertain_rows
+
+
+def _spans(database: Any, records: int) -> list[str]:
+    """Conditions on `t_event` that divide the records about evenly, in time order."""
+    count = ceil(records / SPAN_RECORDS)
+    if count <= 1:
+        return ["true"]
+    shares = [n / count for n in range(1, count)]
+    (bounds_s,) = database.execute(
+        f"SELECT approx_quantile(t_event, {shares}::FLOAT[]) FROM exported"
+    ).fetchone()
+    spans_s = pairwise([-inf, *sorted(bounds_s or ()), inf])
+    return [f"t_event >= '{since_s}' AND t_event < '{until_s}'" for since_s, until_s in spans_s]
+
+
+def _rebuild_lines(database: Any, folder: Path, builder: RowBuilder, in_span: str) -> dict[int, TableRow]:
+    """Add the rows of `exported_lines` to `rebuilt`, and return each table's first uncertain row."""
+    uncertain_rows: dict[int, TableRow] = {}
     lines = folder / "rebuilt.jsonl"
-    instants = groupby(_in_time_order(database), attrgetter("t_event", "device", "sequence"))
+    instants = groupby(_in_time_order(database, in_span), attrgetter("t_event", "device", "sequence"))
     with lines.open("wb") as file:
         for _, records in instants:
             for row in builder.rows(list(records)):
                 file.write(_json_line(row))
                 if isinstance(row, TableRow) and row.is_uncertain:
                     uncertain_rows.setdefault(row.table, row)
-    rows = database.read_json(glob.escape(str(lines)), format="newline_delimited", columns=_REBUILT)
-    rows.insert_into("rebuilt")
-    if has_plain:  # the types of columns are detected from the first rows
-        database.execute(
-            "CREATE OR REPLACE TABLE rebuilt AS FROM rebuilt ORDER BY t_event, device, sequence, kind, rowid"
-        )
+    if lines.stat().st_size:
+        rows = database.read_json(glob.escape(str(lines)), format="newline_delimited", columns=_REBUILT)
+        rows.insert_into("rebuilt")
     return uncertain_rows
 
 
@@ -213,9 +285,11 @@ def _load_lines(database: Any, folder: Path, exported: Result) -> None:
         """)
 
 
-def _in_time_order(database: Any) -> Iterator[Exported]:
+def _in_time_order(database: Any, in_span: str) -> Iterator[Exported]:
     decode = msgspec.json.Decoder(Exported).decode
-    database.execute("SELECT json FROM exported_lines ORDER BY t_event, device, sequence, json")
+    database.execute(
+        f"SELECT json FROM exported_lines WHERE {in_span} ORDER BY t_event, device, sequence, json"
+    )
     while rows := database.fetchmany(_FETCHED_ROWS):
         yield from (decode(line) for (line,) in rows)
 
