@@ -107,23 +107,23 @@ class Sink(Node):
         ctx.emit(AuditEnded(copies))
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
-        match message:
-            case Observed(observation):
-                key, is_new = _place_of(ctx, observation)
-                if is_new:
-                    ctx.store.put(key, self._value(ctx, observation))
-                # Duplicates wait too, because the original may not be durable yet.
-                ctx.when_durable(_Durable(str(observation.id), sender, is_new, message.receipt, key))
-            case _Durable(id, reply_to, is_new, receipt, key):
-                if is_new:
-                    ctx.emit(Stored(id))
-                if self._audited:
-                    data = ctx.store.get(key)
-                    if data:
-                        ctx.emit(Audited((_copy(key, data),)))
-                ctx.send(reply_to, Kept(receipt))
-            case Unreadable(id=id) if id:
-                ctx.send(sender, Kept(id))  # the sender has traced it; this sink stores no dead letters
+        if isinstance(message, Observed):
+            observation = message.observation
+            key, is_new = _place_of(ctx, observation)
+            if is_new:
+                ctx.store.put(key, self._value(ctx, observation))
+            # Duplicates wait too, because the original may not be durable yet.
+            ctx.when_durable(_Durable(str(observation.id), sender, is_new, message.receipt, key))
+        elif isinstance(message, _Durable):
+            if message.first:
+                ctx.emit(Stored(message.id))
+            if self._audited:
+                data = ctx.store.get(message.key)
+                if data:
+                    ctx.emit(Audited((_copy(message.key, data),)))
+            ctx.send(message.reply_to, Kept(message.receipt))
+        elif isinstance(message, Unreadable) and message.id:
+            ctx.send(sender, Kept(message.id))  # the sender has traced it; this sink stores no dead letters
 
     def _value(self, ctx: Context, observation: Observation) -> bytes:
         """Encode an observation for the disk. Above `WHOLE_BYTES_MAX`, a picture may be abridged."""

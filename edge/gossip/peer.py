@@ -112,12 +112,12 @@ class GossipPeer(OnDemand, Holder):
             return
         self._heard(peer, ctx.now)
         match message:
+            case Batch():
+                self._on_batch(ctx, peer, message)
             case Check():
                 self._on_check(ctx, peer, message)
             case Checked():
                 self._on_checked(ctx, peer, message)
-            case Batch():
-                self._on_batch(ctx, peer, message)
             case Offer():
                 self._on_offer(ctx, peer, message)
             case IHave():

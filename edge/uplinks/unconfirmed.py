@@ -9,6 +9,7 @@ from edge.dissemination import DeviceContext, Dissemination, DisseminationNode
 from edge.observation import Observation
 from underlay.messages import Message, Protocol
 from underlay.node import Timer
+from underlay.support.bounded import BoundedMap
 from underlay.tracing.holdings import Holding
 
 OBSERVATION_BYTES_MAX = 65_000
@@ -28,7 +29,7 @@ class Unconfirmed(Dissemination):
     def __init__(self, spread_s: float) -> None:
         self._spread_s = spread_s
         self.waiting: deque[Observation] = deque()
-        self._recent: defaultdict[str, deque[int]] = defaultdict(lambda: deque(maxlen=_RECENT_MAX))
+        self._recent: defaultdict[str, BoundedMap[int, None]] = defaultdict(lambda: BoundedMap(_RECENT_MAX))
 
     def on_observation(self, ctx: DeviceContext, observation: Observation) -> None:
         if len(observation.payload) > OBSERVATION_BYTES_MAX:
@@ -47,7 +48,7 @@ class Unconfirmed(Dissemination):
         observation_id = message.observation.id
         recent_sequences = self._recent[observation_id.device]
         if observation_id.sequence not in recent_sequences:
-            recent_sequences.append(observation_id.sequence)
+            recent_sequences.put(observation_id.sequence, None)
             ctx.deliver(message.observation)
 
 

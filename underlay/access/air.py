@@ -58,7 +58,7 @@ class Air:
         self._access = access
         self._coverage = coverage
         self._running: dict[Transmission, None] = {}
-        self._recent: deque[Transmission] = deque()
+        self.recent: deque[Transmission] = deque()
         """The running transmissions and the latest others, in the order of `begin`."""
 
     def begin(self, frame: Transmission) -> None:
@@ -72,18 +72,14 @@ class Air:
                 other.overlaps.append(frame)
                 frame.overlaps.append(other)
         self._running[frame] = None
-        self._recent.append(frame)
+        self.recent.append(frame)
 
     def end(self, frame: Transmission) -> None:
         del self._running[frame]
         # Break the reference cycles, because the ether runs without garbage collection.
         frame.overlaps.clear()
-        while self._recent and self._recent[0].reserved_s + _MEMORY_S <= frame.end_s:
-            self._recent.popleft()
-
-    def sensed_by(self, device: str, since_s: float) -> list[Transmission]:
-        """The transmissions that a device senses, and that reserve the medium beyond `since_s`."""
-        return [frame for frame in self._recent if frame.reserved_s > since_s and self.senses(device, frame)]
+        while self.recent and self.recent[0].reserved_s + _MEMORY_S <= frame.end_s:
+            self.recent.popleft()
 
     def senses(self, device: str, frame: Transmission) -> bool:
         """Whether the frame is the device's own or audible there."""

@@ -43,15 +43,15 @@ class UnslottedCsma:
     def __init__(self, csma: Csma, air: Air) -> None:
         self._csma = csma
         self._air = air
+        self._windows = [min(csma.window_min << busy, csma.window_max) for busy in range(ASSESSMENTS_MAX)]
+        """The window doubles with each assessment that found the medium busy."""
 
     def wait(self, device: str, now_s: float, attempt: int, random: Draws) -> Wait:
         csma = self._csma
-        for frame in self._air.sensed_by(device, now_s - csma.spacing_s):
+        for frame in self._air.recent:
             if frame.sender == device:  # Assessment and turnaround count towards the spacing.
                 now_s = max(now_s, frame.reserved_s + csma.spacing_s - ASSESSMENT_S - csma.turnaround_s)
-        for busy_assessments in range(ASSESSMENTS_MAX):
-            # The window doubles with each assessment that found the medium busy.
-            window = min(csma.window_min << busy_assessments, csma.window_max)
+        for busy_assessments, window in enumerate(self._windows):
             now_s += int(random(busy_assessments) * window) * csma.slot_s + ASSESSMENT_S
             yield now_s
             if self._is_clear(device, now_s):
@@ -65,10 +65,10 @@ class UnslottedCsma:
     def _is_clear(self, device: str, now_s: float) -> bool:
         """Whether the medium was idle during the assessment, and the device owes no acknowledgement."""
         since_s = now_s - ASSESSMENT_S
-        for frame in self._air.sensed_by(device, since_s):
+        for frame in self._air.recent:
             if frame.end_s <= since_s:
                 continue
-            if frame.start_s < now_s or frame.sender == device:
+            if frame.sender == device or (frame.start_s < now_s and self._air.senses(device, frame)):
                 return False
         return True
 
@@ -92,8 +92,10 @@ class Dcf:
     def wait(self, device: str, now_s: float, attempt: int, random: Draws) -> Wait:
         csma = self._csma
         window = min(csma.window_min << attempt, csma.window_max)
-        sensed = self._air.sensed_by(device, now_s)
-        idle_s = max([frame.reserved_s for frame in sensed]) if sensed else now_s
+        idle_s = now_s
+        for frame in self._air.recent:
+            if frame.reserved_s > idle_s and self._air.senses(device, frame):
+                idle_s = frame.reserved_s
         slots = int(random(0) * window)
         countdown = _Countdown(from_s=idle_s + csma.spacing_s, slots=slots)
         self._counting[device] = countdown

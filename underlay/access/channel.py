@@ -13,8 +13,9 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from bisect import bisect_right
-from collections import Counter, defaultdict, deque
+from collections import defaultdict, deque
 from collections.abc import Iterable, Mapping
+from functools import cache
 from math import inf
 from random import Random
 
@@ -50,6 +51,8 @@ class ChannelBase(ABC):
         self.on_busy: Mapping[str, OnBusy] = {}
         """By sender: a callback that gets the start and end of each period in which the radio is busy."""
         self.spec = spec
+        self._compressed_bytes = cache(spec.compressed_bytes)
+        self._bytes_on_air = cache(spec.bytes_on_air)
         self.duty_cycle_ratio = min(duty_cycle_ratio, spec.duty_cycle_ratio)
         self._period_s = spec.duty_cycle_period_s if self.duty_cycle_ratio < 1.0 else 0.0
         """The period of the duty cycle's airtime budget, or 0 if there is no budget."""
@@ -73,7 +76,7 @@ class ChannelBase(ABC):
         """By class A device: the time for which its receive windows were open."""
         self._addressed_s: defaultdict[tuple[str, str | None], float] = defaultdict(float)
         """Airtime by sender and addressee. The addressee None counts broadcasts, for all but sleepers."""
-        self.addressed_bytes: defaultdict[str, Counter[str]] = defaultdict(Counter)
+        self.addressed_bytes: defaultdict[str, dict[str, int]] = defaultdict(dict)
         """By sender: `LinkUsage.addressed_bytes`. The meter removes what it has reported."""
 
     def set_losses(self, common: LinkSpec | None, pair_specs: Iterable[tuple[str, str, LinkSpec]]) -> None:
@@ -160,13 +163,14 @@ class ChannelBase(ABC):
     def _count_addressed(self, sender: str, addressees: Iterable[str] | None, size_bytes: int) -> None:
         """Count a packet's bytes for each addressee that is awake. `addressees` is None for a broadcast."""
         if addressees is None:
-            addressees = [
-                "*",
-                *(addressee for addressee in self._sleepers.awake if (sender, addressee) in self._hearers),
-            ]
+            addressees = ["*"]
+            for sleeper in self._sleepers.awake:
+                if (sender, sleeper) in self._hearers:
+                    addressees.append(sleeper)
+        totals = self.addressed_bytes[sender]
         for addressee in addressees:
             if addressee not in self._sleepers.asleep:
-                self.addressed_bytes[sender][addressee] += self.spec.compressed_bytes(size_bytes)
+                totals[addressee] = totals.get(addressee, 0) + self._compressed_bytes(size_bytes)
 
     def _rate_ratio(self, sender: str, target: str | None, time_s: float) -> float:
         ratio = 1.0
@@ -346,7 +350,7 @@ class ChannelModel(ChannelBase):
             for hearer in self._sleepers.awake:
                 self._addressed_s[sender, hearer] += airtime_s
         self.frames[sender] = self.frames.get(sender, 0) + 1
-        on_air = self.spec.bytes_on_air(size_bytes)
+        on_air = self._bytes_on_air(size_bytes)
         self.bytes_on_air[sender] = self.bytes_on_air.get(sender, 0) + on_air
         if data:
             self.data_bytes[sender] = self.data_bytes.get(sender, 0) + on_air
@@ -427,6 +431,8 @@ class _Hearer:
         lost_for_all = self._common is not None and self._common.lost(fragments, end_s)
         if lost or lost_for_all:
             return LOST
-        arrival_s = max(end_s + self._delay_s + self._jitter_s * self._random(), self._last_arrival_s)
+        arrival_s = end_s + self._delay_s + self._jitter_s * self._random()
+        if arrival_s < self._last_arrival_s:  # Jitter does not reorder packets.
+            return self._last_arrival_s
         self._last_arrival_s = arrival_s
         return arrival_s

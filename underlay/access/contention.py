@@ -68,6 +68,7 @@ class ContendedChannel(ChannelBase):
         self._events = events
         self._csma = channel.access.csma
         self._byte_s = lru_cache(Csma.byte_s)
+        self._payload = lru_cache(_payload)
         self._factor = channel.access.spreading_factor
         self._spreading = dict(channel.access.spreading)
         self._class_a = frozenset(channel.access.class_a)
@@ -141,6 +142,10 @@ class ContendedChannel(ChannelBase):
         spec, factor = self._modulation(sender, target)
         if factor and target in self._class_a:
             spec = self._windows.after(factor).rx1.downlink_spec(spec)
+        payload_bytes, fragments = self._payload(spec, size_bytes)
+        retries = 0
+        if self._csma is not None and target is not None and sender not in self._end_devices:
+            retries = self._csma.retries
         packet = Packet(
             number=station.packets,
             target=target,
@@ -149,7 +154,9 @@ class ContendedChannel(ChannelBase):
             decided=decided,
             spec=spec,
             factor=factor,
-            fragments=spec.fragments(size_bytes),
+            fragments=fragments,
+            rest_bytes=payload_bytes,
+            retries=retries,
             hearers=hearers,
             missed=missed,
         )
@@ -161,7 +168,8 @@ class ContendedChannel(ChannelBase):
         if station.process is None:
             station.process = self._serve(station)
             self._resume(station, station.process)
-        station.peak_bytes = max(station.peak_bytes, station.queued_bytes)
+        if station.queued_bytes:
+            station.peak_bytes = max(station.peak_bytes, station.queued_bytes)
 
     def cut(self, pairs: Iterable[tuple[str, str]], cut: bool) -> None:
         """Cut or restore `(source, target)` pairs. A cut stops both reception and interference.
@@ -285,6 +293,7 @@ class ContendedChannel(ChannelBase):
             continues_after_failure = self._sends_all_fragments and not is_last and packet.decided is not None
             if sent or continues_after_failure:
                 packet.fragments_sent += 1
+                packet.rest_bytes -= packet.spec.mtu_bytes
                 more_fragments = not is_last
             else:
                 tally = self._tallies[station.name]
@@ -299,10 +308,10 @@ class ContendedChannel(ChannelBase):
         # `_book_window` has charged a frame in RX2's own band, so it causes no pause here.
         if packet.window and packet.window.duty_cycle_ratio:
             self._tallies[station.name].rx2_band_s += packet.airtime_s - before_s
-            return more_fragments
-        # Pause long enough to keep the duty cycle: at 1 %, for 99 times the airtime.
-        station.silence_s = (packet.airtime_s - before_s) * (1.0 / self._pacing_ratio - 1.0)
-        station.ready_s = max(station.ready_s, self._events.now + station.silence_s)
+        elif self._pacing_ratio < 1.0:
+            # Pause long enough to keep the duty cycle: at 1 %, for 99 times the airtime.
+            station.silence_s = (packet.airtime_s - before_s) * (1.0 / self._pacing_ratio - 1.0)
+            station.ready_s = max(station.ready_s, self._events.now + station.silence_s)
         return more_fragments
 
     def _begin_sending(self, station: Station) -> None:
@@ -336,7 +345,7 @@ class ContendedChannel(ChannelBase):
         csma = self._csma
         target = packet.target
         spec = packet.spec
-        retries = self._retries(station, packet)
+        retries = packet.retries
         rest_bytes = packet.rest_bytes
         frame_bytes = min(rest_bytes, spec.mtu_bytes) + self._frame_spec(station, packet).overhead_bytes
         missing = {hearer: LOST for hearer in packet.hearers if hearer not in packet.missed}
@@ -353,8 +362,10 @@ class ContendedChannel(ChannelBase):
                 break
 
             # An addressee stays `missing` only if it has failed to get every attempt.
-            frame = self._begin_attempt(station, packet, frame_bytes, attempt, retries)
-            failed = deaf | self._unready(awake)
+            frame = self._begin_attempt(station, packet, frame_bytes, attempt)
+            failed = deaf.copy()
+            for hearer in self._unready(awake):
+                failed[hearer] = COLLIDED
             failed |= yield from self._transmit(frame, awake, random, self._sleepers.asleep)
             if failed:
                 missing = {hearer: failed[hearer] for hearer in missing if hearer in failed}
@@ -384,7 +395,7 @@ class ContendedChannel(ChannelBase):
 
         The others are class A devices, which hear no broadcasts.
         """
-        if packet.target:
+        if packet.target or not self._class_a:
             return packet.hearers, {}
         listening, deaf = [], {}
         for hearer in packet.hearers:
@@ -403,11 +414,11 @@ class ContendedChannel(ChannelBase):
         return self._backoff.wait(station.name, self._events.now, attempt, random)
 
     def _begin_attempt(
-        self, station: Station, packet: Packet, frame_bytes: int, attempt: int, retries: int
+        self, station: Station, packet: Packet, frame_bytes: int, attempt: int
     ) -> Transmission:
         """Build and count a frame. If it can be retried, it reserves the medium for its acknowledgement."""
         frame = self._frame(station, packet, frame_bytes)
-        if self._csma and retries:
+        if self._csma and packet.retries:
             frame.reserved_s += self._csma.turnaround_s + self._csma.ack_s
         self._count(station.name, packet, frame_bytes, attempt)
         packet.airtime_s += frame.end_s - frame.start_s
@@ -422,21 +433,15 @@ class ContendedChannel(ChannelBase):
         if station.name in self._class_a and packet.factor:
             heard_by = [self._stations[hearer] for hearer in awake if hearer not in failed]
             self._downlinks.on_uplink(station, packet.factor, heard_by)
-        if COLLIDED in failed.values():
+        if failed and COLLIDED in failed.values():
             self._tallies[station.name].collisions += 1
 
-    def _retries(self, station: Station, packet: Packet) -> int:
-        """How often each frame of the packet may be repeated."""
-        if self._csma is None or packet.target is None or station.name in self._end_devices:
-            return 0
-        return self._csma.retries
-
-    def _unready(self, hearers: list[str]) -> dict[str, float]:
-        """Return COLLIDED for each hearer that is busy with another frame, or deaf while it tries to send."""
+    def _unready(self, hearers: list[str]) -> list[str]:
+        """The hearers that are busy with another frame, or deaf while they try to send."""
         unready = self._air.occupied(hearers, self._events.now)
         if self._deaf_backoff:
             unready += [hearer for hearer in hearers if self._stations[hearer].sending]
-        return dict.fromkeys(unready, COLLIDED)
+        return unready
 
     def _ack(self, csma: Csma, frame: Transmission, hearer: str) -> Transmission:
         start_s = frame.end_s + csma.turnaround_s
@@ -616,7 +621,8 @@ class ContendedChannel(ChannelBase):
         fates: dict[str, float] = {}
         # A packet counts as unsent if a cut or a full queue stopped it for every addressee.
         unsent = bool(packet.hearers)
-        sent_once = self._retries(station, packet) == 0
+        sent_once = not packet.retries
+        addressees = []
         for hearer in packet.hearers:
             receiver = self._hearers[station.name, hearer]
             arrival_s = receiver.arrival_s(self._events.now, packet.fragments, sent_once=sent_once)
@@ -624,16 +630,15 @@ class ContendedChannel(ChannelBase):
             fates[hearer] = fate
             if fate not in (CUT, QUEUE_FULL):
                 unsent = False
+            if packet.target and fate not in (CUT, ASLEEP):
+                addressees.append(hearer)
             if fate in (LOST, COLLIDED):
                 self.lost[station.name, hearer] += 1
         if not unsent:
             tally = self._tallies[station.name]
             tally.packets += 1
-            addressees = None  # a broadcast
-            if packet.target:
-                addressees = (hearer for hearer, fate in fates.items() if fate not in (CUT, ASLEEP))
-            self._count_addressed(station.name, addressees, packet.size_bytes)
-            tally.packet_bytes += self.spec.bytes_on_air(packet.size_bytes)
+            self._count_addressed(station.name, addressees if packet.target else None, packet.size_bytes)
+            tally.packet_bytes += self._bytes_on_air(packet.size_bytes)
         decided(fates)
 
 
@@ -649,6 +654,11 @@ def model_of(
         model = ContendedChannel(channel, events, coverage, key)
     model.set_losses(channel.common, channel.pair_specs)
     return model
+
+
+def _payload(spec: LinkSpec, size_bytes: int) -> tuple[int, int]:
+    """An IP packet's compressed size and its number of fragments."""
+    return spec.compressed_bytes(size_bytes), spec.fragments(size_bytes)
 
 
 class _PowerCut(Exception):

@@ -31,7 +31,10 @@ class HopAir(Air):
         return device in frame.reach or within_hops(frame.sender, device, self._hops, self._neighbours)
 
     def occupied(self, hearers: list[str], now_s: float) -> list[str]:
-        earlier = [frame for frame in self._running if frame.start_s < now_s - _ROUNDING_S < frame.end_s]
-        if not earlier:
-            return []
-        return [hearer for hearer in hearers if any(self.senses(hearer, frame) for frame in earlier)]
+        occupied = []
+        for hearer in hearers:
+            for frame in self._running:
+                if frame.start_s < now_s - _ROUNDING_S < frame.end_s and self.senses(hearer, frame):
+                    occupied.append(hearer)
+                    break
+        return occupied

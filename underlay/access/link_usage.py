@@ -137,7 +137,7 @@ class ChannelMeter:
         frames, on_air, data, airtime_s, dropped = map(sub, totals, before)
         airtime_s = round(airtime_s, 9)
         peak = model.take_queue_peak_bytes(source) or UNSET
-        addressed = dict(model.addressed_bytes.pop(source, ())) if self._addressed else None
+        addressed = model.addressed_bytes.pop(source, {}) if self._addressed else None
         if totals != before or peak is not UNSET or addressed:
             yield LinkUsage(
                 channel,
@@ -168,6 +168,7 @@ class ChannelMeter:
 
     def _since(self, hearer: str, total_s: float) -> float:
         before_s = self._addressed_s.get(hearer, 0.0)
-        if total_s != before_s:
-            self._addressed_s[hearer] = total_s
+        if total_s == before_s:
+            return 0.0
+        self._addressed_s[hearer] = total_s
         return round(total_s - before_s, 9)

@@ -29,6 +29,10 @@ class Packet(msgspec.Struct):
     factor: int | None
     """LoRa's spreading factor."""
     fragments: int
+    rest_bytes: int
+    """The payload of the fragments that have not been sent."""
+    retries: int
+    """How often each frame may be repeated."""
     hearers: list[str]
     missed: dict[str, float]
     """The addressees that cannot get the packet any more, with the reason."""
@@ -38,11 +42,6 @@ class Packet(msgspec.Struct):
     """The class A target's count of wake-ups at the time when the packet was queued."""
     window: Window | None = None
     """The receive window of its class A target in which its current frame is sent."""
-
-    @property
-    def rest_bytes(self) -> int:
-        """The payload of the fragments that have not been sent."""
-        return self.spec.compressed_bytes(self.size_bytes) - self.fragments_sent * self.spec.mtu_bytes
 
 
 @dataclass(slots=True)

@@ -43,7 +43,7 @@ class Key(msgspec.Struct, frozen=True):
             raise ValueError(f"{name} = {value} is outside {self.range}")
 
 
-class LinkSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class LinkSpec(msgspec.Struct, frozen=True, cache_hash=True, forbid_unknown_fields=True):
     """The parameters of one direction of a link.
 
     A field with a `Key` is the only declaration of that key. The tables of a spec, their schema, profiles,

@@ -28,7 +28,7 @@ def lorawan_factor(profile: str) -> int | None:
     return int(factor) if family == "lorawan" else None
 
 
-class Csma(msgspec.Struct, frozen=True, kw_only=True):
+class Csma(msgspec.Struct, frozen=True, cache_hash=True, kw_only=True):
     """The timing of a standard that listens before it talks."""
 
     freezes: bool

@@ -10,8 +10,12 @@ from __future__ import annotations
 
 from hashlib import blake2b
 
+_EMPTY_HASH = blake2b(digest_size=6)
+"""48 bits. Copying a hash is faster than making one."""
+
 
 def draw(*key: str | int) -> float:
     """A uniform number in [0, 1), the same in every process."""
-    digest = blake2b(repr(key).encode(), digest_size=6).digest()  # 48 bits
-    return int.from_bytes(digest) / (1 << 48)
+    hashed = _EMPTY_HASH.copy()
+    hashed.update(repr(key).encode())
+    return int.from_bytes(hashed.digest()) / (1 << 48)

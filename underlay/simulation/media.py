@@ -220,7 +220,7 @@ class Antenna:
         if self._overheard is not None:
             yield self._overheard
             self._overheard = None
-        cut_counts = ((hop.target, hop.cut) for hop in self.hops)
+        cut_counts = [(hop.target, hop.cut) for hop in self.hops]
         yield from self._meter.read(self.model, now_s, cut_counts)
 
 
@@ -249,10 +249,14 @@ class Media:
             self._add_channel(network, channel, seed, listeners[channel.name])
         self._queued: list[tuple[Antenna, ChannelModel]] = []
         """The senders on channels without collisions."""
+        self._antenna_on: dict[tuple[ContendedChannel, str], Antenna] = {}
+        """The other senders, by channel and device."""
         for antennas in self.antennas.values():
             for antenna in antennas:
                 if isinstance(antenna.model, ChannelModel):
                     self._queued.append((antenna, antenna.model))
+                else:
+                    self._antenna_on[antenna.model, antenna.source] = antenna
 
     def _add_channel(self, network: Network, channel: Channel, seed: int, listeners: Listeners) -> None:
         model = model_of(channel, self._events, network.coverage(channel, seed), seed)
@@ -305,13 +309,10 @@ class Media:
                 yield from antenna.usage(now_s)
         for channel in self.contended:
             for source in channel.active:
-                yield from self._antenna_on(channel, source).usage(now_s)
+                yield from self._antenna_on[channel, source].usage(now_s)
             yield from channel.take_usage()
         for gateways in self._gateways:
             yield from gateways.take_uplinks(now_s)
-
-    def _antenna_on(self, channel: ContendedChannel, source: str) -> Antenna:
-        return next(antenna for antenna in self.antennas[source] if antenna.model is channel)
 
 
 _UNUSED_RNG = Random(0)

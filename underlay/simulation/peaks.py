@@ -90,7 +90,9 @@ class ChannelPeaks:
                 work_s[record.channel] += max(0.0, record.sending_s - record.airtime_s)
         for record in records:
             if isinstance(record, LinkUsage):
-                yield from _of_link(record, work_s[record.link] >= BUSY_S)
+                busy = work_s[record.link] >= BUSY_S
+                if busy or record.lost or record.queue_dropped:
+                    yield from _of_link(record, busy)
             elif isinstance(record, AccessUsage):
                 yield from _peak("collisions", record.collisions, record.channel, record.source)
                 if work_s[record.channel] >= BUSY_S:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import cache
 from math import ceil, floor, inf
+from operator import itemgetter
 from typing import Any, get_args
 
 from msgspec import UNSET
@@ -148,7 +148,7 @@ class GriddedUsage:
 
     def _add(self, entries: Iterable[_Entry]) -> None:
         for record, device, node in entries:
-            if isinstance(record, (Overheard, Uplink)):
+            if type(record) in (Overheard, Uplink):
                 self._trace.write(self._events.now, record, device, node)
             else:
                 self._trace.show(self._events.now, record, device, node)
@@ -163,10 +163,9 @@ class _Sums:
 
     def add(self, record: Event, device: str | None, node: str | None) -> None:
         """Merge a record into the total for the same subject: add its amounts, and keep the maxima."""
-        names, amounts, maxima, tables = _layout(type(record))
+        subject_of, amounts, maxima, tables = _layout(type(record))
         values = astuple(record)
-        subject = [values[index] for index in names]
-        key = (type(record), device, node, *subject)
+        key = (type(record), device, node, subject_of(values))
         sums = self._values.get(key)
         if sums is None:
             self._values[key] = list(values)
@@ -178,7 +177,9 @@ class _Sums:
                 sums[index] += values[index]
         for index in tables:
             if values[index]:
-                sums[index] = dict(Counter(sums[index]) + Counter(values[index]))
+                table = sums[index] = dict(sums[index])
+                for name, amount in values[index].items():
+                    table[name] = table.get(name, 0) + amount
         for index in maxima:
             if values[index] is UNSET:
                 continue
@@ -188,17 +189,18 @@ class _Sums:
     def take(self) -> Iterator[_Entry]:
         sums_by_key = self._values
         self._values = {}
-        for (record_type, device, node, *_), sums in sums_by_key.items():
-            values = [round(total, 9) if isinstance(total, float) else total for total in sums]
+        for (record_type, device, node, _), sums in sums_by_key.items():
+            values = [round(total, 9) if total and isinstance(total, float) else total for total in sums]
             yield record_type(*values), device, node
 
 
 @cache
-def _layout(kind: type[Event]) -> tuple[list[int], list[int], list[int], list[int]]:
-    """The positions of a record's names and flags, amounts, maxima, and tables of amounts."""
+def _layout(kind: type[Event]) -> tuple[Callable[[Any], object], list[int], list[int], list[int]]:
+    """A getter of a record's names and flags, and the positions of its amounts, maxima and tables."""
     all_fields = fields(kind)
     maxima = [index for index, field in enumerate(all_fields) if field.name.endswith("_max")]
     names = [index for index, field in enumerate(all_fields) if field.type in (str, bool)]
     tables = [index for index, field in enumerate(all_fields) if dict[str, int] in get_args(field.type)]
     amounts = [index for index in range(len(all_fields)) if index not in (*names, *maxima, *tables)]
-    return names, amounts, maxima, tables
+    subject_of = itemgetter(*names) if names else lambda _: ()
+    return subject_of, amounts, maxima, tables
