@@ -174,7 +174,7 @@ class FrameLoss:
         graph = self._routes.reachability
         medium = graph.media[hop]
         retries = {}
-        for peer in graph.sensed_by(receiver, medium):
+        for peer in graph.sensed_by(receiver, medium):  # set order: the counts are only summed
             usage = self._trace.access.get((medium.name, peer))
             if usage and peer not in hop:
                 retries[peer] = usage.retries

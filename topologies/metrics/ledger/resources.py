@@ -292,7 +292,7 @@ class Resources:
         medium = self._reachability.media[source, target]
         yield from self.of_hop(medium, source, target)
         if medium.name in self._trace.series.contended:
-            for device in self._reachability.sensed_by(source, medium):
+            for device in self._reachability.sensed_by(source, medium):  # set order: keys for look-ups
                 yield Resource("channel", device, medium.name)
 
     def senders_at(self, channel: Resource) -> set[str]:
