@@ -1,9 +1,10 @@
-"""The whole commands that a user waits for first: `check`, the smallest run, a report, the quickstart.
+"""The whole commands that a user waits for first: `check`, small runs, `why`, a report, the quickstart.
 
     python -m bench.start [--rounds 5] [--beside CHECKOUT] [NAME ...]
 
 Each command runs in a new process with cached bytecode, and the median of the rounds is printed. CPU time
 includes worker processes. `--beside` names another checkout, whose commands then take turns with ours.
+Each checkout has its own folder of specs and runs. `thousand` simulates the same model in all releases.
 """
 
 from __future__ import annotations
@@ -27,9 +28,20 @@ architectures = ["star"]
 network = { shape = "star", birdhouses = 2 }
 sensor = [{ kind = "temperature", period_s = 1 }]
 """
+THOUSAND = """
+duration_s = 20
+warmup_s = 3
+deadline_s = 5
+architectures = ["star"]
+network = { shape = "grid", birdhouses = 1000, relays = 3 }
+links.radio = { profile = "wifi-good" }
+sensor = [{ kind = "temperature", period_s = 30 }]
+"""
 COMMANDS = {
     "check": "check new.toml",
     "run": "run smallest.toml --fabric simulation --no-report",
+    "why": "why runs/smallest-1",
+    "thousand": "run thousand.toml --fabric simulation --no-report",
     "run-and-report": "run smallest.toml --fabric simulation",
     "compare": "compare --fabric simulation",
     "report": "report runs/quickstart-1",
@@ -39,13 +51,24 @@ COMMANDS = {
 def measure(command: str, checkout: Path, folder: Path) -> tuple[float, float]:
     """Run `birdhouse` from `checkout` in `folder`. Returns the elapsed time and the CPU time, in seconds."""
     environment = os.environ | {"PYTHONPATH": str(checkout), "PYTHONDONTWRITEBYTECODE": ""}
-    environment.setdefault("PYTHONPYCACHEPREFIX", str(folder / "bytecode"))
+    environment.setdefault("PYTHONPYCACHEPREFIX", str(folder.parent / "bytecode"))
     program = [sys.executable, "-c", "from birdhouse.cli import main; main()", *command.split()]
     start_s, start_cpu_s = time.perf_counter(), _children_cpu_s()
     done = subprocess.run(program, cwd=folder, env=environment, capture_output=True, text=True, check=False)
     if done.returncode:
         raise SystemExit(f"birdhouse {command} failed: {done.stderr}")
     return time.perf_counter() - start_s, _children_cpu_s() - start_cpu_s
+
+
+def prepare(checkout: Path, folder: Path) -> None:
+    """Write the specs, and fill the cache of bytecode."""
+    folder.mkdir()
+    (folder / "smallest.toml").write_text(SMALLEST, encoding="utf-8")
+    has_newer_defaults = (checkout / "topologies/spec/defaults.py").exists()
+    defaults = 'defaults = "0.4"' if has_newer_defaults else ""
+    (folder / "thousand.toml").write_text(defaults + THOUSAND, encoding="utf-8")
+    for command in ("new new.toml", COMMANDS["check"], COMMANDS["run-and-report"], COMMANDS["why"]):
+        measure(command, checkout, folder)
 
 
 def _children_cpu_s() -> float:
@@ -63,16 +86,15 @@ def main() -> None:
         parser.error(f"there is no command {unknown[0]}")
     checkouts = [Path(__file__).parents[1], *([arguments.beside.resolve()] if arguments.beside else [])]
     with tempfile.TemporaryDirectory() as temporary:
-        folder = Path(temporary)
-        (folder / "smallest.toml").write_text(SMALLEST, encoding="utf-8")
-        measure("new new.toml", checkouts[0], folder)
-        for checkout in checkouts:  # fills the cache of bytecode
-            measure(COMMANDS["run-and-report"], checkout, folder)
+        places = [(checkout, Path(temporary, str(n))) for n, checkout in enumerate(checkouts)]
+        for checkout, folder in places:
+            prepare(checkout, folder)
         for name in arguments.names or COMMANDS:
-            if name == "report" and not (folder / "runs/quickstart-1").exists():
-                measure(COMMANDS["compare"], checkouts[0], folder)
+            for checkout, folder in places:
+                if name == "report" and not (folder / "runs/quickstart-1").exists():
+                    measure(COMMANDS["compare"], checkout, folder)
             rounds = [
-                [measure(COMMANDS[name], checkout, folder) for checkout in checkouts]
+                [measure(COMMANDS[name], checkout, folder) for checkout, folder in places]
                 for _ in range(arguments.rounds)
             ]
             medians = [tuple(map(median, zip(*times, strict=True))) for times in zip(*rounds, strict=True)]

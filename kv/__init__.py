@@ -9,7 +9,7 @@ packages, `kv` may import only `underlay`.
 - What does a command do? `machine`. `steps` spreads a long one over several handlers
 - Which commands must wait for an upgrade? `features`
 - What is on the disk? `state`, `records`, and `objects` for large values
-- Which group and hosts serve a key? `slots`, `sharding`, `tiers`
+- Which group and hosts serve a key? `slots`, `sharding`, `tiers`, with `node_names`
 - How is a replica found that differs from the others? `integrity`
 - How is a store run, backed up and repaired? `service`, `maintenance`, `history`
 - How does an experiment load and judge it? `workload`, `events`, `checking`

@@ -14,7 +14,7 @@ from typing import Literal
 
 import msgspec
 
-from kv import primary_backup
+from kv import node_names, primary_backup
 from kv.client import Directory, Sharded, Static
 from kv.machine import KeyValueMachine
 from kv.messages import group_of
@@ -32,8 +32,8 @@ from underlay.plan import DevicePlan, NodePlan
 
 Kind = Literal["primary-backup", "paxos", "sharded"]
 
-CONTROLLER = "ctl"
-VIEWS = "views"
+CONTROLLER = node_names.CONTROLLER
+VIEWS = node_names.VIEWS
 FIRST_PORT = 7100
 """Port of the controller or view service. Group `gN` uses this port plus N."""
 ROUTER_PORT = FIRST_PORT - 1

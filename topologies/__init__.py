@@ -24,6 +24,7 @@ Start at `api`. A run passes through these steps:
 - What does a result show in a notebook? `notebook_view`.
 - How do numbers become text or CSV? `formats`; a signal margin: `ratings`.
 - What was sent? `captures` and `packets` read captured packets, and `message_contents` describes messages.
+  `encoded_observations` finds the observations in them.
 - Where are the example specs? `bundled`. How is a user's Python described? `user_code`.
 """
 

@@ -12,14 +12,11 @@ from __future__ import annotations
 
 import logging
 import re
-import shutil
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-import msgspec
-
-from topologies.arguments import single, whole
+from topologies.arguments import whole
 from topologies.bundled import examples_folder, quickstart
 from topologies.checks.checked import Checked as Checked
 from topologies.checks.checking import check_spec
@@ -28,28 +25,22 @@ from topologies.explaining.why import Why
 from topologies.metrics.across_runs.difference import Diff
 from topologies.metrics.across_runs.difference import diff as compare_runs
 from topologies.network.topology import Topology
-from topologies.planning.roaming import baseline_of
 from topologies.results import Comparison as Comparison
 from topologies.results import Run as Run
 from topologies.results import load as load
-from topologies.rules.reports import INCOMPLETE_COMPARISON
 from topologies.running.comparison import Case, plan_comparison, run_comparison, write_reports
 from topologies.running.export_targets import check_target
-from topologies.running.folders import atomic_folder, new_folder
 from topologies.running.grid import Settings, swept
 from topologies.running.interrupts import keeping, report_hint
 from topologies.running.live_api import live as live
-from topologies.running.progress import Progress, watched
 from topologies.running.runner import (
     OnMessage,
-    keep_run,
-    known_before,
     quiet,
-    run_experiment,
     warnings_to,
     write_page,
 )
-from topologies.running.single_experiment import experiment_on_fabric, single_experiment
+from topologies.running.single_experiment import single_experiment
+from topologies.running.single_run import run as run
 from topologies.spec.model import Spec
 from topologies.spec.reader import load_spec as load_spec
 from topologies.spec.tables.protocols import check_name, name_of
@@ -106,88 +97,6 @@ def check(
 
         write_site_files(checked, topology, map_file, geojson)
     return checked
-
-
-def run(
-    spec: AnySpec,
-    architecture: Architecture | None = None,
-    *,
-    fabric: str | None = None,
-    seed: int | None = None,
-    settings: Mapping[str, Any] | None = None,
-    pcap: bool = False,
-    out: Path | str | None = None,
-    command: str = "",
-    say: OnMessage = quiet,
-    report: bool = True,
-    messages: bool = False,
-) -> Run:
-    """Run one architecture of a spec. The result folder appears when it is complete.
-
-    Args:
-        spec: a TOML file, a dict with the same keys, or a `Spec`. In the last two, the names of files start
-            from the working directory.
-        architecture: a name, a protocol's file, or a `Dissemination` class. Defaults to the spec's first.
-        fabric: `auto`, `simulation` or `mininet`; defaults to the spec's.
-        settings: overrides of the spec, by dotted key.
-        out: a new or empty folder; defaults to `runs/<name>-<n>`.
-        say: receives warnings and progress messages. By default only the warnings are logged.
-        report: write `report.html`. `report()` can write it later.
-        messages: record every message for `replay`, which can only repeat a simulated run.
-
-    Raises:
-        InputError: the spec is invalid, or the folder is not empty.
-        Unavailable: the requested fabric does not work on this machine.
-        RunFailed: the run ended early. Its logs are in `<folder>.failed`.
-    """
-    settings = dict(single(settings))
-    if messages:
-        settings["messages"] = True
-    source = source_of(spec, architecture or ())
-    experiment, choice = experiment_on_fabric(source, seed, settings, fabric, pcap=pcap)
-    say(f"{choice.fabric} ({choice.reason})")
-    folder = new_folder(experiment.spec.name, out)
-    baseline = baseline_of(experiment.spec)
-    run_names = [experiment.name]
-    if baseline is not None:
-        run_names.append(experiment.name)
-    say_progress = say if choice.fabric == "simulation" else quiet
-    progress = Progress(say_progress, run_names)
-
-    def keep(partial: Path) -> str | None:
-        missing = []
-        kept = "the run was finished and is kept"
-        second = partial / Run.BASELINE
-        if baseline is not None and not keep_run(msgspec.structs.replace(experiment, spec=baseline), second):
-            shutil.rmtree(second, ignore_errors=True)
-            missing.append(INCOMPLETE_COMPARISON("the run without the roaming controller is missing"))
-            kept += ", without its baseline"
-        if not keep_run(experiment, partial, *missing):
-            return None
-        return f"{kept}; {report_hint(folder)}"
-
-    with warnings_to(say):
-        early_diagnostics = known_before(experiment, choice)
-        diagnostics.report(early_diagnostics)
-        with atomic_folder(folder, keep, say) as partial, progress:
-            with watched(progress.update, experiment.name, experiment) as pauses:
-                run_experiment(
-                    experiment, choice, partial, say, pauses, known=early_diagnostics, command=command
-                )
-            if baseline is not None:
-                say("repeating the run without the roaming controller")
-                (partial / Run.BASELINE).mkdir()
-                uncontrolled = msgspec.structs.replace(experiment, spec=baseline)
-                with watched(progress.update, Run.BASELINE, uncontrolled) as pauses:
-                    run_experiment(
-                        uncontrolled, choice, partial / Run.BASELINE, quiet, pauses, command=command
-                    )
-            if report:
-                shown = Run(partial).with_baseline()
-                write_page([run.folder for run in shown.runs], partial / "report.html", shown.names)
-        result = Run(folder)
-        diagnostics.report(result.diagnostics)
-    return result
 
 
 def compare(

@@ -7,7 +7,6 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import fields, is_dataclass
 from enum import Enum
-from functools import lru_cache
 
 import msgspec
 
@@ -17,6 +16,7 @@ from kv.machine.commands import keys_of, malformed
 from kv.operations import Operation
 from kv.paxos.messages import Ballot, PaxosEntry
 from kv.primary_backup.messages import PrimaryEntry
+from topologies.encoded_observations import observations_in
 from underlay.messages import Message
 from underlay.tracing.message_log import Contents
 
@@ -26,16 +26,7 @@ _TEXT_BYTES_MAX = 1024
 
 _ID = re.compile(r"[^\s:]+:\d+")
 _STORAGE_KEY = re.compile(r"obs:\{(.+?)\}:[^:]*:[^:]*:(\d{10,20})(?::|$)")
-# The MessagePack encodings of a short ASCII string and of an unsigned integer.
-_STRING = rb"(?:[\xa0-\xbf]|\xd9.)[ -~]{0,255}"
-_INTEGER = rb"(?:[\x00-\x7f]|\xcc.|\xcd..|\xce.{4}|\xcf.{8})"
 _FLOAT_MARKER = b"\xcb"
-_ENCODED_OBSERVATION = re.compile(rb"\x95(\x92%b%b)(?=[\xa0-\xbf\xd9])" % (_STRING, _INTEGER), re.DOTALL)
-"""How msgpack begins an `Observation`: five elements, of which the first is its id and the second a string.
-
-This finds it however deeply it is wrapped, and in the first chunk of a large one.
-"""
-_ID_DECODER = msgspec.msgpack.Decoder(ObservationId)
 _ENTRY_DECODERS = (msgspec.msgpack.Decoder(PaxosEntry), msgspec.msgpack.Decoder(PrimaryEntry))
 
 
@@ -53,19 +44,6 @@ def describe(message: Message) -> Contents:
     texts = {name: _abridged(finder.text(getattr(message, name))) for name in message.__struct_fields__}
     named = tuple(observation_id for observation_id in finder.named if observation_id not in finder.carried)
     return Contents(texts, tuple(finder.carried), named, tuple(finder.keys), tuple(finder.items))
-
-
-def observations_in(data: bytes) -> tuple[str, ...]:
-    """The ids of the encoded observations that begin anywhere in `data`."""
-    return tuple(filter(None, map(_decoded_id, _ENCODED_OBSERVATION.findall(data))))
-
-
-@lru_cache(4096)
-def _decoded_id(data: bytes) -> str | None:
-    try:
-        return str(_ID_DECODER.decode(data))
-    except (msgspec.DecodeError, UnicodeDecodeError):
-        return None
 
 
 def observation_of_key(key: str) -> str | None:

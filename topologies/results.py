@@ -19,7 +19,6 @@ from topologies.metrics.survivability import survivability
 from topologies.metrics.verdict import RunVerdict
 from topologies.notebook_view import Chart, Displayed, View, data_frame
 from topologies.reporting.diagnostics import diagnostics_of
-from topologies.reporting.notebook import runs_chart, runs_view
 from topologies.reporting.robustness import Robustness, read_robustness
 from topologies.reporting.shown_runs import ShownRun, shown_runs
 from topologies.study_folders import refuse_study
@@ -110,6 +109,8 @@ class Run(Displayed):
         return data_frame(self.table())
 
     def _chart(self) -> Chart | None:
+        from topologies.reporting.notebook import runs_chart
+
         return runs_chart(self._shown())
 
     def _shown(self) -> list[ShownRun]:
@@ -117,6 +118,8 @@ class Run(Displayed):
         return shown_runs([run.folder for run in group.runs], group.names)
 
     def _view(self) -> View:
+        from topologies.reporting.notebook import runs_view
+
         view = runs_view(self._shown(), self.folder)
         job_notes = [f"Job {job.name}: {job.outcome}" for job in self.jobs]
         return view._replace(notes=[*job_notes, *view.notes])
@@ -213,11 +216,15 @@ class Comparison(Displayed):
         return shown_runs([run.folder for run in self.runs], self.names())
 
     def _chart(self) -> Chart | None:
+        from topologies.reporting.notebook import runs_chart
+
         return runs_chart(self._shown()) if self.runs else None
 
     def _view(self) -> View:
         if not self.runs:
             return View(repr(self), ["No run has finished."], diagnostics=self.diagnostics)
+        from topologies.reporting.notebook import runs_view
+
         view = runs_view(self._shown(), self.folder)
         robustness = self.robustness
         return view._replace(notes=[*robustness.sentences(), *view.notes]) if robustness else view

@@ -14,7 +14,7 @@ class Rate(NamedTuple):
     night_per_s: float
 
 
-class Transfer(msgspec.Struct, frozen=True, kw_only=True, array_like=True):
+class Transfer(msgspec.Struct, frozen=True, kw_only=True, array_like=True, gc=False):
     """The calculated cost of one observation on one hop, without retries."""
 
     sender: str

@@ -22,6 +22,9 @@ from underlay.radio.motion import Track
 from underlay.radio.path_loss import SignalModel
 from underlay.radio.receive_windows import WindowRules
 
+TTL = 64
+"""The hop limit of an IP packet: Linux's default (RFC 1700)."""
+
 
 class Device(msgspec.Struct, frozen=True):
     """A machine in the network."""

@@ -183,7 +183,8 @@ RENAMED = {
     "underlay.pool": "underlay.support.pool",
     "underlay.routes": "underlay.paths.routes",
     "underlay.routing": "underlay.paths.routing",
-    "underlay.simulation.collector": "underlay.simulation.garbage_collection",
+    "underlay.simulation.garbage_collection": "underlay.support.garbage_collection",
+    "underlay.simulation.collector": "underlay.support.garbage_collection",
     "underlay.sleep": "underlay.power.sleep",
     "underlay.sun": "underlay.power.sun",
     "underlay.tables": "underlay.data.tables",
@@ -210,9 +211,11 @@ MOVED_NAMES = {
     "topologies.metrics.ledger.obstacles": {"topologies.metrics.ledger.blockages": ["BRIEF_S", "blocks"]},
     "topologies.metrics.ledger.storage": {"topologies.metrics.ledger.slow_store": ["QUEUED_WRITES"]},
     "topologies.planning.experiment": {
+        "topologies.spec.variants": ["options_of"],
         "topologies.planning.common_nodes": ["READ_BACK_S", "workload", "spec_programs", "client_of"],
         "topologies.planning.building": ["build_experiment"],
     },
+    "topologies.planning.store": {"topologies.planning.run_schedule": ["disks_of"]},
     "topologies.reporting.answer.contenders": {
         "topologies.reporting.answer.main_reasons": [
             "VARYING",
@@ -224,6 +227,7 @@ MOVED_NAMES = {
         "topologies.reporting.answer.ties": ["tied", "undecided", "paired"],
     },
     "topologies.reporting.answer.sentences": {"topologies.reporting.answer.harms": ["BROKEN_PROMISES"]},
+    "topologies.explaining.repeats": {"topologies.explaining.needed_code": ["code_to_replay"]},
     "topologies.running.folders": {"underlay.support.files": ["writing"]},
     "topologies.running.live_process": {"topologies.running.live_guard": ["STOP_TIMEOUT_S"]},
     "topologies.spec.architectures.star": {"edge.queues.device_queue": ["QUEUE_BYTES"]},

@@ -53,8 +53,9 @@ def run(
     """Run one architecture of a spec."""
     with loading():
         from birdhouse.cli.outcome import exit_if_unmet, print_run
+        from topologies.running import single_run
 
-    result = topologies.run(
+    result = single_run.run(
         spec,
         architecture,
         fabric=fabric,

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from birdhouse.cli.diagnostics import print_notes, with_diagnostics
 from birdhouse.cli.options import JsonOption, TrustOption, WorkersOption, log
 from birdhouse.cli.settings import parse_seconds
+from birdhouse.cli.startup import loading
 from underlay.diagnostics import report, visible
 from underlay.errors import InputError
 
@@ -55,16 +56,18 @@ def why(
     workers: WorkersOption = None,
 ) -> None:
     """Rank the causes of late or missing observations. With --test, find settings that help."""
-    from birdhouse.cli.tables import print_json
-    from topologies.explaining.repeats import has_faults
-    from topologies.results import Run, load
+    with loading():
+        from topologies.results import Run, load
 
     if budget < 0:
         raise InputError("must not be negative", key="--budget")
     loaded = load(run)
     runs = (loaded,) if isinstance(loaded, Run) else loaded.runs
-    if test and any(has_faults(member.folder) for member in runs):
-        log("simulating again, once for each suspected fault")
+    if test:
+        from topologies.explaining.repeats import has_faults
+
+        if any(has_faults(member.folder) for member in runs):
+            log("simulating again, once for each suspected fault")
     answers = [member.why(subject, test=test, trust=trust) for member in runs]
     report(diagnostic for answer in answers for diagnostic in answer.diagnostics)
     answers = [replace(answer, diagnostics=visible(answer.diagnostics)) for answer in answers]
@@ -77,6 +80,8 @@ def why(
                 member, budget_s=budget, workers=workers, trust=trust, say=log
             )
     if as_json:
+        from birdhouse.cli.tables import print_json
+
         data = [msgspec.structs.asdict(answer) | {"fixes": fixes.get(answer.run)} for answer in answers]
         if isinstance(loaded, Run):
             print_json(data[0])

@@ -18,6 +18,19 @@ A sleeping device runs `sleeper` instead, and a neighbour keeps its data in `cus
 from control traffic in real packets.
 """
 
-from edge.gossip.peer import GossipConfig, GossipPeer
+from importlib import import_module
+from typing import TYPE_CHECKING
+
+from edge.gossip.config import GossipConfig
+
+if TYPE_CHECKING:
+    from edge.gossip.peer import GossipPeer
+else:
+    # Every spec needs the settings, but few commands need the protocol.
+    def __getattr__(name: str) -> object:
+        if name == "GossipPeer":
+            return import_module("edge.gossip.peer").GossipPeer
+        raise AttributeError(f"module 'edge.gossip' has no attribute {name!r}")
+
 
 __all__ = ["GossipConfig", "GossipPeer"]

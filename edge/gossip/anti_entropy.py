@@ -29,7 +29,7 @@ from itertools import islice
 from math import inf
 
 from edge.gossip.channel import OnChannel
-from edge.gossip.config import GossipConfig
+from edge.gossip.config import ANNOUNCE_SLOWEST, GossipConfig
 from edge.gossip.fetch import Request
 from edge.gossip.item_store import Item
 from edge.gossip.messages import (
@@ -60,8 +60,6 @@ CUT_OFF_ITEMS = 3
 """A neighbour that lacks this many overdue items is assumed to be cut off from the tree."""
 REPAIR_SHARE_MAX = 0.3
 """Above this share of repaired items, the tree is assumed to be broken rather than lossy."""
-ANNOUNCE_SLOWEST = 16
-"""The factor by which the announcement interval grows while nothing changes."""
 TRANSFERS_MAX = 2
 """Transfers tracked per neighbour.
 

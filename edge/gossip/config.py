@@ -16,6 +16,8 @@ With fewer, unicast is faster, because the radio retransmits lost unicast frames
 """
 CONTROL_BYTES = 100
 """Size of a small packet: a reading, or an announcement or a request that names two or three streams."""
+ANNOUNCE_SLOWEST = 16
+"""The factor by which the announcement interval grows while nothing changes."""
 ANNOUNCE_TURNS = 10
 """By default, announcements use at most a tenth of the capacity of the slowest link."""
 TURNS_TO_ANSWER = 3.0

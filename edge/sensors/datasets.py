@@ -117,13 +117,9 @@ class MotionEvent(msgspec.Struct, frozen=True):
 @cache
 def weather(station: str) -> tuple[WeatherReading, ...]:
     """Return a station's readings in time order, with gaps. Raises InputError for an unknown station."""
-    if station not in STATIONS:
-        raise unknown("weather station", station, STATIONS)
-    # Every `check` and run reads these 8,700 rows, and `_rows` would take three times as long.
-    _header, *rows = csv.reader(_lines(f"weather-{station}.csv"))
     return tuple(
         WeatherReading(YEAR_START_S + int(hour) * HOUR_S, _int_or_none(temperature), _int_or_none(humidity))
-        for hour, temperature, humidity in rows
+        for hour, temperature, humidity in _weather_rows(station)
     )
 
 
@@ -304,12 +300,17 @@ def _clip_pattern(device_index: int) -> Iterator[tuple[float, MotionEvent]]:
 @cache
 def _hourly_values(station: str, kind: str) -> tuple[tuple[int, int], ...]:
     """(start of the hour, value in hundredths) for each hour that has one."""
-    if kind == "temperature":
-        field = "temperature_hundredths_c"
-    else:
-        field = "humidity_hundredths_percent"
-    values = ((reading.t_s, getattr(reading, field)) for reading in weather(station))
-    return tuple((t_s, value) for t_s, value in values if value is not None)
+    column = 1 if kind == "temperature" else 2
+    rows = _weather_rows(station)
+    return tuple((YEAR_START_S + int(row[0]) * HOUR_S, int(row[column])) for row in rows if row[column])
+
+
+def _weather_rows(station: str) -> Iterator[list[str]]:
+    """Rows of hour, temperature and humidity."""
+    if station not in STATIONS:
+        raise unknown("weather station", station, STATIONS)
+    # Every `check` and run reads these 8,700 rows, and `_rows` would take three times as long.
+    return csv.reader(_lines(f"weather-{station}.csv")[1:])
 
 
 def _start_s(device_index: int) -> float:

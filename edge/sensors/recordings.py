@@ -10,9 +10,7 @@ import msgspec
 
 from edge.sensors.datasets import RegularTrack, Sample
 from underlay.data.meaning import convert
-from underlay.data.tables.blocks import blocks
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.rows import Reading, readings
 from underlay.errors import InputError
 
 Points = list[tuple[float, float]]
@@ -77,6 +75,8 @@ class RecordedTrack(RegularTrack):
 
 @lru_cache(maxsize=32)
 def _series(packed: bytes, version: tuple[int, int]) -> dict[str, dict[str, Points]]:
+    from underlay.data.tables.blocks import blocks  # noqa: PLC0415
+    from underlay.data.tables.rows import Reading, readings  # noqa: PLC0415
     from underlay.data.tables.selection import recorded_layout  # noqa: PLC0415 (imports numpy)
 
     recording = msgspec.msgpack.decode(packed, type=Recording)

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from kv import node_names
 from kv.client import Client, Directory, Reply, RetryPolicy
 from kv.messages import CLIENT_MESSAGES, group_of
 from kv.operations import Command
@@ -31,7 +32,7 @@ from underlay.node import Address, Context, Node, Timer
 if TYPE_CHECKING:
     from random import Random
 
-NODE = "clients"
+NODE = node_names.CLIENTS
 CYCLE_S_MIN = 0.0002
 """The minimum time between two calls of a closed loop.
 

@@ -8,6 +8,7 @@ from typing import Any
 
 import msgspec
 
+from kv import node_names
 from kv.client import Client, Directory, Reply, RetryPolicy
 from kv.client.directory import CONTROLLER
 from kv.messages import CLIENT_MESSAGES
@@ -18,7 +19,7 @@ from kv.workload.events import ChangeCommitted
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer
 
-NODE = "operator"
+NODE = node_names.OPERATOR
 _BEGIN: Timer = "begin"
 _DONE = b"done"
 _RETRY_S = 0.25

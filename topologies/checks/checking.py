@@ -11,7 +11,6 @@ import msgspec
 from topologies.arguments import single
 from topologies.checks.checked import Checked
 from topologies.checks.diagnose import diagnose
-from topologies.checks.static import unchecked_without, without_code
 from topologies.checks.workload import expected_observations
 from topologies.faults.triggers import describe_triggers
 from topologies.network.motion.reach import describe_motion
@@ -20,7 +19,6 @@ from topologies.planning.building import build_experiment
 from topologies.planning.commands import command_diagnostics
 from topologies.planning.dilation_factors import allowed_factors
 from topologies.planning.experiment import Experiment
-from topologies.planning.plain import plain_experiment, plain_plan
 from topologies.planning.plan import build_plan
 from topologies.planning.site import ground_of, site_places
 from topologies.spec.code import code_of
@@ -32,12 +30,14 @@ from topologies.spec_source import AnySpec, Architectures, SpecSource, all_error
 from underlay.diagnostics import grouped, texts, visible
 from underlay.errors import InputError
 from underlay.faults import TimedFault
+from underlay.support.garbage_collection import rare_collections
 from underlay.support.packages import require
 
 Draw = Callable[[Topology, str], object]
 """Plots a network with a title."""
 
 
+@rare_collections()
 def check_spec(
     spec: AnySpec,
     settings: Mapping[str, Any] | None,
@@ -68,6 +68,8 @@ def check_spec(
     if output:
         check_not_an_input(Path(output), loaded, path.parent)
     if loaded.is_plain:
+        from topologies.planning.plain import plain_experiment
+
         with all_errors_of(loaded, path):
             experiment = plain_experiment(loaded, path.parent, source.architectures)
             return _check_plain(experiment, draw), experiment.topology
@@ -106,6 +108,8 @@ def _mininet_duration_s(spec: Spec, source: SpecSource, settings: Mapping[str, A
 
 
 def _check_plain(experiment: Experiment, draw: Draw | None) -> Checked:
+    from topologies.planning.plain import plain_plan
+
     spec = experiment.spec
     topology = experiment.topology
     allowed_factors(spec, plain_plan(experiment))
@@ -131,6 +135,8 @@ def _check_plain(experiment: Experiment, draw: Draw | None) -> Checked:
 
 
 def _check_without_code(spec: Spec, path: Path, draw: Draw | None) -> tuple[Checked, Topology | None]:
+    from topologies.checks.static import unchecked_without, without_code
+
     code = code_of(spec)
     with errors_in_file(path):
         spec_without_code = without_code(spec, path.parent)

@@ -14,7 +14,6 @@ from topologies.checks import (
     channel_load,
     defaults,
     first_hop,
-    gossip_load,
     location,
     radio,
     routes,
@@ -84,6 +83,8 @@ def _of_architecture(experiment: Experiment) -> Iterator[Diagnostic]:
         yield from star.distant_broker(experiment)
         yield from star.segment_loss(experiment)
     elif isinstance(experiment.options, GossipOptions):
+        from topologies.checks import gossip_load
+
         yield from gossip_load.control_load(experiment, experiment.options)
         yield from gossip_load.data_load(experiment, experiment.options)
     elif isinstance(experiment.options, UnconfirmedOptions):

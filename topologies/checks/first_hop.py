@@ -20,8 +20,6 @@ from topologies.planning.airtime import (
     observation_bytes,
     typical_bytes,
 )
-from topologies.planning.architectures.caching_legs import hop_part_bytes
-from topologies.planning.architectures.gossip import PART_HEADER_BYTES, part_sizes
 from topologies.planning.architectures.unconfirmed import fixed_header_sources
 from topologies.planning.experiment import Experiment
 from topologies.rules import capacity as rules
@@ -84,10 +82,14 @@ def airtime(experiment: Experiment) -> Iterator[Diagnostic]:
 def fragment_loss(experiment: Experiment) -> Iterator[Diagnostic]:
     packet_bytes_max = PACKET_BYTES
     if isinstance(experiment.options, GossipOptions):
+        from topologies.planning.architectures.gossip import PART_HEADER_BYTES, part_sizes
+
         packet_bytes_max = max(part_sizes(experiment.options, experiment).values()) + PART_HEADER_BYTES
     rates = sent_rates(experiment)
     for device, hop in first_hops(experiment).items():
         if isinstance(experiment.options, CachingOptions):
+            from topologies.planning.architectures.caching_legs import hop_part_bytes
+
             packet_bytes_max = hop_part_bytes(experiment.options, hop.spec, hop.spec) + HEADER_BYTES
         for sensor, _ in rates[device]:
             size = min(observation_bytes(sensor) + HEADER_BYTES, packet_bytes_max)

@@ -12,8 +12,8 @@ from topologies.planning.pace import paces
 from topologies.rules import capacity as rules
 from topologies.spec.graph import hops_from
 from underlay.diagnostics import Diagnostic
+from underlay.network import TTL
 from underlay.paths.tcp import TcpTuning
-from underlay.simulation.forwarding import TTL
 
 PUBLISH_BYTES = 154 + 56
 """A PUBLISH of 32 bytes at QoS 1, with its PUBACK and TCP's acknowledgements in both directions."""

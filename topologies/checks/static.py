@@ -7,12 +7,12 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from topologies.planning.experiment import options_of
 from topologies.protocols.rules import compiled
 from topologies.protocols.source import read_source
 from topologies.spec.code import code_of, protocol_of, used_protocols
 from topologies.spec.files.formats import read_content, split_script
 from topologies.spec.model import Spec
+from topologies.spec.variants import options_of
 from topologies.user_code import Code
 from underlay.errors import InputError
 

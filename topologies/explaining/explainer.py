@@ -12,7 +12,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from topologies.explaining.repeats import code_to_replay, repeats
+from topologies.explaining.needed_code import code_to_replay
 from topologies.explaining.replay_commands import during, replay_command
 from topologies.explaining.why import Why
 from topologies.formats import per_second, percent, run_time, seconds
@@ -36,12 +36,14 @@ from topologies.metrics.timeliness.viewers import viewing
 from topologies.rules import runs as rules
 from underlay.diagnostics import Diagnostic, visible
 from underlay.errors import InputError
+from underlay.support.garbage_collection import rare_collections
 from underlay.support.intervals import length, within
 from underlay.wording import with_article
 
 EVENTS_MAX = 8
 
 
+@rare_collections()
 def why(folder: Path, subject: str | None = None, *, test: bool = False, trust: bool = False) -> Why:
     """Explain a run, or only `subject`: a device or an observation's id. Raises InputError."""
     analysis = DeliveryAnalysis(TraceData.of(folder))
@@ -86,6 +88,8 @@ def why(folder: Path, subject: str | None = None, *, test: bool = False, trust: 
     if not subject:
         diagnostics += assumed_loss(manifest, analysis.ledger)
     if test:
+        from topologies.explaining.repeats import repeats
+
         suspects = list(ranked_faults([*misses, *in_storage]))
         if not subject:
             suspects += _store_faults(analysis, use)

@@ -9,6 +9,7 @@ from tempfile import TemporaryDirectory
 
 from msgspec.structs import replace
 
+from topologies.explaining.needed_code import needed_code
 from topologies.explaining.why import Repeat
 from topologies.faults.explicit import applied, tables_of, with_faults
 from topologies.faults.timeline import timeline
@@ -19,7 +20,7 @@ from topologies.metrics.ledger.analysis import DeliveryAnalysis
 from topologies.metrics.ledger.totals import Fates
 from topologies.metrics.records.trace_data import TraceData
 from topologies.planning.building import build_experiment
-from topologies.planning.experiment import Experiment, options_of
+from topologies.planning.experiment import Experiment
 from topologies.planning.plan import build_plan
 from topologies.planning.run_schedule import schedule_of
 from topologies.rules import runs as rules
@@ -27,14 +28,11 @@ from topologies.spec.inputs import with_files, written_name
 from topologies.spec.model import Spec
 from topologies.spec.network_copy import with_copy_found
 from topologies.spec.reader import errors_in_file, load_spec
-from topologies.spec.shapes import NetworkFile
 from topologies.spec.tables.faults import FaultSettings
-from topologies.spec.tables.protocols import PROTOCOL
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 from underlay.simulation import Simulation
 from underlay.support.intervals import length, within
-from underlay.tracing import message_log
 from underlay.tracing.trace import read_trace
 
 SUSPECTS_MAX = 8
@@ -109,7 +107,7 @@ def stored_experiment(spec: Spec, folder: Path, manifest: Manifest, *, trust: bo
 
     The folder may be somebody else's, so Python files that it names are executed only with `trust`.
     """
-    code = _code_of(spec, manifest.architecture)
+    code = needed_code(spec, manifest.architecture)
     if code and not trust:
         raise InputError(f"repeating the run would execute {code}", hint="allow that with --trust")
     spec = with_stored_files(spec, folder, manifest)
@@ -139,27 +137,6 @@ def with_stored_files(spec: Spec, folder: Path, manifest: Manifest) -> Spec:
         return name if Path(name).exists() else written_name(name, manifest.inputs)
 
     return with_files(spec, existing_name)
-
-
-def code_to_replay(folder: Path, manifest: Manifest) -> str:
-    """The user's code that a replay must execute to get the run's messages, in words. Empty if none."""
-    if manifest.chosen.fabric == "mininet" or (folder / message_log.FILE).exists():
-        return ""
-    try:
-        return _code_of(load_spec(folder / "spec.toml"), manifest.architecture)
-    except InputError:  # The replay says why it cannot repeat the run.
-        return ""
-
-
-def _code_of(spec: Spec, architecture: str) -> str:
-    """The user's Python code that the architecture needs, in words. Empty if there is none."""
-    network = spec.network.file if isinstance(spec.network, NetworkFile) else ""
-    jobs = [job.job for job in spec.job]
-    code = [name for name in (network, *jobs) if ".py" in name.lower()]
-    base_architecture, _ = options_of(spec, architecture)
-    if base_architecture == PROTOCOL:
-        code.insert(0, "its stored protocol")
-    return " and ".join(code)
 
 
 def _is_among(number: int | None, table: FaultSettings, outages: Collection[Outage]) -> bool:

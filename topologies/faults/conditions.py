@@ -6,9 +6,9 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from math import ceil, floor
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
-from kv.tiers import CONTROLLER, Tier
+from kv.node_names import CONTROLLER
 from topologies.network.topology import Topology
 from topologies.spec.model import Spec
 from topologies.spec.tables.faults import Condition
@@ -17,6 +17,9 @@ from underlay.faults import TimedFault
 from underlay.faults.watching import WatchedRun
 from underlay.power.sun import Sun
 from underlay.tracing.trace import NODES, Event, Record
+
+if TYPE_CHECKING:
+    from kv.tiers import Tier
 
 Handlers = Mapping[str, Callable[[Record], None]]
 

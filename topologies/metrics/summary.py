@@ -50,7 +50,7 @@ from topologies.rules import runs as rules
 from topologies.rules.workloads import STORM
 from underlay.diagnostics import Diagnostic, grouped, report, texts
 from underlay.errors import InputError
-from underlay.simulation.garbage_collection import rare_collections
+from underlay.support.garbage_collection import rare_collections
 from underlay.wording import counted
 
 SCHEMA_VERSION = 3
@@ -298,6 +298,10 @@ def summary_of(trace: TraceData) -> Summary:
     if trace.sightings.storm:
         in_trace.append(STORM)
     in_trace = [diagnostic for diagnostic in in_trace if diagnostic.code not in manifest.ignore]
+    series = scheduled_series = delivery_series(pairs, start_s, stop_s, outages)
+    scheduled = Pairs.scheduled(trace, pairs)
+    if scheduled is not pairs:
+        scheduled_series = delivery_series(scheduled, start_s, stop_s, outages)
     summary = Summary(
         revision=figures.REVISION,
         run=_run(manifest),
@@ -319,8 +323,8 @@ def summary_of(trace: TraceData) -> Summary:
         ),
         survivors=survivors(pairs, outages, manifest, never_in_range, analysis.accounts.misses, trace.faults),
         convergence=convergence(pairs, down_at_end),
-        series=delivery_series(pairs, start_s, stop_s, outages),
-        scheduled_series=delivery_series(Pairs.scheduled(trace, pairs), start_s, stop_s, outages),
+        series=series,
+        scheduled_series=scheduled_series,
         discarded=dict(sorted(trace.discarded.items())),
         disconnects=trace.disconnects,
         health=Health(

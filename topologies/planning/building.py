@@ -21,7 +21,7 @@ from topologies.network.uplink_headers import without_uplink_headers
 from topologies.planning.airtime import observation_bytes
 from topologies.planning.commands import check_commands
 from topologies.planning.common_nodes import workload
-from topologies.planning.experiment import Experiment, options_of
+from topologies.planning.experiment import Experiment
 from topologies.planning.flows.placement import traffic_nodes
 from topologies.planning.modems import with_modem_modes
 from topologies.planning.replays import load_replay
@@ -32,6 +32,7 @@ from topologies.spec.architectures import Options
 from topologies.spec.architectures.program import PROGRAM
 from topologies.spec.model import Spec
 from topologies.spec.tables.protocols import PROTOCOL, ProtocolOptions
+from topologies.spec.variants import options_of
 from underlay.errors import InputError
 from underlay.paths.transmissions import weighed
 from underlay.wording import abridged_list

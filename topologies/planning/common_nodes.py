@@ -2,6 +2,7 @@
 
 This *workload* is the sensors, the sink or gateways, the store's clients, background traffic and programs.
 All architectures get the same one, so that a comparison is fair. `plan` adds the architecture's own nodes.
+The gateway and the store are imported only for a spec that has them.
 """
 
 from __future__ import annotations
@@ -9,35 +10,31 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from itertools import chain
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from msgspec.structs import replace
 
 from edge.sensors.sensor import Sensors
 from edge.sink import Sink
-from gateway.auditing.history import RecordingClient
-from gateway.delivery.destinations.dispatch import bindings as destination_bindings
 from gateway.delivery.routing.routes import STORE
-from gateway.intake.plain_sink import ValidatingSink
 from gateway.messages import NODE as GATEWAY
-from gateway.node import Gateway, GatewayConfig
 from gateway.observations.validation import PAYLOAD_LIMIT_DEFAULT, Limits
-from gateway.retention.holds import LimitStatus
-from kv.client import Client, RetryPolicy
-from kv.tiers import Tier
-from kv.workload.clients import NODE as CLIENTS
-from kv.workload.operator import NODE as OPERATOR
+from kv.node_names import CLIENTS, OPERATOR
 from topologies.planning.airtime import observation_bytes
 from topologies.planning.commands import located, on_host
 from topologies.planning.experiment import PORTS, SENSORS, SINK, TRAFFIC, Experiment
 from topologies.planning.flows.placement import traffic_nodes
 from topologies.planning.gateways import forwards_to, retention_of
-from topologies.planning.store import client_nodes, operator_node
 from topologies.spec.model import Spec
 from topologies.spec.tables.programs import published_ports
 from underlay.node import Context, Node
-from underlay.plan import DevicePlan, NodePlan, ProgramPlan
+from underlay.plan import BindingPlan, DevicePlan, NodePlan, ProgramPlan
 from underlay.program_service import Readiness
+
+if TYPE_CHECKING:
+    from gateway.node import GatewayConfig
+    from kv.client import Client, RetryPolicy
+    from kv.tiers import Tier
 
 READ_BACK_S = 2.0
 """How long before the end of a run sinks and gateways read back what is stored, on a LAN."""
@@ -57,13 +54,19 @@ def workload(experiment: Experiment) -> Mapping[str, DevicePlan]:
     for device, node in chain(_sensor_nodes(experiment), _storage_nodes(experiment), traffic):
         nodes[device].append(node)
     programs = spec_programs(experiment)
-    bindings = {
-        name: destination_bindings(routing.destination) for name, routing in experiment.gateways.items()
-    }
+    bindings = _destination_bindings(experiment)
     return {
         device: DevicePlan(tuple(nodes[device]), bindings.get(device, ()), programs.get(device, ()))
         for device in nodes
     }
+
+
+def _destination_bindings(experiment: Experiment) -> dict[str, tuple[BindingPlan, ...]]:
+    if not experiment.gateways:
+        return {}
+    from gateway.delivery.destinations.dispatch import bindings
+
+    return {name: bindings(routing.destination) for name, routing in experiment.gateways.items()}
 
 
 def _node(name: str, make: Callable[..., Node], *args: Any) -> NodePlan:
@@ -92,6 +95,9 @@ def _storage_nodes(experiment: Experiment) -> Iterator[tuple[str, NodePlan]]:
     if tier is None:
         yield topology.sink, _sink_node(experiment)
         return
+    from gateway.node import Gateway
+    from topologies.planning.store import client_nodes
+
     client = client_of if experiment.unending else _recording_client_of
     for device in experiment.gateways:
         connect = partial(client, tier, experiment.timing.retries(device))
@@ -99,12 +105,16 @@ def _storage_nodes(experiment: Experiment) -> Iterator[tuple[str, NodePlan]]:
     for device, make in client_nodes(tier, experiment.spec, topology, experiment.timing, experiment.clients):
         yield device, _node(CLIENTS, make)
     if tier.orders:
+        from topologies.planning.store import operator_node
+
         yield topology.sink, _node(OPERATOR, operator_node(tier, topology, experiment.timing))
 
 
 def _sink_node(experiment: Experiment) -> NodePlan:
     make: Callable[[], Node]
     if experiment.unending:
+        from gateway.intake.plain_sink import ValidatingSink
+
         make = partial(ValidatingSink, _limits(experiment.spec))
     else:
         audit_s = _read_back_at_s(experiment, experiment.topology.sink)
@@ -122,6 +132,8 @@ def _limits(spec: Spec) -> Limits:
 
 
 def _gateway_config(experiment: Experiment, device: str) -> GatewayConfig:
+    from gateway.node import GatewayConfig
+
     spec = experiment.spec
     sinks = experiment.topology.sinks
     routing = experiment.gateways[device]
@@ -137,6 +149,8 @@ def _gateway_config(experiment: Experiment, device: str) -> GatewayConfig:
     )
     # Only a live network can start with stored data.
     if experiment.unending and routing.table.leading_to(STORE):
+        from gateway.retention.holds import LimitStatus
+
         config = replace(config, limit_status=LimitStatus(config.retention))
     if device not in sinks:
         return config
@@ -184,6 +198,8 @@ def _read_back_at_s(experiment: Experiment, device: str, needed_s: float = READ_
 
 
 def _recording_client_of(storage: Tier, retries: RetryPolicy, lanes: int) -> Client[Context]:
+    from gateway.auditing.history import RecordingClient
+
     return RecordingClient(storage.directory(), retries, lanes=lanes)
 
 
@@ -212,4 +228,6 @@ def spec_programs(experiment: Experiment) -> dict[str, tuple[ProgramPlan, ...]]:
 
 
 def client_of(storage: Tier, retries: RetryPolicy, lanes: int) -> Client[Context]:
+    from kv.client import Client
+
     return Client(storage.directory(), retries, lanes=lanes)

@@ -25,8 +25,7 @@ from edge.viewers.node import Request
 from gateway.delivery.routing.config import Routing
 from gateway.ingest.share import NODE as SHARE
 from gateway.messages import NODE as GATEWAY
-from kv.workload.clients import NODE as CLIENTS
-from kv.workload.operator import NODE as OPERATOR
+from kv.node_names import CLIENTS, OPERATOR
 from topologies.faults.timeline import timeline
 from topologies.faults.victims import crashing
 from topologies.network.topology import Topology
@@ -36,19 +35,15 @@ from topologies.planning.idle import IdleScale, idle_scale_of
 from topologies.planning.replays import Replay
 from topologies.planning.sensors import sensors_of
 from topologies.planning.sleep import sleep_configs
-from topologies.planning.storage_timing import StorageTiming
-from topologies.planning.store import ChangingTier, placed_clients, tier_of
 from topologies.planning.viewers import requests_of
 from topologies.protocols.source import ProtocolSource
 from topologies.schedule import PlacedClients
 from topologies.spec.architectures import Options
-from topologies.spec.architectures.program import PROGRAM, ProgramOptions
+from topologies.spec.architectures.program import PROGRAM
 from topologies.spec.model import Spec
-from topologies.spec.options import ARCHITECTURES, QUEUE_OPTIONS, VARIANTS
+from topologies.spec.options import ARCHITECTURES, QUEUE_OPTIONS
 from topologies.spec.sun import sun_of
-from topologies.spec.tables.protocols import PROTOCOL, ProtocolOptions
-from topologies.spec.validation.rules import unknown_architecture
-from underlay.errors import InputError
+from topologies.spec.tables.protocols import PROTOCOL
 from underlay.faults import TimedFault
 from underlay.node import Node
 from underlay.plan import FIRST_PORT, NodePlan
@@ -56,6 +51,8 @@ from underlay.power.sun import Sun
 
 if TYPE_CHECKING:
     from gateway.mapreduce.model.job import JobSource
+    from topologies.planning.storage_timing import StorageTiming
+    from topologies.planning.store import ChangingTier
 
 SENSORS = "sensors"
 SINK = "sink"
@@ -199,10 +196,16 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
         """The storage tier, or None if the sink stores to its own disk."""
         if self.spec.storage.kind == "sink":
             return None
+        from topologies.planning.store import tier_of
+
         return tier_of(self.spec, self.topology, self.timing)
 
     @cached_property
     def clients(self) -> list[PlacedClients]:
+        if not self.spec.client:
+            return []
+        from topologies.planning.store import placed_clients
+
         return placed_clients(self.spec, self.topology, unending=self.unending)
 
     @cached_property
@@ -218,6 +221,8 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
 
     @cached_property
     def timing(self) -> StorageTiming:
+        from topologies.planning.storage_timing import StorageTiming
+
         return StorageTiming(self.spec, self.topology, live=self.unending)
 
     @cached_property
@@ -250,22 +255,3 @@ def with_crashes(experiment: Experiment, victims: Sequence[str]) -> Experiment:
     """The experiment with its faults replaced by crashes of `victims`."""
     spec = crashing(experiment.spec, victims)
     return replace(experiment, spec=spec, faults=timeline(spec, experiment.topology))
-
-
-def options_of(spec: Spec, name: str) -> tuple[str, Options]:
-    """The architecture and the effective options of the variant `name`.
-
-    A user's protocol is not executed here, so it has no options.
-    """
-    variant = spec.variant.get(name) or VARIANTS.get(name)
-    base_name = name if variant is None else variant.of
-    if base_name in spec.protocol:
-        return PROTOCOL, ProtocolOptions(values={})
-    if variant is None:
-        raise unknown_architecture(spec, name, "architectures")
-    options: Options = ProgramOptions() if variant.of == PROGRAM else getattr(spec, variant.of)
-    merged = msgspec.to_builtins(options) | variant.options
-    try:
-        return variant.of, msgspec.convert(merged, type(options))
-    except msgspec.ValidationError as error:
-        raise InputError(str(error).replace("`", ""), key=f"variant.{name}.options") from error

@@ -17,11 +17,10 @@ from typing import NamedTuple
 
 from underlay.access.transceiver import fitted_radios, wait_max_s
 from underlay.links.link import LinkSpec
-from underlay.network import Channel, Link, Network
+from underlay.network import TTL, Channel, Link, Network
 from underlay.paths.hops import class_a_waits_s, hops_of
 from underlay.paths.routes import Router
 from underlay.radio.access_rules import lorawan_factor
-from underlay.simulation.forwarding import TTL
 
 PACKET_BYTES = 100
 """About a TCP segment with a CONNECT or a reading, or a ping with its acknowledgement."""

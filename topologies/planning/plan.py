@@ -14,13 +14,12 @@ from gateway.delivery.routing.targets import Topic
 from gateway.ingest.share import NODE as SHARE
 from gateway.ingest.share import PORT as SHARE_PORT
 from gateway.ingest.share import Share
+from topologies.encoded_observations import observations_in
 from topologies.faults.triggers import watcher_of
-from topologies.message_contents import describe, observations_in
 from topologies.planning.architectures import Deployment
 from topologies.planning.common_nodes import client_of, workload
 from topologies.planning.experiment import SINK, Experiment
 from topologies.planning.roaming import with_roaming
-from topologies.planning.store import host_plans
 from topologies.planning.usage import usage_grid
 from topologies.spec.tables.route_repair import repair_s
 from underlay.errors import InputError
@@ -33,9 +32,16 @@ def build_plan(experiment: Experiment) -> Plan:
     topology = experiment.topology
     module = import_module(f"topologies.planning.architectures.{experiment.architecture}")
     deployed: Deployment = module.deploy(experiment)
+    describe_message = None
+    if spec.messages:
+        from topologies.message_contents import describe
+
+        describe_message = describe
     workload_plans = workload(experiment)
     storage = experiment.tier
     if storage:
+        from topologies.planning.store import host_plans
+
         storage_plans = host_plans(storage, spec, topology, unending=experiment.unending)
     else:
         storage_plans = {}
@@ -69,7 +75,7 @@ def build_plan(experiment: Experiment) -> Plan:
         frame_class=deployed.frame_class,
         aliases=topology.aliases,
         watcher=watcher_of(experiment),
-        describe_message=describe if spec.messages else None,
+        describe_message=describe_message,
         usage_grid=usage_grid(experiment),
         subscribers=tuple(subscriber_groups),
         find_observations=observations_in,

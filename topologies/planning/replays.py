@@ -18,9 +18,7 @@ from gateway.observations.validation import EVENT_S_MAX
 from topologies.rules.workloads import SENSOR_UNITS_DIFFER
 from topologies.spec.model import SensorSettings
 from underlay.data.rules import DATA_SKIPPED
-from underlay.data.tables.blocks import blocks
 from underlay.data.tables.options import TableOptions, as_spec_keys
-from underlay.data.tables.schema import embedded
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError, unknown
 from underlay.wording import counted
@@ -79,6 +77,8 @@ class Replay(msgspec.Struct, frozen=True):
 
 def load_replay(sensor: SensorSettings, key: str, folder: Path) -> Replay:
     """Read a sensor's file, whose name is relative to `folder`. Raises InputError for `key`."""
+    from underlay.data.tables.schema import embedded
+
     path = (folder / Path(sensor.file or "").expanduser()).absolute()
     options = (sensor.table or TableOptions()).updated(TableOptions(columns=sensor.columns or ""))
     try:
@@ -117,6 +117,7 @@ def unit_diagnostics(
 
 
 def _replay(recording: Recording, file: str) -> Replay:
+    from underlay.data.tables.blocks import blocks
     from underlay.data.tables.selection import recorded_layout  # imports numpy
     from underlay.data.tables.survey import survey
     from underlay.data.tables.units import units_in

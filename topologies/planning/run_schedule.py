@@ -16,21 +16,23 @@ from topologies.formats import run_time
 from topologies.manifest import Manifest
 from topologies.network.motion.reach import unheard_replies
 from topologies.network.roles import Roles
+from topologies.network.topology import Topology
 from topologies.planning.airtime import observation_bytes
-from topologies.planning.experiment import Experiment, options_of
+from topologies.planning.experiment import Experiment
 from topologies.planning.flows.placement import flows_of
 from topologies.planning.load_spans import load_spans_s
 from topologies.planning.one_offs import one_off_tables
 from topologies.planning.sensors import sensors_of
 from topologies.planning.site import ground_of, relief_of, site_places
-from topologies.planning.store import disks_of
 from topologies.protocols.source import ProtocolSource
-from topologies.schedule import STATED_BATTERIES, PlacedSensor, RateLimit, RunSchedule, Sleeper
+from topologies.schedule import STATED_BATTERIES, PlacedSensor, RateLimit, RunSchedule, Sleeper, StorageDisk
 from topologies.spec.layout import Role
 from topologies.spec.model import Spec
+from topologies.spec.profiles import device_profile, disk_profile
 from topologies.spec.reader import load_spec
 from topologies.spec.tables.route_repair import repair_s
 from topologies.spec.validation.changes import changes_of
+from topologies.spec.variants import options_of
 from underlay.clock import DeviceClock
 from underlay.errors import InputError
 from underlay.faults import inverse_of
@@ -131,6 +133,16 @@ def _settings(spec: Spec, variant: str) -> RunSchedule:
         one_off_tables=one_off_tables(spec),
         drain_tables=(*drain_tables, STATED_BATTERIES),
     )
+
+
+def disks_of(topology: Topology) -> dict[str, StorageDisk]:
+    """The medium of each storage host. Without a `disk`, it is that of the device's profile."""
+    disks = {}
+    for host in topology.storage:
+        device = topology.network.device(host)
+        medium = device.drive.medium if device.drive else device_profile(device.profile).disk
+        disks[host] = StorageDisk(medium, disk_profile(medium).usd_per_gb, assumed=device.drive is None)
+    return disks
 
 
 def _fault_tables(faults: Sequence[Span]) -> dict[int, str]:

@@ -25,9 +25,8 @@ from kv.workload.replica import MeasuredReplica, Measuring
 from topologies.network.topology import Topology
 from topologies.planning.sensors import switched_on_s
 from topologies.planning.storage_timing import StorageTiming
-from topologies.schedule import PlacedClients, StorageDisk
+from topologies.schedule import PlacedClients
 from topologies.spec.model import Spec
-from topologies.spec.profiles import device_profile, disk_profile
 from topologies.spec.tables.clients import OUTSTANDING_MAX, ZIPF_EXPONENT
 from topologies.spec.validation.changes import changes_of
 from underlay.errors import InputError
@@ -247,16 +246,6 @@ def operator_node(storage: ChangingTier, topology: Topology, timing: StorageTimi
     clock = topology.network.device(topology.sink).clock
     orders = tuple(replace(order, at_s=clock.read(order.at_s)) for order in storage.orders)
     return partial(Operator, orders, storage.controllers, timing.retries(topology.sink))
-
-
-def disks_of(topology: Topology) -> dict[str, StorageDisk]:
-    """The medium of each storage host. Without a `disk`, it is that of the device's profile."""
-    disks = {}
-    for host in topology.storage:
-        device = topology.network.device(host)
-        medium = device.drive.medium if device.drive else device_profile(device.profile).disk
-        disks[host] = StorageDisk(medium, disk_profile(medium).usd_per_gb, assumed=device.drive is None)
-    return disks
 
 
 def _load(spec: Spec, placed: PlacedClients, start_s: float, stop_s: float) -> Load:

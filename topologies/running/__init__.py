@@ -1,7 +1,7 @@
 """Runs plans: single runs, comparisons, and networks that stay up.
 
 Start at `runner`, which runs one experiment and writes its folder. `single_experiment` builds that
-experiment.
+experiment, and `single_run` joins the two for `birdhouse run`.
 
 - Which runs does a comparison have? `grid` lists them, `comparison` runs them, and `parallel` chooses where.
 - Simulation or Mininet? `fabrics`. How much slower than real time? `dilation`.

@@ -11,12 +11,12 @@ from typing import Literal, get_args
 
 from topologies.manifest import FabricChoice
 from topologies.planning.commands import not_simulated
-from topologies.planning.experiment import options_of
 from topologies.spec.architectures.program import PROGRAM
 from topologies.spec.limits import MININET_DEVICES_MAX
 from topologies.spec.model import Spec
 from topologies.spec.reader import parse_toml
 from topologies.spec.validation.fault_rules import fault_tables
+from topologies.spec.variants import options_of
 from topologies.spec_source import SpecSource
 from underlay.errors import InputError, Unavailable, unknown
 from underlay.kernel.cgroups import needs_root

@@ -15,7 +15,7 @@ from typing import Any
 
 from underlay.errors import InputError, Unavailable
 from underlay.kernel.system import LINUX, cores
-from underlay.simulation.garbage_collection import rare_collections
+from underlay.support.garbage_collection import rare_collections
 from underlay.support.pool import Workers, process_pool
 
 WORKERS_MAX = 1024

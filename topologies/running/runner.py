@@ -42,7 +42,7 @@ from underlay.diagnostics import Collector, Diagnostic, collecting, grouped, log
 from underlay.errors import InputError
 from underlay.paths.tcp import TcpTuning
 from underlay.plan import Plan
-from underlay.simulation.garbage_collection import rare_collections
+from underlay.support.garbage_collection import rare_collections
 
 OnMessage = Callable[[str], None]
 """Receives progress messages and warnings."""
@@ -65,6 +65,7 @@ def warnings_to(say: OnMessage) -> AbstractContextManager[Collector]:
     return collecting(log_warning if say is quiet else show)
 
 
+@rare_collections()
 def known_before(experiment: Experiment, chosen: FabricChoice) -> list[Diagnostic]:
     """The diagnostics that need no run. They are stored, so the command's `--ignore` does not apply."""
     diagnostics = list(Context().run(diagnose, experiment))
@@ -178,6 +179,7 @@ def record_run(
         return _describe_run(experiment, plan, chosen, folder, attempts, fields)
 
 
+@rare_collections()
 def _describe_run(
     experiment: Experiment,
     plan: Plan,

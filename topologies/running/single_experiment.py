@@ -11,10 +11,10 @@ from topologies.arguments import single, whole
 from topologies.manifest import FabricChoice
 from topologies.planning.building import build_experiment
 from topologies.planning.experiment import Experiment
-from topologies.planning.plain import plain_experiment
 from topologies.running.fabrics import choose_fabric, may_change_length
 from topologies.spec_source import SpecSource, all_errors_of
 from underlay.errors import InputError
+from underlay.support.garbage_collection import rare_collections
 
 
 def experiment_on_fabric(
@@ -28,6 +28,7 @@ def experiment_on_fabric(
     return experiment, chosen
 
 
+@rare_collections()
 def single_experiment(
     source: SpecSource,
     seed: int | None,
@@ -46,6 +47,8 @@ def single_experiment(
     spec = msgspec.structs.replace(spec, seed=seed, pcap=pcap or spec.pcap)
     with all_errors_of(spec, source.file):
         if unending and spec.is_plain:
+            from topologies.planning.plain import plain_experiment
+
             return plain_experiment(spec, source.file.parent, source.architectures)
         architectures = source.architectures or spec.architectures
         return build_experiment(spec, architectures[0], source.file.parent)

@@ -4,7 +4,7 @@ Start with `model`, which has the keys (re-exported here), and `reader`, which t
 `topologies.spec_source` also takes dicts. `topologies.network` builds the network of a spec.
 
 - Where is a key declared? `model` or `tables`, with the shared types in `values`.
-- Which architectures exist, with which options? `options`, `architectures`.
+- Which architectures exist, with which options? `options`, `architectures`, `variants`.
 - Why is a spec refused? `validation`, `limits`.
 - How long is a run without `duration_s`? `length`.
 - What may `--set` abbreviate? `shorthands`. Text such as "10m" is read by `underlay.durations`.

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from topologies.spec.files.formats import split_script
 from topologies.spec.model import Spec
 from topologies.spec.shapes import NetworkFile
 from topologies.user_code import Code
@@ -11,8 +10,11 @@ from topologies.user_code import Code
 def code_of(spec: Spec) -> tuple[Code, ...]:
     """The code that the spec's architectures need. Ready-made jobs are part of Birdhouse, and not listed."""
     code = []
-    if isinstance(spec.network, NetworkFile) and split_script(spec.network.file):
-        code.append(Code("mininet-script", "network.file", "file", spec.network.file))
+    if isinstance(spec.network, NetworkFile):
+        from topologies.spec.files.formats import split_script
+
+        if split_script(spec.network.file):
+            code.append(Code("mininet-script", "network.file", "file", spec.network.file))
     for name in used_protocols(spec):
         settings = spec.protocol[name]
         key = f"protocol.{name}"

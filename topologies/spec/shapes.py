@@ -22,7 +22,6 @@ from typing import Annotated, Literal, get_args
 import msgspec
 
 from topologies.spec.files.conversion import Part, to_layout
-from topologies.spec.files.formats import read_file
 from topologies.spec.files.names import device_names, one_line
 from topologies.spec.files.sites.hub import HubPosition, add_hub
 from topologies.spec.files.sites.layout import RANGE_KEY, site_layout
@@ -380,6 +379,8 @@ class NetworkFile(Shape, frozen=True, tag="file", kw_only=True):
         strict: bool = True,
     ) -> Layout:
         """Read the layout from the file. With `by_signal`, the spec's signal replaces the file's range."""
+        from topologies.spec.files.formats import read_file
+
         table = self.table or TableOptions()
         columns = table.column_map() | (self.columns or {})
         options = PositionOptions(columns, table, self.duplicates, self.crs_name(), strict)

@@ -10,9 +10,9 @@ from typing import BinaryIO, ClassVar
 
 from underlay.errors import RunFailed
 from underlay.plan import Plan
-from underlay.simulation.garbage_collection import rare_collections
 from underlay.simulation.message_faults import Rule
 from underlay.simulation.world import World
+from underlay.support.garbage_collection import rare_collections
 from underlay.tracing import message_log
 
 

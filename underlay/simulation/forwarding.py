@@ -23,13 +23,10 @@ from underlay.faults.state import Change, NetworkState
 from underlay.faults.verb import Pair
 from underlay.links.link import ASLEEP, CUT, LOST
 from underlay.messages import Message
-from underlay.network import Network
+from underlay.network import TTL, Network
 from underlay.paths.routes import Router, Transmissions, hop_weight
 from underlay.simulation.drops import Carrier, DropRecorder
 from underlay.simulation.media import Antenna, Hop, LinkHop, Media
-
-TTL = 64
-"""Linux's default (RFC 1700)."""
 
 INTERFACE_MTU_BYTES = 1500
 IP_HEADER_BYTES = 20

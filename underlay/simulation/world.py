@@ -23,7 +23,6 @@ from underlay.paths.tcp import TcpTuning
 from underlay.plan import Plan, absence
 from underlay.simulation.drops import DropRecorder
 from underlay.simulation.forwarding import IpLayer
-from underlay.simulation.garbage_collection import Sweeper, rare_collections
 from underlay.simulation.holdings import HoldingsRecorder
 from underlay.simulation.host import Host
 from underlay.simulation.incarnation import CheckedEndpoint, Endpoint
@@ -33,6 +32,7 @@ from underlay.simulation.schedule import schedule_faults
 from underlay.simulation.streams import Listeners
 from underlay.simulation.transport import Transports
 from underlay.simulation.usage import GriddedUsage, Meters, PeriodicUsage
+from underlay.support.garbage_collection import Sweeper, rare_collections
 from underlay.tracing.drops import DropsRecorded
 from underlay.tracing.trace import (
     Event,

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from functools import lru_cache
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from gateway.mapreduce.model.records import Record
-from gateway.mapreduce.model.units import Targets
 from gateway.observations.readings import is_event
 from underlay.data.meaning import UNIT_NAMES, base_unit, convert, is_one_of, temperature_unit, unit_name
+
+if TYPE_CHECKING:
+    from gateway.mapreduce.model.units import Targets
 
 
 class Converter:

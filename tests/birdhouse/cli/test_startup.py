@@ -16,33 +16,43 @@ from tests.topologies.running.small_spec import SPEC
 ROOT = Path(__file__).parents[3]
 LIBRARIES = {"aiocoap", "asyncio", "distributed", "dns", "duckdb", "fastapi", "jinja2", "matplotlib"}
 LIBRARIES |= {"mininet", "networkx", "paho", "rocksdict", "scapy"}
-JOB_ENGINE = "gateway.mapreduce.compute.tasks"
+OPTIONAL_PARTS = {"gateway.mapreduce.compute.tasks", "gateway.node", "kv.machine", "topologies.studies"}
+OPTIONAL_PARTS |= {"topologies.spec.files.formats", "underlay.data.tables.rows"}
+PACKAGES = {"birdhouse", "edge", "gateway", "kv", "topologies", "underlay"}
+COMMANDS = [
+    # The command, the most modules of ours that it may load, and what else it does not need.
+    ("check small.toml", 455, {"numpy", "topologies.metrics", "underlay.simulation"}),
+    ("run small.toml --fabric simulation --no-report --out run", 685, set()),
+    ("why run", 475, {"topologies.planning.plan", "underlay.simulation"}),
+]
 
 
-@pytest.mark.integration
-@pytest.mark.parametrize(
-    ("command", "needless"),
-    [
-        ("check small.toml", {*LIBRARIES, JOB_ENGINE, "numpy", "topologies.metrics"}),
-        ("run small.toml --fabric simulation --no-report", {*LIBRARIES, JOB_ENGINE}),
-    ],
-    ids=["check", "run"],
-)
-@pytest.mark.slow
-def test_a_command_imports_nothing_heavy_that_it_does_not_need(command, needless, tmp_path):
-    (tmp_path / "small.toml").write_text(SPEC, encoding="utf-8")
+def modules_loaded_by(command, folder):
     code = "import atexit, sys; atexit.register(lambda: print(*sys.modules)); import birdhouse.cli as cli"
     done = subprocess.run(
         [sys.executable, "-c", f"{code}; cli.main()", *command.split()],
         capture_output=True,
         text=True,
         check=True,
-        cwd=tmp_path,
+        cwd=folder,
         env=os.environ | {"PYTHONPATH": str(ROOT)},
     )
-    loaded = set(done.stdout.splitlines()[-1].split())
-    assert "topologies.planning.plan" in loaded
-    assert loaded & needless == set()
+    return set(done.stdout.splitlines()[-1].split())
+
+
+@pytest.mark.integration
+def test_a_command_imports_only_what_it_needs(tmp_path):
+    (tmp_path / "small.toml").write_text(SPEC, encoding="utf-8")
+    for command, modules_max, needless in COMMANDS:
+        loaded = modules_loaded_by(command, tmp_path)
+        advice = (
+            f"Find the new import with `PYTHONPROFILEIMPORTTIME=1 birdhouse {command}`, and move it into the "
+            "function that uses it. If the command always needs it, update COMMANDS."
+        )
+        assert "topologies.spec.reader" in loaded
+        assert loaded & (LIBRARIES | OPTIONAL_PARTS | needless) == set(), advice
+        own_modules = sum(name.partition(".")[0] in PACKAGES for name in loaded)
+        assert own_modules <= modules_max, advice
 
 
 def test_only_the_named_command_is_built():

@@ -15,7 +15,7 @@ from tests.topologies.planning.plans import SMALL, changed, simulated
 from topologies.network.topology import build_topology
 from topologies.planning.architectures.gossip import channel_turn_s, deploy, intervals, part_sizes
 from topologies.planning.building import build_experiment
-from topologies.planning.experiment import Experiment, options_of
+from topologies.planning.experiment import Experiment
 from topologies.planning.plan import build_plan
 from topologies.spec.architectures.gossip import GossipOptions
 from topologies.spec.architectures.star import StarOptions
@@ -32,6 +32,7 @@ from topologies.spec.model import (
 from topologies.spec.options import ARCHITECTURES, VARIANTS
 from topologies.spec.reader import load_spec, parse_spec
 from topologies.spec.shapes import Star
+from topologies.spec.variants import options_of
 from underlay.errors import InputError
 from underlay.plan import DevicePlan
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from kv.paxos import Settings
 from topologies.formats import run_time
 from topologies.metrics.checks.redundancy import excess_losses
 from topologies.metrics.failures.losses import DiskLoss, disk_losses
@@ -84,6 +83,8 @@ class Blame:
 
     def too_much_drift(self) -> tuple[str, ...]:
         """The faults that let a storage host's clock drift more than read leases allow for."""
+        from kv.paxos import Settings
+
         limit_ppm = Settings().drift_ratio * 1e6
         texts: list[str] = []
         for t_s, fault, *_ in self._trace.faults:

@@ -19,8 +19,7 @@ from itertools import pairwise
 from math import ceil, inf, log2
 from typing import NamedTuple
 
-from edge.gossip.anti_entropy import ANNOUNCE_SLOWEST
-from edge.gossip.config import ANNOUNCE_TURNS, CONTROL_BYTES, GossipConfig, window_parts_for
+from edge.gossip.config import ANNOUNCE_SLOWEST, ANNOUNCE_TURNS, CONTROL_BYTES, GossipConfig, window_parts_for
 from edge.mqtt.model_broker import BrokerConfig
 from edge.mqtt.model_client import SILENCE_KEEPALIVES
 from edge.mqtt.packets import BROKER

@@ -16,7 +16,7 @@ from itertools import chain, combinations, pairwise
 from math import inf
 from operator import attrgetter, itemgetter
 
-from kv.tiers import CONTROLLER, VIEWS
+from kv.node_names import CONTROLLER, VIEWS
 from topologies.metrics.failures.outages import Outage
 from topologies.metrics.ledger.causes import Claim, Finding, by_fault
 from topologies.metrics.ledger.mechanisms import Mechanism

@@ -15,7 +15,6 @@ from typing import NamedTuple
 
 from edge.mqtt.packets import BROKER
 from edge.program.events import ALTERED, NOT_RUNNING
-from gateway.delivery.spool import OVER_SHARE
 from topologies.metrics.failures.outages import Outage
 from topologies.metrics.ledger.blockages import blocks
 from topologies.metrics.ledger.causes import FRAME_LOSSES, SPOOL_KEYS, UNKNOWN, Finding, by_fault
@@ -258,6 +257,8 @@ class Undelivered:
         return finding
 
     def _dead_letter(self, case: Case) -> Finding:
+        from gateway.delivery.spool import OVER_SHARE
+
         devices = (case.source, *self._journeys.targets(case.receiver))
         reason = self._trace.dead_letters[case.id]
         during = self._routes.outage_index.all.during(case.made_s, case.made_s)

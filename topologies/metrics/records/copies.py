@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import Literal, NamedTuple
+from sys import intern
+from typing import Literal, NamedTuple, cast
 
 from topologies.metrics.records import reads
 from underlay.tracing.drops import DropReason, WaitingFor
@@ -70,13 +71,14 @@ class CopyRecords:
     @reads("observations-dropped")
     def _on_dropped(self, record: Record) -> None:
         t_s = record.get("last_s") or record["t"]
+        # A long run has millions of drops, which share a few names.
         drop = Drop(
             t_s,
-            record["device"],
-            record["reason"],
-            record.get("peer", ""),
-            record.get("link", ""),
-            record.get("to", ""),
+            intern(record["device"]),
+            cast("LossReason", intern(record["reason"])),
+            intern(record.get("peer", "")),
+            intern(record.get("link", "")),
+            intern(record.get("to", "")),
             record.get("resent", False),
             record.get("count", 1),
             record.get("node") or "",

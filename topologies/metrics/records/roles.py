@@ -8,7 +8,7 @@ from math import inf
 
 import msgspec
 
-from kv.tiers import CONTROLLER, VIEWS
+from kv.node_names import CONTROLLER, VIEWS
 from topologies.metrics.records.storage import StorageRecords
 from topologies.schedule import RunSchedule
 

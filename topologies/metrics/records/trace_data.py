@@ -30,11 +30,10 @@ from topologies.metrics.records.storage import StorageRecords
 from topologies.metrics.records.traffic import TrafficRecords
 from topologies.metrics.records.usage_series import UsageSeries
 from topologies.metrics.records.viewers import ViewerRecords
-from topologies.planning.run_schedule import rebuilt_schedule
 from topologies.schedule import RunSchedule
 from underlay.faults import Pause, SkewClock
 from underlay.faults.state import NetworkState
-from underlay.simulation.garbage_collection import rare_collections
+from underlay.support.garbage_collection import rare_collections
 from underlay.tracing.trace import Record, read_written
 
 _TAIL_BYTES = 4096
@@ -80,7 +79,12 @@ class TraceData(DeliveryRecords, StorageRecords, TrafficRecords, FaultRecords):
     def of(folder: Path) -> TraceData:
         """Read the manifest, schedule and trace in a run's folder; raises InputError."""
         manifest = Manifest.read(folder)
-        trace = TraceData(manifest, RunSchedule.read(folder) or rebuilt_schedule(folder, manifest))
+        schedule = RunSchedule.read(folder)
+        if schedule is None:
+            from topologies.planning.run_schedule import rebuilt_schedule
+
+            schedule = rebuilt_schedule(folder, manifest)
+        trace = TraceData(manifest, schedule)
         handlers_of = handlers(
             trace,
             trace.energy,

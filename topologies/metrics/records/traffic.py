@@ -9,8 +9,7 @@ import msgspec
 
 from gateway.ingest.share import NODE as SHARE
 from gateway.messages import NODE as GATEWAY
-from kv.workload.clients import NODE as CLIENTS
-from kv.workload.operator import NODE as OPERATOR
+from kv.node_names import CLIENTS, OPERATOR
 from topologies.metrics.records import Topic, reads
 from topologies.metrics.records.access import DeviceAccess
 from topologies.metrics.records.reception import ReceptionCounts

@@ -9,10 +9,8 @@ from operator import itemgetter
 from pathlib import Path
 from string import ascii_lowercase, digits
 
-from topologies.network.motion.files import read_tracks
 from topologies.network.motion.placement import Placement
 from topologies.network.motion.recording import Recording
-from topologies.network.motion.sites import Use
 from topologies.network.roles import Roles
 from topologies.spec.files.sites.columns import Question, setting
 from topologies.spec.files.sites.coordinates import is_projected, to_degrees
@@ -210,6 +208,9 @@ class _Builder:
         )
         source = repr((path, options, several_devices))
         if source not in self._recordings:
+            from topologies.network.motion.files import read_tracks
+            from topologies.network.motion.sites import Use
+
             names = [*self._names.roles, *self._names.spellings, *self._chosen_by_name(track.file)]
             use = Use({name.lower() for name in names}, several_devices)
             recording = self._recordings[source] = read_tracks(path, options, use)

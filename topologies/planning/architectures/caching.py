@@ -34,9 +34,9 @@ from topologies.planning.architectures.caching_legs import DeviceLegs, Legs
 from topologies.planning.experiment import Experiment
 from topologies.spec.architectures.caching import CachingOptions
 from underlay.errors import InputError
+from underlay.network import TTL
 from underlay.paths.routes import Router
 from underlay.plan import Binding, BindingPlan, DevicePlan, NodePlan
-from underlay.simulation.forwarding import TTL
 
 CLIENT_BUDGET_BYTES = 64_000
 """Cache size of a device that serves no others. It only needs entries for revalidation."""

@@ -12,6 +12,7 @@ from __future__ import annotations
 import re
 from functools import partial
 from math import ceil, inf
+from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -32,8 +33,6 @@ from gateway.delivery.destinations.topics import paho_client
 from gateway.delivery.routing.targets import Topic
 from gateway.formats.decoder import MALFORMED_TOPICS, Decoder, subscriptions
 from gateway.formats.source import Source
-from gateway.ingest.ignored import GatewayStar
-from gateway.ingest.shards import ShardsConfig, shard_plan
 from topologies.planning.airtime import observation_bytes
 from topologies.planning.architectures import Deployment
 from topologies.planning.experiment import Experiment
@@ -45,6 +44,9 @@ from underlay.errors import InputError
 from underlay.paths.hops import class_a_waits_s
 from underlay.paths.tcp import SEGMENT_BYTES_MAX
 from underlay.plan import BindingPlan, DevicePlan, ProgramPlan, merge_plans
+
+if TYPE_CHECKING:
+    from gateway.ingest.shards import ShardsConfig
 
 PATIENCE_S_MIN = 5.0
 PATIENCE_ROUND_TRIPS = 4
@@ -116,6 +118,8 @@ def deploy(experiment: Experiment) -> Deployment:
             node = experiment.node(partial(Star, config))
         devices[device] = DevicePlan(nodes=(node,), bindings=(client,), programs=programs)
     if experiment.has_several_sinks:
+        from gateway.ingest.shards import shard_plan
+
         for sink in experiment.topology.sinks:
             shards = _shards(experiment, options, brokers, sources, clients.session(sink))
             devices[sink] = merge_plans(devices[sink], shard_plan(shards, paho_client))
@@ -176,6 +180,8 @@ def _own_topics(experiment: Experiment) -> str:
 def _gateway_client(config: StarConfig, sources: tuple[Source, ...], own_topics: str, *, live: bool) -> Star:
     decoder = Decoder(sources, own_topics)
     if live and config.subscribe and config.subscribe.deliver_to:
+        from gateway.ingest.ignored import GatewayStar
+
         return GatewayStar(config, decoder.by_topic, decoder.retained, report_to=config.subscribe.deliver_to)
     return Star(config, decoder.by_topic, decoder.retained)
 
@@ -440,6 +446,8 @@ def _shards(
 
     Sessions must persist, so that a gateway that takes over a session gets its unacknowledged messages.
     """
+    from gateway.ingest.shards import ShardsConfig
+
     if options.qos == 0 or not options.persistent:
         raise InputError(
             "failover between gateways requires persistent sessions and a QoS of at least 1",

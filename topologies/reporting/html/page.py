@@ -36,7 +36,7 @@ from topologies.reporting.shown_runs import ShownRun
 from topologies.reporting.sweep import Sweep
 from topologies.reporting.verdicts import CHECK_TITLES, tally, unmet_expectations, worst_runs, worst_state
 from underlay.diagnostics import Diagnostic
-from underlay.simulation.garbage_collection import rare_collections
+from underlay.support.garbage_collection import rare_collections
 from underlay.wording import size
 
 Runs = Sequence[tuple[Manifest, Summary]]

@@ -6,7 +6,7 @@ from typing import Annotated, Literal, Self
 
 import msgspec
 
-from edge.gossip.peer import GossipConfig
+from edge.gossip.config import GossipConfig
 from topologies.spec.architectures import Options, Positive, PositiveInt, Variants
 
 VARIANTS: Variants = {}

@@ -21,13 +21,13 @@ from msgspec.structs import replace
 from topologies.arguments import plain
 from topologies.formats import run_span
 from topologies.network.topology import build_topology
-from topologies.planning.experiment import options_of
 from topologies.running.comparison import Case
 from topologies.running.grid import RUNS_MAX, Point
 from topologies.spec.model import Spec
 from topologies.spec.reader import Override, errors_in_file, parse_spec, parse_toml, put
 from topologies.spec.tables.question import QuestionSettings
 from topologies.spec.validation.timing import TIMING_KEYS
+from topologies.spec.variants import options_of
 from topologies.spec_source import AnySpec, SpecSource, source_of
 from topologies.studies.questions.changed_keys import changed_keys
 from topologies.studies.questions.own_network import Raw, Stretch, brought_keys, transplanted

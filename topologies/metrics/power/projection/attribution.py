@@ -42,7 +42,10 @@ def unit_costs(units: Floats, usage: Floats, calculated: Floats) -> Floats:
     for _ in range(_ROUNDS):
         # Scale each cost by the ratio of measured to predicted usage in the blocks where its cause occurred.
         predicted = units @ costs + 1e-30  # never zero
+        before = costs.tobytes()
         costs *= shares @ (usage / predicted)
+        if costs.tobytes() == before:  # Further rounds would change nothing.
+            break
     all_costs = calculated.copy()
     all_costs[occurred] = costs
     return all_costs

@@ -30,7 +30,7 @@ def usage_edges_s(trace: TraceData) -> Floats:
     # Intervals without usage have no records, and a short run has records every second.
     is_between_intervals = np.searchsorted(ends_s, grid_s) % 2 == 0  # Starts and ends alternate.
     idle_s = grid_s[is_between_intervals]
-    edges_s = np.union1d(idle_s, ends_s[ends_s < stop_s])
+    edges_s = np.array(sorted({*idle_s, *ends_s[ends_s < stop_s]}))  # `union1d` would import `numpy.ma`
     # Thin out the edges if there are far more than `INTERVALS_MAX`.
     stride = max(1, len(edges_s) // INTERVALS_MAX)
     return np.append(edges_s[::stride], stop_s)

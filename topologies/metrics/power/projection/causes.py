@@ -54,12 +54,16 @@ class Causes:
         self._workloads = trace.manifest.workloads or _released_workloads(trace)
         self._sensors = defaultdict[Stream, list[SensorWork]](list)
         self._forwarded = defaultdict[str, dict[Stream, None]](dict)
+        self._transfers = defaultdict[tuple[str, Stream], list[tuple[Transfer, float]]](list)
+        """By device and stream: the hops that the device is an end of, each with its sensor's rate by day."""
         self._flooded = any(workload.flooded for workload in self._workloads.values())
         for source, workload in self._workloads.items():
             for sensor in workload.sensors:
                 self._sensors[source, sensor.kind].append(sensor)
                 for transfer in sensor.route:
                     self._forwarded[transfer.receiver][source, sensor.kind] = None
+                    for end in (transfer.sender, transfer.receiver):
+                        self._transfers[end, (source, sensor.kind)].append((transfer, sensor.rate.day_per_s))
 
     def vary(self, device: str) -> bool:
         """Whether the device's work differs from one cycle to the next."""
@@ -155,13 +159,14 @@ class Causes:
         by_day = sum(sensor.size_bytes * sensor.rate.day_per_s for sensor in sensors)
         by_night = sum(sensor.size_bytes * sensor.rate.night_per_s for sensor in sensors)
         calculated = defaultdict[Tally, float](float)
-        for sensor in sensors:
-            for transfer in sensor.route:
-                if device in (transfer.sender, transfer.receiver):
-                    for tally, amount in self._one_transfer(device, transfer).items():
-                        # Weight each sensor by its rate, and divide by the total byte rate to get the cost of
-                        # a byte.
-                        calculated[tally] += amount * sensor.rate.day_per_s / by_day
+        costs: dict[Transfer, Amounts] = {}  # Most streams take the same hops.
+        for stream in streams:
+            for transfer, day_per_s in self._transfers.get((device, stream), ()):
+                if transfer not in costs:
+                    costs[transfer] = self._one_transfer(device, transfer)
+                for tally, amount in costs[transfer].items():
+                    # Weight each sensor by its rate, and divide by the total byte rate to get a byte's cost.
+                    calculated[tally] += amount * day_per_s / by_day
         expected = np.array([by_day, by_night]) * self._made_ratio(streams, made_s, spans)
         mean_size_bytes = 0.0
         if calculated:

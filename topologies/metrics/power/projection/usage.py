@@ -244,6 +244,8 @@ class Projection:
         left_out: list[Span] = []
         before_last_change = [(0.0, self._one_offs.changed_s)]
         for spans in (last_connections(meter, self._window), before_last_change):
+            if not spans:
+                continue
             part = steady_state(meter, self._window, periods_s, left_out + spans)
             if part.stands_for(state):
                 state = part

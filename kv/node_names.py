@@ -1,0 +1,10 @@
+"""The names of the store's special nodes. Plans and metrics use them without importing the store."""
+
+CONTROLLER = "ctl"
+"""The shard controller's group."""
+VIEWS = "views"
+"""The view service of primary/backup."""
+CLIENTS = "clients"
+"""The clients of an experiment."""
+OPERATOR = "operator"
+"""The node that changes the tier during an experiment."""
