@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
+from importlib import import_module
 from math import ceil, floor
 from typing import TYPE_CHECKING, Protocol
 
@@ -24,6 +25,30 @@ if TYPE_CHECKING:
 Handlers = Mapping[str, Callable[[Record], None]]
 
 UNWATCHABLE = ("run-started", "run-ended", "fault-triggered", "ether-lag", "usage-interval", "usage-peak")
+_EVENT_MODULES = (
+    "edge.events",
+    "edge.program.events",
+    "edge.roaming.messages",
+    "gateway.dns.events",
+    "gateway.events",
+    "gateway.mapreduce.events",
+    "kv.events",
+    "kv.workload.events",
+    "topologies.planning.flows.arrivals",
+    "underlay.access.access_usage",
+    "underlay.access.gateways",
+    "underlay.access.transceiver",
+    "underlay.paths.routing",
+    "underlay.power.device_usage",
+    "underlay.power.sleep",
+    "underlay.radio.radio_wait",
+    "underlay.tracing.drops",
+    "underlay.tracing.holdings",
+    "underlay.tracing.message_log",
+    "underlay.tracing.trace",
+    "underlay.tracing.usage_grid",
+)
+"""The modules that define watchable events. A command loads only some of them by itself."""
 
 
 class Watched(Protocol):
@@ -74,14 +99,21 @@ def check_condition(when: Condition, experiment: Watched) -> None:
         if when.group not in groups:
             raise unknown("group", when.group, groups, "when.group")
     if when.event is not None:
-        events = sorted(str(event.__struct_config__.tag) for event in Event.__subclasses__())
-        events = [event for event in events if event not in UNWATCHABLE]
+        events = watchable_events()
         if when.event not in events:
             raise unknown("event", when.event, events, "when.event")
     needs_some_subscribers = when.have_data_ratio is not None and when.have_data_ratio < 1
     if needs_some_subscribers and len(experiment.subscribers) == 1:
         hint = 'set subscribers = "all", or count observations with { event = "stored", nth = 100 }'
         raise InputError("the sink is the only subscriber", key="when.have_data_ratio", hint=hint)
+
+
+def watchable_events() -> list[str]:
+    """The names that `when.event` accepts."""
+    for module in _EVENT_MODULES:
+        import_module(module)
+    events = sorted(str(event.__struct_config__.tag) for event in Event.__subclasses__())
+    return [event for event in events if event not in UNWATCHABLE]
 
 
 def handlers_of(when: Condition, watch: Watch) -> Handlers:

@@ -12,6 +12,8 @@ from typer.main import get_command
 from birdhouse.cli.app import app
 from birdhouse.cli.startup import loading, narrowed
 from tests.topologies.running.small_spec import SPEC
+from tools.make_reference import events
+from topologies.faults.conditions import UNWATCHABLE
 
 ROOT = Path(__file__).parents[3]
 LIBRARIES = {"aiocoap", "asyncio", "distributed", "dns", "duckdb", "fastapi", "jinja2", "matplotlib"}
@@ -53,6 +55,14 @@ def test_a_command_imports_only_what_it_needs(tmp_path):
         assert loaded & (LIBRARIES | OPTIONAL_PARTS | needless) == set(), advice
         own_modules = sum(name.partition(".")[0] in PACKAGES for name in loaded)
         assert own_modules <= modules_max, advice
+
+
+@pytest.mark.integration
+def test_a_new_process_knows_every_event_that_can_trigger_a_fault():
+    code = "from topologies.faults.conditions import watchable_events; print(*watchable_events())"
+    known = subprocess.check_output([sys.executable, "-c", code], text=True, cwd=ROOT).split()
+    documented = {event.__struct_config__.tag for event in events._events()}
+    assert set(known) == documented - set(UNWATCHABLE), "Add the event's module to `_EVENT_MODULES`."
 
 
 def test_only_the_named_command_is_built():
