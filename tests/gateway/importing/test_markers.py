@@ -20,7 +20,7 @@ from gateway.mapreduce.model.facts import Facts
 from gateway.mapreduce.model.job import JobSource, load, with_imported, with_table
 from gateway.mapreduce.output.unnamed_directions import check_stored_mean
 from gateway.observations.readings import json_value
-from tests.gateway.importing.test_same_answers import Store, rows_of, written
+from tests.gateway.importing.list_store import Store, rows_of, written
 from tests.gateway.mapreduce.scene import IMPORT
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError

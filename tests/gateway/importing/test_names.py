@@ -14,7 +14,7 @@ from gateway.mapreduce.api import job_runs, job_sql
 from gateway.mapreduce.executors import deployed
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.output.diagnosis import diagnose
-from tests.gateway.importing.test_same_answers import answer, store, written  # noqa: F401
+from tests.gateway.importing.list_store import answer, written
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 
