@@ -137,7 +137,7 @@ def _rows(
     left_out: OnSkipped,
     lookups: Lookups | None = None,
 ) -> Iterator[Record]:
-    complete = Columns(layout, layout, lookups).completed if lookups and not layout.has_payloads else None
+    complete = Columns(layout, layout, lookups).attached if lookups and not layout.has_payloads else None
     return readings(
         layout,
         text_blocks,

@@ -83,7 +83,7 @@ class RowView:
             names = tuple(cells)
             return self._event_columns(names).attached(record, lambda field: cells[names[field.at]])
         if self._may_select_tables:
-            return self._no_columns.completed(record, [])
+            return self._no_columns.attached(record, [])
         return record
 
 

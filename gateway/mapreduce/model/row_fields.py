@@ -16,6 +16,8 @@ from underlay.data.tables.views import column_called
 
 _NO_COLUMNS = ("", "value", EMPTY_CELLS)
 """These names have a meaning of their own in a record."""
+_Cells = list[str] | Callable[[Field], Any]
+"""The texts of a file's row, or a function that gives the value in a column."""
 
 
 class Columns:
@@ -41,13 +43,12 @@ class Columns:
             self.lookups.on_absent(name)
         return field
 
-    def completed(self, record: Record, cells: list[str]) -> Record:
-        """Give a record access to the other cells of a file's row."""
-        return self.attached(record, lambda field: self.parser(field)(cells[field.at]))
-
-    def attached(self, record: Record, cell: Callable[[Field], Any]) -> Record:
-        """Make a record get its other columns from `cell`, and report what the job reads."""
-        record.fields = RowFields.of(record.fields, self, cell)
+    def attached(self, record: Record, cells: _Cells) -> Record:
+        """Make a record get its other columns from `cells`, and report what the job reads."""
+        # This runs for every record, so it creates one object and calls no helper.
+        record.fields = fields = RowFields(record.fields)
+        fields._columns = self
+        fields._cells = cells
         if self._deciding:
             record.__class__ = self._watching(type(record))
         return record
@@ -85,22 +86,15 @@ def _listing(method: Callable[[Any], Any]) -> Any:
 class RowFields(dict[str, Any]):
     """A record's fields. `[]`, `get` and `in` also find the other columns, but do not add them."""
 
-    __slots__ = ("_cell", "_columns")
+    __slots__ = ("_cells", "_columns")
     _columns: Columns
-    _cell: Callable[[Field], Any]
+    _cells: _Cells
 
     __iter__ = _listing(dict.__iter__)
     __len__ = _listing(dict.__len__)
     items = _listing(dict.items)
     keys = _listing(dict.keys)
     values = _listing(dict.values)
-
-    @classmethod
-    def of(cls, fields: dict[str, Any], columns: Columns, cell: Callable[[Field], Any]) -> RowFields:
-        row = cls(fields)
-        row._columns = columns
-        row._cell = cell
-        return row
 
     def __bool__(self) -> bool:
         return dict.__len__(self) > 0
@@ -109,7 +103,9 @@ class RowFields(dict[str, Any]):
         field = self._columns.called(name)
         if field is None:
             raise KeyError(name)
-        return self._cell(field)
+        if callable(self._cells):
+            return self._cells(field)
+        return self._columns.parser(field)(self._cells[field.at])
 
     def __contains__(self, name: Any) -> bool:
         return dict.__contains__(self, name) or self._columns.called(name) is not None
@@ -121,7 +117,10 @@ class RowFields(dict[str, Any]):
             return default
 
     def copy(self) -> RowFields:
-        return self.of(self, self._columns, self._cell)
+        fields = RowFields(self)
+        fields._columns = self._columns
+        fields._cells = self._cells
+        return fields
 
     def __reduce__(self) -> tuple[Any, ...]:
         return dict, (dict(self),)
