@@ -148,7 +148,7 @@ def reduce_task(order: ReduceRequest, scratch: Scratch) -> Reduced:
             else:
                 pairs = rows_of_pairs(pairs)
             result = job.filling.apply(pairs, order.watermark_s) if job.filling else pairs
-            for pair in without_direction_means(order.job, result, warnings):
+            for pair in without_direction_means(order.job, job, result, warnings):
                 yield pair
                 rows += 1
                 progress[0] = rows

@@ -14,7 +14,7 @@ from typing import Any
 from unicodedata import normalize
 
 from gateway.mapreduce.model import keys
-from gateway.mapreduce.model.job import DIRECTIONS_PARAMETER, JobSource, load
+from gateway.mapreduce.model.job import DIRECTIONS_PARAMETER, Job, JobSource
 from gateway.mapreduce.model.operators import Grouping, pack_value, unpack_value
 from gateway.mapreduce.model.sorted_runs import Pair
 
@@ -51,12 +51,11 @@ def names_radians(text: str) -> bool:
 
 
 def without_direction_means(
-    source: JobSource, rows: Iterable[Pair], warnings: dict[str, int]
+    source: JobSource, job: Job, rows: Iterable[Pair], warnings: dict[str, int]
 ) -> Iterator[Pair]:
     """Empty the plain means of directions in a ready-made job's rows, and add the reason to `warnings`."""
-    job = load(source)
     operator = job.operator
-    is_unnamed = _unnamed_test(source)
+    is_unnamed = _unnamed_test(source, job)
     columns = operator.columns if isinstance(operator, Grouping) else ()
     empty_means = {column.name: None for column in columns if column.skips_directions}
     for key, row in rows:
@@ -90,9 +89,8 @@ def about_empty_mean(choice: str) -> str:
     return f"directions have no plain mean or percentile, so it is left empty; use `{command}`"
 
 
-def _unnamed_test(source: JobSource) -> Callable[[Any], bool] | None:
+def _unnamed_test(source: JobSource, job: Job) -> Callable[[Any], bool] | None:
     """A test for the keys whose mean a job leaves empty, or None if there are none."""
-    job = load(source)
     in_files = json.loads(str(source.parameters.get(DIRECTIONS_PARAMETER, "[]")))
     if not (in_files or job.imported.directions) or not takes_default_mean(source):
         return None
