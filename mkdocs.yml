@@ -54,6 +54,8 @@ nav:
   - Aggregate sensor data:
       - Read your own tables: tables.md
       - Run a job: jobs.md
+      - Aggregate time series: time-series.md
+      - Ask in SQL: sql.md
       - Serve real sensors: serve.md
       - Connect your devices: guides/connect-devices.md
       - Import readings: import.md
