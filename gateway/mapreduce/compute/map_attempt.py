@@ -465,11 +465,6 @@ class MapAttempt:
         self, file: FileSplit, number: int, left_out: OnSkipped, profiler: Profiler | None
     ) -> Iterable[AnyRecord]:
         self._units.begin_file(file)
-        return self._units.sampled(self._read_file(file, number, left_out, profiler), file.layout)
-
-    def _read_file(
-        self, file: FileSplit, number: int, left_out: OnSkipped, profiler: Profiler | None
-    ) -> Iterable[AnyRecord]:
         # A profiler counts the records that are not selected, so it applies the selection itself.
         selection = Selection() if profiler else self._job.source
         records = records_of_file(

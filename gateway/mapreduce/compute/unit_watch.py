@@ -48,7 +48,6 @@ from gateway.mapreduce.model.units import (
 )
 from gateway.mapreduce.model.usage import find_usage, may_read_payloads
 from gateway.mapreduce.unit_trials.key_watch import KeyWatch, column_units
-from gateway.mapreduce.unit_trials.tables import TableSample
 from gateway.mapreduce.unit_trials.value_trials import origin_of
 from underlay.data.meaning import names_a_unit, unit_name
 from underlay.data.tables.layout import Layout
@@ -79,7 +78,6 @@ class UnitWatch:
         if isinstance(join, NearestJoin) and not usage.attributes:
             getters = (join.left.value, join.right.value)
             self._has_code = not all(getter is VALUE or isinstance(getter, Field) for getter in getters)
-        self._code_reads_device = self._has_code and "device" in usage.attributes
         self._is_needed = (
             grouping is None or self._names_values or any(map(_may_use_values, grouping.columns))
         )
@@ -91,7 +89,6 @@ class UnitWatch:
         """By kind, the units of the columns that the job names."""
         self._examples = defaultdict[str, dict[str, Origin]](dict)
         watched_kinds = {kind: target for kind, target in targets if isinstance(target, Watch)}
-        self._sample = TableSample()
         self._keys = KeyWatch(job, watched_kinds)
         self.watches_keys = bool(watched_kinds)
         """Whether a `KeyWatch` is active. Every record must then go through `collector`."""
@@ -103,12 +100,6 @@ class UnitWatch:
 
     def begin_file(self, file: FileSplit) -> None:
         self._keys.begin_file(file.layout, self._wanted.columns)
-
-    def sampled(self, records: Iterable[AnyRecord], layout: Layout | None) -> Iterable[AnyRecord]:
-        """A file's records. Some are kept for trials if the job may repeat the file's conversion."""
-        if layout and layout.units and self._code_reads_device and self._conversion() == "if-alike":
-            return self._sample.watched(records, layout.units)
-        return records
 
     def watched(self, records: Iterable[AnyRecord]) -> Iterator[AnyRecord]:
         """Yield the records, and note the unit of each one afterwards if the job has decoded its payload."""
@@ -153,7 +144,6 @@ class UnitWatch:
             converted=converted,
             separates=self._separation(),
             converts=self._conversion(),
-            refused=self._sample.converted_twice(self._job.does),
             uses=self._keys.report(),
             examples={kind: tuple(by_unit.values()) for kind, by_unit in self._examples.items()},
         )

@@ -268,10 +268,9 @@ def _load_uncached(source: JobSource) -> Job:
         and imported.selects_interval_ends(wanted_of(source, job))
     ):
         raise BadFile(f"job {source.name}: in an imported table, {refusal()}")
+    # As a parameter, `keep` leaves tables converted, because jobs of release 0.4.0 rely on that.
     if unit_rule(source.parameters) == "convert":
         job = replace(job, units="convert")
-    elif _keeps_table_units(source, job):
-        job = replace(job, units="keep")
     if IMPORTED_PARAMETER in source.parameters:
         wanted = wanted_of(source, job)
         # The gateway could not look up a computed kind, so tasks need the tables to check it.
@@ -422,13 +421,6 @@ def wanted_of(source: JobSource, job: Job) -> Wanted:
         keeps_units=job.units == "keep",
         holds_until_next=bool(job.filling and job.filling.holds_until_next),
     )
-
-
-def _keeps_table_units(source: JobSource, job: Job) -> bool:
-    """Release 0.4.0 converted tables despite the parameter. Code that ignores the device may rely on that."""
-    if unit_rule(source.parameters) != "keep" or not isinstance(job.does, Functions | Grouping):
-        return False
-    return may_read_payloads(job.does) and "device" in find_usage(job.does, source.text).attributes
 
 
 def takes_parameter(source: JobSource, name: str) -> bool:

@@ -80,7 +80,7 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
     integrals: dict[str, str] = {}
     """The unit of the job's integral, by the unit of the values."""
     refused: tuple[str, tuple[str, ...]] | None = None
-    """The kind and units that `check` refuses, if a task has found them or the report is abridged."""
+    """In an abridged report, the kind and units that `check` refuses."""
 
     @classmethod
     def merged(cls, reports: Sequence[UnitReport]) -> UnitReport | None:
@@ -115,7 +115,6 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
             separates=reports[0].separates,
             converts=reports[0].converts,
             uses=uses,
-            refused=min((report.refused for report in reports if report.refused), default=None),
             examples=examples,
             integrals={unit: result for report in reports for unit, result in report.integrals.items()},
         )
@@ -228,9 +227,7 @@ def mixed_units(subject: str, kind: str, units: Sequence[str]) -> AmbiguousFile:
         _choice(f"Birdhouse converts them to {common_unit(units)}", "convert"),
         _choice("your code converts them itself", "keep"),
     ]
-    return AmbiguousFile(
-        f"{clash}, and your code may combine some of them unconverted, or convert them twice", choices
-    )
+    return AmbiguousFile(f"{clash}, and your code may combine some of them unconverted", choices)
 
 
 def _choice(description: str, rule: str) -> Choice:

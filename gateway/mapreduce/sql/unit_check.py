@@ -40,12 +40,6 @@ def check_units(
             if len(remaining) > 1 and trials(kind).units_read() > 1:
                 raise mixed_units("the query", kind, remaining)
         return ()
-    if "device" in usage.names and usage.has_arithmetic():
-        tables = [file.layout.units for file in plan.files if file.layout]
-        for kind in report.kinds:
-            targets = {unit: target for table in tables for unit, target in table.get(kind, {}).items()}
-            if targets and (repeated := trials(kind).converted_twice(targets)):
-                raise mixed_units("the query", kind, repeated)
     uses = {}
     for kind in report.kinds:
         if len(report.stated_units_of(kind)) > 1:

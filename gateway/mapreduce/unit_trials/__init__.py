@@ -7,6 +7,5 @@ runs their code on trial values. No other package invents values. `model.units` 
 - Does a ratio or a calibration include the conversion? `proofs`.
 - Which keys does each unit reach? `key_watch`.
 - What does an SQL query do? `queries`.
-- Would it repeat a table's conversion? `tables`.
 - What follows from the trials? `model.unit_evidence`.
 """

@@ -31,7 +31,6 @@ from gateway.mapreduce.model.inputs import InputPlan
 from gateway.mapreduce.model.payload_units import unit_in_name
 from gateway.mapreduce.model.unit_evidence import UnitUse
 from gateway.mapreduce.unit_trials.proofs import converts_operands, differ_by_calibration
-from gateway.mapreduce.unit_trials.tables import SERIES_MAX, VALUES, repeated_conversion
 from underlay.data.meaning import UNIT_NAMES, base_unit, convert, is_one_of, names_a_unit, unit_name
 from underlay.data.tables.units import units_as_read
 
@@ -115,21 +114,6 @@ class QueryTrials:
         ):
             return {unit: replace(use, unproven_at=()) for unit, use in uses.items()}
         return uses
-
-    def converted_twice(self, targets: dict[str, str]) -> tuple[str, ...]:
-        """Two units between which the query converts, although a table has been converted to `targets`."""
-        columns = range(len(self._run()))
-        named = [series for series in self._series if series.device in self._usage.strings]
-        others = [series for series in self._series if series.device not in self._usage.strings]
-        results: dict[int, list[tuple[float, ...]]] = {}
-        for series in (*named[:SERIES_MAX], *others[:_COMPARED_MAX]):
-            change = self._attribution(series)
-            trials = [
-                self._numbers(columns, change, _set_value(str(value), self._of_kind)) for value in VALUES
-            ]
-            for at, numbers in enumerate(islice(zip(*trials, strict=False), _TRIED_MAX)):
-                results.setdefault(at, []).append(numbers)
-        return max((repeated_conversion(cells, targets) for cells in results.values()), default=())
 
     def units_read(self) -> int:
         """The number of units without whose readings the result differs. This changes no value."""

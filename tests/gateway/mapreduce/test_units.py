@@ -480,25 +480,6 @@ def test_a_factor_may_both_convert_and_calibrate(tmp_path, query):
     assert means(result_of(query, export(tmp_path, METERS[:2]))) == [1005]
 
 
-@pytest.mark.parametrize(
-    "query",
-    [
-        "Observations().value(lambda r: r.value * (%s if r.device == 'm1' else 1)).aggregate(mean=Mean())",
-        mapper("[(0, r.value * {'m0': 1, 'm1': %s}[r.device])]"),
-        "select avg(value * if(device = 'm1', %s, 1)) as mean from readings",
-    ],
-)
-def test_a_table_is_not_converted_twice(tmp_path, query):
-    path, keep = table(tmp_path, METERS[:2]), {"input.unit.*": "keep"}
-    assert means(result_of(query % 1.01, path)) == [1005]
-    with pytest.raises(InputError, match="convert them twice"):
-        result_of(query % 1000, path)
-    if query.startswith("select"):
-        assert means(run_sql(query % 1000, [path], TableOptions(), parameters=keep).result) == [1000]
-    else:
-        assert means(run_local(job(query % 1000, keep), [path])) == [1000]
-
-
 def test_keep_as_a_parameter_converts_a_table_only_for_jobs_as_released(tmp_path):
     path, parameters = table(tmp_path, METERS[:2]), {"input.unit.*": "keep"}
     assert means(run_local(job(MAPPER, parameters), [path])) == [1000]
