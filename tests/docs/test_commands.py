@@ -23,7 +23,7 @@ NOT_RUN = {
     "make netem": "downloads and boots a kernel",
     "make bench": "needs an idle machine for many minutes",
     "sudo .venv/bin/python -m bench kv": "needs etcd and an idle machine",
-    ".venv/bin/python -m bench.kv --rounds 15 --seconds 2": "as above",
+    ".venv/bin/python -m bench.kv --only etcd birdhouse --rounds 5 --seconds 1": "as above",
     "GOMEMLIMIT=6500MiB .venv/bin/python -m bench.kv --keys 10000000 --rounds 25": "as above",
     "make parity": "needs an idle machine for many minutes",
     ". .venv/bin/activate": "the test's terminal sets PATH itself",
