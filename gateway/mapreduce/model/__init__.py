@@ -4,6 +4,7 @@ Start with `job`. `query` builds a job declaratively, and `objects` wraps one fr
 
 - What does a job's code get? `records` or a `line` in a mapper, and `values` in a reducer.
 - What applies its logic? `operators`, `joining`, and `filling` for empty windows and time weighting.
+- What if a sensor has no value? `markers` and `marker_operands`.
 - What is its input? `inputs`, with `bounds`, `levels` and `same_instant`.
 - Which fields does it read? `usage`. Which storage keys? `key_ranges`.
 - Which code belongs to it, and how does that get any column? `job_code`; `row_fields` and `lookups`.

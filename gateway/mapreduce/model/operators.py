@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from inspect import isgenerator
 from itertools import chain, islice, repeat, zip_longest
 from math import isclose
@@ -29,11 +30,16 @@ from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.counters import Counters, report_misuse
 from gateway.mapreduce.model.errors import describe_error
 from gateway.mapreduce.model.keys import Key
-from gateway.mapreduce.model.markers import has_no_value, is_gap_record, states_no_value
+from gateway.mapreduce.model.marker_operands import (
+    held_value,
+    operand_at_marker,
+    unless_marked,
+    without_markers,
+)
+from gateway.mapreduce.model.markers import has_no_value
 from gateway.mapreduce.model.records import AnyRecord
 from gateway.mapreduce.model.sorted_runs import Pair, grouped
 from gateway.mapreduce.model.values import Values
-from underlay.data.tables.cells import is_marker
 
 VALUE_BYTES_MAX = 48 * 1024
 """Size limit of a packed value, because a result row has to fit in a message."""
@@ -330,7 +336,8 @@ class Column:
     def operand(self) -> Callable[[Any], Any]:
         """The getter of what is added to the aggregate."""
         if isinstance(self.aggregate, TimeWeighted):
-            return self._held_value
+            field = self.value.name if isinstance(self.value, Field) else None
+            return partial(held_value, self.value, field)
         if self.takes_times:
             return self._timed_value
         if self.takes_kinds:
@@ -358,30 +365,9 @@ class Column:
             return None
         return self.aggregate.shared
 
-    def _held_value(self, record: Any) -> tuple[float, Any] | None:
-        """The time and the value, which is None at a marker. None if the record says nothing about it."""
-        value = _unless_marked(self.value, record, otherwise=None)
-        if value is not None:
-            return record.t_event, None if is_marker(value) else value
-        if isinstance(self.value, Field):
-            ends_hold = states_no_value(record, self.value.name)
-        else:
-            ends_hold = has_no_value(record)
-        return (record.t_event, None) if ends_hold else None
-
     def _timed_value(self, record: Any) -> tuple[float, Any] | None:
         value = self.value(record)
         return None if value is None else (record.t_event, value)
-
-
-def _unless_marked(function: Callable[[Any], Any], record: Any, *, otherwise: Any) -> Any:
-    """Call a job's function. One such as `record.value / 1000` need not expect a marker."""
-    try:
-        return function(record)
-    except (TypeError, ValueError, KeyError):
-        if has_no_value(record):
-            return otherwise
-        raise
 
 
 def key_getter(parts: Sequence[Callable[[Any], Any]]) -> Callable[[Any], tuple[Key, ...]]:
@@ -543,15 +529,17 @@ class _States:
     def take(self, record: AnyRecord) -> None:
         grouping = self._grouping
         if grouping.time_weighted and has_no_value(record):
-            if grouping.where is not None and not _unless_marked(grouping.where, record, otherwise=True):
+            if grouping.where is not None and not unless_marked(grouping.where, record, otherwise=True):
                 return
-            values = self._at_marker(record)
+            values = [
+                operand_at_marker(column.aggregate, column.operand, record) for column in grouping.stateful
+            ]
         elif grouping.where is not None and not grouping.where(record):
             return
         else:
             values = [operand(record) for operand in grouping.operands]
         if str in map(type, values):
-            values = self._without_markers(record, values)
+            values = without_markers(values, grouping.numeric, record)
         key = grouping.key(record)
         if all(value is None for value in values):
             return
@@ -568,28 +556,6 @@ class _States:
         grouping = self._grouping
         packed = sorted((keys.pack(key), key) for key in states)
         return ((data, piece) for data, key in packed for piece in grouping.pieces(states[key]))
-
-    def _at_marker(self, record: AnyRecord) -> list[Any]:
-        """The operands of a record without a value. A gap record only ends holds, and is not counted."""
-        values: list[Any] = []
-        for column in self._grouping.stateful:
-            if is_gap_record(record) and not isinstance(column.aggregate, TimeWeighted):
-                values.append(None)
-            else:
-                values.append(_unless_marked(column.operand, record, otherwise=None))
-        return values
-
-    def _without_markers(self, record: AnyRecord, values: list[Any]) -> list[Any]:
-        """Drop a word such as `unavailable` from all columns, if one of them needs a number in its place.
-
-        Live devices send such words, and a table's reader keeps them in a column that has other text.
-        """
-        if not any(map(is_marker, values)):
-            return values
-        operands = (_unless_marked(getter, record, otherwise=None) for getter in self._grouping.numeric)
-        markers = list(filter(is_marker, operands))
-        markers += [(record.t_event, marker) for marker in markers]  # as `First` and `Last` get them
-        return [None if value in markers else value for value in values]
 
     def _add(self, key: tuple[Key, ...], values: list[Any]) -> None:
         states = self._states.get(key)
