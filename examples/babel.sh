@@ -1,5 +1,5 @@
 #!/bin/sh
-# Lets babeld route an emulated device. babel.toml starts it on each one.
+# Lets babeld route an emulated device. babel.toml starts it on each one. Arguments are passed to babeld.
 set -eu
 : "${BIRDHOUSE_STARTED:?this script changes routes, so only an emulated device may run it}"
 command -v babeld >/dev/null || { echo "babeld is missing: install Debian's package babeld"; exit 1; }
@@ -24,4 +24,4 @@ done
 
 # -w treats every interface as wireless. The other options keep babeld away from the machine's own files.
 # shellcheck disable=SC2086
-exec babeld -w -t $table -c /dev/null -I '' -S "$BIRDHOUSE_DIR/state" $interfaces
+exec babeld -w -t $table -c /dev/null -I '' -S "$BIRDHOUSE_DIR/state" "$@" $interfaces

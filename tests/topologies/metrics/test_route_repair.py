@@ -79,6 +79,10 @@ def test_a_misspelled_preset_gets_a_suggestion():
 @pytest.mark.needs("babeld")
 @pytest.mark.patient
 def test_babeld_finds_the_route_that_static_routes_lack(tmp_path):
-    keys = {"route_convergence_s": "never", "fault": crash("relay1", at_s=0), "warmup_s": 2, "duration_s": 45}
+    # By default, babeld repeats its routes only every 16 s, so two lost broadcasts would outlast the run.
+    # With a hello every 0.5 s, it repeats them every 2 s.
+    (babeld,) = tomllib.loads(EXAMPLE)["program"]
+    babeld["argv"] += ["-h", "0.5"]
+    keys = SHORT | {"route_convergence_s": "never", "fault": crash("relay1", at_s=0), "program": [babeld]}
     assert summary_of(tmp_path / "static", **keys).flows.goodput_min_kbps == 0
     assert summary_of(tmp_path, "mininet", **keys).flows.goodput_min_kbps > 0
