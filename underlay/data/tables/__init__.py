@@ -15,7 +15,8 @@ Finding a layout:
   `column_types` and `event_logs`.
 - How are numbers and times written? `cells` and `times` recognise and parse the notations. `notations`
   combines the evidence of all files.
-- Which times need more? `short_years`, `named_zones`, `repeated_hours`, `recording_times` and `undated`.
+- Which times need more? `short_years`, `named_zones`, `repeated_hours`, `recording_times`, `yearless` and
+  `undated`.
 - What if there are no times? `untimed` and `totals`.
 - What can the user state? `options` (`option_checks`), or a `schema` (`schema_layouts`, `schema_saving`).
 - How is a logger's export recognised? `known_formats`, which are `partial_schemas` in the folder `known/`.

@@ -16,6 +16,7 @@ from underlay.data.tables.cells import number_of
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.recording_times import FROM_NAME, is_offset, pattern_and_day, start_and_offset_s
 from underlay.data.tables.short_years import SHORT_DATE, is_unlikely_with_year_last, short_dates, year_place
+from underlay.data.tables.yearless import lacks_year, yearless_moment
 from underlay.data.times import OFFSET, parse_iso, zone_names, zone_of
 from underlay.errors import InputError
 
@@ -131,6 +132,8 @@ def moment_of(cell: str, form: str) -> datetime:
         start, offset_s = start_and_offset_s(text, form)
         return start + timedelta(seconds=offset_s)
     if "%" in form:
+        if lacks_year(form):
+            return yearless_moment(text, form)
         pattern, day = pattern_and_day(form)
         moment = datetime.strptime(text, pattern)  # noqa: DTZ007
         return datetime.combine(day, moment.timetz()) if day else moment
