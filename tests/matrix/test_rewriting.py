@@ -17,6 +17,7 @@ from gateway.mapreduce.executors import deployed
 from gateway.mapreduce.jobs import names, ready_made
 from gateway.mapreduce.model.job import IMPORTED_PARAMETER, load
 from gateway.mapreduce.model.objects import object_source
+from tests.gateway.importing.test_levels import TABLE as LEVELS_TABLE
 from tests.matrix.servers import Servers
 from underlay.errors import BirdhouseError
 
@@ -199,8 +200,6 @@ def test_hidden_names_and_kept_units_give_one_result(store, tmp_path, case, rout
 
 SPELLINGS = {
     "series": (PROBES, "('moisture').where(lambda r: r{}).key('device')", "sensor"),
-    "device": (PROBES, "('moisture').where(lambda r: r.fields['sensor']).key(lambda r: r{})", ".device"),
-    "value": (POND, "(device='p').value(lambda r: r.fields['depth'] * (r{} or 0))", ".value"),
     "kind": (POND, "(device='p').value(lambda r: r.fields['depth']).key(lambda r: r{})", ".kind"),
     "length": (POND, "('water_temp').where(lambda r: r{}).value(lambda r: len(r.fields))", "depth"),
     "listed": (
@@ -230,12 +229,50 @@ def test_a_computed_name_gives_the_result_of_a_literal(store, tmp_path, case):
         assert rows_after_advice(path, data) == expected, data
 
 
+DEPTH = "value(lambda r, c='depth': r.fields.get(c, 0))"
+RELEASED = {
+    "window": (None, f"().{DEPTH}.window('1h').aggregate(x=Sum())", [3, 4]),
+    "key": (None, f"(device='[mp]').key('device').{DEPTH}.aggregate(x=Mean())", [0, 3.5]),
+    "mapper": (
+        None,
+        "().map(lambda r, c='depth': [(0, r.fields.get(c, 0))], lambda _, v: {'x': sum(v)})",
+        [7],
+    ),
+    "value": (POND, "().value(lambda r: r.fields['depth'] * getattr(r, 'value')).aggregate(x=Sum())", [422]),
+    "device": (
+        PROBES,
+        "('moisture').where(lambda r: r.fields['sensor']).key(lambda r: getattr(r, 'device'))"
+        ".aggregate(x=Sum())",
+        [20, 60],
+    ),
+}
+"""A table (None: the store), a job, and its result in release 0.4.0."""
+
+
+@pytest.mark.parametrize("case", RELEASED)
+def test_released_jobs_with_hidden_names_keep_their_results(store, tmp_path, case):
+    table, job, expected = RELEASED[case]
+    path, file = tmp_path / "job.py", tmp_path / "in.csv"
+    path.write_text(f"from birdhouse import Mean, Observations, Sum\njob = Observations{job}\n")
+    file.write_text(table or "")
+    assert sorted(row["x"] for row in rows_of(str(path), file if table else store)) == expected
+
+
 def test_a_computed_kind_needs_no_help_from_the_client(store, tmp_path, monkeypatch):
     monkeypatch.setattr(deployed, "with_names", lambda source: source)  # as with plain HTTP
     _, job, expected = HIDDEN["computed_kind"]
     path = tmp_path / "job.py"
     path.write_text(f"{HEAD}job = {job}\n")
     assert [row["x"] for row in rows_after_advice(path, store)] == [expected]
+
+
+def test_a_gateway_refuses_a_total_of_two_levels(modules):
+    path = modules / "observations.csv"
+    path.write_text(LEVELS_TABLE)
+    with closing(Servers("off")) as servers:
+        birdhouse.import_files(path, servers.service.folder)
+        with pytest.raises(BirdhouseError, match="by=device,observationLevel"):
+            birdhouse.query("count", servers.service.folder)
 
 
 def test_sql_keeps_the_units_of_imported_tables(store):

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from gateway.mapreduce import jobs as ready
-from gateway.mapreduce.api.job_probes import check_levels, check_stored_fields
+from gateway.mapreduce.api.job_probes import check_stored_fields
 from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.duplicates.planning import plan_job
 from gateway.mapreduce.executors.local import run_local
@@ -170,11 +170,6 @@ def run(
             result = run_on_dask(source, plan, scheduler=scheduler, workers=workers)
     if plan.tables and not result.findings:
         result = msgspec.structs.replace(result, findings=examine(source, plan.splits()))
-
-    def execute(probe: JobSource) -> Result:
-        return run_local(probe, paths) if paths else _run_over_store(probe, at)
-
-    check_levels(source, plan, result, execute)
     if not paths:
         check_stored_mean(source, result)
     # If the store gave no records or values, fetch its series for the diagnostics.
@@ -182,7 +177,7 @@ def run(
     if not paths and (not result.records or empty_fields(source, result)):
         stored = gateway(at).series()
     if stored:
-        check_stored_fields(source, result, stored, execute)
+        check_stored_fields(source, result, stored, lambda probe: _run_over_store(probe, at))
     return outcome_of(source, plan, result, state, stored=stored)
 
 

@@ -38,6 +38,7 @@ from gateway.mapreduce.columnar.summary import Summarizer, Summary
 from gateway.mapreduce.compute.check import SAMPLE_RECORDS, find_violation
 from gateway.mapreduce.compute.files import OnSkipped, records_of_file
 from gateway.mapreduce.compute.job_globals import JobGlobals
+from gateway.mapreduce.compute.level_watch import level_report
 from gateway.mapreduce.compute.map_output import MapOutput
 from gateway.mapreduce.compute.profiling import Profiler, profiling
 from gateway.mapreduce.compute.requests import SAMPLES_MAX, BadRecord, Mapped, MapRequest
@@ -87,7 +88,7 @@ class MapAttempt:
         self._may_read_fields = find_usage(job.does, order.job.text).may_read_fields
         self._globals = JobGlobals(order.job)
         self._convert = Converter((*target_units(order.job), *order.units))
-        wanted = wanted_of(order.job, job)
+        self._wanted = wanted = wanted_of(order.job, job)
         self._lookups = Lookups(wanted)
         self._view = StoredView(
             wanted,
@@ -353,6 +354,7 @@ class MapAttempt:
             suspect_series=self._series.warnings(),
             misuses=counters.misuses | self._globals.misuses(),
             headings=self._job.imported.headings,
+            levels=level_report(self._order, self._job, self._wanted, self._view, self._scratch),
         )
 
     def _take_all(self, records: Iterator[AnyRecord], collector: Collector, counters: Counters) -> None:
@@ -442,7 +444,7 @@ class MapAttempt:
             with self._scratch.reading(split) as stored:
                 if self._rows:
                     records = self._rows.records(stored, selection, self._units.watched)
-                    records = self._lookups.watched(records, self._has_output)
+                    records = self._lookups.watched(records, self._affects_other_series)
                 else:
                     records = self._view.records(stored, selection)
                 if self._drops_stored_copies:
@@ -450,16 +452,18 @@ class MapAttempt:
                 else:
                     yield self._units.watched(records)
 
-    def _has_output(self, record: Record) -> bool:
-        with Counters():  # the job's own counters must not count this call
-            outputs = outputs_of(self._operator, record)
+    def _affects_other_series(self, record: Record) -> bool:
+        """Whether a record changes an aggregate that other series share. A mapper decides that itself."""
         grouping = self._operator
-        if not isinstance(grouping, Grouping) or grouping.key_parts or grouping.windows:
-            return bool(outputs)  # even a zero may add a row to the result
-        return not all(
-            isinstance(grouping.columns[place].aggregate, Sum) and value == 0
-            for place, (_, value) in outputs.items()
-        )
+        if not isinstance(grouping, Grouping):
+            return False
+        with Counters():  # the job's own counters must not count this call
+            outputs = outputs_of(grouping, record)
+        for place, (key, value) in outputs.items():
+            adds_nothing = isinstance(grouping.columns[place].aggregate, Sum) and value == 0
+            if not adds_nothing and record.device not in cast("tuple[object, ...]", key):
+                return True
+        return False
 
     def _records_of(
         self, file: FileSplit, number: int, left_out: OnSkipped, profiler: Profiler | None

@@ -16,6 +16,7 @@ import msgspec
 from gateway.formats.reading import device_name
 from gateway.import_records.tables import REMAINDER_KIND, ImportedTable
 from gateway.mapreduce.model.intervals import ends_intervals
+from gateway.mapreduce.model.levels import level_column
 from gateway.mapreduce.model.row_kinds import differ_in_label, stored_kinds_called
 from underlay.data.meaning import key_of
 from underlay.data.tables.event_logs import EVENT_KIND
@@ -63,6 +64,8 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
     """For each table whose times end intervals: its kinds, and its devices (none: all)."""
     directions: tuple[ImportedKind, ...] = ()
     """The series whose values look like directions, although their names do not."""
+    level_kinds: tuple[str, ...] = ()
+    """The stored kinds of the tables that have observation levels (`levels`)."""
 
     @classmethod
     def of(
@@ -73,8 +76,11 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
         kind_columns: set[str] = set()
         row_columns: set[str] = set()
         row_kinds: set[str] = set()
+        level_kinds: set[str] = set()
         for table in tables:
             layout = table.layout
+            if level_column(layout.names):
+                level_kinds.update(table.kinds, [EVENT_KIND])
             for name in columns:
                 field = column_called(layout, name)
                 if not field:
@@ -96,6 +102,7 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
             kind_columns=tuple(sorted(kind_columns)),
             row_columns=tuple(sorted(row_columns)),
             row_kinds=tuple(sorted(row_kinds)) if len(row_kinds) <= _KINDS_MAX else ("*",),
+            level_kinds=tuple(sorted(level_kinds)),
             has_wide_tables=any(table.layout.wide for table in tables),
             intervals=tuple(
                 (tuple(table.kinds), _devices_of(table)) for table in tables if ends_intervals(table.layout)

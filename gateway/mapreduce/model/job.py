@@ -33,7 +33,6 @@ from gateway.mapreduce.model.intervals import refusal
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.keys import Key
-from gateway.mapreduce.model.levels import LEVEL_COLUMN
 from gateway.mapreduce.model.operators import (
     Combiner,
     Field,
@@ -305,7 +304,7 @@ def with_imported(
     # These names mean attributes of a record. Only through `.fields` can `device` or `kind` be a column.
     attributes = {"value"} if ".fields" in source.text else {"value", "device", "kind"}
     fields = [name for name in columns if name and name not in attributes]
-    imported = ImportedNames.of(tables, names, [*fields, LEVEL_COLUMN])
+    imported = ImportedNames.of(tables, names, fields)
     live = live_kinds(tables, names, stored_kinds)
     imported = msgspec.structs.replace(imported, kinds=(*imported.kinds, *live))
     if not tables and not live:
