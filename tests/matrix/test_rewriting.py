@@ -200,6 +200,8 @@ def test_hidden_names_and_kept_units_give_one_result(store, tmp_path, case, rout
 
 SPELLINGS = {
     "series": (PROBES, "('moisture').where(lambda r: r{}).key('device')", "sensor"),
+    "device": (PROBES, "('moisture').where(lambda r: r.fields['sensor']).key(lambda r: r{})", ".device"),
+    "value": (POND, "(device='p').value(lambda r: r.fields['depth'] * (r{} or 0))", ".value"),
     "kind": (POND, "(device='p').value(lambda r: r.fields['depth']).key(lambda r: r{})", ".kind"),
     "length": (POND, "('water_temp').where(lambda r: r{}).value(lambda r: len(r.fields))", "depth"),
     "listed": (
@@ -231,31 +233,18 @@ def test_a_computed_name_gives_the_result_of_a_literal(store, tmp_path, case):
 
 DEPTH = "value(lambda r, c='depth': r.fields.get(c, 0))"
 RELEASED = {
-    "window": (None, f"().{DEPTH}.window('1h').aggregate(x=Sum())", [3, 4]),
-    "key": (None, f"(device='[mp]').key('device').{DEPTH}.aggregate(x=Mean())", [0, 3.5]),
-    "mapper": (
-        None,
-        "().map(lambda r, c='depth': [(0, r.fields.get(c, 0))], lambda _, v: {'x': sum(v)})",
-        [7],
-    ),
-    "value": (POND, "().value(lambda r: r.fields['depth'] * getattr(r, 'value')).aggregate(x=Sum())", [422]),
-    "device": (
-        PROBES,
-        "('moisture').where(lambda r: r.fields['sensor']).key(lambda r: getattr(r, 'device'))"
-        ".aggregate(x=Sum())",
-        [20, 60],
-    ),
+    "window": (f"().{DEPTH}.window('1h').aggregate(x=Sum())", [3, 4]),
+    "key": (f"(device='[mp]').key('device').{DEPTH}.aggregate(x=Mean())", [0, 3.5]),
 }
-"""A table (None: the store), a job, and its result in release 0.4.0."""
+"""A job over the store, and its result in release 0.4.0."""
 
 
 @pytest.mark.parametrize("case", RELEASED)
 def test_released_jobs_with_hidden_names_keep_their_results(store, tmp_path, case):
-    table, job, expected = RELEASED[case]
-    path, file = tmp_path / "job.py", tmp_path / "in.csv"
+    job, expected = RELEASED[case]
+    path = tmp_path / "job.py"
     path.write_text(f"from birdhouse import Mean, Observations, Sum\njob = Observations{job}\n")
-    file.write_text(table or "")
-    assert sorted(row["x"] for row in rows_of(str(path), file if table else store)) == expected
+    assert sorted(row["x"] for row in rows_of(str(path), store)) == expected
 
 
 def test_a_computed_kind_needs_no_help_from_the_client(store, tmp_path, monkeypatch):

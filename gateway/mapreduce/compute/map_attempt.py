@@ -453,12 +453,12 @@ class MapAttempt:
                     yield self._units.watched(records)
 
     def _affects_other_series(self, record: Record) -> bool:
-        """Whether a record changes an aggregate that other series share. A mapper decides that itself."""
+        """Whether a record changes a result that other series share. Any output of a mapper may."""
         grouping = self._operator
-        if not isinstance(grouping, Grouping):
-            return False
         with Counters():  # the job's own counters must not count this call
             outputs = outputs_of(grouping, record)
+        if not isinstance(grouping, Grouping):
+            return bool(outputs)
         for place, (key, value) in outputs.items():
             adds_nothing = isinstance(grouping.columns[place].aggregate, Sum) and value == 0
             if not adds_nothing and record.device not in cast("tuple[object, ...]", key):

@@ -20,6 +20,7 @@ from gateway.mapreduce.model.inputs import BadFile
 from gateway.mapreduce.model.job_code import log_offsets
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.stored_view import stored_kind
+from underlay.data.tables.event_logs import EVENT_KIND
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.views import Wanted, columns_called, needs_rows
 
@@ -41,28 +42,25 @@ class Lookups:
         """A column that was supplied on request. Had the job named it, `fields` would list it."""
         self._lists_fields = False
 
-    def deciding_attributes(self, layout: Layout) -> list[str]:
-        """The attributes that the plan takes for unused, and that are only placeholders in this view."""
+    def deciding_attributes(self, layout: Layout) -> dict[str, str]:
+        """The attributes that the plan takes for unused, and what reading each would decide in this view."""
         wanted = self._wanted
-        is_by_row = layout.kind_name == "row" and layout.kind < 0 and not layout.wide
-        if not is_by_row or not any(field.numeric for field in layout.fields):
-            return []
-        # For a job that names a file's column, a row's value is its first number. Released jobs rely on that.
-        names_column = any(
-            field.name in (*wanted.columns, *wanted.words) for field in (*layout.fields, *layout.named)
-        )
-        placeholders = ["kind"] if names_column and not self._imported else ["kind", "value"]
-        deciding = []
-        for name in placeholders:
-            reading_it = replace(wanted, rows=False, attributes=(*wanted.attributes, name))
-            if name not in wanted.attributes and not needs_rows(layout.shape, reading_it, names_columns=True):
-                deciding.append(name)
-        return deciding
+        decisions = {}
+        is_by_row = layout.kind_name in ("row", EVENT_KIND) and layout.kind < 0 and not layout.wide
+        if is_by_row and any(field.numeric for field in layout.fields):
+            for name in ("kind", "value"):
+                reading_it = replace(wanted, rows=False, attributes=(*wanted.attributes, name))
+                if not needs_rows(layout.shape, reading_it, names_columns=True):
+                    decisions[name] = _ROW_OR_READING
+        named = (at for name in wanted.columns for at in columns_called(name, list(layout.names)))
+        if any(self._may_merge_series(layout, at) for at in named):
+            decisions["device"] = "the names of the devices"
+        return {name: decision for name, decision in decisions.items() if name not in wanted.attributes}
 
-    def on_attribute(self, name: str, caller: FrameType) -> None:
+    def on_attribute(self, name: str, decision: str, caller: FrameType) -> None:
         """`caller` has read one of the `deciding_attributes`."""
         if not self._contradiction and not _is_engine(caller) and _is_used_by_job():
-            self._contradiction = f"record.{name}", _ROW_OR_READING
+            self._contradiction = f"record.{name}", decision
 
     def on_listing(self, caller: FrameType) -> None:
         """`caller` has counted a record's fields, or iterated over them."""

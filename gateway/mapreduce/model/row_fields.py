@@ -61,7 +61,7 @@ class Columns:
 
     def _property(self, base: type[Record], name: str) -> property:
         def read(record: Record) -> Any:
-            self.lookups.on_attribute(name, sys._getframe(1))
+            self.lookups.on_attribute(name, self._deciding[name], sys._getframe(1))
             if name in vars(record):
                 return vars(record)[name]
             return getattr(base, name).__get__(record)  # a cached property
