@@ -1,12 +1,15 @@
 """A stand-in for the store, which takes imports and runs jobs in one process."""
 
+import asyncio
 import shutil
 from pathlib import Path
+from types import SimpleNamespace
 
 import msgspec
 
 from edge.observation import Observation
-from gateway.import_records.tables import ImportedTable, merged
+from gateway.http.reads import _EXPORTS
+from gateway.import_records.tables import REMAINDER_KIND, ImportedTable, merged
 from gateway.importing.checking import InputFiles
 from gateway.mapreduce.api import job_sql
 from gateway.mapreduce.api.job_runs import Outcome
@@ -22,6 +25,12 @@ from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from tests.gateway.importing.pipeline import read_and_sort
 from underlay.data.tables.options import TableOptions
+
+LEVELS_TABLE = """deploymentID,eventStart,observationLevel,observationType,scientificName,count,mediaID
+a,2025-05-01T05:00Z,event,animal,fox,2,
+a,2025-05-01T05:01Z,media,animal,fox,2,m1
+a,2025-05-01T05:02Z,media,animal,fox,1,m2
+"""
 
 
 class Store:
@@ -83,3 +92,13 @@ def answer(query, *paths, **options):
 
 def rows_of(result):
     return sorted(result.table().rows, key=repr)
+
+
+def exported(records, format_):
+    async def pages():
+        yield SimpleNamespace(observations=[record for record in records if record.kind != REMAINDER_KIND])
+
+    async def body():
+        return b"".join([piece async for piece in _EXPORTS[format_][0](pages())])
+
+    return written(asyncio.run(body()).decode(), f"export.{format_}")

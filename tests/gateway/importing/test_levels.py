@@ -6,22 +6,15 @@ from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.job import JobSource
 from gateway.mapreduce.model.levels import LevelReport
-from tests.gateway.importing.list_store import rows_of, written
-from tests.gateway.importing.test_names import exported
+from tests.gateway.importing.list_store import LEVELS_TABLE, exported, rows_of, written
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration
 
-TABLE = """deploymentID,eventStart,observationLevel,observationType,scientificName,count,mediaID
-a,2025-05-01T05:00Z,event,animal,fox,2,
-a,2025-05-01T05:01Z,media,animal,fox,2,m1
-a,2025-05-01T05:02Z,media,animal,fox,1,m2
-"""
-
 
 @pytest.fixture(params=["file", "store", "ndjson", "csv"])
 def run(request, store):
-    path = written(TABLE)
+    path = written(LEVELS_TABLE)
     store.add(path)
     if request.param == "store":
         return store.job

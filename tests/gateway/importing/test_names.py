@@ -1,20 +1,17 @@
 """A name means the same readings in a file, in the store after its import, and in the store's exports."""
 
-import asyncio
 import json
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
-from gateway.http.reads import _EXPORTS
-from gateway.import_records.tables import REMAINDER_KIND
 from gateway.importing.checking import InputFiles
 from gateway.mapreduce.api import job_runs, job_sql
 from gateway.mapreduce.executors import deployed
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.output.diagnosis import diagnose
-from tests.gateway.importing.list_store import answer, written
+from tests.gateway.importing.list_store import answer, exported, written
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 
@@ -50,16 +47,6 @@ CASES = {
     "power": long("Power", "kW"),
     "WindSpeed": long("wind speed"),
 }
-
-
-def exported(records, format_):
-    async def pages():
-        yield SimpleNamespace(observations=[record for record in records if record.kind != REMAINDER_KIND])
-
-    async def body():
-        return b"".join([piece async for piece in _EXPORTS[format_][0](pages())])
-
-    return written(asyncio.run(body()).decode(), f"export.{format_}")
 
 
 def hourly(*paths, **parameters):
