@@ -19,6 +19,7 @@ from gateway.import_records.tables import ImportedTable
 from gateway.mapreduce.api.job_runs import Outcome, outcome_of, run
 from gateway.mapreduce.columnar.scan import obstacle
 from gateway.mapreduce.duplicates.planning import mark_copies
+from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.model.bounds import narrowed
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import BadFile, InputPlan, Selection, plan_inputs
@@ -43,8 +44,9 @@ from gateway.mapreduce.sql.series_warnings import relevant_warnings
 from gateway.mapreduce.sql.source import FILE_COLUMN, source_of_files
 from gateway.mapreduce.sql.stored_readings import spell_as_in_query
 from gateway.mapreduce.sql.stored_source import views_of_store
-from gateway.mapreduce.sql.unit_check import check_units, may_convert
+from gateway.mapreduce.sql.unit_check import check_conversion, check_units, may_convert, may_repeat_conversion
 from gateway.mapreduce.sql.usage import QueryUsage, without_comments
+from gateway.mapreduce.sql.written_units import series_source, written_rows
 from underlay.data.tables.locations import InputName, input_files
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.schema import embedded
@@ -135,6 +137,12 @@ def run_sql(
                 loaded = replace(loaded, records=len(database.view("source")))
         elif needs_source:
             loaded = replace(loaded, records=len(database.view("readings")))  # without the remainders
+        written = []
+        is_converted = has_converted_columns or any(layout.units for layout in plan.layouts if layout)
+        if is_converted and needs_readings and not rule and may_repeat_conversion(usage):
+            listing = series_source(selection)
+            series = run_local(listing, plan) if paths else run(listing, "birdhouse", at=at).result
+            written = written_rows(database, series)
         if reads_store:
             spell_as_in_query(database, imported, usage)
         if needs_readings and not needs_source and selection == Selection():
@@ -146,6 +154,8 @@ def run_sql(
             return run_sql(
                 usage.written, paths, table, since=since, until=until, at=at, casts=casts, units=units
             )
+        for of_kind in written:
+            check_conversion(database, usage, plan, of_kind)
         if needs_source:  # its columns have the units of their headings, not those of the readings
             loaded = replace(loaded, facts=replace(loaded.facts, units=None))
         stored_headings = [name for stored in imported for name in stored.layout.names]

@@ -20,7 +20,7 @@ from gateway.mapreduce.model.row_kinds import aliased
 from gateway.observations.readings import from_cell
 from underlay.data.tables.blocks import BLOCK_BYTES, Block, blocks, text_blocks
 from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.rows import readings, sequence_of
+from underlay.data.tables.rows import readings, sequence_of, units_of
 
 OnSkipped = Callable[[str, str], None]
 """Called with the location and the reason for each skipped row."""
@@ -138,6 +138,8 @@ def _rows(
     lookups: Lookups | None = None,
 ) -> Iterator[Record]:
     complete = Columns(layout, layout, lookups).attached if lookups and not layout.has_payloads else None
+    if layout.units:
+        complete = partial(_with_conversion, layout, {field.name: field for field in layout.fields}, complete)
     return readings(
         layout,
         text_blocks,
@@ -145,6 +147,19 @@ def _rows(
         lambda line, why: left_out(f"{split.name} line {line}", why),
         complete=complete,
     )
+
+
+def _with_conversion(
+    layout: Layout,
+    fields: dict[str, Field],
+    complete: Callable[..., Record] | None,
+    record: Record,
+    cells: Any,
+) -> Record:
+    field = fields[record.kind] if layout.wide else layout.value
+    if field and (record.kind in layout.units or "" in layout.units):
+        record.conversion = units_of(record.kind, field, cells, layout)
+    return complete(record, cells) if complete else record
 
 
 def _maker(layout: Layout) -> Callable[..., Record]:

@@ -180,6 +180,7 @@ class MapAttempt:
         ):
             if _has_stored_readings(self._order.given):
                 records = self._series.watched(records)
+            records = self._units.sampled(records, self._order.given)
             self._take_all(records, collector, counters)
         return self._outcome(collector, counters)
 

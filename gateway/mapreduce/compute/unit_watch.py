@@ -46,8 +46,9 @@ from gateway.mapreduce.model.units import (
     UnitReport,
     Watch,
 )
-from gateway.mapreduce.model.usage import find_usage, may_read_payloads
+from gateway.mapreduce.model.usage import DeclaresUsage, find_usage, may_read_payloads
 from gateway.mapreduce.unit_trials.key_watch import KeyWatch, column_units
+from gateway.mapreduce.unit_trials.table_watch import TableWatch
 from gateway.mapreduce.unit_trials.value_trials import origin_of
 from underlay.data.meaning import names_a_unit, unit_name
 from underlay.data.tables.layout import Layout
@@ -88,7 +89,12 @@ class UnitWatch:
         self._column_units = defaultdict[str, set[str]](set)
         """By kind, the units of the columns that the job names."""
         self._examples = defaultdict[str, dict[str, Origin]](dict)
-        watched_kinds = {kind: target for kind, target in targets if isinstance(target, Watch)}
+        watches = [(kind, target) for kind, target in targets if isinstance(target, Watch)]
+        self._tables = TableWatch(job.does, {kind: watch.written for kind, watch in watches if watch.written})
+        is_export = isinstance(job.does, DeclaresUsage)
+        self._tries_tables = self._is_needed and self._has_code and not is_export and not job.units
+        self._is_repeated = bool(watches)
+        watched_kinds = {kind: watch for kind, watch in watches if not watch.written}
         self._keys = KeyWatch(job, watched_kinds)
         self.watches_keys = bool(watched_kinds)
         """Whether a `KeyWatch` is active. Every record must then go through `collector`."""
@@ -100,6 +106,15 @@ class UnitWatch:
 
     def begin_file(self, file: FileSplit) -> None:
         self._keys.begin_file(file.layout, self._wanted.columns)
+
+    def sampled(self, records: Iterator[AnyRecord], split: str | FileSplit) -> Iterator[AnyRecord]:
+        """The records. Some are kept for trials if the job's code could repeat a table's conversion."""
+        may_be_converted = self._job.rebuilds_rows
+        if isinstance(split, FileSplit):
+            may_be_converted = any(file.layout.units for file in split.files if file.layout)
+        if self._tries_tables and (may_be_converted or self._is_repeated):
+            return self._tables.watched(records)
+        return records
 
     def watched(self, records: Iterable[AnyRecord]) -> Iterator[AnyRecord]:
         """Yield the records, and note the unit of each one afterwards if the job has decoded its payload."""
@@ -145,6 +160,9 @@ class UnitWatch:
             separates=self._separation(),
             converts=self._conversion(),
             uses=self._keys.report(),
+            operands=self._keys.operands(),
+            written=self._tables.series(),
+            verdicts=self._tables.verdicts(),
             examples={kind: tuple(by_unit.values()) for kind, by_unit in self._examples.items()},
         )
 

@@ -11,6 +11,7 @@ keep the records of each instant together (`KeyRanges.whole_rows`). The task the
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from copy import copy
 from functools import lru_cache
 from itertools import groupby
 from operator import attrgetter
@@ -30,7 +31,7 @@ from gateway.mapreduce.model.row_fields import Columns
 from gateway.mapreduce.model.split_file import observations_in
 from gateway.mapreduce.model.stored_view import StoredView
 from gateway.observations.readings import is_event
-from underlay.data.meaning import unit_name
+from underlay.data.meaning import base_unit, unit_name
 from underlay.data.tables.cells import EMPTY_CELLS, value_parser
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.views import Wanted, needs_rows, unconverted, view
@@ -197,14 +198,22 @@ class _TableView:
         A filter such as `fields["Air"] < 32` needs the file's unit, although the store has °C.
         """
         if self._values[observation.kind].at not in self._inspected and not self._wanted.keeps_units:
-            return self._stored.record(observation)
+            record = self._stored.record(observation)
+            if self._values[observation.kind].at in self._table.is_whole:
+                unit, target = self._file_unit(observation, row), unit_of(copy(record).fields)
+                if unit and base_unit(unit) == base_unit(target):
+                    record.conversion = unit, target
+            return record
         return self._in_file_unit(observation, row)
 
-    def _in_file_unit(self, observation: Observation, row: TableRow) -> Record:
+    def _file_unit(self, observation: Observation, row: TableRow) -> str:
         column = self._values[observation.kind]
         unit_at = self._layout.unit
         stated_unit = row.cells[unit_at] if unit_at >= 0 else ""
-        unit = unit_name(stated_unit or column.unit)
+        return unit_name(stated_unit or column.unit)
+
+    def _in_file_unit(self, observation: Observation, row: TableRow) -> Record:
+        unit = self._file_unit(observation, row)
         record = self._stored.record(observation, unit)
         if self._wanted.keeps_units and unit:  # undo the import's conversion
             return Converter(((record.kind, unit),))(record)

@@ -66,6 +66,8 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
     """The series whose values look like directions, although their names do not."""
     level_kinds: tuple[str, ...] = ()
     """The stored kinds of the tables that have observation levels (`levels`)."""
+    converted_kinds: tuple[str, ...] = ()
+    """The kinds in columns whose unit an import has converted."""
 
     @classmethod
     def of(
@@ -96,7 +98,14 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
                     kind_columns.add(field.name)
                 else:
                     row_columns.add(field.name)
+        converted = {
+            kind
+            for table in tables
+            for kind, field in table.value_columns().items()
+            if field.at in table.is_whole
+        }
         return cls(
+            converted_kinds=tuple(sorted(converted)) if len(converted) <= _KINDS_MAX else ("*",),
             kinds=tuple(imported_kinds(tables, kinds)),
             headings=tuple(sorted(headings)),
             kind_columns=tuple(sorted(kind_columns)),
@@ -120,6 +129,13 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
         return any(
             _selects(names, kinds) and _selects(device_names, devices) for kinds, devices in self.intervals
         )
+
+    def selects_converted(self, pattern: str) -> bool:
+        """Whether a pattern of kinds selects values that an import has converted."""
+        if self.converted_kinds in ((), ("*",)):
+            return bool(self.converted_kinds)
+        aliases = [alias.kind for alias in self.kinds if alias.name == pattern]
+        return _selects([pattern, *aliases], self.converted_kinds)
 
     def needs_rows(self, wanted: Wanted) -> bool:
         """Whether the job needs rebuilt rows. Aggregates of single columns do not need them."""

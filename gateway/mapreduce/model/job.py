@@ -45,8 +45,8 @@ from gateway.mapreduce.model.operators import (
 )
 from gateway.mapreduce.model.printing import printing_to_stderr
 from gateway.mapreduce.model.stored_view import stored_kind
-from gateway.mapreduce.model.units import UNIT_RULE_PARAMETER, UNIT_RULES, Conversions
-from gateway.mapreduce.model.usage import Usage, find_usage, find_wanted, may_read_payloads
+from gateway.mapreduce.model.units import AS_WRITTEN, UNIT_RULE_PARAMETER, UNIT_RULES, Conversions
+from gateway.mapreduce.model.usage import DeclaresUsage, Usage, find_usage, find_wanted, may_read_payloads
 from underlay.data.meaning import unit_name
 from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.data.tables.views import Wanted
@@ -270,6 +270,8 @@ def _load_uncached(source: JobSource) -> Job:
     # As a parameter, `keep` leaves tables converted, because jobs of release 0.4.0 rely on that.
     if unit_rule(source.parameters) == "convert":
         job = replace(job, units="convert")
+    elif source.parameters.get(UNIT_RULE_PARAMETER) == AS_WRITTEN:
+        job = replace(job, units="keep")
     if IMPORTED_PARAMETER in source.parameters:
         wanted = wanted_of(source, job)
         # The gateway could not look up a computed kind, so tasks need the tables to check it.
@@ -277,7 +279,10 @@ def _load_uncached(source: JobSource) -> Job:
         hides_kinds = source.file != OBJECT_FILE and not shown.issuperset(wanted.kinds)
         job = replace(job, rebuilds_rows=hides_kinds or imported.needs_rows(wanted))
         # The job may ask for any cell of a row, or needs the cell with the row's unit.
-        if find_usage(job.does, source.text).may_read_fields or job.units == "keep":
+        is_tried = (
+            not job.units and imported.selects_converted(job.source.kind) and _has_own_code(source, job)
+        )
+        if find_usage(job.does, source.text).may_read_fields or job.units == "keep" or is_tried:
             job = replace(
                 job, rebuilds_rows=True, imported=msgspec.structs.replace(imported, row_kinds=("*",))
             )
@@ -376,11 +381,19 @@ def unit_rule(parameters: Mapping[str, Plain]) -> str:
     """The rule that the parameters state, or an empty string. Raises BadFile."""
     for name, value in parameters.items():
         if name == UNIT_RULE_PARAMETER:
-            if value not in UNIT_RULES:
+            if value not in (*UNIT_RULES, AS_WRITTEN):
                 raise BadFile(f"must be convert or keep, not {value!r}", key=name)
-        elif name.startswith(UNIT_PARAMETER) and value in UNIT_RULES:
+        elif name.startswith(UNIT_PARAMETER) and value in (*UNIT_RULES, AS_WRITTEN):
             raise BadFile("must be a unit", key=name, hint=f"use --set '{UNIT_RULE_PARAMETER}={value}'")
-    return str(parameters.get(UNIT_RULE_PARAMETER, ""))
+    rule = str(parameters.get(UNIT_RULE_PARAMETER, ""))
+    return "keep" if rule == AS_WRITTEN else rule
+
+
+def _has_own_code(source: JobSource, job: Job) -> bool:
+    """Whether the user's functions get the records, and so could convert their units."""
+    if isinstance(job.does, DeclaresUsage):
+        return False
+    return may_read_payloads(job.does) and bool(find_usage(job.does, source.text).attributes)
 
 
 def target_units(source: JobSource) -> Conversions:

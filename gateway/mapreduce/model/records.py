@@ -43,6 +43,8 @@ class Record:
     """Whether `sequence` is the device's own number."""
     added_fields: tuple[str, ...] = ()
     """The fields that are not in the payload, such as other cells of an imported row."""
+    conversion: tuple[str, str] | None = None
+    """In a table or import with converted units: the unit in the file, and the unit of `value`."""
 
     def __init__(
         self, device: str, sequence: int, kind: str, t_event: float, t_gen: float, payload: bytes

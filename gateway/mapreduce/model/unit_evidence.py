@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
+from typing import Literal
 
 import msgspec
+
+Verdict = Literal["fits", "doubt", "repeats"]
+"""Whether code expects a table's conversion. With `repeats`, it applies that conversion to some series."""
 
 
 class UnitUse(msgspec.Struct, frozen=True):
@@ -26,6 +30,8 @@ class UnitUse(msgspec.Struct, frozen=True):
     """Hashes of the keys or columns that the values can affect."""
     unproven_at: tuple[int, ...] = ()
     """Those of `reached` at which the same quantity from another origin may give another result."""
+    tried_operands: bool = False
+    """Whether a task's trials included `Watch.operands`."""
 
     def __add__(self, other: UnitUse) -> UnitUse:
         return UnitUse(
@@ -73,3 +79,8 @@ def treats_alike(by_unit: Mapping[str, UnitUse], units: Sequence[str]) -> bool:
     if len(uses) > 1 and is_unclear and ignores_origin:
         return True
     return len(scales) > 1 and all(other == scales[0] for other in scales)
+
+
+def may_convert_twice(verdicts: Collection[Verdict]) -> bool:
+    """A factor that series of all units get, as from kWh to MWh, does not repeat a conversion."""
+    return "doubt" in verdicts or ("repeats" in verdicts and "fits" not in verdicts)

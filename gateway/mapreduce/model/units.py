@@ -13,11 +13,15 @@ a kind. If one split has W and another kW, only the second is mapped again, with
 The evidence is also collected by repeating tasks, so a job with one unit pays nothing for it. With the target
 `Watch`, a task runs the job's code on trial values, and reports a `UnitUse` for each unit. A job with its own
 code is watched before anything is converted, so some of its tasks may run three times.
+
+Tables and imports are converted before a job reads them. Code without a rule is watched there too, and stops
+if it may expect the units in which they were written.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from fnmatch import fnmatchcase
 from itertools import combinations
 from typing import Literal
 
@@ -25,13 +29,15 @@ import msgspec
 
 from gateway.mapreduce.model.counters import sum_counters
 from gateway.mapreduce.model.inputs import AmbiguousFile
-from gateway.mapreduce.model.unit_evidence import UnitUse, treats_alike
+from gateway.mapreduce.model.unit_evidence import UnitUse, Verdict, may_convert_twice, treats_alike
 from underlay.data.meaning import base_unit, common_unit
 from underlay.data.tables.ambiguity import Choice
 
 UNIT_RULE_PARAMETER = "input.unit.*"
 """Overrides `Job.units`. Gateways of release 0.3.0 ignore it."""
 UNIT_RULES = ("convert", "keep")
+AS_WRITTEN = "as-written"
+"""The parameter's value for `units="keep"`. Its value `keep` leaves a job's tables converted, as in 0.4.0."""
 
 
 class Origin(msgspec.Struct, frozen=True, order=True):
@@ -42,11 +48,29 @@ class Origin(msgspec.Struct, frozen=True, order=True):
     labels: tuple[tuple[str, str], ...] = ()
 
 
-class Watch(msgspec.Struct, frozen=True):
+class WrittenSeries(msgspec.Struct, frozen=True, order=True):
+    """A series that a table has in the unit of `origin`, and that a job gets in `target`."""
+
+    origin: Origin
+    target: str
+    t_event: float
+    factors: tuple[tuple[str, int | float], ...]
+    """The cells, such as 1000, from which a job could take its conversion."""
+
+    @property
+    def is_converted(self) -> bool:
+        return self.origin.unit != self.target
+
+
+class Watch(msgspec.Struct, frozen=True, omit_defaults=True):
     """A target that asks tasks to report how the job uses each unit of a kind, instead of converting."""
 
-    examples: tuple[Origin, ...] = ()
+    examples: tuple[Origin, ...]
     """An origin for each unit, so that a task can also try the units that only other tasks have read."""
+    written: tuple[WrittenSeries, ...] = ()
+    """If there are any, tasks report `UnitReport.verdicts` about these series instead."""
+    operands: tuple[Origin, ...] = ()
+    """Every series of the kind, if trials with two series at a time have left a doubt."""
 
 
 Conversions = tuple[tuple[str, str], ...]
@@ -57,8 +81,11 @@ Separation = Literal["nothing", "unknown", "devices", "units"]
 Conversion = Literal["always", "stated", "if-alike", "never"]
 """When payloads are converted. `stated` is for code that says "convert", and `if-alike` if it is silent."""
 REPEATS_MAX = 2
-"""A map task is repeated once to watch it, and once to convert."""
+"""A map task is repeated once to watch it, and once to convert or to try a formula."""
+OPERANDS_MAX = 8
+"""The most series in a formula that trials can show to be right."""
 _SHOWN_KINDS_MAX = 200
+_WRITTEN_MAX = 20
 
 
 class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -81,6 +108,12 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
     """The unit of the job's integral, by the unit of the values."""
     refused: tuple[str, tuple[str, ...]] | None = None
     """In an abridged report, the kind and units that `check` refuses."""
+    written: dict[str, tuple[WrittenSeries, ...]] = {}
+    """By kind, a sample of the series in converted tables. Only for code without a rule."""
+    verdicts: dict[str, tuple[Verdict, ...]] = {}
+    """For each kind whose `written` series were tried."""
+    operands: dict[str, tuple[Origin, ...]] = {}
+    """The series of each watched kind, up to one more than `OPERANDS_MAX`."""
 
     @classmethod
     def merged(cls, reports: Sequence[UnitReport]) -> UnitReport | None:
@@ -91,7 +124,19 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
         columns: dict[str, str] = {}
         uses: dict[str, dict[str, UnitUse]] = {}
         examples: dict[str, tuple[Origin, ...]] = {}
+        written: dict[str, tuple[WrittenSeries, ...]] = {}
+        verdicts: dict[str, tuple[Verdict, ...]] = {}
+        operands: dict[str, tuple[Origin, ...]] = {}
         for report in reports:
+            for kind, origins in report.operands.items():
+                by_series = {
+                    (one.unit, one.device): one for one in sorted([*operands.get(kind, ()), *origins])
+                }
+                operands[kind] = tuple(by_series.values())[: OPERANDS_MAX + 1]
+            for kind, series in report.written.items():
+                written[kind] = sample_of((*written.get(kind, ()), *series))
+            for kind, of_kind in report.verdicts.items():
+                verdicts[kind] = tuple(sorted({*verdicts.get(kind, ()), *of_kind}))
             for kind, origins in report.examples.items():
                 # The last entry of a dict wins, so the reverse order keeps each unit's first origin.
                 ordered = sorted([*examples.get(kind, ()), *origins], reverse=True)
@@ -116,6 +161,9 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
             converts=reports[0].converts,
             uses=uses,
             examples=examples,
+            written=written,
+            operands=operands,
+            verdicts=verdicts,
             integrals={unit: result for report in reports for unit, result in report.integrals.items()},
         )
 
@@ -136,12 +184,16 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
         """
         kinds = sorted(self.kinds, key=lambda kind: -len(self.units_of(kind)))
         shown = set(kinds[:_SHOWN_KINDS_MAX])
+        refused = next(self._refusals(), None)
         return msgspec.structs.replace(
             self,
             payloads={kind: counts for kind, counts in self.payloads.items() if kind in shown},
             tables={kind: units for kind, units in self.tables.items() if kind in shown},
             converted=self.converted[:_SHOWN_KINDS_MAX],
-            refused=next(self._refusals(), None),
+            refused=refused,
+            written={},
+            operands={},
+            verdicts=self.verdicts if refused else {},
             uses={},
             examples={},
         )
@@ -149,7 +201,13 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
     def targets(self) -> Targets:
         """What the job's map tasks must do, given the report of all of them."""
         watched = filter(self._needs_watching, self.kinds)
-        watches = [(kind, Watch(self.examples.get(kind, ()))) for kind in watched]
+        watches = [
+            (kind, Watch(self.examples.get(kind, ()), operands=self._operands_to_try(kind)))
+            for kind in watched
+        ]
+        for kind, series in self.written.items():
+            if any(one.is_converted for one in series):
+                watches.append((kind, Watch((), series)))
         return tuple(dict.fromkeys([*self.converted, *watches, *self.conversions()]))
 
     def conversions(self) -> Iterator[tuple[str, str]]:
@@ -170,7 +228,7 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
         """Whether a task has read values that it should have converted or watched."""
         for kind, target in targets:
             if isinstance(target, Watch):
-                if self.units_of(kind) and kind not in self.uses:
+                if self._misses_watch(kind, target):
                     return True
                 continue
             for unit in self.payloads.get(kind, ()):
@@ -189,17 +247,36 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
     def check(self, subject: str) -> None:
         """Raise BadFile if the job or query has no valid result."""
         for kind, units in self._refusals():
+            if may_convert_twice(self.verdicts.get(kind, ())):
+                raise converted_twice(subject, kind, units, AS_WRITTEN)
             raise mixed_units(subject, kind, units)
 
     def _refusals(self) -> Iterator[tuple[str, tuple[str, ...]]]:
-        if self.separates == "units":
-            return
         if self.refused:
             yield self.refused
+        for kind, series in self.written.items():
+            if may_convert_twice(self.verdicts.get(kind, ())):
+                yield from ((kind, (one.origin.unit, one.target)) for one in series if one.is_converted)
+        if self.separates == "units":
+            return
         if self.converts == "stated":
             for kind in filter(self._may_mix_quantities, self.kinds):
                 yield kind, tuple(self.stated_units_of(kind))
         yield from self.clashes()
+
+    def _misses_watch(self, kind: str, watch: Watch) -> bool:
+        if watch.written:  # a table whose heading has the unit reports its kinds as a pattern
+            has_read = any(kind == name or fnmatchcase(kind, name) for name in (*self.kinds, *self.written))
+            return has_read and kind not in self.verdicts
+        if kind not in self.uses:
+            return bool(self.units_of(kind))
+        return bool(watch.operands) and not all(use.tried_operands for use in self.uses[kind].values())
+
+    def _operands_to_try(self, kind: str) -> tuple[Origin, ...]:
+        operands = self.operands.get(kind, ())
+        is_open = kind in dict(self.clashes()) and kind not in dict(self.conversions())
+        is_convertible = len({base_unit(origin.unit) for origin in operands}) == 1
+        return operands if is_open and is_convertible and len(operands) <= OPERANDS_MAX else ()
 
     def _needs_watching(self, kind: str) -> bool:
         units = self.stated_units_of(kind)
@@ -228,6 +305,27 @@ def mixed_units(subject: str, kind: str, units: Sequence[str]) -> AmbiguousFile:
         _choice("your code converts them itself", "keep"),
     ]
     return AmbiguousFile(f"{clash}, and your code may combine some of them unconverted", choices)
+
+
+def converted_twice(subject: str, kind: str, units: Sequence[str], keep: str) -> AmbiguousFile:
+    """The error for code that may expect a table's own units. `keep` is the rule that gives it those."""
+    unit, target = units
+    choices = [
+        _choice(f"your code expects {target}", "convert"),
+        _choice("your code expects the units of the table", keep),
+    ]
+    problem = f"Birdhouse converts {kind} from {unit} to {target}, but your code may expect it unconverted"
+    return AmbiguousFile(f"{subject}: {problem}", choices)
+
+
+def sample_of(series: Iterable[WrittenSeries]) -> tuple[WrittenSeries, ...]:
+    """The first devices of each unit in sort order."""
+    by_unit: dict[str, dict[str, WrittenSeries]] = {}
+    for one in sorted(series):
+        by_device = by_unit.setdefault(one.origin.unit, {})
+        if len(by_device) < _WRITTEN_MAX:
+            by_device.setdefault(one.origin.device, one)
+    return tuple(one for by_device in by_unit.values() for one in by_device.values())
 
 
 def _choice(description: str, rule: str) -> Choice:

@@ -7,11 +7,12 @@ from typing import Any
 from msgspec.structs import replace
 
 from gateway.mapreduce.model.inputs import InputPlan
-from gateway.mapreduce.model.units import Conversions, UnitReport, mixed_units
+from gateway.mapreduce.model.unit_evidence import may_convert_twice
+from gateway.mapreduce.model.units import Conversions, UnitReport, converted_twice, mixed_units
 from gateway.mapreduce.output.parquet import literal
 from gateway.mapreduce.sql.readings import field_columns
 from gateway.mapreduce.sql.usage import QueryUsage
-from gateway.mapreduce.unit_trials.queries import QueryTrials, names_unit
+from gateway.mapreduce.unit_trials.queries import QueryTrials, WrittenRow, names_unit
 
 
 def may_convert(query: str) -> bool:
@@ -31,8 +32,7 @@ def check_units(
         return ()
 
     def trials(kind: str) -> QueryTrials:
-        fields = field_columns(database, f"(FROM exported WHERE kind = {literal(kind)})")
-        return QueryTrials(database, query, plan, kind, usage=usage, fields=fields)
+        return _trials(database, usage, plan, kind)
 
     if rule == "convert":  # what could be converted has been
         for kind in report.kinds:
@@ -51,3 +51,25 @@ def check_units(
     for kind, units in report.clashes():
         raise mixed_units("the query", kind, units)
     return ()
+
+
+def may_repeat_conversion(usage: QueryUsage) -> bool:
+    """Whether a query computes with `value` in `readings`."""
+    return usage.has_arithmetic() and "value" in usage.names and usage.needs_table("readings")
+
+
+def check_conversion(database: Any, usage: QueryUsage, plan: InputPlan, written: list[WrittenRow]) -> None:
+    """Raise InputError if the query may expect these series of one kind in their written units."""
+    for row, unit, target in written:
+        if unit != target:
+            ((kind,),) = database.execute(f"SELECT kind FROM exported WHERE rowid = {row}").fetchall()
+            if usage.excludes("kind", [kind]):
+                return
+            if may_convert_twice(list(_trials(database, usage, plan, kind).verdicts(written))):
+                raise converted_twice("the query", kind, (unit, target), "keep")
+            return
+
+
+def _trials(database: Any, usage: QueryUsage, plan: InputPlan, kind: str) -> QueryTrials:
+    fields = field_columns(database, f"(FROM exported WHERE kind = {literal(kind)})")
+    return QueryTrials(database, usage.query, plan, kind, usage=usage, fields=fields)

@@ -7,5 +7,6 @@ runs their code on trial values. No other package invents values. `model.units` 
 - Does a ratio or a calibration include the conversion? `proofs`.
 - Which keys does each unit reach? `key_watch`.
 - What does an SQL query do? `queries`.
+- Does code expect the conversion that a table or an import has made? `expectation`, `table_watch`.
 - What follows from the trials? `model.unit_evidence`.
 """

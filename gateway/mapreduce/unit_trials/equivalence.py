@@ -11,7 +11,7 @@ from math import isclose
 from typing import NamedTuple
 
 from gateway.mapreduce.model.units import Origin
-from gateway.mapreduce.unit_trials.proofs import converts_operands, differ_by_calibration
+from gateway.mapreduce.unit_trials.proofs import converts_formula, converts_operands, differ_by_calibration
 from gateway.mapreduce.unit_trials.value_trials import Leaves, Trials, hash_of, response_of
 from underlay.data.meaning import base_unit, convert, unit_name
 
@@ -29,7 +29,13 @@ class Equivalence(NamedTuple):
 
 
 def equivalence(
-    trials: Trials, place: int, value: float, unit: str, origins: Sequence[Origin]
+    trials: Trials,
+    place: int,
+    value: float,
+    unit: str,
+    origins: Sequence[Origin],
+    *,
+    operands: Sequence[Origin],
 ) -> Equivalence | None:
     """Examine one output, which the job emits for `value`. None if the value has no effect on it."""
     base = base_unit(unit)
@@ -41,25 +47,47 @@ def equivalence(
         return of.results([[convert(number, base, in_unit) for number in pair] for pair in pairs], place)
 
     own = results(trials, unit)
-    numbers = _numbers(own)
+    numbers = changing_numbers(own)
     if not numbers:
         return None
 
     def converts(origin: Origin) -> bool:
         other = trials.with_origin(origin)
-        others = _numbers(results(other, origin.unit))
+        others = changing_numbers(results(other, origin.unit))
         if _are_close(numbers, others) or differ_by_calibration(numbers, others, unit, origin.unit):
             return True
 
         def formula(own_value: float, other_value: float) -> list[float]:
-            leaves = trials.joint_result(own_value, other, other_value, place)
-            return [_number(word) for words in leaves.values() for word in words]
+            return numbers_in(trials.joint_result(own_value, [(other, other_value)], place))
 
         return converts_operands(formula, unit, origin.unit)
 
     is_proven = _is_labelled(own, unit) or all(map(converts, origins))
-    fixed = [[f"{number:.5g}" for number in row] for row in _numbers(own[:-1])]
+    if operands and not is_proven:
+        is_proven = _converts_jointly(trials, place, value, unit, operands)
+    fixed = [[f"{number:.5g}" for number in row] for row in changing_numbers(own[:-1])]
     return Equivalence(hash_of(fixed) if fixed else None, is_proven)
+
+
+def _converts_jointly(
+    trials: Trials, place: int, value: float, unit: str, operands: Sequence[Origin]
+) -> bool:
+    """Whether the reducer converts, if it also gets the other series that have this output's key."""
+    key = trials.outputs(value).get(place, ())[:1]
+    others, units = [], [unit]
+    for origin in operands:
+        other = trials.with_origin(origin)
+        output = other.outputs(convert(value, unit, origin.unit)).get(place)
+        if output is None:  # a filter may depend on the unit
+            return False
+        if output[:1] == key:
+            others.append(other)
+            units.append(origin.unit)
+
+    def formula(values: Sequence[float]) -> list[float]:
+        return numbers_in(trials.joint_result(values[0], list(zip(others, values[1:], strict=True)), place))
+
+    return converts_formula(formula, units)
 
 
 def _is_labelled(results: list[Leaves], unit: str) -> bool:
@@ -67,13 +95,13 @@ def _is_labelled(results: list[Leaves], unit: str) -> bool:
     return any(unit_name(str(name)) == unit for result in results for path in result for name in path)
 
 
-def _numbers(results: list[Leaves]) -> list[list[float]]:
+def changing_numbers(results: list[Leaves]) -> list[list[float]]:
     """For each result, whether it exists, and the parts that change with the value."""
-    rows = []
-    for leaves in response_of(results):
-        words = [word for words in leaves.values() for word in words]
-        rows.append([float(bool(leaves)), *map(_number, words)])
-    return rows
+    return [[float(bool(leaves)), *numbers_in(leaves)] for leaves in response_of(results)]
+
+
+def numbers_in(leaves: Leaves) -> list[float]:
+    return [_number(word) for words in leaves.values() for word in words]
 
 
 def _number(word: str) -> float:

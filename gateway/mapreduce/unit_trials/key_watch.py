@@ -28,10 +28,17 @@ from gateway.mapreduce.model.payload_units import stated_unit, value_field
 from gateway.mapreduce.model.records import AnyRecord, Record
 from gateway.mapreduce.model.sorted_runs import Pair
 from gateway.mapreduce.model.unit_evidence import UnitUse
-from gateway.mapreduce.model.units import Watch
+from gateway.mapreduce.model.units import OPERANDS_MAX, Origin, Watch
 from gateway.mapreduce.model.usage import may_read_payloads
 from gateway.mapreduce.unit_trials.equivalence import Equivalence, equivalence
-from gateway.mapreduce.unit_trials.value_trials import UNKNOWN_ORIGIN, Treatment, Trials, hash_of, outputs_of
+from gateway.mapreduce.unit_trials.value_trials import (
+    UNKNOWN_ORIGIN,
+    Treatment,
+    Trials,
+    hash_of,
+    origin_of,
+    outputs_of,
+)
 from underlay.data.meaning import base_unit, convert, unit_name
 from underlay.data.tables.headings import heading_of
 from underlay.data.tables.layout import Layout
@@ -67,6 +74,7 @@ class KeyWatch:
         """By series, outline and output."""
         self._verdicts: dict[object, bool] = {}
         """The results of `Trials.is_interchangeable`, by series and output."""
+        self._operands = defaultdict[str, dict[tuple[str, str], Origin]](dict)
         self._attempts = Counter[object]()
         self._tries = Counter[object]()
         self._equivalences: dict[object, Equivalence | None] = {}
@@ -117,10 +125,14 @@ class KeyWatch:
                 varies=(kind, unit) in self._varying,
                 needs_origin=(kind, unit) in self._needs_origin,
                 quantities=tuple(sorted(self._quantities[kind, unit])[:_OUTLINES_MAX]),
+                tried_operands=bool(self._kinds[kind].operands),
                 reached=tuple(reached.get((kind, unit), ())),
                 unproven_at=tuple(unproven_at.get((kind, unit), ())),
             )
         return uses
+
+    def operands(self) -> dict[str, tuple[Origin, ...]]:
+        return {kind: tuple(by_series.values()) for kind, by_series in self._operands.items()}
 
     def _add_number(self, record: Record, names: tuple[str, ...], kind: str, unit: str) -> None:
         trials = Trials(self._operator, record, names)
@@ -132,6 +144,9 @@ class KeyWatch:
             self._exchange_origins(trials, record, names, kind, unit)
         # The true value comes last, in case the code remembers the previous one.
         outputs = outputs_of(self._operator, _copy(record))
+        operands = self._operands[kind]
+        if outputs and (unit, record.device) not in operands and len(operands) <= OPERANDS_MAX:
+            operands[unit, record.device] = origin_of(record, unit)
         device = record.device if self._has_code else _ANY
         treatments_by_case = self._treatments[device, record.kind, names, unit]
         case = (outline, *outputs)
@@ -169,7 +184,14 @@ class KeyWatch:
                 case = record.device, record.kind, names, unit, place
                 if convertible and self._equivalences.get(case) is None and self._tries[case] < _TRIES_MAX:
                     self._tries[case] += 1
-                    self._equivalences[case] = equivalence(trials, place, value, unit, convertible)
+                    operands = [
+                        one
+                        for one in self._kinds[kind].operands
+                        if (one.unit, one.device) != (unit, record.device)
+                    ]
+                    self._equivalences[case] = equivalence(
+                        trials, place, value, unit, convertible, operands=operands
+                    )
                 evidence = self._equivalences.get(case)
                 if evidence:
                     self._add_equivalence(evidence, kind, unit, self._cells(key, place, record.t_event))

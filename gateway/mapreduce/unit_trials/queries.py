@@ -17,8 +17,8 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
-from functools import cache, cached_property, reduce
-from itertools import islice, pairwise, permutations
+from functools import cache, cached_property, partial, reduce
+from itertools import combinations, islice, pairwise, permutations
 from typing import Any, NamedTuple, Protocol
 
 import duckdb
@@ -29,8 +29,15 @@ from xxhash import xxh3_64_intdigest
 
 from gateway.mapreduce.model.inputs import InputPlan
 from gateway.mapreduce.model.payload_units import unit_in_name
-from gateway.mapreduce.model.unit_evidence import UnitUse
-from gateway.mapreduce.unit_trials.proofs import converts_operands, differ_by_calibration
+from gateway.mapreduce.model.unit_evidence import UnitUse, Verdict
+from gateway.mapreduce.model.units import OPERANDS_MAX
+from gateway.mapreduce.unit_trials.expectation import (
+    compare_operands,
+    compare_series,
+    repeats_conversion,
+    trial_quantities,
+)
+from gateway.mapreduce.unit_trials.proofs import converts_formula, converts_operands, differ_by_calibration
 from underlay.data.meaning import UNIT_NAMES, base_unit, convert, is_one_of, names_a_unit, unit_name
 from underlay.data.tables.units import units_as_read
 
@@ -59,6 +66,14 @@ class Words(Protocol):
 
 def names_unit(query: str) -> bool:
     return any(map(names_a_unit, re.findall(r"\w+", query)))
+
+
+class WrittenRow(NamedTuple):
+    """The first row in `exported` of a series that a table has in `unit`, and the query gets in `target`."""
+
+    row: int
+    unit: str
+    target: str
 
 
 class _Series(NamedTuple):
@@ -110,10 +125,82 @@ class QueryTrials:
         if (
             is_in_doubt
             and is_convertible
-            and (self._converts_operands(combined) or self._calibrates(combined))
+            and (
+                self._converts_operands(combined)
+                or self._calibrates(combined)
+                or self._converts_formula(combined)
+            )
         ):
             return {unit: replace(use, unproven_at=()) for unit, use in uses.items()}
         return uses
+
+    def verdicts(self, written: Sequence[WrittenRow]) -> Iterator[Verdict]:
+        """Whether the query expects the conversion that these series have had. See `expectation`."""
+        target = written[0].target
+        is_first = _among([one.row for one in written])
+        firsts = self._database.execute(
+            f"SELECT rowid, device, value FROM exported WHERE {is_first} ORDER BY 1"
+        ).fetchall()
+        devices = {row: device for row, device, _ in firsts}
+        series = [_Series(devices[one.row], one.unit, [one.row]) for one in written]
+        quantities = trial_quantities(target, firsts[0][2])
+
+        @cache
+        def results(change: str, unit: str) -> list[list[float]]:
+            values = (
+                _in_unit(f"{value!r}::DOUBLE * (1 + rowid % 7 / 1000)", target, unit) for value in quantities
+            )
+            return [self._means(change, _set_value(value, self._of_kind)) for value in values]
+
+        cases = self._written_cases(series)
+        if len(cases) > 1 and len({change for change, _ in cases}) == 1:
+            return  # the query cannot tell the units apart
+        responding: dict[str, set[int]] = {}
+        for change, unit in cases:
+            rows = results(change, target)
+            if repeats_conversion(rows, quantities, unit, target):
+                yield "repeats"
+            curves = enumerate(zip(*filter(None, rows), strict=False))
+            responding.setdefault(unit, set()).update(at for at, curve in curves if len(set(curve)) > 1)
+        for (one, unit), (other, other_unit) in combinations(cases, 2):
+            if unit != other_unit:
+                yield from sorted(
+                    compare_series(partial(results, one), unit, partial(results, other), other_unit, target)
+                )
+
+        def formula(unit: str, other_unit: str, value: float, other_value: float) -> list[float]:
+            others = ", ".join(_literal(one.device) for one in series if one.unit == other_unit)
+            change = _set_value(
+                f"if(device IN ({others}), {other_value!r}::DOUBLE, {value!r})", self._of_kind
+            )
+            compared = responding[unit] & responding[other_unit]
+            return [mean for at, mean in enumerate(self._means(change)) if at not in compared]
+
+        for unit, other_unit in combinations(responding, 2):
+            yield from sorted(
+                compare_operands(cache(partial(formula, unit, other_unit)), unit, other_unit, target)
+            )
+
+    def _written_cases(self, series: Sequence[_Series]) -> list[tuple[str, str]]:
+        """The attribution and unit of the series that the query names, and of two others in each unit."""
+        cases = []
+        for unit in sorted({one.unit for one in series}):
+            named = [one for one in series if one.unit == unit and one.device in self._usage.strings]
+            others = [one for one in series if one.unit == unit and one.device not in self._usage.strings]
+            for one in (*named[:_COMPARED_MAX], *others[:1], *others[-1:]):
+                change = self._attribution(one)
+                if any(other.device == one.device and other.unit != unit for other in series):
+                    # Only the time tells the units of one device apart.
+                    time = f"(SELECT t_event FROM exported WHERE rowid = {one.rows[0]})"
+                    change += f"; UPDATE exported SET t_event = {time} WHERE {self._of_kind}"
+                cases.append((change, unit))
+        return list(dict.fromkeys(cases))
+
+    def _means(self, *changes: str) -> list[float]:
+        """The mean of each column after the changes. A text counts as an arbitrary number."""
+        shown = "if({0} IS NULL, 0, coalesce(try_cast({0} AS DOUBLE), 1 + hash({0}) % 1000))"
+        columns = [np.sort(cells[np.isfinite(cells)]) for cells in self._run(*changes, shown=shown)]
+        return [float(cells.mean()) if len(cells) else 0.0 for cells in columns]
 
     def units_read(self) -> int:
         """The number of units without whose readings the result differs. This changes no value."""
@@ -125,7 +212,7 @@ class QueryTrials:
         count = 0
         for unit in self._units:
             rows = [row for series in self._series if series.unit == unit for row in series.rows]
-            if result(f"DELETE FROM exported WHERE rowid IN (SELECT unnest('{rows}'::BIGINT[]))") != complete:
+            if result(f"DELETE FROM exported WHERE {_among(rows)}") != complete:
                 count += 1
         return count
 
@@ -139,10 +226,20 @@ class QueryTrials:
             return self._numbers(
                 combined,
                 _set_value(repr(other_value), self._of_kind),
-                _set_value(repr(value), f"rowid IN (SELECT unnest('{rows}'::BIGINT[]))"),
+                _set_value(repr(value), _among(rows)),
             )
 
         return converts_operands(formula, unit, other_unit)
+
+    def _converts_formula(self, combined: Sequence[int]) -> bool:
+        if len(self._series) > OPERANDS_MAX:
+            return False
+        conditions = [_among(series.rows) for series in self._series]
+
+        def formula(values: Sequence[float]) -> list[float]:
+            return self._numbers(combined, *map(_set_value, map(repr, values), conditions))
+
+        return converts_formula(formula, [series.unit for series in self._series])
 
     def _calibrates(self, combined: Sequence[int]) -> bool:
         """Whether equal quantities give the same results for all series, apart from a calibration."""
@@ -207,7 +304,7 @@ class QueryTrials:
             for series in self._series:
                 if series.unit != unit:
                     rows += series.rows
-            others = f"rowid IN (SELECT unnest('{rows}'::BIGINT[]))"
+            others = _among(rows)
             trials = [self._run(_set_value(f"2 * value {sign} {beyond}", others)) for sign in "+-"]
             for at, cells in enumerate(columns[: len(explained)]):
                 unchanged = [np.isin(cells, trial[at]) for trial in trials if at < len(trial)]
@@ -317,6 +414,10 @@ class QueryTrials:
 def _in_unit(value: str, unit: str, target: str) -> str:
     offset = convert(0.0, unit, target)
     return f"{value} * {convert(1.0, unit, target) - offset!r} + {offset!r}"
+
+
+def _among(rows: list[int]) -> str:
+    return f"rowid IN (SELECT unnest('{rows}'::BIGINT[]))"
 
 
 def _literal(text: str) -> str:

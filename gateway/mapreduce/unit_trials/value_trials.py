@@ -112,8 +112,13 @@ class Trials:
         others = map(self.with_origin, origins)
         return any(self._combined_with(other, value, place) == baseline for other in others)
 
-    def with_origin(self, origin: Origin) -> Trials:
-        return Trials(self._operator, self._attributed_to(origin), self._names)
+    def with_origin(self, origin: Origin, factors: Sequence[tuple[str, float]] | None = None) -> Trials:
+        """With the origin's `factors`, the record's other numbers stay as they are."""
+        record = self._attributed_to(origin)
+        if factors is not None:
+            numbers = {name: cell for name, cell in self._record.fields.items() if not isinstance(cell, str)}
+            record.fields.update(numbers | {name: cell for name, cell in factors if name in numbers})
+        return Trials(self._operator, record, self._names)
 
     def results(self, trials: Sequence[Sequence[float]], place: int) -> list[Leaves]:
         """The reducer's result for each series of values, or the first output if it does not respond."""
@@ -125,11 +130,21 @@ class Trials:
                     return results
         return [_leaves(series[0].get(place, ())) for series in outputs]
 
-    def joint_result(self, value: float, other: Trials, other_value: float, place: int) -> Leaves:
-        """The reducer's result for one value of this record and one of another."""
+    def joint_result(self, value: float, others: Sequence[tuple[Trials, float]], place: int) -> Leaves:
+        """The reducer's result for one value of this record and one of each other record."""
         if not isinstance(self._operator, Functions):
             return {}
-        return _reduced(self._operator, [self.outputs(value), other.outputs(other_value)], place, copies=1)
+        outputs = [trials.outputs(number) for trials, number in ((self, value), *others)]
+        return _reduced(self._operator, outputs, place, copies=1)
+
+    def reduces_alone(self, value: float, place: int) -> bool:
+        """Whether the reducer's result changes with the value if it gets only this series."""
+        assert isinstance(self._operator, Functions)
+        trials = [self._trial_series(size) for size in (value, 10.0, 1000.0)]
+        return any(
+            _varying([_reduced(self._operator, series, place, copies) for series in trials])
+            for copies in (1, _MANY_COPIES)
+        )
 
     def _trial_series(self, value: float) -> list[Outputs]:
         """The outputs for a few readings that start at `value`."""

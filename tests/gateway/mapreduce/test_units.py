@@ -484,3 +484,32 @@ def test_keep_as_a_parameter_converts_a_table_only_for_jobs_as_released(tmp_path
     path, parameters = table(tmp_path, METERS[:2]), {"input.unit.*": "keep"}
     assert means(run_local(job(MAPPER, parameters), [path])) == [1000]
     assert means(run_sql(SQL, [path], TableOptions(), parameters=parameters).result) == [500.5]
+
+
+@pytest.mark.parametrize(
+    ("formula", "expected"),
+    [
+        ("B * 1000 - A - C", 1200),
+        ("100 * (A + C) / (B * 1000)", 40),
+        ("A * B * 1000", 1e6),
+        ("B - A - C", None),
+        ("B - A / 1000 - C", None),
+        ("(A + B) / C", None),
+        ("(A + C) / B", None),
+        ("A * B * C", None),
+    ],
+)
+def test_a_formula_of_three_devices_runs_only_if_it_converts(tmp_path, formula, expected):
+    readings = [("A", 500, "W"), ("B", 2, "kW"), ("C", 300, "W")]
+    scene, path = stored(readings), export(tmp_path, readings)
+    code = mapper("[(0, (r.device, r.value))]", f"(lambda A, B, C: {formula})(**dict(values))")
+    operands = ", ".join(f"max(value) filter (device = '{name}') {name}" for name in "ABC")
+    query = f"select {formula} as mean from (select {operands} from readings)"
+    state = scene.finished(scene.submit(job(code)))
+    if expected:
+        for result in (scene.result(state.id), result_of(code, path), result_of(query, path)):
+            assert means(result) == [expected]
+    else:
+        assert "unconverted" in state.problem
+        with pytest.raises(InputError, match="unconverted"):
+            result_of(query, path)

@@ -1,0 +1,165 @@
+"""Code over mixed units gives the right result on every route, or stops and offers a rule that gives it."""
+
+import json
+from contextlib import closing
+
+import pytest
+
+import birdhouse
+from birdhouse.queries import QueryResult
+from gateway.mapreduce import JobSource
+from gateway.mapreduce.api.job_runs import run
+from gateway.mapreduce.api.job_sql import run_sql
+from gateway.mapreduce.model.inputs import AmbiguousFile
+from gateway.service.client import client_of
+from tests.matrix.servers import Servers
+from underlay.security.credentials import Role
+
+pytestmark = pytest.mark.integration
+
+MAY_S = 1_714_557_600
+READINGS = [
+    ("a", "power", 1000, "W"),
+    ("b", "power", 1, "kW"),
+    ("a", "temperature", 20, "°C"),
+    ("b", "temperature", 68, "°F"),
+]
+CASES = {
+    "factor": ("power", "V", "V * 1000", 1000, 500500),
+    "fahrenheit": ("temperature", "V", "(V - 32) / 1.8", 20, 20 / 3),
+    "none": ("power", "V", "V", 500.5, 1000),
+    "threshold": ("power", "V > 2000", "V > 2", 0, 0.5),
+}
+"""The kind, the terms for the devices a and b, and their mean with written and with converted values."""
+
+
+def table(path, readings):
+    rows = [f"{MAY_S + n},{','.join(map(str, reading))}\n" for n, reading in enumerate(readings)]
+    path.write_text("time,device,kind,value,unit\n" + "".join(rows), "utf-8")
+    return path
+
+
+@pytest.fixture(scope="module")
+def servers():
+    with closing(Servers("off")) as servers:
+        yield servers
+
+
+@pytest.fixture
+def data(route, servers, tmp_path):
+    file, export = table(tmp_path / "in.csv", READINGS), tmp_path / "export.jsonl"
+    with export.open("w") as lines:
+        for n, (device, kind, value, unit) in enumerate(READINGS):
+            head = {"device": device, "sequence": n, "kind": kind, "t_event": MAY_S}
+            print(json.dumps(head | {"payload": {"value": value, "unit": unit}}), file=lines)
+    if route == "import":
+        birdhouse.import_files(file, servers.service.folder)
+        return servers.service.folder
+    return [file if route == "file" else export]
+
+
+def answer(code, data, rule=""):
+    parameters = {"input.unit.*": rule} if rule else {}
+    paths, at = (data, "") if isinstance(data, list) else ([], client_of(data, Role.ADMIN))
+    if code.startswith("select"):
+        outcome = run_sql(code, paths, birdhouse.TableOptions(), at=at, parameters=parameters)
+    else:
+        source = JobSource("j", "j.py", f"from birdhouse import Mean, Observations\njob = {code}", parameters)
+        outcome = run(source, "local" if paths else "birdhouse", paths, at=at)
+    return pytest.approx(QueryResult(outcome).rows[0]["x"])
+
+
+def offered_rules(code, data, rule=""):
+    with pytest.raises(AmbiguousFile, match="may expect it unconverted") as refusal:
+        answer(code, data, rule)
+    return [choice.parameters["input.unit.*"] for choice in refusal.value.choices]
+
+
+def mean(form, kind, of_a, of_b):
+    if form == "sql":
+        term = f"if(device = 'b', {of_b}, {of_a})::double".replace("V", "value")
+        return f"select avg({term}) x from readings where kind = '{kind}'"
+    term = f"float({of_b} if r.device == 'b' else {of_a})".replace("V", "r.value")
+    return f"Observations('{kind}').value(lambda r: {term}).aggregate(x=Mean())"
+
+
+@pytest.mark.parametrize("route", ["file", "import", "payloads"])
+@pytest.mark.parametrize("form", ["job", "sql"])
+@pytest.mark.parametrize(
+    "case",
+    ["factor", "none", *(pytest.param(case, marks=pytest.mark.slow) for case in ("fahrenheit", "threshold"))],
+)
+def test_no_route_converts_twice(data, route, form, case):
+    *terms, written, converted = CASES[case]
+    code = mean(form, *terms)
+    keep = "as-written" if form == "job" and route != "payloads" else "keep"
+    assert answer(code, data, "convert") == converted
+    assert answer(code, data, keep) == written
+    for rule in [""] if keep == "keep" else ["", "keep"]:
+        if case == "none":
+            assert answer(code, data, rule) == converted
+        elif route == "payloads":
+            assert answer(code, data, rule) == written
+        else:
+            assert offered_rules(code, data, rule) == ["convert", keep]
+
+
+@pytest.mark.parametrize("form", ["job", "sql"])
+@pytest.mark.parametrize(
+    ("terms", "expected"),
+    [
+        (("power", "V", "V * 1.01"), 1005),
+        (("power", "V", "V * -3"), -1000),
+        (("power", "V * 1000", "V * 1000"), 1e6),
+        (("power", "V > 500", "V > 1500"), 0.5),
+        (("power", "0", "V"), 500),
+        (("temperature", "V", "V + 2"), 21),
+        (("power", "0", "V * 1000"), None),
+        (("power", "V / 1000", "V"), None),
+        (("temperature", "V > 25", "V > 77"), None),
+    ],
+)
+def test_a_table_stops_only_code_that_may_expect_its_units(tmp_path, form, terms, expected):
+    paths = [table(tmp_path / "in.csv", READINGS)]
+    if expected:
+        assert answer(mean(form, *terms), paths) == expected
+    else:
+        assert offered_rules(mean(form, *terms), paths)
+
+
+@pytest.mark.parametrize(
+    ("formula", "expected"),
+    [
+        ("a / b", 0.25),
+        ("b - a - c", 1200),
+        ("100 * (a + c) / b", 40),
+        ("a / b / 1000", None),
+        ("a * b * 1000", None),
+        ("round(a / b / 1000, 2)", None),
+        ("b * 1000 - a - c", None),
+    ],
+)
+def test_a_formula_over_several_tables_does_not_convert_twice(tmp_path, formula, expected):
+    paths = [
+        table(tmp_path / "1.csv", [("a", "power", 500, "W"), ("c", "power", 300, "W")]),
+        table(tmp_path / "2.csv", [("b", "power", 2, "kW")]),
+    ]
+    operands = ", ".join(f"max(value) filter (device = '{name}') {name}" for name in "abc")
+    reducer = f"lambda _, values: {{'x': (lambda a, b, c: {formula})(**dict(values))}}"
+    for code in (
+        f"Observations('power').map(lambda r: [(0, (r.device, r.value))], {reducer})",
+        f"select {formula} x from (select {operands} from readings)",
+    ):
+        if expected:
+            assert answer(code, paths) == expected
+        else:
+            assert offered_rules(code, paths)
+
+
+def test_a_conversion_by_time_is_not_repeated(tmp_path):
+    paths = [table(tmp_path / "in.csv", [("a", "power", 800, "W"), ("a", "power", 2, "kW")])]
+    for code in (
+        f"Observations().value(lambda r: r.value * (1000 if r.t_event > {MAY_S} else 1)).aggregate(x=Mean())",
+        f"select avg(value * if(t_event > {MAY_S}, 1000, 1)) x from readings",
+    ):
+        assert answer(code, paths, offered_rules(code, paths)[1]) == 1400
