@@ -8,14 +8,13 @@ An import stores each reading of a row as a separate record. A job that needs se
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from fnmatch import fnmatchcase
 
 import msgspec
 
-from gateway.formats.reading import device_name
 from gateway.import_records.tables import REMAINDER_KIND, ImportedTable
-from gateway.mapreduce.model.intervals import ends_intervals
+from gateway.mapreduce.model.intervals import ends_intervals, selects
 from gateway.mapreduce.model.levels import level_column
 from gateway.mapreduce.model.row_kinds import differ_in_label, stored_kinds_called
 from underlay.data.meaning import key_of
@@ -114,28 +113,36 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
             level_kinds=tuple(sorted(level_kinds)),
             has_wide_tables=any(table.layout.wide for table in tables),
             intervals=tuple(
-                (tuple(table.kinds), _devices_of(table)) for table in tables if ends_intervals(table.layout)
+                (tuple(table.kinds), _listed(table.devices))
+                for table in tables
+                if ends_intervals(table.layout)
             ),
             directions=tuple(
-                ImportedKind(kind, kind, _devices_of(table)) for table in tables for kind in table.directions
+                ImportedKind(kind, kind, _listed(table.devices))
+                for table in tables
+                for kind in table.directions
             ),
         )
 
+    def with_intervals(self, series: Iterable[tuple[str, str]]) -> ImportedNames:
+        """Add devices and kinds whose times end intervals."""
+        by_kind: dict[str, list[str]] = {}
+        for device, kind in series:
+            by_kind.setdefault(kind, []).append(device)
+        added = [((kind,), _listed(devices)) for kind, devices in by_kind.items()]
+        return msgspec.structs.replace(self, intervals=(*self.intervals, *added))
+
     def selects_interval_ends(self, wanted: Wanted) -> bool:
         """Whether the job selects a table whose times are the ends of intervals."""
-        names = [name for name in wanted.kinds if name != "*"] or list(wanted.aggregated)
-        names += [alias.kind for alias in self.kinds if alias.name in names]
-        device_names = [*wanted.devices, *map(device_name, wanted.devices)]
-        return any(
-            _selects(names, kinds) and _selects(device_names, devices) for kinds, devices in self.intervals
-        )
+        aliases = [(alias.name, alias.kind) for alias in self.kinds]
+        return any(selects(wanted, aliases, kinds, devices) for kinds, devices in self.intervals)
 
     def selects_converted(self, pattern: str) -> bool:
         """Whether a pattern of kinds selects values that an import has converted."""
         if self.converted_kinds in ((), ("*",)):
             return bool(self.converted_kinds)
         aliases = [alias.kind for alias in self.kinds if alias.name == pattern]
-        return _selects([pattern, *aliases], self.converted_kinds)
+        return any(fnmatchcase(kind, pattern) or kind in aliases for kind in self.converted_kinds)
 
     def needs_rows(self, wanted: Wanted) -> bool:
         """Whether the job needs rebuilt rows. Aggregates of single columns do not need them."""
@@ -178,15 +185,8 @@ def imported_kinds(tables: Iterable[ImportedTable], names: Sequence[str]) -> lis
     return aliases
 
 
-def _devices_of(table: ImportedTable) -> tuple[str, ...]:
-    return tuple(table.devices) if len(table.devices) <= _DEVICES_MAX else ()
-
-
-def _selects(patterns: Sequence[str], names: Sequence[str]) -> bool:
-    """Whether a pattern matches a name. An empty list stands for all."""
-    if not patterns or not names:
-        return True
-    return any(fnmatchcase(name, pattern) for name in names for pattern in patterns)
+def _listed(devices: Collection[str]) -> tuple[str, ...]:
+    return tuple(devices) if len(devices) <= _DEVICES_MAX else ()
 
 
 def live_kinds(

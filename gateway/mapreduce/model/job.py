@@ -13,7 +13,7 @@ import linecache
 import re
 import sys
 import warnings
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from math import inf
@@ -294,7 +294,10 @@ def _load_uncached(source: JobSource) -> Job:
 
 
 def with_imported(
-    source: JobSource, tables: tuple[ImportedTable, ...], stored_kinds: tuple[str, ...] = ()
+    source: JobSource,
+    tables: tuple[ImportedTable, ...],
+    stored_kinds: tuple[str, ...] = (),
+    interval_series: Sequence[tuple[str, str]] = (),
 ) -> JobSource:
     """Add `IMPORTED_PARAMETER`. The gateway never executes a job, so any string in it may be a name."""
     names = _strings_in(source.text)
@@ -312,7 +315,8 @@ def with_imported(
     imported = ImportedNames.of(tables, names, fields)
     live = live_kinds(tables, names, stored_kinds)
     imported = msgspec.structs.replace(imported, kinds=(*imported.kinds, *live))
-    if not tables and not live:
+    imported = imported.with_intervals(interval_series)
+    if not tables and not live and not interval_series:
         return source
     parameters = {**source.parameters, IMPORTED_PARAMETER: msgspec.json.encode(imported).decode()}
     return msgspec.structs.replace(source, parameters=parameters)
