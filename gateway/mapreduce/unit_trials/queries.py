@@ -47,6 +47,8 @@ _TRIED_MAX = 50
 """The most series of one unit that are tried."""
 _COMPARED_MAX = 4
 """The most series of one unit that are compared, among those that the query selects."""
+_ROWS_MAX = 5000
+"""About this many rows of a converted table are tried."""
 _ROW_COUNT_COLUMN = -1
 """Stands for the number of rows, as if that were a column of the result."""
 
@@ -144,18 +146,25 @@ class QueryTrials:
         devices = {row: device for row, device, _ in firsts}
         series = [_Series(devices[one.row], one.unit, [one.row]) for one in written]
         quantities = trial_quantities(target, firsts[0][2])
+        step = 1 + len(self._database.table("exported")) // _ROWS_MAX
+        thinning = (
+            f"DELETE FROM exported WHERE {self._of_kind} AND hash(t_event) % {step} > 0 AND NOT {is_first}"
+        )
 
         @cache
         def results(change: str, unit: str) -> list[list[float]]:
             values = (
                 _in_unit(f"{value!r}::DOUBLE * (1 + rowid % 7 / 1000)", target, unit) for value in quantities
             )
-            return [self._means(change, _set_value(value, self._of_kind)) for value in values]
+            return [self._means(thinning, change, _set_value(value, self._of_kind)) for value in values]
 
         cases = self._written_cases(series)
         if len(cases) > 1 and len({change for change, _ in cases}) == 1:
             return  # the query cannot tell the units apart
         responding: dict[str, set[int]] = {}
+        # A narrow filter on the time may accept nothing of the sample.
+        if step > 1 and list(map(bool, self._means(thinning))) != list(map(bool, self._means())):
+            thinning = "SELECT 1"
         for change, unit in cases:
             rows = results(change, target)
             if repeats_conversion(rows, quantities, unit, target):
@@ -329,7 +338,9 @@ class QueryTrials:
         """The statement that makes all readings look to the query like those of one series."""
         example = f"SELECT {self._labels} FROM exported WHERE rowid = {series.rows[0]}"
         ((labels,),) = self._database.execute(example).fetchall()
-        change = f"fields = json_merge_patch(fields, {_literal(labels)})"
+        change = "value = value"
+        if labels != "{}":  # rewriting JSON takes most of a trial's time
+            change = f"fields = json_merge_patch(fields, {_literal(labels)})"
         if self._names("device") or "natural" in self._usage.names:
             change += f", device = {_literal(series.device)}"
         return f"UPDATE exported SET {change} WHERE {self._of_kind}"
