@@ -25,6 +25,7 @@ from underlay.data.tables.schema_saving import common_schema, save, schemas_of
 from underlay.data.tables.series import summary
 from underlay.data.tables.survey import DISTINCT_MAX, EventField, Read, Series, Survey, describe, without_zone
 from underlay.data.tables.times import FORMATS
+from underlay.data.tables.undated import with_year_note
 from underlay.data.tables.views import Wanted, as_rows
 from underlay.diagnostics import Diagnostic, report, visible
 from underlay.errors import InputError
@@ -79,7 +80,7 @@ def _file_diagnostics(files: dict[Path, Layout], labels: dict[Path, str]) -> lis
     """
     distinct: dict[tuple[str, str], Diagnostic] = {}
     for path, layout in files.items():
-        diagnostics = list(layout.diagnostics)
+        diagnostics = list(with_year_note(layout).diagnostics)
         if not layout.native:
             diagnostics += without_zone(layout, blocks(path, layout))
         for diagnostic in diagnostics:

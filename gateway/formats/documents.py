@@ -42,6 +42,8 @@ class Document(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Seconds on the gateway's clock, Unix seconds or ISO 8601. Default: now."""
     t_event: float | str | None = None
     """Unix seconds or ISO 8601. Default: the time of `t_gen`."""
+    ends_interval: bool = False
+    """An export may have this key. Only an import stores it."""
 
     def observation(self, now: float, unix_now: float, where: str = "") -> Observation:
         """Convert to an observation, filling in missing times. Raises Malformed."""

@@ -18,6 +18,7 @@ from gateway.mapreduce.engine.messages import (
     Stop,
     Submit,
 )
+from gateway.mapreduce.model.inputs import BadFile
 from gateway.mapreduce.model.job import JobSource
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from underlay.messages import Message
@@ -27,7 +28,7 @@ class JobClient(RequestTracker):
     """Sends requests through `send`. Methods raise NodeError if the coordinator reports an error."""
 
     async def submit(self, source: JobSource, paths: tuple[str, ...]) -> JobState:
-        """Submit a job."""
+        """Submit a job. Raises BadFile if it cannot use its input."""
         return _state(await self._request(lambda number: Submit(number, source, paths)))
 
     async def jobs(self) -> JobsTold:
@@ -58,7 +59,9 @@ class JobClient(RequestTracker):
 
     def on_message(self, message: Message) -> None:
         """Complete the request that this message answers, if any."""
-        if isinstance(message, JobTold | JobsTold | RowsTold | PlanTold):
+        if isinstance(message, JobTold) and message.bad_input:
+            self._complete(message.number, BadFile(message.problem))
+        elif isinstance(message, JobTold | JobsTold | RowsTold | PlanTold):
             self._complete(message.number, message)
         elif isinstance(message, NotThere):
             self._complete(message.number, NodeUnavailable(message.problem))

@@ -12,10 +12,11 @@ from gateway.http.body_reader import BodyReader
 from gateway.http.errors import Problem, json_response, tagged_response
 from gateway.http.job_client import JobClient
 from gateway.http.node_client import NodeClient, NodeError
-from gateway.import_records.catalogue import tables_of
+from gateway.import_records.catalogue import interval_series_of, tables_of
 from gateway.mapreduce import jobs as ready
 from gateway.mapreduce.engine.replies import unreachable_problem
 from gateway.mapreduce.model.errors import JobFailed
+from gateway.mapreduce.model.inputs import BadFile
 from gateway.mapreduce.model.job import SOURCE_BYTES_MAX, JobSource, Plain, with_imported
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.output.results import Result
@@ -62,8 +63,12 @@ def add_jobs(app: FastAPI, coordinator: JobClient, node: NodeClient, bodies: Bod
             if not job_request.paths:
                 imports = await node.catalogue("list")
                 kinds = {latest.kind for device in await node.ask(Devices()) for latest in device.latest}
-                source = with_imported(source, tables_of(imports), tuple(sorted(kinds)))
+                source = with_imported(
+                    source, tables_of(imports), tuple(sorted(kinds)), interval_series_of(imports)
+                )
             return json_response(await coordinator.submit(source, job_request.paths), 201)
+        except BadFile as error:
+            raise Problem(422, str(error), where="input") from error
         except (JobFailed, NodeError) as error:
             raise Problem(422, str(error)) from error
 

@@ -68,14 +68,14 @@ class RequestTracker:
             raise NodeUnavailable("the gateway does not answer") from error
         finally:
             del self._waiting[number]
-        if isinstance(reply, NodeUnavailable):
+        if isinstance(reply, Exception):
             raise reply
         problem = getattr(reply, "problem", "")
         if problem:
             raise NodeError(problem)
         return reply
 
-    def _complete(self, number: int, reply: Message | NodeUnavailable) -> None:
+    def _complete(self, number: int, reply: Message | Exception) -> None:
         future = self._waiting.get(number)
         if future is not None and not future.done():
             future.set_result(reply)

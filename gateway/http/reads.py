@@ -7,7 +7,7 @@ import csv
 import io
 import re
 from base64 import b64decode, urlsafe_b64encode
-from collections.abc import AsyncIterator, Awaitable
+from collections.abc import AsyncIterator, Awaitable, Sequence
 from typing import Annotated, TypeVar
 
 import msgspec
@@ -26,7 +26,9 @@ from gateway.http.errors import Problem, json_response, tagged_response
 from gateway.http.node_client import NodeClient
 from gateway.http.pictures import list_pictures, stored_kinds
 from gateway.http.thumbnails import Thumbnails
+from gateway.import_records.catalogue import interval_series_of, tables_of
 from gateway.intake.dead_letters import Wrapped
+from gateway.mapreduce.model.intervals import MARK, ends_intervals
 from gateway.messages import (
     ConfirmLatest,
     DeadLetters,
@@ -124,7 +126,8 @@ def add_reads(app: FastAPI, node: NodeClient) -> None:
             raise Problem(422, "format must be json, ndjson or csv", where="format")
         first = await node.ask(msgspec.structs.replace(wanted, limit=PAGE_MAX))
         write, media_type = _EXPORTS[format]
-        return StreamingResponse(write(_pages_of(node, wanted, first)), media_type=media_type)
+        marks = [MARK] if await _ends_intervals(node, device, kind) else []
+        return StreamingResponse(write(_pages_of(node, wanted, first), marks), media_type=media_type)
 
     @app.get("/api/v1/devices/{device}/{kind}/chart")
     async def chart(
@@ -340,22 +343,34 @@ async def _pages_of(node: NodeClient, wanted: TimeRange, page: Page) -> AsyncIte
         yield page
 
 
-async def _ndjson(pages: AsyncIterator[Page]) -> AsyncIterator[bytes]:
+async def _ends_intervals(node: NodeClient, device: str, kind: str) -> bool:
+    """Whether an import says that the times of a series are the ends of intervals."""
+    imports = await node.catalogue("list")
+    if (device, kind) in interval_series_of(imports):
+        return True
+    tables = [table for table in tables_of(imports) if device in table.devices and kind in table.kinds]
+    return any(ends_intervals(table.layout) for table in tables)
+
+
+async def _ndjson(pages: AsyncIterator[Page], marks: Sequence[str] = ()) -> AsyncIterator[bytes]:
+    marked = dict.fromkeys(marks, True)
     async for page in pages:
         yield b"".join(
-            msgspec.json.encode(to_document(observation)) + b"\n" for observation in page.observations
+            msgspec.json.encode(to_document(observation) | marked) + b"\n"
+            for observation in page.observations
         )
 
 
-async def _csv(pages: AsyncIterator[Page]) -> AsyncIterator[bytes]:
-    columns = ("device", "sequence", "kind", "t_event", "t_gen", "payload")
+async def _csv(pages: AsyncIterator[Page], marks: Sequence[str] = ()) -> AsyncIterator[bytes]:
+    columns = ("device", "sequence", "kind", "t_event", "t_gen", "payload", *marks)
+    marked = ["true"] * len(marks)
     yield (",".join(columns) + "\r\n").encode()
     async for page in pages:
         text = io.StringIO()
         rows = csv.writer(text)
         for observation in page.observations:
             *plain, payload = to_document(observation).values()
-            rows.writerow([*plain, to_cell(payload)])
+            rows.writerow([*plain, to_cell(payload), *marked])
         yield text.getvalue().encode()
 
 

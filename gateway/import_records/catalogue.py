@@ -61,6 +61,8 @@ class ImportDescription(msgspec.Struct, frozen=True, kw_only=True):
     sources: tuple[ImportedSource, ...]
     tables: tuple[ImportedTable, ...] = ()
     """For SQL's `source`."""
+    interval_series: tuple[tuple[str, str], ...] = ()
+    """The devices and kinds whose times end intervals, according to imported exports."""
 
     @property
     def files(self) -> list[str]:
@@ -123,6 +125,12 @@ def fetch_catalogue(request: Callable[[str, str], bytes]) -> list[ImportEntry]:
 def tables_of(catalogue: list[ImportEntry]) -> tuple[ImportedTable, ...]:
     """The tables whose records may be in the store."""
     return merged(table for entry in catalogue if entry.state != "undone" for table in entry.tables)
+
+
+def interval_series_of(catalogue: list[ImportEntry]) -> list[tuple[str, str]]:
+    """The `interval_series` whose records may be in the store."""
+    entries = [entry for entry in catalogue if entry.state != "undone"]
+    return sorted({series for entry in entries for series in entry.interval_series})
 
 
 def read_catalogue() -> Script[list[ImportEntry]]:

@@ -131,6 +131,7 @@ def run_import(
                 readings=result.readings,
                 sources=_sources(inputs, series, source),
                 tables=reader.imported_tables(),
+                interval_series=tuple(sorted(reader.interval_series)),
             )
             import_id = begin(client, description, readings.digest.digest(), entries)
             with closing(readings.ordered()) as ordered:

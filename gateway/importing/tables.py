@@ -29,6 +29,7 @@ from gateway.importing.units import with_unit
 from gateway.importing.usual_rows import Conversion, has_usual_rows, read_by_column
 from gateway.mapreduce.compute.files import blocks_of, records_of_file
 from gateway.mapreduce.model.inputs import FileSplit, Selection
+from gateway.mapreduce.model.intervals import marked_series
 from gateway.mapreduce.model.records import Record, Row
 from gateway.mapreduce.output.unnamed_directions import stored_directions
 from gateway.observations.readings import GAP_PAYLOAD, Notes, decode_reading, event_payload, with_notes
@@ -58,6 +59,7 @@ class TableReader:
         self.units: dict[tuple[str, str], list[str]] = {}
         """The unit in which each series is stored, then those that were converted to it."""
         self.converted: set[str] = set()
+        self.interval_series: set[tuple[str, str]] = set()
         self._tables: list[ImportedTable] = []
         self._clash = ""
         self._opened = ExitStack()
@@ -75,6 +77,7 @@ class TableReader:
         if layout is None:  # an empty export
             return iter(())
         if layout.has_payloads:
+            self.interval_series.update(marked_series(table.file, layout))
             with_gaps = msgspec.structs.replace(layout, gaps=True)
             return gathered(self._exported(msgspec.structs.replace(table, layout=with_gaps)))
         if layout.wide and layout.unit >= 0 and len(layout.fields) == 1:

@@ -248,7 +248,7 @@ class Coordinator(Node):
         sender, submit = self._loading.pop(loaded.number)
         # A scheduled job has no sender. Its problem is recorded as a failed job below.
         if loaded.problem and sender:
-            ctx.send(sender, JobTold(submit.number, None, loaded.problem))
+            ctx.send(sender, JobTold(submit.number, None, loaded.problem, bad_input=loaded.bad_input))
             return
         job_id = f"j{ctx.rng.getrandbits(32):08x}"
         job = JobRun(new_log_entry(job_id, submit, loaded, ctx.now))

@@ -433,6 +433,8 @@ class JobTold(Message, frozen=True, array_like=True, tag=325):
     problem: str = ""
     unknown: bool = False
     """Whether this coordinator does not have the job. Another one may."""
+    bad_input: bool = False
+    """Whether a submission was rejected because of the job's input."""
 
 
 class JobsTold(Message, frozen=True, array_like=True, tag=326):

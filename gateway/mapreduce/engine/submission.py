@@ -15,7 +15,7 @@ from gateway.mapreduce.duplicates.planning import plan_job
 from gateway.mapreduce.engine.job_state import JobLog
 from gateway.mapreduce.engine.messages import Submit
 from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.inputs import FileGroup, FileSplit, plan_inputs, split_files
+from gateway.mapreduce.model.inputs import BadFile, FileGroup, FileSplit, plan_inputs, split_files
 from gateway.mapreduce.model.job import expected_input, load
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from underlay.data.tables.locations import input_path
@@ -45,6 +45,8 @@ class Loaded(Message, frozen=True, array_like=True, tag=380):
     """Empty if the job reads the store, or if its files have yet to be compared."""
     timezone: str = ""
     column_types: dict[str, str] = msgspec.field(default_factory=dict)
+    bad_input: bool = False
+    """Whether the problem is a `BadFile`."""
 
 
 def inspect_job(
@@ -85,7 +87,7 @@ def inspect_job(
                 plan = msgspec.structs.replace(plan, may_fork=False)
                 splits = split_files(plan_job(submit.source, plan), split_bytes)
     except JobFailed as error:
-        return Loaded(number, str(error))
+        return Loaded(number, str(error), bad_input=isinstance(error, BadFile))
     return Loaded(
         number=number,
         problem="",

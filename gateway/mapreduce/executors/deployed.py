@@ -14,7 +14,6 @@ import msgspec
 from gateway.api_client import ApiClient, ApiError
 from gateway.mapreduce.engine.messages import JobState, SplitPlan
 from gateway.mapreduce.engine.query_copies import is_query
-from gateway.mapreduce.model import intervals
 from gateway.mapreduce.model.errors import JobFailed, NoOutput
 from gateway.mapreduce.model.inputs import BadFile
 from gateway.mapreduce.model.job import JobSource, with_names
@@ -135,7 +134,7 @@ def run_deployed(
 
 
 def _failure(error: ApiError) -> JobFailed:
-    if intervals.refusal() in str(error):  # a rejected submission has no typed cause
+    if error.where == "input":
         return BadFile(str(error))
     if error.status:
         return JobFailed(str(error))

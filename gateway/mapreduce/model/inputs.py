@@ -25,7 +25,7 @@ from msgspec.structs import replace
 
 from gateway.formats.reading import device_name, kind_name, stored_pattern
 from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.intervals import ends_intervals, refusal, usual_step
+from gateway.mapreduce.model.intervals import reads_interval_ends, refusal, usual_step
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.row_kinds import with_common_aliases
@@ -368,7 +368,11 @@ def plan_inputs(inputs: Inputs, expected: ExpectedInput | None = None) -> InputP
             paths_to_read = paths[:1]
         layouts = expected.layouts_of(paths_to_read)
         for path, layout in zip(paths_to_read, layouts, strict=True):
-            if expected.wanted.holds_until_next and layout and ends_intervals(layout):
+            if (
+                expected.wanted.holds_until_next
+                and layout
+                and reads_interval_ends(path, layout, expected.wanted)
+            ):
                 raise BadFile(refusal(usual_step(path, layout)), file=path)
         views = [layout and view(layout, expected.wanted) for layout in layouts]
         files = (

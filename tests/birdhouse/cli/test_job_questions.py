@@ -1,5 +1,6 @@
 """A job that cannot give the right answer prints a command that does."""
 
+import re
 import shlex
 from itertools import accumulate
 from random import Random
@@ -119,3 +120,41 @@ def test_a_clock_that_restarts_is_refused_if_it_matters(tmp_path, name, how, ref
     result = run(["job", "run", "resample", "--input", str(path), "--time-format=%H:%M", f"--set=how={how}"])
     assert result.exit_code == (2 if refused else 0)
     assert ("go backwards in line 3" in result.stderr) == refused
+
+
+def yearless(tmp_path, job, pattern, cells):
+    path = tmp_path / "log.csv"
+    path.write_text("time,power\n" + "".join(f"{cell},5\n" for cell in cells))
+    return run(["job", "run", job, "--input", str(path), "--time-format", pattern])
+
+
+@pytest.mark.parametrize(
+    ("pattern", "cells", "days"),
+    [
+        ("%d.%m. %H:%M", ["01.05. 10:00", "02.05. 10:00"], ["2023-05-01", "2023-05-02"]),
+        ("%b %d %H:%M", ["Dec 31 23:00", "Feb 29 01:00"], ["2023-12-31", "2024-02-29"]),
+        ("%b %d %H:%M from 2023-01", ["Jan  1 01:00", "Dec 31 23:00"], ["2023-12-31", "2024-01-01"]),
+        ("%j %H:%M", ["059 10:00", "060 10:00"], ["2023-02-28", "2023-03-01"]),
+        ("%d %H:%M", ["03 10:00", "04 10:00"], ["2023-01-03", "2023-01-04"]),
+    ],
+)
+def test_windows_ask_for_a_missing_year(tmp_path, pattern, cells, days):
+    refusal = yearless(tmp_path, "resample", pattern, cells)
+    assert refusal.exit_code == 2
+    command = next(line for line in refusal.stderr.splitlines() if line.startswith("  birdhouse"))
+    result = run(shlex.split(re.sub(r"from \d{4}", "from 2023", command))[1:])
+    dates = re.findall(r"\d{4}-\d\d-\d\d", result.stdout)
+    assert [dates[0], dates[-1]] == days
+
+
+def test_a_job_by_hour_of_the_day_needs_no_year(tmp_path):
+    job = tmp_path / "hours.py"
+    job.write_text(
+        "from gateway.mapreduce import Observations\n"
+        "job = Observations().map(lambda r: [(int(r.t_event // 3600 % 24), r.value)], lambda k, v: sum(v))"
+    )
+    result = yearless(tmp_path, str(job), "%b %d %H:%M", ["Dec 31 23:00", "Jan 01 23:00"])
+    assert result.stdout.endswith("23,10\n")
+    assert "read as in 1900" in result.stderr
+    look = ["data", "look", str(tmp_path / "log.csv"), "--time-format", "%b %d %H:%M"]
+    assert "read as in 1900" in CliRunner().invoke(app, look).output

@@ -19,11 +19,16 @@ def test_the_body_is_not_ended_if_a_later_page_fails():
             raise NodeError("the storage tier does not answer")
         return Page(tuple(make_observations(1)), next=b"more")
 
+    async def catalogue(_):
+        return []
+
     async def send(message):
         if message["type"] == "http.response.body":
             ends.append(not message.get("more_body"))
 
-    app = make_app(SimpleNamespace(ask=ask), SupervisorClient(NetworkInfo(), None), None, token="t")
+    app = make_app(
+        SimpleNamespace(ask=ask, catalogue=catalogue), SupervisorClient(NetworkInfo(), None), None, token="t"
+    )
     scope = {
         "type": "http",
         "method": "GET",

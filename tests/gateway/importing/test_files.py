@@ -464,3 +464,26 @@ def test_a_job_over_the_store_gives_each_kind_one_unit(service):
 
     assert means("m1") == ([1000], ["units-converted"])
     assert means("m[23]") == ([2000, 4], ["units-converted"])
+
+
+@pytest.mark.parametrize(("form", "heading"), [("ndjson", "Load (kW)"), ("csv", "Load")])
+def test_an_export_and_its_import_know_that_times_end_intervals(service, tmp_path, form, heading):
+    meter, copy = f"meter-{form}", f"copy-{form}"
+    lines = "".join(f"2025-03-{time}Z,2\n" for time in ("01T23:00", "01T23:30", "02T00:00"))
+    table = write(tmp_path / f"{meter}.csv", f"Interval End,{heading}\n{lines}")
+    import_files(table, service.folder)
+    exported = write(tmp_path / f"a.{form}", export(service, meter, "load", form).replace(meter, copy))
+    import_files(exported, service.folder)
+    assert export(service, copy, "load", form).split() == exported.read_text().split()
+    gateway = JobApiClient(client_of(service.folder, Role.ADMIN))
+
+    def integrals(device, paths, **settings):
+        settings |= {"how": "integral", "window": "1d", "kind": heading, "device": device}
+        source = ready_made("resample", settings)
+        result = run_local(source, paths) if paths else run_deployed(gateway, source)[1]
+        return [row["value"] for _, row in result.rows()]
+
+    for device, paths in [(meter, [table]), (meter, []), (copy, [exported]), (copy, [])]:
+        with pytest.raises(InputError, match="interval_end=30min" if paths else "interval_end="):
+            integrals(device, paths)
+        assert integrals(device, paths, interval_end="30min") == [3]

@@ -45,13 +45,19 @@ def checked_year(path: Path, layout: Layout, *, needs_dates: bool, needs_order: 
     """Note a year that is only assumed. Raises InputError if the job needs it, or if the dates wrap."""
     if not lacks_year(layout.time_format):
         return layout
-    pattern, start = pattern_and_start(layout.time_format)
+    _, start = pattern_and_start(layout.time_format)
     if needs_dates and not start:
         raise _year_question(path, layout, "the times have no year")
     # Without a year, a mean by month or by hour of the day is right in any order.
     if (start or needs_order) and _wraps(path, layout):
         raise _year_question(path, layout, "the times have no year, and their dates start again")
-    if start:
+    return with_year_note(layout)
+
+
+def with_year_note(layout: Layout) -> Layout:
+    """Add a note if the year is only assumed."""
+    pattern, start = pattern_and_start(layout.time_format)
+    if start or not lacks_year(pattern):
         return layout
     hint = f"State the first month with --time-format '{pattern} from YYYY-MM'."
     return layout.noting(rules.TIME_FORMAT_GUESSED("the times have no year and are read as in 1900", hint))
