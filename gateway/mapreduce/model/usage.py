@@ -142,6 +142,8 @@ def find_wanted(operator: Operator, selection: Selection, text: str, parameters:
         rows=usage.selects_computed_fields and not uses_readings,
         devices=tuple(device for device in devices if device != "*"),
         time=_uses_time(operator, selection, attributes | usage.strings),
+        dates=_uses_dates(operator, selection),
+        order=any(column.takes_times for column in aggregated),
         kinds=tuple(kind for kind in kinds if kind != "*"),
         columns=tuple(sorted(columns - {"value"})),
         numbers=_names_of_fields(column.value for column in numeric),
@@ -177,16 +179,21 @@ def _separable(operator: Operator, inspected: set[str]) -> tuple[str, ...]:
     return tuple(name for name in names if name not in inspected)
 
 
-def _uses_time(operator: Operator, selection: Selection, read: frozenset[str]) -> bool:
+def _uses_dates(operator: Operator, selection: Selection) -> bool:
     has_time_bounds = selection != Selection(selection.kind, selection.device)
-    if has_time_bounds or read & {"t_event", "t_gen"}:
+    has_windows = isinstance(operator, Grouping) and operator.windows is not None
+    return has_time_bounds or has_windows or bool(_sides(operator))
+
+
+def _uses_time(operator: Operator, selection: Selection, read: frozenset[str]) -> bool:
+    if _uses_dates(operator, selection) or read & {"t_event", "t_gen"}:
         return True
     if isinstance(operator, Grouping):
         is_timeless = all(
             isinstance(column.aggregate, (*_COUNTING, *_NUMERIC)) for column in operator.columns
         )
-        return operator.windows is not None or not is_timeless
-    return not isinstance(operator, Functions) or bool(_sides(operator))
+        return not is_timeless
+    return not isinstance(operator, Functions)
 
 
 def _sides(operator: Operator) -> tuple[Side, ...]:

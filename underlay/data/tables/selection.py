@@ -25,7 +25,7 @@ from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.data.tables.series import in_one_unit, meanings_of
 from underlay.data.tables.sniffing import blaming
 from underlay.data.tables.time_columns import NoTimeColumn
-from underlay.data.tables.undated import checked_clock
+from underlay.data.tables.undated import checked_clock, checked_year
 from underlay.data.tables.untimed import untimed_layout
 from underlay.data.tables.views import Wanted, possible_values, value_question, with_spellings
 
@@ -50,6 +50,9 @@ def layouts_for(
         layout = compatibility.with_released_devices(path, layout, missed, wanted)
         if wanted.time:
             layout = checked_clock(path, layout, needs_order=wanted.gaps)
+            layout = checked_year(
+                path, layout, needs_dates=wanted.dates, needs_order=wanted.gaps or wanted.order
+            )
         _check_questions(path, layout, options, missed, wanted)
         if layout.kind_name == EVENT_KIND and kind not in ("", EVENT_KIND) and not options.kind:
             with blaming(path):
