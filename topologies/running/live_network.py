@@ -388,6 +388,7 @@ class LiveNetwork:
         if status["plain"] and status["missed_faults"]:
             raise RunFailed("\n".join(status["missed_faults"]))
         yield from status["missed_faults"]
+        yield from status["incomplete_power_cuts"]
         if status["unenforced_limits"]:
             yield status["unenforced_limits"]
         programs = ", ".join(status["kept_unsynced_writes"])

@@ -6,7 +6,8 @@ run.
 
 A *gap* is a reason why a fault would not take its full effect (see `reach`). A fault with a gap is applied
 with a warning, but a plain network refuses it. If no caller is waiting, as with a scheduled fault, the
-problem goes to the terminal and to `missed_faults` in the status.
+problem goes to the terminal and to `missed_faults` in the status. A power cut with a gap still kills the
+processes, so no network refuses it or fails because of it. It goes to `incomplete_power_cuts` instead.
 
 A *plain* network runs only the user's programs (`Plan.plain`). The `Medium` controls the links and routes,
 and each `Machine` controls the processes of one device.
@@ -34,6 +35,7 @@ from underlay.emulation.verify.lateness import CoreWaits
 from underlay.errors import InputError
 from underlay.faults import (
     AnyFault,
+    Crash,
     DeviceFault,
     LoseDisk,
     RotDisk,
@@ -82,6 +84,9 @@ class Run(Protocol):
     def fault_missed(self, problem: str) -> None:
         """Tell the user that a fault did not take its full effect."""
 
+    def warn(self, machine: Machine, problem: str) -> None:
+        """Tell the user of a problem that never fails the run."""
+
 
 class Failures:
     """Applies the faults of one run."""
@@ -103,6 +108,7 @@ class Failures:
             plan, {name: machine.program_faults for name, machine in machines.items()}
         )
         self._missed: deque[str] = deque(maxlen=LISTED_MAX)
+        self._incomplete_power_cuts: deque[str] = deque(maxlen=LISTED_MAX)
         for machine in machines.values():
             self._set_disk(machine)
         self._unenforced: dict[str, None] = {}
@@ -151,7 +157,7 @@ class Failures:
             if not 0 < for_s < inf:
                 raise InputError("must be a number above 0", key="for_s")
         gap = self._gap(fault)
-        if gap and plan.plain:
+        if gap and self._refuses_incomplete(fault):
             raise InputError(gap)
         t_s = self._run.t()
         change = self._apply(fault, gap)
@@ -218,6 +224,7 @@ class Failures:
             "unenforced_limits": self.unenforced_limits,
             "kept_unsynced_writes": kept_unsynced_writes[:LISTED_MAX],
             "missed_faults": list(self._missed),
+            "incomplete_power_cuts": list(self._incomplete_power_cuts),
             "plain": self._plan.plain,
         }
 
@@ -228,6 +235,14 @@ class Failures:
     def _gap(self, fault: AnyFault) -> str:
         reasons = reach.gaps(fault, self._targets)
         return _incomplete(fault, reasons) if reasons else ""
+
+    def _refuses_incomplete(self, fault: AnyFault) -> bool:
+        return self._plan.plain and not isinstance(fault, Crash)
+
+    def _warn_of_power_cut(self, fault: Crash, gap: str) -> None:
+        if gap not in self._incomplete_power_cuts:
+            self._incomplete_power_cuts.append(gap)
+            self._run.warn(self._machines[fault.device], gap)
 
     def _miss(self, problem: str) -> None:
         if problem not in self._missed:
@@ -249,12 +264,15 @@ class Failures:
     def _apply_scheduled(self, timed: TimedFault) -> None:
         fault = timed.fault
         gap = self._gap(fault)
-        skipped = bool(gap) and self._plan.plain
+        skipped = bool(gap) and self._refuses_incomplete(fault)
         if not skipped:
             change = self._apply(fault, gap, timed.number, timed.ends, timed.until_s)
             was_ignored = bool(change.warning) and inverse_of(fault) is not None
             if was_ignored and self._targets.tested:
                 gap = change.warning
+            elif gap and isinstance(fault, Crash):
+                self._warn_of_power_cut(fault, gap)
+                return
         if gap:
             self._miss(gap)
 

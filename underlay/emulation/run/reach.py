@@ -20,11 +20,15 @@ from typing import Any, NamedTuple
 from underlay.emulation.run import sync_delay
 from underlay.emulation.run.program_clock import WOULD_HANG, installed_library
 from underlay.emulation.run.program_faults import ProgramFaults
-from underlay.faults import AnyFault, DeviceFault, FailDisk, Partition, SkewClock, SlowDisk
+from underlay.emulation.run.programs import Program
+from underlay.faults import AnyFault, Crash, DeviceFault, FailDisk, Partition, SkewClock, SlowDisk
 from underlay.kernel import disk_image
 from underlay.kernel.executables import preload_obstacle, uses_jemalloc
 from underlay.paths.routes import path, shortest_paths
 from underlay.plan import DevicePlan, Plan
+
+_KERNEL_FOLDERS = ("/dev", "/proc", "/sys")
+"""Their files, such as shared memory, are on no disk."""
 
 
 class Targets(NamedTuple):
@@ -179,6 +183,34 @@ def _failed_disk_gaps(fault: FailDisk, targets: Targets) -> Iterator[str]:
                     yield f"{name} writes {file}, which is outside {{dir}}"
 
 
+def _power_cut_gaps(fault: Crash, targets: Targets) -> Iterator[str]:
+    """Yield a gap for each file of a program that should lose unsynced writes, but writes only elsewhere."""
+    device = targets.devices[fault.device]
+    for program in device.programs:
+        if not program.plan.wants_disk or program.stored_files():
+            continue
+        for file in _data_files_elsewhere(program, device):
+            yield (
+                f"{program.plan.name} keeps its unsynced writes to {file}, which is outside {{dir}} "
+                "(move the file, or set lose_unsynced_writes = false)"
+            )
+
+
+def _data_files_elsewhere(program: Program, device: ProgramFaults) -> Iterator[Path]:
+    """The files outside every `{dir}` that a program is writing, except empty ones such as locks."""
+    if program.process is None:
+        return
+    folders = [other.folder.resolve() for other in device.programs]
+    ignored = [*folders, program.log.resolve(), *map(Path, _KERNEL_FOLDERS)]
+    for pid in device.processes():
+        with suppress(OSError):  # The process has just ended.
+            if os.getsid(pid) != program.process.pid:  # Each program starts a session of its own.
+                continue
+            for file, _ in _written_files(pid):
+                if not any(map(file.is_relative_to, ignored)) and file.stat().st_size > 0:
+                    yield file
+
+
 def _missing_data_gaps(fault: DeviceFault, targets: Targets) -> Iterator[str]:
     programs = targets.devices[fault.device].programs
     yield from _missing_disk_gaps(fault, targets)
@@ -216,7 +248,7 @@ def _written_files(pid: int) -> Iterator[tuple[Path, int]]:
 
 
 _PACKETS = Reach("Their packets are affected", "The same")
-_POWER = Reach("Killed, and started again at the end", "Killed")
+_POWER = Reach("Killed, and started again at the end", "Killed", _power_cut_gaps)
 _FILES = "Only through a program's `{dir}`"
 
 REACH: dict[str, Reach] = {

@@ -104,6 +104,33 @@ def test_crashes_lose_only_unsynced_writes(kept):
     assert (own / "pipe").is_fifo()
 
 
+def test_a_power_cut_warns_of_programs_that_write_only_elsewhere(kept, tmp_path):
+    def program(name, device, script, **keys):
+        argv = ["sh", "-c", f"{script}; echo ready; sleep 999", str(tmp_path / name)]
+        return {"name": name, "devices": device, "argv": argv, "ready": {"log": "ready"}, **keys}
+
+    journal = 'exec 3>>"$0"; echo data >&3'
+    spec = {
+        "network": {"shape": "plain", "hosts": ["a", "b", "quiet"]},
+        "program": [
+            program("injected", "a", journal),
+            program("scheduled", "b", journal),
+            program("prints", "quiet", "exec 2>/dev/null"),
+            program("locks", "quiet", 'exec 3>"$0"'),
+            program("stores", "quiet", f"echo data >table; {journal}"),
+            program("accepts", "quiet", journal, lose_unsynced_writes=False),
+        ],
+        "fault": [{"kind": "crash", "device": "b", "at_s": 4}],
+    }
+    with birdhouse.live(spec, keep=kept) as net:
+        assert not net.fault("crash", device="quiet").warning
+        with pytest.warns(birdhouse.FaultWarning, match="writes to .*/injected, which is outside"):
+            net.fault("empty-battery", device="a")
+        until(lambda: len(net.status()["faults"]) == 3)
+        with pytest.warns(birdhouse.FaultWarning, match="writes to .*/scheduled, which is outside"):
+            net.stop()
+
+
 def test_a_killed_network_frees_its_disk_and_the_next_one_finds_the_data(kept):
     own, spec = kept / "devices/cam1/own", spec_of({"name": "own"})
     with birdhouse.live(spec, keep=kept) as net:
