@@ -5,17 +5,17 @@ from __future__ import annotations
 import gc
 
 from underlay.kernel.system import is_root
-from underlay.kernel.users import NOBODY, User, sudo_caller
+from underlay.kernel.users import NOBODY, User, is_machine_root, is_mapped, sudo_caller
 
 
 def job_user(allow_root: bool) -> User | None:
     """The user that jobs switch to: the sudo caller, or else `nobody` in place of root. None: no switch."""
-    caller = sudo_caller()
-    if caller:
-        return caller
-    if is_root() and not allow_root:
-        return NOBODY
-    return None
+    user = sudo_caller()
+    if user is None and is_root() and not allow_root:
+        user = NOBODY
+    if user is not None and not is_mapped(user) and not is_machine_root():
+        return None  # An ordinary user ran `unshare -r`, and jobs run as that user.
+    return user
 
 
 def drop_privileges(user: User | None) -> None:

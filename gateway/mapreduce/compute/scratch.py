@@ -20,7 +20,7 @@ from typing import BinaryIO, ClassVar, Protocol
 
 from gateway.mapreduce.compute.isolation import drop_privileges, job_user
 from underlay.kernel.system import is_root
-from underlay.kernel.users import User
+from underlay.kernel.users import User, is_mapped
 from underlay.messages import Message
 from underlay.messages import Protocol as MessageProtocol
 from underlay.node import Address, Context, Node
@@ -128,7 +128,7 @@ class DiskScratch:
         shutil.rmtree(folder, ignore_errors=True)
         folder.mkdir(parents=True, exist_ok=True)
         self._user = user
-        if user is not None:
+        if user is not None and is_mapped(user):  # `inspect_job` refuses the jobs of an unmapped user.
             os.chown(folder, *user)
 
     def enter(self) -> None:

@@ -20,7 +20,7 @@ from gateway.mapreduce.model.job import expected_input, load
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from underlay.data.tables.locations import input_path
 from underlay.data.tables.s3 import S3Path
-from underlay.kernel.users import NOBODY, User
+from underlay.kernel.users import NOBODY, User, is_mapped
 from underlay.messages import Message
 
 INSPECTION_COST_S = 0.01
@@ -66,6 +66,9 @@ def inspect_job(
     """
     if not has_store and not submit.paths:
         return Loaded(number, "there is no storage tier here, so the job needs input files")
+    if user is not None and not is_mapped(user):
+        problem = f"jobs must not run as root, and this user namespace has no user {user.uid}"
+        return Loaded(number, f"{problem} (start Birdhouse outside it, or as an ordinary user)")
     drop_privileges(user)
     paths = list(map(input_path, submit.paths))
     if user == NOBODY:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import subprocess
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -20,6 +21,9 @@ from gateway.mapreduce.engine.submission import inspect_job
 from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.sorted_runs import pairs_of
 from tests.gateway.mapreduce.scene import observations
+from tests.needs import skip_or_fail
+from underlay.kernel.privileges import become
+from underlay.kernel.users import User
 
 pytestmark = pytest.mark.emulation  # needs root, and only Linux has it so
 
@@ -114,6 +118,39 @@ def test_without_sudo_a_job_is_root_only_where_allowed(tmp_path, monkeypatch, al
         return os.getuid()
 
     assert in_a_child(entered) == uid
+
+
+START_WORKER = """
+import pathlib, tempfile
+from gateway.mapreduce import JobSource
+from gateway.mapreduce.compute.isolation import job_user
+from gateway.mapreduce.compute.scratch import DiskScratch
+from gateway.mapreduce.engine.messages import Submit
+from gateway.mapreduce.engine.submission import inspect_job
+
+user = job_user(allow_root=False)
+with tempfile.TemporaryDirectory(dir="/tmp") as folder:
+    DiskScratch(pathlib.Path(folder), user=user)
+text = "from gateway.mapreduce import *; job = Observations().aggregate(n=Count())"
+submit = Submit(1, JobSource("count", "count.py", text))
+print(inspect_job(1, submit, 1 << 20, user, True).problem or "accepted")
+"""
+
+
+@pytest.mark.parametrize(("uid", "answer"), [(1000, "accepted"), (0, "jobs must not run as root")])
+def test_a_worker_starts_in_a_namespace_that_has_only_root(monkeypatch, uid, answer):
+    monkeypatch.delenv("SUDO_UID")
+
+    def start() -> str:
+        become(User(uid, uid))
+        command = ["unshare", "-r", sys.executable, "-c", START_WORKER]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        return done.stdout + done.stderr
+
+    output = in_a_child(start)
+    if output.startswith("unshare:"):
+        skip_or_fail("unprivileged user namespaces")
+    assert output.startswith(answer)
 
 
 def test_of_a_private_folder_a_job_sees_only_the_import_path(tmp_path, monkeypatch):
