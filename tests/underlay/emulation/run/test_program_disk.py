@@ -120,13 +120,14 @@ def test_a_power_cut_warns_of_programs_that_write_only_elsewhere(kept, tmp_path)
             program("stores", "quiet", f"echo data >table; {journal}"),
             program("accepts", "quiet", journal, lose_unsynced_writes=False),
         ],
-        "fault": [{"kind": "crash", "device": "b", "at_s": 4}],
+        # The crash repeats, so that it finds the file open however slowly the program starts.
+        "fault": [{"kind": "crash", "device": "b", "at_s": 4, "for_s": 0.5, "every_s": 6}],
     }
     with birdhouse.live(spec, keep=kept) as net:
         assert not net.fault("crash", device="quiet").warning
         with pytest.warns(birdhouse.FaultWarning, match="writes to .*/injected, which is outside"):
             net.fault("empty-battery", device="a")
-        until(lambda: len(net.status()["faults"]) == 3)
+        until(lambda: net.status()["incomplete_power_cuts"])
         with pytest.warns(birdhouse.FaultWarning, match="writes to .*/scheduled, which is outside"):
             net.stop()
 
