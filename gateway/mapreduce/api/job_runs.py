@@ -14,12 +14,13 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from gateway.mapreduce import jobs as ready
+from gateway.mapreduce.api.assumed_year import check_year, in_year
 from gateway.mapreduce.api.job_probes import check_stored_fields
 from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.duplicates.planning import plan_job
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.model.errors import OBJECT_FILE, JobFailed
-from gateway.mapreduce.model.inputs import InputPlan, Inputs
+from gateway.mapreduce.model.inputs import InputPlan, Inputs, plan_inputs
 from gateway.mapreduce.model.job import (
     SOURCE_BYTES_MAX,
     Job,
@@ -30,6 +31,7 @@ from gateway.mapreduce.model.job import (
     load,
     with_table,
 )
+from gateway.mapreduce.model.usage import DeclaresUsage
 from gateway.mapreduce.output.diagnosis import (
     diagnose,
     empty_fields,
@@ -168,6 +170,10 @@ def run(
             from gateway.mapreduce.executors.on_dask import run_on_dask  # Dask takes a second to import
 
             result = run_on_dask(source, plan, scheduler=scheduler, workers=workers)
+    # An export is checked by the query that reads it. A cluster's files may not exist here.
+    is_export = isinstance(load(source).does, DeclaresUsage)
+    if paths and not is_export and not uses_cluster and expected_input(source).wanted.time:
+        check_year(plan, result, lambda year: _run_in_year(source, plan, year))
     if plan.tables and not result.findings:
         result = msgspec.structs.replace(result, findings=examine(source, plan.splits()))
     if not paths:
@@ -179,6 +185,10 @@ def run(
     if stored:
         check_stored_fields(source, result, stored, lambda probe: _run_over_store(probe, at))
     return outcome_of(source, plan, result, state, stored=stored)
+
+
+def _run_in_year(source: JobSource, plan: InputPlan, year: str) -> Result:
+    return run_local(source, in_year(plan_inputs(plan.paths, expected_input(source)), year))
 
 
 def _run_over_store(source: JobSource, at: str | ApiClient) -> Result:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +17,7 @@ from gateway import rules
 from gateway.api_client import ApiClient, ApiError
 from gateway.import_records.catalogue import fetch_catalogue, tables_of
 from gateway.import_records.tables import ImportedTable
+from gateway.mapreduce.api.assumed_year import check_year, in_year, require_year
 from gateway.mapreduce.api.job_runs import Outcome, outcome_of, run
 from gateway.mapreduce.columnar.scan import obstacle
 from gateway.mapreduce.duplicates.planning import mark_copies
@@ -70,11 +72,13 @@ def run_sql(
     casts: dict[str, str] | None = None,
     units: Conversions = (),
     parameters: dict[str, Plain] | None = None,
+    trial_year: str = "",
 ) -> Outcome:
     """Query files, or without `inputs` a snapshot of the store. Raises InputError or JobFailed.
 
     `casts` are those of `job_frames.sql_casts`, if the file was written from a DataFrame. `units` are the
     conversions that a trial of the query has shown to be necessary. `parameters` may state a unit rule.
+    `trial_year` is for `assumed_year`.
     """
     for name in parameters or ():
         if name != UNIT_RULE_PARAMETER:
@@ -112,7 +116,20 @@ def run_sql(
     if not _adds_up_devices(usage):
         # The query cannot count a reading twice across devices, so each file may be a device of its own.
         plan = replace(plan, files_are_devices=True)
-    plan = mark_copies(plan)
+    if selection != Selection():
+        require_year(plan)
+    plan = mark_copies(in_year(plan, trial_year) if trial_year else plan)
+    again = partial(
+        run_sql,
+        usage.written,
+        paths,
+        table,
+        since=since,
+        until=until,
+        at=at,
+        casts=casts,
+        parameters=parameters,
+    )
 
     outcome = Outcome("sql", Result((), 0.0, ()), from_files=True, inputs=plan.paths)
     with open_database(table.timezone) as (database, folder):
@@ -150,10 +167,7 @@ def run_sql(
         needed_units = check_units(database, query, plan, loaded.facts.units, rule)
         if not set(needed_units).issubset(units):
             # The query mixes units, so load the data again with conversions.
-            units += needed_units
-            return run_sql(
-                usage.written, paths, table, since=since, until=until, at=at, casts=casts, units=units
-            )
+            return again(units=units + needed_units, trial_year=trial_year)
         for of_kind in written:
             check_conversion(database, usage, plan, of_kind)
         if needs_source:  # its columns have the units of their headings, not those of the readings
@@ -161,6 +175,8 @@ def run_sql(
         stored_headings = [name for stored in imported for name in stored.layout.names]
         check_levels(database, usage, plan, [*_headings(plan), *stored_headings])
         result = run_query(database, query, loaded, table.timezone, _headings(plan))
+    if not trial_year:
+        check_year(plan, result, lambda year: again(units=units, trial_year=year).result)
     diagnostics += _about_query(usage, plan, loaded, table.timezone)
     return replace(outcome, result=result, diagnostics=tuple(diagnostics), source=None)
 

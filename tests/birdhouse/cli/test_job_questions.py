@@ -158,3 +158,35 @@ def test_a_job_by_hour_of_the_day_needs_no_year(tmp_path):
     assert "read as in 1900" in result.stderr
     look = ["data", "look", str(tmp_path / "log.csv"), "--time-format", "%b %d %H:%M"]
     assert "read as in 1900" in CliRunner().invoke(app, look).output
+
+
+@pytest.mark.parametrize(
+    ("command", "expected"),
+    [
+        ("job sql 'select hour(time), month(time) from readings' --input", "10,5"),
+        ("job sql 'select hour(time), month(time) from source' --timezone Europe/Berlin --input", "10,5"),
+        ("job run count --input", ",1"),
+        ("job sql 'select dayname(time) from readings' --input", None),
+        ("job sql 'select count(*) from source where isodow(time) > 5' --input", None),
+        ("job sql 'select count(*) from readings' --since 2024-01-01 --until 2024-12-01 --input", None),
+        ("job run weekdays.py --input", None),
+        ("job run count --set since=2024-01-01 --input", None),
+        ("job run nearest --set left=power --set right=light --input", None),
+        ("job run join --set events=power --set readings=light --input", None),
+    ],
+)
+def test_only_a_result_that_depends_on_the_year_asks_for_it(tmp_path, monkeypatch, command, expected):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "log.csv").write_text("time,power,light\nMay 01 10:00,5,7\n")
+    (tmp_path / "weekdays.py").write_text(
+        "from gateway.mapreduce import Observations\n"
+        "job = Observations('power').map(lambda r: [(r.t_event // 86400 % 7, 1)], lambda k, v: sum(v))"
+    )
+    result = run([*shlex.split(command), "log.csv", "--time-format", "%b %d %H:%M"])
+    if expected:
+        assert result.stdout.endswith(f"{expected}\n"), result.output
+        return
+    assert result.exit_code == 2
+    assert "the times have no year" in result.stderr
+    offered = next(line for line in result.stderr.splitlines() if line.startswith("  birdhouse"))
+    assert run(shlex.split(re.sub(r"from \d{4}", "from 2024", offered))[1:]).exit_code == 0
