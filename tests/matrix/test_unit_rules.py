@@ -64,7 +64,9 @@ def answer(code, data, rule=""):
     if code.startswith("select"):
         outcome = run_sql(code, paths, birdhouse.TableOptions(), at=at, parameters=parameters)
     else:
-        source = JobSource("j", "j.py", f"from birdhouse import Mean, Observations\njob = {code}", parameters)
+        source = JobSource(
+            "j", "j.py", f"from birdhouse import Count, Mean, Observations\njob = {code}", parameters
+        )
         outcome = run(source, "local" if paths else "birdhouse", paths, at=at)
     return pytest.approx(QueryResult(outcome).rows[0]["x"])
 
@@ -163,3 +165,58 @@ def test_a_conversion_by_time_is_not_repeated(tmp_path):
         f"select avg(value * if(t_event > {MAY_S}, 1000, 1)) x from readings",
     ):
         assert answer(code, paths, offered_rules(code, paths)[1]) == 1400
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        "Observations().value(lambda r: r.value * (1000 if r.device[1:] == '35' else 1)).aggregate(x=Mean())",
+        "select avg(value * if(device like '%35', 1000, 1)) x from readings",
+    ],
+)
+def test_a_factor_for_one_of_many_devices_is_found(tmp_path, code):
+    readings = [(f"b{n:02}", "power", 2 * (n == 35), "kW") for n in range(1, 40)]
+    paths = [table(tmp_path / "in.csv", [("a", "power", 2000, "W"), *readings])]
+    assert answer(code, paths, offered_rules(code, paths)[1]) == 100
+
+
+@pytest.mark.parametrize(
+    ("of_a", "of_b", "written"),
+    [("least(V, 5000)", "least(V, 5)", 500.5), ("V", "multiply(V, 1000)", 1000), ("V = 1000", "V = 1", 1)],
+)
+def test_sql_without_an_arithmetic_operator_is_tried(tmp_path, of_a, of_b, written):
+    code, paths = mean("sql", "power", of_a, of_b), [table(tmp_path / "in.csv", READINGS)]
+    assert answer(code, paths, offered_rules(code, paths)[1]) == written
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        "Observations().where(lambda r: r.device == 'b' and r.value > T).aggregate(x=Count())",
+        "Observations(device='b').map(lambda r: [(0, r.value)], lambda _, vs: {'x': sum(v > T for v in vs)})",
+        "select count(*) x from readings where device = 'b' and value > T",
+    ],
+)
+def test_a_threshold_for_only_the_converted_device_stops_if_the_rules_differ(tmp_path, code):
+    readings = [("b", "power", value, "kW") for value in (0, 9, 2, 8)]
+    paths = [table(tmp_path / "in.csv", [("a", "power", 800, "W"), *readings])]
+    assert answer(code.replace("T", "1"), paths) == 3
+    code = code.replace("T", "5")
+    assert [answer(code, paths, rule) for rule in offered_rules(code, paths)] == [3, 2]
+
+
+def test_an_import_asks_for_a_missing_year(tmp_path, servers):
+    path = tmp_path / "log.csv"
+    path.write_text("time,light\nMay 01 10:00,7\n")
+    with pytest.raises(birdhouse.InputError, match="the times have no year"):
+        birdhouse.import_files(
+            path, servers.service.folder, table=birdhouse.TableOptions(time_format="%b %d %H:%M")
+        )
+
+
+@pytest.mark.parametrize("route", ["import"])
+@pytest.mark.parametrize("form", ["csv", "ndjson"])
+def test_a_reader_exports_an_import_in_its_stored_unit(data, form):
+    export = client_of(data, Role.READ).request("GET", f"/api/v1/devices/b/power/observations?format={form}")
+    assert b"1000" in export
+    assert b"ends_interval" not in export

@@ -8,7 +8,7 @@ from typing import Literal
 import msgspec
 
 Verdict = Literal["fits", "doubt", "repeats"]
-"""Whether code expects a table's conversion. With `repeats`, it applies that conversion to some series."""
+"""Whether code expects a table's conversion. `repeats` is a doubt that any `fits` removes."""
 
 
 class UnitUse(msgspec.Struct, frozen=True):

@@ -56,6 +56,8 @@ class WrittenSeries(msgspec.Struct, frozen=True, order=True):
     t_event: float
     factors: tuple[tuple[str, int | float], ...]
     """The cells, such as 1000, from which a job could take its conversion."""
+    outline: int = 0
+    """Equal for series that the job treats about alike."""
 
     @property
     def is_converted(self) -> bool:
@@ -319,11 +321,12 @@ def converted_twice(subject: str, kind: str, units: Sequence[str], keep: str) ->
 
 
 def sample_of(series: Iterable[WrittenSeries]) -> tuple[WrittenSeries, ...]:
-    """The first devices of each unit in sort order."""
+    """The first devices of each unit in sort order, and then some that the job treats differently."""
     by_unit: dict[str, dict[str, WrittenSeries]] = {}
     for one in sorted(series):
         by_device = by_unit.setdefault(one.origin.unit, {})
-        if len(by_device) < _WRITTEN_MAX:
+        is_new = all(one.outline != other.outline for other in by_device.values())
+        if len(by_device) < (2 * _WRITTEN_MAX if is_new else _WRITTEN_MAX):
             by_device.setdefault(one.origin.device, one)
     return tuple(one for by_device in by_unit.values() for one in by_device.values())
 

@@ -55,7 +55,7 @@ def check_units(
 
 def may_repeat_conversion(usage: QueryUsage) -> bool:
     """Whether a query computes with `value` in `readings`."""
-    return usage.has_arithmetic() and "value" in usage.names and usage.needs_table("readings")
+    return usage.may_test_or_scale("value") and "value" in usage.names and usage.needs_table("readings")
 
 
 def check_conversion(database: Any, usage: QueryUsage, plan: InputPlan, written: list[WrittenRow]) -> None:

@@ -28,6 +28,10 @@ _BEFORE_TABLES = ("from", "join", "describe", "desc", "summarize", "show", "tabl
 _BEFORE_COLUMNS = ("select", "where", "by")
 _BEFORE_ITEMS = ("select", "distinct", "by", ",", ".")
 _ARITHMETIC = ("*", "/", "//", "+", "-", "<", "<=", ">", ">=", "between")
+_EQUALITY = ("=", "==", "!=", "<>", "in")
+_AFTER_ITEMS = (",", "from", "order", "having", "limit", ";")
+_CHOOSING = ("case", "if", "nullif", "least", "greatest")
+_OPERATOR_FUNCTIONS = ("add", "subtract", "multiply", "divide", "fdiv")
 
 
 class QueryUsage:
@@ -182,6 +186,32 @@ class QueryUsage:
             if token.text in _ARITHMETIC and not starts_expression and not is_time:
                 return True
         return False
+
+    def may_test_or_scale(self, column: str) -> bool:
+        """Like `has_arithmetic`, but functions and any comparison of this column count too."""
+        if self.has_arithmetic() or self.names & {*_CHOOSING, *_OPERATOR_FUNCTIONS}:
+            return True
+        return any(
+            (one.text == column and other.text in (*_EQUALITY, *_ARITHMETIC, "not"))
+            or (one.text in _EQUALITY and other.text == column)
+            for one, other in pairwise(self._tokens)
+        )
+
+    def only_lists_or_matches(self, column: str) -> bool:
+        """Whether a column is only selected, grouped by, or tested for equality with string constants.
+
+        >>> [QueryUsage(f"select a, a {test} 'x'").only_lists_or_matches("a") for test in ("=", "like")]
+        [True, False]
+        """
+        tokens = [*self._tokens, *[_Token("other", ";")] * 3]
+        for at, token in enumerate(tokens):
+            if token == _Token("name", column):
+                following, first, second = tokens[at + 1 : at + 4]
+                operand = second if first == _OPEN else first
+                is_listed = tokens[at - 1].text in _BEFORE_ITEMS and following.text in _AFTER_ITEMS
+                if not is_listed and not (following.text in _EQUALITY and operand.kind == "string"):
+                    return False
+        return "natural" not in self.names and _Token("other", "||") not in tokens
 
     def may_select_all(self) -> bool:
         """Whether the query may read columns that it does not name. `count(*)` reads none."""

@@ -15,6 +15,7 @@ Each *trial* changes `exported`, the DuckDB table behind the view `readings`, an
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from functools import cache, cached_property, partial, reduce
@@ -34,6 +35,8 @@ from gateway.mapreduce.model.units import OPERANDS_MAX
 from gateway.mapreduce.unit_trials.expectation import (
     compare_operands,
     compare_series,
+    lone_thresholds,
+    outline_of,
     repeats_conversion,
     trial_quantities,
 )
@@ -64,6 +67,8 @@ class Words(Protocol):
 
     @property
     def strings(self) -> Collection[str]: ...
+
+    def only_lists_or_matches(self, column: str) -> bool: ...
 
 
 def names_unit(query: str) -> bool:
@@ -120,6 +125,11 @@ class QueryTrials:
             # A trial without scales shows that the query ignores that series, so it is not compared.
             selected_uses = (use for use in tried if use.scales)
             uses[unit] = sum(islice(selected_uses, _COMPARED_MAX), UnitUse())
+            if len(unit_series) > _COMPARED_MAX:
+                for change, _ in list(self._cases(unit_series, unit))[1:]:
+                    use = self._use(change, combined, unit)
+                    if use.scales:
+                        uses[unit] += use
         if not any(use.scales for use in uses.values()):  # no unit gives a result alone, as in a ratio
             uses = dict.fromkeys(uses, UnitUse(reached=tuple(combined), unproven_at=tuple(combined)))
         is_in_doubt = any(one.is_in_doubt_with(other) for one, other in permutations(uses.values(), 2))
@@ -158,15 +168,25 @@ class QueryTrials:
             )
             return [self._means(thinning, change, _set_value(value, self._of_kind)) for value in values]
 
-        cases = self._written_cases(series)
-        if len(cases) > 1 and len({change for change, _ in cases}) == 1:
-            return  # the query cannot tell the units apart
+        @cache
+        def probe(change: str, values: tuple[float, ...]) -> list[list[float]]:
+            return self._probe(values, thinning, change)
+
         responding: dict[str, set[int]] = {}
         # A narrow filter on the time may accept nothing of the sample.
         if step > 1 and list(map(bool, self._means(thinning))) != list(map(bool, self._means())):
             thinning = "SELECT 1"
-        for change, unit in cases:
+        cases = self._cases(series, target, thinning)
+        if len(cases) > 1 and len({change for change, _ in cases}) == 1:
+            return  # the query cannot tell the units apart
+        for (change, unit), alike in cases.items():
             rows = results(change, target)
+            others = [other for other, other_unit in cases if other_unit != unit]
+            is_common = outline_of(rows) and any(results(other, target) == rows for other in others)
+            if unit != target and not is_common:
+                probes = [partial(probe, other) for other in others]
+                real = self._real_values(alike)
+                yield from lone_thresholds(partial(probe, change), probes, real, unit, target)
             if repeats_conversion(rows, quantities, unit, target):
                 yield "repeats"
             curves = enumerate(zip(*filter(None, rows), strict=False))
@@ -190,20 +210,45 @@ class QueryTrials:
                 compare_operands(cache(partial(formula, unit, other_unit)), unit, other_unit, target)
             )
 
-    def _written_cases(self, series: Sequence[_Series]) -> list[tuple[str, str]]:
-        """The attribution and unit of the series that the query names, and of two others in each unit."""
-        cases = []
-        for unit in sorted({one.unit for one in series}):
-            named = [one for one in series if one.unit == unit and one.device in self._usage.strings]
-            others = [one for one in series if one.unit == unit and one.device not in self._usage.strings]
-            for one in (*named[:_COMPARED_MAX], *others[:1], *others[-1:]):
-                change = self._attribution(one)
-                if any(other.device == one.device and other.unit != unit for other in series):
-                    # Only the time tells the units of one device apart.
-                    time = f"(SELECT t_event FROM exported WHERE rowid = {one.rows[0]})"
-                    change += f"; UPDATE exported SET t_event = {time} WHERE {self._of_kind}"
-                cases.append((change, unit))
-        return list(dict.fromkeys(cases))
+    def _cases(self, series: Sequence[_Series], target: str, *setup: str) -> dict[tuple[str, str], list[str]]:
+        """An attribution and a unit for each group of devices that the query treats about alike."""
+        unit_counts = Counter(device for device, _ in dict.fromkeys(one[:2] for one in series))
+        by_name_only = self._labels == "json_object()" and self._usage.only_lists_or_matches("device")
+        distinct: dict[tuple[str, str], list[str]] = {}
+        unnamed: dict[str, _Series] = {}
+        attributions: dict[int, str] = {}
+        for one in series:
+            example = one
+            if by_name_only and one.device not in self._usage.strings and unit_counts[one.device] == 1:
+                example = unnamed.setdefault(one.unit, one)
+            if example is one:
+                attributions[one.rows[0]] = self._attribution(one)
+            change = attributions[example.rows[0]]
+            if unit_counts[one.device] > 1:  # only the time tells the units of one device apart
+                time = f"(SELECT t_event FROM exported WHERE rowid = {one.rows[0]})"
+                change += f"; UPDATE exported SET t_event = {time} WHERE {self._of_kind}"
+            distinct.setdefault((change, one.unit), []).append(one.device)
+        if len(distinct) <= _COMPARED_MAX:
+            return distinct
+        cases: dict[tuple[str, str], list[str]] = {}
+        firsts: dict[object, tuple[str, str]] = {}
+        values = [f"{value!r}::DOUBLE * (1 + rowid % 7 / 1000)" for value in trial_quantities(target, 1)[::3]]
+        for (change, unit), devices in distinct.items():
+            outline = outline_of(self._probe(values, *setup, change))
+            cases.setdefault(firsts.setdefault((outline, unit), (change, unit)), []).extend(devices)
+        return cases
+
+    def _probe(self, values: Sequence[float | str], *changes: str) -> list[list[float]]:
+        return [self._means(*changes, _set_value(str(value), self._of_kind)) for value in values]
+
+    def _real_values(self, devices: Sequence[str]) -> list[float]:
+        """The least and the greatest value of each sign and power of two."""
+        ranges = f"""
+            SELECT min(value), max(value) FROM exported
+            WHERE {self._of_kind} AND isfinite(value) AND device IN (SELECT unnest(?))
+            GROUP BY sign(value), floor(log2(abs(value) + 1e-9))
+        """
+        return sorted({end for ends in self._database.execute(ranges, [devices]).fetchall() for end in ends})
 
     def _means(self, *changes: str) -> list[float]:
         """The mean of each column after the changes. A text counts as an arbitrary number."""

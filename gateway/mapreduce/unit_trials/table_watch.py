@@ -9,6 +9,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from functools import cache, partial
+from math import frexp, isfinite
 
 from gateway.mapreduce.model.counters import Counters
 from gateway.mapreduce.model.operators import Functions, Operator
@@ -20,18 +21,18 @@ from gateway.mapreduce.unit_trials.equivalence import changing_numbers, numbers_
 from gateway.mapreduce.unit_trials.expectation import (
     compare_operands,
     compare_series,
+    lone_thresholds,
+    outline_of,
     repeats_conversion,
     trial_quantities,
 )
 from gateway.mapreduce.unit_trials.proofs import Rows
-from gateway.mapreduce.unit_trials.value_trials import Trials, origin_of, outputs_of
+from gateway.mapreduce.unit_trials.value_trials import Trials, hash_of, origin_of, outputs_of
 from underlay.data.meaning import convert
 
-_SERIES_MAX = 1000
-"""The most series of one kind that a task remembers."""
 _FACTORS = (0.001, 1, 1000)
 _TRIED_MAX = 8
-"""The most series of one kind and unit that a task compares with the others."""
+"""After this many series of one kind and unit, a task tries only those with a new outline."""
 
 
 class TableWatch:
@@ -42,6 +43,8 @@ class TableWatch:
         self._kinds = kinds
         self._records = defaultdict[str, dict[object, Record]](dict)
         self._settled: set[object] = set()
+        self._ranges = defaultdict[object, dict[object, tuple[float, float]]](dict)
+        """For each converted series, the least and the greatest value of each sign and power of two."""
 
     def watched(self, records: Iterable[AnyRecord]) -> Iterator[AnyRecord]:
         for record in records:
@@ -51,7 +54,7 @@ class TableWatch:
 
     def series(self) -> dict[str, tuple[WrittenSeries, ...]]:
         return {
-            kind: sample_of(_series_of(record) for record in records.values() if record.conversion)
+            kind: sample_of(_series_of(self._operator, one) for one in records.values() if one.conversion)
             for kind, records in self._records.items()
         }
 
@@ -60,8 +63,10 @@ class TableWatch:
             return {kind: tuple(sorted(set(self._try_kind(kind)))) for kind in self._kinds}
 
     def _add(self, record: Record) -> None:
-        key = record.kind, record.device, record.conversion
-        if key in self._settled or len(self._records[record.kind]) >= _SERIES_MAX:
+        key = _key_of(record)
+        if record.kind in self._kinds and record.conversion and len(set(record.conversion)) > 1:
+            self._note_value(record)
+        if key in self._settled:
             return
         with Counters():
             sample = _copy(record)
@@ -72,31 +77,37 @@ class TableWatch:
             if record.kind not in self._kinds or outputs_of(self._operator, _copy(record)):
                 self._settled.add(key)
 
+    def _note_value(self, record: Record) -> None:
+        value = vars(record)["value"] if "value" in vars(record) else copy(record).value
+        if type(value) in (int, float) and isfinite(value):
+            ranges, size = self._ranges[_key_of(record)], (value > 0, frexp(value)[1])
+            low, high = ranges.get(size, (value, value))
+            ranges[size] = min(low, value), max(high, value)
+
     def _try_kind(self, kind: str) -> Iterator[Verdict]:
         known = self._kinds[kind]
         for target in sorted({series.target for series in known if series.is_converted}):
-            local = [(_series_of(record, target), record) for record in self._records[kind].values()]
+            local = [(_series_of(self._operator, one, target), one) for one in self._records[kind].values()]
             local = [(series, record) for series, record in local if series.target == target]
             others = sample_of(one for one in (*known, *dict(local)) if one.target == target)
             tried = defaultdict[str, int](int)
+            untried = defaultdict[tuple[str, int], set[float]](set)
             for series, record in local:
-                if tried[series.origin.unit] < _TRIED_MAX:
-                    verdicts = list(self._try_series(series, record, others))
+                untried[series.origin.unit, series.outline].update(*self._ranges[_key_of(record)].values())
+            for series, record in local:
+                real = untried.pop((series.origin.unit, series.outline), None)
+                if real is not None or tried[series.origin.unit] < _TRIED_MAX:
+                    verdicts = list(self._try_series(series, record, others, sorted(real or ())))
                     if verdicts:
                         tried[series.origin.unit] += 1
                     yield from verdicts
 
     def _try_series(
-        self, own: WrittenSeries, record: Record, known: Sequence[WrittenSeries]
+        self, own: WrittenSeries, record: Record, known: Sequence[WrittenSeries], real: Sequence[float]
     ) -> Iterator[Verdict]:
         unit, target = own.origin.unit, own.target
         quantities = trial_quantities(target, record.value)
-        names = [
-            name
-            for name, cell in record.fields.items()
-            if name in record.added_fields and cell is record.value
-        ]
-        names.insert(0, value_field(record))
+        names = _value_names(record)
         trials = {own: Trials(self._operator, record, names)}
         for other in known:
             moved = copy(record)
@@ -115,13 +126,21 @@ class TableWatch:
             ]
             return changing_numbers(trials[series].results(values, place))
 
+        @cache
+        def probe(series: WrittenSeries, place: int, values: tuple[float, ...]) -> Rows:
+            return changing_numbers(trials[series].results([[value] for value in values], place))
+
         def formula(place: int, other_unit: str, value: float, other_value: float) -> list[float]:
             values = {unit: value, other_unit: other_value}
             operands = [(trials[one], values.get(one.origin.unit, value)) for one in trials if one != own]
             return numbers_in(trials[own].joint_result(value, operands, place))
 
         others = [series for series in trials if series.origin.unit != unit]
-        for place in sorted({place for value in quantities for place in trials[own].outputs(value)}):
+        written = [convert(value, target, unit) for value in real]
+        for place in _places(trials[own], [*quantities, *real, *written]):
+            if real:
+                probes = [partial(probe, other, place) for other in others]
+                yield from lone_thresholds(partial(probe, own, place), probes, real, unit, target)
             if repeats_conversion(results(own, place, target, (1,)), quantities, unit, target):
                 yield "repeats"
             for other in others:
@@ -146,12 +165,37 @@ class TableWatch:
         return False
 
 
-def _series_of(record: Record, default_unit: str = "") -> WrittenSeries:
+def _key_of(record: Record) -> object:
+    return record.kind, record.device, record.conversion
+
+
+def _value_names(record: Record) -> list[str]:
+    cells = record.fields.items()
+    copies = [name for name, cell in cells if name in record.added_fields and cell is record.value]
+    return [value_field(record), *copies]
+
+
+def _places(trials: Trials, values: Sequence[float]) -> list[int]:
+    return sorted({place for value in values for place in trials.outputs(value)})
+
+
+def _outline(operator: Operator, record: Record, target: str) -> int:
+    trials = Trials(operator, record, _value_names(record))
+    quantities = trial_quantities(target, 1.0)
+    values = [[quantity, quantity * 1.01] for quantity in quantities]
+    with Counters():
+        places = _places(trials, [*quantities, record.value])
+        return hash_of([outline_of(changing_numbers(trials.results(values, place))) for place in places])
+
+
+def _series_of(operator: Operator, record: Record, default_unit: str = "") -> WrittenSeries:
     unit, target = record.conversion or (default_unit, default_unit)
     factors = [
         (str(name), cell) for name, cell in record.fields.items() if cell in _FACTORS and cell is not True
     ]
-    return WrittenSeries(origin_of(record, unit), target, record.t_event, tuple(factors))
+    # Without a default unit, the job may turn out to read nothing that was converted, and need no trials.
+    outline = _outline(operator, record, target) if default_unit or unit != target else 0
+    return WrittenSeries(origin_of(record, unit), target, record.t_event, tuple(factors), outline)
 
 
 def _copy(record: Record) -> Record:
