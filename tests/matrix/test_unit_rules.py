@@ -220,3 +220,21 @@ def test_a_reader_exports_an_import_in_its_stored_unit(data, form):
     export = client_of(data, Role.READ).request("GET", f"/api/v1/devices/b/power/observations?format={form}")
     assert b"1000" in export
     assert b"ends_interval" not in export
+
+
+@pytest.mark.parametrize("route", ["payloads"])
+def test_sql_without_an_operator_is_tried_on_stored_readings(data):
+    assert answer(mean("sql", "power", "V", "multiply(V, 1000)"), data) == 1000
+    with pytest.raises(AmbiguousFile):
+        answer(mean("sql", "power", "least(V, 5000)", "least(V, 5)"), data)
+
+
+def test_a_threshold_applies_to_the_stored_unit_of_an_import_with_one_unit(tmp_path):
+    readings = [("a", "temperature", value, "°F") for value in (50, 68, 86)]
+    with closing(Servers("off")) as servers:
+        birdhouse.import_files(table(tmp_path / "in.csv", readings), servers.service.folder)
+        for code in (
+            "select count(*) x from readings where value > 25",
+            "Observations().where(lambda r: r.value > 25).aggregate(x=Count())",
+        ):
+            assert answer(code, servers.service.folder) == 1

@@ -113,7 +113,7 @@ class UnitWatch:
         if isinstance(split, FileSplit):
             may_be_converted = any(file.layout.units for file in split.files if file.layout)
         if self._tries_tables and (may_be_converted or self._is_repeated):
-            return self._tables.watched(records)
+            return self._tables.watched(records, from_store=not isinstance(split, FileSplit))
         return records
 
     def watched(self, records: Iterable[AnyRecord]) -> Iterator[AnyRecord]:

@@ -17,7 +17,7 @@ from gateway.mapreduce.unit_trials.queries import QueryTrials, WrittenRow, names
 
 def may_convert(query: str) -> bool:
     """Whether a query needs a trial on unconverted values. If not, the engine converts them at once."""
-    return names_unit(query) or QueryUsage(query).has_arithmetic()
+    return names_unit(query) or QueryUsage(query).may_test_or_scale("value")
 
 
 def check_units(

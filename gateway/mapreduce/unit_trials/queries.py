@@ -183,7 +183,7 @@ class QueryTrials:
             rows = results(change, target)
             others = [other for other, other_unit in cases if other_unit != unit]
             is_common = outline_of(rows) and any(results(other, target) == rows for other in others)
-            if unit != target and not is_common:
+            if unit != target and others and not is_common:
                 probes = [partial(probe, other) for other in others]
                 real = self._real_values(alike)
                 yield from lone_thresholds(partial(probe, change), probes, real, unit, target)

@@ -43,10 +43,12 @@ class TableWatch:
         self._kinds = kinds
         self._records = defaultdict[str, dict[object, Record]](dict)
         self._settled: set[object] = set()
+        self._from_store = False
         self._ranges = defaultdict[object, dict[object, tuple[float, float]]](dict)
         """For each converted series, the least and the greatest value of each sign and power of two."""
 
-    def watched(self, records: Iterable[AnyRecord]) -> Iterator[AnyRecord]:
+    def watched(self, records: Iterable[AnyRecord], *, from_store: bool) -> Iterator[AnyRecord]:
+        self._from_store = from_store
         for record in records:
             if isinstance(record, Record) and (record.conversion or record.kind in self._kinds):
                 self._add(record)
@@ -137,8 +139,10 @@ class TableWatch:
 
         others = [series for series in trials if series.origin.unit != unit]
         written = [convert(value, target, unit) for value in real]
+        # An import stores every temperature in °C, so that conversion is no sign of mixed units.
+        is_mixed = bool(others) or not (self._from_store and target == "°C")
         for place in _places(trials[own], [*quantities, *real, *written]):
-            if real:
+            if real and is_mixed:
                 probes = [partial(probe, other, place) for other in others]
                 yield from lone_thresholds(partial(probe, own, place), probes, real, unit, target)
             if repeats_conversion(results(own, place, target, (1,)), quantities, unit, target):
