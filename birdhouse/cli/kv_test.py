@@ -2,12 +2,24 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from birdhouse.cli.options import JsonOption, log
+from birdhouse.cli.settings import parse_seconds
+
+
+def _seconds_up_to(most_s: float) -> Callable[[str], float]:
+    def seconds(text: str) -> float:
+        value_s = parse_seconds(text)
+        if not 0.1 <= value_s <= most_s:
+            raise typer.BadParameter(f"{text} is out of range (0.1 to {most_s} s)")
+        return value_s
+
+    return seconds
 
 
 def check_store(
@@ -28,7 +40,7 @@ def check_store(
             metavar="N",
             min=0,
             max=2**32,
-            help="Seeds calls and losses. Real processes do not repeat exactly.",
+            help="Seeds calls and faults. Real processes do not repeat exactly.",
         ),
     ] = 1,
     link: Annotated[
@@ -38,15 +50,16 @@ def check_store(
         float,
         typer.Option(
             metavar="S",
-            min=0.1,
-            max=600,
-            help="Seconds that a node is cut off or down. All stages scale with it.",
+            parser=_seconds_up_to(600),
+            help="Scales all stages: the default ones take about 15 times as long. More explores more.",
         ),
     ] = 8,
     patience: Annotated[
         float,
         typer.Option(
-            metavar="S", min=0.1, max=3600, help="Seconds that the store may take to start, or to recover."
+            metavar="S",
+            parser=_seconds_up_to(3600),
+            help="Seconds that the store may take to start, or to recover.",
         ),
     ] = 30,
     duplicates: Annotated[
@@ -56,6 +69,13 @@ def check_store(
         Path | None, typer.Option(help="New folder for the results. Default: runs/kv-test-<n>.")
     ] = None,
     as_json: JsonOption = False,
+    require_failover: Annotated[
+        bool,
+        typer.Option(
+            "--require-failover",
+            help="Exit with 4 unless the majority accepts writes while each node is cut off.",
+        ),
+    ] = False,
 ) -> None:
     """Test your own store for linearizability and progress under faults.
 
@@ -85,6 +105,7 @@ def check_store(
         duration_s=duration,
         patience_s=patience,
         duplicates=duplicates,
+        require_failover=require_failover,
     )
     folder = new_folder("kv-test", out)
     finished: list[tuple[StageResult, Plan, list[str]]] = []

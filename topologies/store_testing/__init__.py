@@ -5,6 +5,8 @@ Start at `runner`, which takes `settings` and returns `results`.
 - How do real processes join the simulation? `cluster`, in which `servers` stand for them.
 - Who starts and ends a process? `process` and `keeper`. What does it read and print? `protocol`.
 - Which faults are injected? `stages`. Which calls are made? `clients`.
+- How are random cuts chosen? `nemesis` watches the `traffic`, and sets the `switch`.
+- How many clusters run side by side? `machine`. Who stops them? `fleet`.
 - Does the store answer? `progress`. Are its answers right? `judging`.
 - How is a violation shown? `evidence`.
 """

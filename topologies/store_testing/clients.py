@@ -17,7 +17,8 @@ from underlay.node import Address, Context, Node, Timer, address, device_of
 _CALLS_PER_S_MAX = 150
 """The call rate of all clients together, if the store answers at once."""
 _WRITES_PER_KEY = 30
-_OLD_KEY_RATIO = 0.15
+_EAGER_S = 5.0
+"""Clients do not back off for this long after a fault begins, so that a deposed leader collects writes."""
 _WRONG_GUESS_RATIO = 0.15
 _TIMEOUT_GROWTH_MAX = 10
 _NEXT_CALL: Timer = "next call"
@@ -38,6 +39,9 @@ class Workload:
         self.device_of = {client: client for client in self.node_of}
         """Maps each name that a client has used to the client's device."""
         self.running = False
+        self.paused_nodes: list[str] = []
+        """The nodes whose clients make no calls."""
+        self.fault_began_s = -_EAGER_S
         self.needs_cas = False
         """Whether to prefer cas to plain writes.
 
@@ -49,10 +53,11 @@ class Workload:
         self.stray_replies = 0
         self.unread_keys: list[int] = []
         self.hot_keys = max(3, len(nodes))
-        self._first_hot_key = 0
+        self.first_hot_key = 0
         self._writes = 0
         self._latest: dict[int, int] = {}
         self._audit_from = 0
+        self._last_written_key = 0
 
     def new_name(self, client: str) -> str:
         name = f"c{len(self.device_of) + 1}"
@@ -60,11 +65,11 @@ class Workload:
         return name
 
     def retire_keys(self, count: int) -> None:
-        self._first_hot_key += count
+        self.first_hot_key += count
 
-    def begin_audit(self) -> None:
-        """Have the clients only read, until they have read every key."""
-        self.unread_keys = list(range(self._first_hot_key + self.hot_keys))
+    def begin_audit(self, first_key: int) -> None:
+        """Have the clients only read, until they have read every key from `first_key` on."""
+        self.unread_keys = list(range(first_key, self.first_hot_key + self.hot_keys))
         self._audit_from = len(self.calls) + 1
 
     def next_call(self, client: str, sender: str, rng: Random, now_s: float) -> StoreCall:
@@ -74,7 +79,7 @@ class Workload:
             sender=sender,
             node=self.node_of[client],
             kind="read",
-            key=self._first_hot_key + rng.randrange(self.hot_keys),
+            key=self.first_hot_key + rng.randrange(self.hot_keys),
             invoked_s=now_s,
         )
         self.calls[call.number] = call
@@ -82,8 +87,12 @@ class Workload:
             call.key = rng.choice(self.unread_keys)
         elif client in self.writers:
             self._make_write(call, rng)
-        elif rng.random() < _OLD_KEY_RATIO:
-            call.key = rng.randrange(self._first_hot_key + 1)
+        else:
+            # The latest write is the one that a node most likely lacks. Retired keys are read repeatedly,
+            # because a node's wrong copy shows only while that node answers.
+            recent_key = max(0, self.first_hot_key - rng.randint(1, 4 * self.hot_keys))
+            old_key = rng.randrange(self.first_hot_key + 1)
+            (call.key,) = rng.choices([call.key, self._last_written_key, recent_key, old_key], [3, 3, 3, 1])
         return call
 
     def on_answered(self, call: StoreCall) -> None:
@@ -92,6 +101,7 @@ class Workload:
             self._latest[call.key] = int(call.read_json)  # its write's reply may have been lost
         if call.value is not None and call.result == "ok":
             self._latest[call.key] = call.value
+            self._last_written_key = call.key
             self.count_write()
         began_during_audit = call.number >= self._audit_from
         is_definite = call.result in ("ok", "missing")
@@ -134,6 +144,7 @@ class Client(Node):
         self._lines = lines
         self._timeout_s_min = timeout_s
         self._timeout_s = timeout_s
+        self._eager_timeout_s = timeout_s
         self._name = ""
         self._call: StoreCall | None = None
 
@@ -142,13 +153,15 @@ class Client(Node):
         self._think(ctx)
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
-        if not self._workload.running:
+        if not self._workload.running or self._workload.node_of[ctx.device] in self._workload.paused_nodes:
             self._think(ctx)
             return
         if self._call is not None and self._call.result == "unknown":
             self._name = self._workload.new_name(ctx.device)
             # Back off. A leader that cannot commit yet would otherwise drown in new entries.
             self._timeout_s = min(2 * self._timeout_s, _TIMEOUT_GROWTH_MAX * self._timeout_s_min)
+            if ctx.now - self._workload.fault_began_s < _EAGER_S:
+                self._timeout_s = self._eager_timeout_s
             if self._call.kind != "read":
                 self._workload.count_write()
         self._call = self._workload.next_call(ctx.device, self._name, ctx.rng, ctx.now)
@@ -174,6 +187,8 @@ class Client(Node):
         # Adapt the timeout to a slow store. Otherwise the store's backlog would grow without limit.
         timeout_s = max(self._timeout_s_min, 2 * (ctx.now - call.invoked_s))
         self._timeout_s = min(timeout_s, _TIMEOUT_GROWTH_MAX * self._timeout_s_min)
+        if call.invoked_s > self._workload.fault_began_s:  # Otherwise the fault may have delayed it.
+            self._eager_timeout_s = self._timeout_s
         # After an indefinite error, wait for the timeout. Each such write makes the check more expensive.
         is_indefinite_write = call.result == "unknown" and call.kind != "read"
         if call is self._call and not is_indefinite_write:

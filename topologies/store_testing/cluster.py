@@ -14,16 +14,20 @@ from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from itertools import product
 from pathlib import Path
+from random import Random
 
 import msgspec
 
 from topologies.spec.profiles import link_profile
 from topologies.store_testing.clients import Client, Workload
+from topologies.store_testing.fleet import Fleet
 from topologies.store_testing.process import Log, Process
-from topologies.store_testing.protocol import LINE_BYTES_MAX, NODE, Lines, describe
-from topologies.store_testing.results import FaultSpan
-from topologies.store_testing.servers import Printed, Server
+from topologies.store_testing.protocol import LINE_BYTES_MAX, NODE, Line, Lines, describe
+from topologies.store_testing.results import Failover, FaultSpan
+from topologies.store_testing.servers import Forward, Printed, Server
 from topologies.store_testing.settings import Settings
+from topologies.store_testing.switch import Switch
+from topologies.store_testing.traffic import Traffic
 from underlay.faults import Crash, Heal, Restart
 from underlay.messages import Message
 from underlay.node import Node, address
@@ -42,6 +46,10 @@ _CLIENT_LOST_RATIO = 0.01
 _TIMEOUT_S = 0.3
 """How long a client waits before its next call. This can be short, because a late reply still counts."""
 _IDLE_S = 0.01
+_STEP_S_MIN = 0.003
+"""A step that handles several messages takes far less CPU time than a step for each."""
+_WATCH_S = 0.04
+"""How often a process that prints nothing is looked at."""
 _STEP_S_MAX = 0.05
 """The most that one step advances the clock, so that a stalled machine does not use up the store's time."""
 _QUEUE_S = 2.0
@@ -60,10 +68,23 @@ class _DuringLoss(Rule, frozen=True):
         return any(span.kind == "loss" for span in self.active)
 
 
+class _LostInSwitch(Rule, frozen=True):
+    def holds(self, message: Message, t_s: float) -> bool:
+        return isinstance(message, Line) and message.lost
+
+
 class Cluster:
     """Starts the nodes. Closing `resources` kills them and completes the files in `folder`."""
 
-    def __init__(self, settings: Settings, folder: Path, resources: ExitStack) -> None:
+    def __init__(
+        self, settings: Settings, folder: Path, resources: ExitStack, fleet: Fleet, number: int
+    ) -> None:
+        self.fleet = fleet
+        self.number = number
+        self.switch = Switch(Random(f"switch {settings.seed}"))
+        self.traffic = Traffic(settings.nodes)
+        self.failovers: list[Failover] = []
+        self._watched_s = 0.0
         self.settings = settings
         self.workload = Workload(settings.nodes)
         self.servers: dict[str, Server] = {}
@@ -71,7 +92,7 @@ class Cluster:
         self.faults: list[FaultSpan] = []
         self.stalled_s = 0.0
         """Real time in which this process was due to run, but did not."""
-        self._folder = folder
+        self.folder = folder
         self._lines = Lines()
         self._active: list[FaultSpan] = []
         (folder / "logs").mkdir(parents=True)
@@ -120,11 +141,14 @@ class Cluster:
         self._kill(crashed)
         for fault in span.faults:
             self._world.apply(fault)
+        self.switch.cut = self.switch.cut.union(span.links)
+        self.workload.fault_began_s = self.now
         try:
             yield
         finally:
             span.to_s = self.now
         self._active.remove(span)
+        self.switch.cut = self.switch.cut.difference(span.links)
         for node in crashed:
             self.logs[node].note(f"restarted; it was killed at {span.from_s:.3f} s")
             self._world.apply(Restart(node))
@@ -134,6 +158,9 @@ class Cluster:
 
     def _step(self) -> None:
         """Wait for a process or the next event, advance the clock, and pass on what the processes printed."""
+        self.fleet.check(self.number)
+        self.switch.forward(self.now)
+        self._world.run_until(self.now)
         wait_s = _IDLE_S
         if self._world.events.heap:
             next_event_s = self._world.events.heap[0][0]
@@ -143,7 +170,8 @@ class Cluster:
             server.process.flush()
             outputs += server.process.outputs
             inputs += server.process.blocked_inputs
-        select.select(outputs, inputs, [], wait_s)
+        time.sleep(_STEP_S_MIN)
+        readable, _, _ = select.select(outputs, inputs, [], max(0.0, wait_s - _STEP_S_MIN))
 
         real_s = time.monotonic()
         cpu_s = time.process_time()
@@ -158,18 +186,33 @@ class Cluster:
 
         for log in self.logs.values():
             log.now_s = self.now
+        unwatched_s = self.now - self._watched_s
         for node, server in self.servers.items():
-            server.watch(self.now, step_s)
+            if unwatched_s >= _WATCH_S:
+                self._watched_s = self.now
+                server.watch(self.now, unwatched_s)
+            elif not any(output in readable for output in server.process.outputs):
+                continue
             lines = server.process.read_lines()
             if lines:
                 self._world.inject(address(node, NODE), Printed(lines))
         self._world.run_until(self.now)
 
+    def _to_switch(self, sender: str, receiver: str, line: Line) -> None:
+        def send(lost: bool) -> None:
+            self._world.inject(
+                address(sender, NODE), Forward(receiver, msgspec.structs.replace(line, lost=lost))
+            )
+
+        self.switch.offer((sender, receiver), send, self.now)
+
     def _start(self, node: str) -> Server:
-        data_folder = self._folder / "data" / node
+        data_folder = self.folder / "data" / node
         data_folder.mkdir(parents=True, exist_ok=True)
         process = Process(node, self.settings.command, data_folder, self.logs[node])
-        self.servers[node] = Server(process, self.settings.nodes, self.workload.device_of, self._lines)
+        self.servers[node] = Server(
+            process, self.settings.nodes, self.workload.device_of, self._lines, self.traffic, self._to_switch
+        )
         return self.servers[node]
 
     def _kill(self, nodes: list[str]) -> None:
@@ -209,4 +252,8 @@ class Cluster:
             duplicated_ratio=DUPLICATED_RATIO if self.settings.duplicates else 0.0,
             active=self._active,
         )
-        return [between_nodes, _DuringLoss(lost_ratio=_CLIENT_LOST_RATIO, active=self._active)]
+        return [
+            _LostInSwitch(lost_ratio=1.0),
+            between_nodes,
+            _DuringLoss(lost_ratio=_CLIENT_LOST_RATIO, active=self._active),
+        ]

@@ -72,6 +72,7 @@ class Process:
         self._log = log
         self._input = bytearray()
         self._written_bytes = 0
+        self._received_bytes = 0
         self._lifeline, far_end = socket.socketpair()
         # Keep a copy of the reading end. It shows how much input is unread, and prevents broken-pipe errors.
         self._stdin_reader, self._stdin = os.pipe()
@@ -102,12 +103,16 @@ class Process:
 
     def input_position(self) -> tuple[int, int]:
         """How many bytes the program has read, and how many wait in its pipe."""
-        import fcntl  # not on Windows
-        import termios
-
-        c_int = fcntl.ioctl(self._stdin_reader, termios.FIONREAD, bytes(4))
-        unread_bytes = int.from_bytes(c_int, sys.byteorder)
+        unread_bytes = _unread_bytes(self._stdin_reader)
         return self._written_bytes - unread_bytes, unread_bytes
+
+    @property
+    def keeper_pid(self) -> int:
+        return self._keeper.pid
+
+    def printed_bytes(self) -> int:
+        """How much the program has written to standard output and standard error."""
+        return self._received_bytes + sum(map(_unread_bytes, self.outputs))
 
     def send(self, line: bytes) -> None:
         """Queue a line for `flush`. It is lost if the program is far behind, as at a full socket."""
@@ -124,8 +129,10 @@ class Process:
     def read_lines(self) -> list[bytes]:
         """The new lines of output. Raises StageFailed if a line is endless, or the program has ended."""
         ended = self._keeper.poll() is not None
-        self._log.write(_read(self._stderr))
+        logged = _read(self._stderr)
+        self._log.write(logged)
         data = _read(self._stdout)
+        self._received_bytes += len(logged) + len(data)
         if ended and not data:
             reason = self._lifeline.recv(_READ_BYTES).decode() or "was killed"
             hint = "a node must run until it is killed; its log may give the reason"
@@ -165,3 +172,10 @@ def _read(descriptor: int) -> bytes:
         return os.read(descriptor, _READ_BYTES)
     except BlockingIOError:
         return b""
+
+
+def _unread_bytes(pipe: int) -> int:
+    import fcntl  # not on Windows
+    import termios
+
+    return int.from_bytes(fcntl.ioctl(pipe, termios.FIONREAD, bytes(4)), sys.byteorder)

@@ -1,7 +1,7 @@
 """Waits for a store to work, and says why it does not.
 
 Progress is required only while no fault is in force. A store may stop during a fault in order to stay safe.
-Each function here raises StageFailed when the patience has run out.
+Only `--require-failover` asks for more. Each function here raises StageFailed when the patience has run out.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import get_args
 
 from topologies.store_testing.cluster import Cluster
 from topologies.store_testing.protocol import quoted
-from topologies.store_testing.results import CallKind, Problem, StageFailed, StoreCall
+from topologies.store_testing.results import CallKind, Failover, Problem, StageFailed, StoreCall
 
 _STALLED_RATIO_MAX = 0.2
 """If the machine stalled for more than this share of a wait, the store is not blamed."""
@@ -64,11 +64,44 @@ def await_progress(cluster: Cluster) -> None:
     raise _no_success(cluster, kind, since_s, f"no {kind} succeeded")
 
 
-def await_audit(cluster: Cluster) -> None:
-    """Read every key once more. The timeout (`--patience`) restarts after each key."""
-    cluster.workload.begin_audit()
+def await_audit(cluster: Cluster, first_key: int = 0) -> None:
+    """Read every key from `first_key` on once more. The timeout (`--patience`) restarts after each key."""
+    cluster.workload.begin_audit(first_key)
     while cluster.workload.unread_keys:
         _await_one_key(cluster)
+
+
+def await_failover(cluster: Cluster, absent: str) -> None:
+    """Record how soon another node accepts a new write. `absent` has just been cut off."""
+    settings = cluster.settings
+    since_s = cluster.now
+    stalled_before_s = cluster.stalled_s
+    calls_seen = len(cluster.workload.answered)
+
+    def written() -> bool:
+        nonlocal calls_seen
+        calls = cluster.workload.answered[calls_seen:]
+        calls_seen += len(calls)
+        return any(
+            call.kind != "read" and call.result == "ok" and call.node != absent and call.invoked_s > since_s
+            for call in calls
+        )
+
+    limit_s = settings.patience_s
+    if settings.require_failover:
+        accepted = _wait(cluster, written)
+    else:
+        limit_s = min(limit_s, 4 * settings.duration_s)
+        accepted = cluster.run_until(written, limit_s)
+    stalled = cluster.stalled_s - stalled_before_s > _STALLED_RATIO_MAX * limit_s
+    failover = Failover(node=absent, accepted=accepted, waited_s=cluster.now - since_s)
+    if not accepted and (stalled or limit_s < settings.patience_s):
+        failover.accepted = None
+    cluster.failovers.append(failover)
+    if settings.require_failover and not accepted:
+        message = f"the majority accepted no write within {limit_s:g} s while {absent} was cut off"
+        hint = "the other nodes must take over; if the store is just slow, raise --patience"
+        raise StageFailed(Problem("no-failover", message, hint), "no-progress")
 
 
 def _await_one_key(cluster: Cluster) -> None:
@@ -83,6 +116,9 @@ def _wait(cluster: Cluster, condition: Callable[[], bool]) -> bool:
     stalled_before_s = cluster.stalled_s
     if cluster.run_until(condition, cluster.settings.patience_s):
         return True
+    # Our other clusters may have slowed this one down. One that has not even started must not displace them.
+    if cluster.faults and cluster.fleet.leave_alone(cluster.number):
+        return _wait(cluster, condition)
     stalled_s = cluster.stalled_s - stalled_before_s
     if stalled_s > _STALLED_RATIO_MAX * cluster.settings.patience_s:
         message = f"the store made no progress, but this machine stalled for {stalled_s:.1f} s meanwhile"

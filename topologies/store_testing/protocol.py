@@ -57,6 +57,8 @@ class Line(Message, frozen=True, array_like=True, tag=1):
     serial: int
     size_bytes: int
     contents: Contents
+    lost: bool = False
+    """Set by the `switch`. The network drops such a message after it was logged as sent."""
 
     def wire_size(self) -> int:
         return self.size_bytes

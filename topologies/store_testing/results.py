@@ -19,6 +19,9 @@ EXIT_CODES: dict[Verdict, int] = {
 }
 """As for all commands, 1 is a failure of Birdhouse itself, and 2 is invalid input."""
 
+FAILOVER_NODES_MIN = 3
+"""With fewer nodes, no majority is left when one is away."""
+
 CallKind = Literal["read", "write", "cas"]
 CallResult = Literal["ok", "missing", "mismatch", "refused", "unknown"]
 
@@ -57,13 +60,32 @@ class StoreCall(msgspec.Struct, kw_only=True):
 class FaultSpan(msgspec.Struct, kw_only=True):
     """Faults that began and ended together."""
 
-    kind: Literal["loss", "isolate", "bridge", "crash", "power-cut"]
+    kind: Literal["loss", "isolate", "bridge", "one-way", "noise", "crash", "power-cut"]
     nodes: tuple[str, ...]
     """The nodes that it affects. For `bridge`, the only node that still reaches all others."""
     description: str
     from_s: float = 0.0
     to_s: float = 0.0
     faults: tuple[AnyFault, ...] = ()
+    links: tuple[tuple[str, str], ...] = ()
+    """The senders and receivers between which the `switch` stops messages."""
+
+
+class Failover(msgspec.Struct, kw_only=True):
+    """Whether the majority accepted a write while one node was cut off, without any other fault."""
+
+    node: str
+    accepted: bool | None
+    """None if it accepted none, but the cut was shorter than `--patience` or the machine stalled."""
+    waited_s: float
+    """The time from the cut to that write's reply, or to the end of the wait."""
+
+
+class ClusterCounts(msgspec.Struct, kw_only=True):
+    """What was tried on a cluster whose files are not kept."""
+
+    calls: int
+    faults: int
 
 
 class Problem(msgspec.Struct, frozen=True):
@@ -95,6 +117,9 @@ class StageResult(msgspec.Struct, kw_only=True):
     duration_s: float
     calls: list[StoreCall]
     faults: list[FaultSpan]
+    failovers: list[Failover] = []
+    other_clusters: list[ClusterCounts] = []
+    """The clusters that ran beside the one that `calls` and `faults` describe."""
     proof: list[StoreCall] = []
     """For a violation, a few calls on one key that no order explains."""
     culprit: int | None = None
@@ -118,3 +143,19 @@ class StoreResult(msgspec.Struct, kw_only=True):
     verdict: Verdict
     stages: list[StageResult]
     skipped: tuple[str, ...] = ()
+
+    @property
+    def failovers(self) -> list[Failover]:
+        return [failover for stage in self.stages for failover in stage.failovers]
+
+    @property
+    def failover(self) -> Literal["yes", "no", "unknown", "no-majority", "not-tested"]:
+        """Whether the majority accepted writes while each node was away."""
+        answers = [failover.accepted for failover in self.failovers]
+        if len(self.nodes) < FAILOVER_NODES_MIN:
+            return "no-majority"
+        if not answers:
+            return "not-tested"
+        if False in answers:
+            return "no"
+        return "yes" if answers.count(True) == len(self.nodes) else "unknown"

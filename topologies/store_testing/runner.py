@@ -4,22 +4,42 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Callable
-from contextlib import ExitStack
+from concurrent.futures import Future
+from contextlib import ExitStack, closing, suppress
+from functools import partial
 from math import isfinite
 from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import NamedTuple
 
 import msgspec
 
 from topologies.spec.profiles import link_profile
 from topologies.store_testing.cluster import Cluster
+from topologies.store_testing.fleet import Dismissed, Fleet
 from topologies.store_testing.judging import judge_safety
 from topologies.store_testing.progress import await_audit, await_progress
-from topologies.store_testing.results import StageFailed, StageResult, StoreResult
+from topologies.store_testing.results import (
+    FAILOVER_NODES_MIN,
+    ClusterCounts,
+    StageFailed,
+    StageResult,
+    StoreResult,
+)
 from topologies.store_testing.settings import Settings
-from topologies.store_testing.stages import DEFAULT_STAGES, STAGES
+from topologies.store_testing.stages import DEFAULT_STAGES, STAGES, Stage, partitions
 from underlay.errors import InputError, RunFailed, Unavailable, unknown
 from underlay.kernel.system import POSIX
 from underlay.plan import Plan
+from underlay.wording import escaped
+
+_WORST_FIRST = ("violation", "program-error", "no-progress", "undecided", "passed")
+
+
+class _Outcome(NamedTuple):
+    stage: StageResult
+    plan: Plan
+    folder: Path
 
 
 def run_stages(
@@ -68,15 +88,61 @@ def run_stages(
 def _run_stage(
     name: str, settings: Settings, folder: Path, say: Callable[[str], None]
 ) -> tuple[StageResult, Plan]:
+    """Run a stage's clusters. The result and the folder are those of the worst one, or else of the first."""
+    fleet = Fleet()
+    futures: list[Future[_Outcome]] = []
+
+    def start_cluster(script: Stage) -> None:
+        def run(number: int) -> _Outcome:
+            reseeded = msgspec.structs.replace(settings, seed=settings.seed + (number << 33))
+            return _run_cluster(
+                name, script, reseeded, Path(scratch, str(number)), say, fleet=fleet, number=number
+            )
+
+        futures.append(fleet.start(run))
+
+    script = STAGES[name]
+    if script is partitions:
+        script = partial(partitions, start_cluster=start_cluster)
+    with TemporaryDirectory(prefix="clusters-", dir=folder.parent) as scratch, closing(fleet):
+        first = _run_cluster(name, script, settings, folder, say, fleet=fleet, number=0)
+        outcomes = [first, *(future.result() for future in futures)]
+        shown, *others = sorted(outcomes, key=lambda outcome: _WORST_FIRST.index(outcome.stage.verdict))
+        if shown is not first:
+            shutil.rmtree(folder)
+            shown.folder.rename(folder)
+    shown.stage.failovers = first.stage.failovers
+    shown.stage.other_clusters = [
+        ClusterCounts(calls=len(other.stage.calls), faults=len(other.stage.faults)) for other in others
+    ]
+    return shown.stage, shown.plan
+
+
+def _run_cluster(
+    name: str,
+    script: Stage,
+    settings: Settings,
+    folder: Path,
+    say: Callable[[str], None],
+    *,
+    fleet: Fleet,
+    number: int,
+) -> _Outcome:
     failure = None
-    with ExitStack() as resources:
-        cluster = Cluster(settings, folder, resources)
+    with ExitStack() as resources, suppress(Dismissed):
+        cluster = Cluster(settings, folder, resources, fleet, number)
         try:
             await_progress(cluster)
-            STAGES[name](cluster)
+            script(cluster)
             await_audit(cluster)
         except StageFailed as error:
-            failure = error
+            if number > 0 and not cluster.faults:
+                # The first cluster did start, so this one may have clashed with it, as over a lock file.
+                say(f"an extra cluster did not start, and is ignored: {escaped(error.problem.message)}")
+                cluster.workload.calls.clear()
+            else:
+                failure = error
+                fleet.stop()
     for node, log in cluster.logs.items():
         if log.omitted_bytes:
             say(
@@ -84,13 +150,18 @@ def _run_stage(
             )
     calls = list(cluster.workload.calls.values())
     stage = StageResult(
-        name=name, verdict="passed", duration_s=cluster.now, calls=calls, faults=cluster.faults
+        name=name,
+        verdict="passed",
+        duration_s=cluster.now,
+        calls=calls,
+        faults=cluster.faults,
+        failovers=cluster.failovers,
     )
     judge_safety(stage)
     if failure is not None and stage.verdict != "violation":
         stage.verdict = failure.verdict
         stage.problem = failure.problem
-    return stage, msgspec.structs.replace(cluster.plan, duration_s=cluster.now)
+    return _Outcome(stage, msgspec.structs.replace(cluster.plan, duration_s=cluster.now), folder)
 
 
 def _chosen_stages(settings: Settings) -> list[str]:
@@ -109,6 +180,16 @@ def _chosen_stages(settings: Settings) -> list[str]:
     if settings.duplicates and "lossy" not in names:
         raise InputError(
             "only the stage lossy duplicates messages", key="--duplicates", hint="add --stage lossy"
+        )
+    if settings.require_failover and settings.node_count < FAILOVER_NODES_MIN:
+        raise InputError(
+            "failover needs at least three nodes", key="--require-failover", hint="raise --nodes"
+        )
+    if settings.require_failover and "partitions" not in names:
+        raise InputError(
+            "only the stage partitions tests failover",
+            key="--require-failover",
+            hint="add --stage partitions",
         )
     return names
 

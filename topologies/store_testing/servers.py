@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 from topologies.store_testing import protocol
 from topologies.store_testing.process import Process
-from topologies.store_testing.protocol import Envelope, Lines
+from topologies.store_testing.protocol import Envelope, Line, Lines
 from topologies.store_testing.results import Problem, StageFailed
+from topologies.store_testing.traffic import Traffic
 from underlay.messages import Message
 from underlay.node import Address, Context, Node, address, device_of
 
@@ -25,13 +26,30 @@ class Printed(Message, frozen=True, array_like=True, tag=2):
     lines: list[bytes]
 
 
+class Forward(Message, frozen=True, array_like=True, tag=3):
+    """A message to a peer, on which the switch has decided."""
+
+    transport = "local"
+    peer: str
+    line: Line
+
+
 class Server(Node):
-    """One incarnation of a node. `clients` gives the device for each name that a client has used."""
+    """One incarnation of a node. `clients` gives the device for each name that a client has used.
+
+    `to_switch` takes the sender, the receiver and a message between nodes, which returns as `Forward`.
+    """
 
     protocol = protocol.PROTOCOL
 
     def __init__(
-        self, process: Process, nodes: tuple[str, ...], clients: Mapping[str, str], lines: Lines
+        self,
+        process: Process,
+        nodes: tuple[str, ...],
+        clients: Mapping[str, str],
+        lines: Lines,
+        traffic: Traffic,
+        to_switch: Callable[[str, str, Line], None],
     ) -> None:
         self.process = process
         self.ready = False
@@ -41,6 +59,8 @@ class Server(Node):
         self.read_s = 0.0
         """When it last read input, or had none to read."""
         self.peer_messages = 0
+        self._traffic = traffic
+        self._to_switch = to_switch
         self._nodes = nodes
         self._clients = clients
         self._lines = lines
@@ -56,6 +76,8 @@ class Server(Node):
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         if isinstance(message, Printed):
             self._on_printed(ctx, message.lines)
+        elif isinstance(message, Forward):
+            ctx.send(address(message.peer, protocol.NODE), message.line)
         elif device_of(sender) not in self._nodes:
             # The sender is a client. Its request is dropped if the node has not answered `init` yet.
             if self.ready:
@@ -103,9 +125,15 @@ class Server(Node):
             self._deliver(self._lines.add(envelope))
         elif envelope.dest in self._nodes:
             self.peer_messages += 1
-            ctx.send(address(envelope.dest, protocol.NODE), self._lines.add(envelope))
+            line = self._lines.add(envelope)
+            self._traffic.on_peer_message(
+                ctx.device, envelope.dest, line.contents.fields.get("type", ""), ctx.now
+            )
+            self._to_switch(ctx.device, envelope.dest, line)
         elif envelope.dest in self._clients:
-            ctx.send(address(self._clients[envelope.dest], protocol.NODE), self._lines.add(envelope))
+            line = self._lines.add(envelope)
+            self._traffic.on_reply(ctx.device, line.contents.fields.get("type", ""))
+            ctx.send(address(self._clients[envelope.dest], protocol.NODE), line)
         elif envelope.dest == protocol.INIT_CLIENT:
             self._on_init_reply(ctx.device, envelope)
         elif envelope.dest in protocol.SERVICES:

@@ -15,11 +15,13 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     seed: int
     link: str
     duration_s: float
-    """How long a node is cut off. The other times of a stage are multiples of it."""
+    """The length of each stage is a multiple of it."""
     patience_s: float
     """How long a store may take to start, or to work again after a fault."""
     duplicates: bool = False
     """Whether `lossy` also duplicates messages between nodes."""
+    require_failover: bool = False
+    """Whether a store fails if the majority accepts no write while a node is cut off."""
 
     @property
     def nodes(self) -> tuple[str, ...]:

@@ -1,4 +1,4 @@
-"""The faults of each stage. A stage begins with a working store, which must work again after each fault.
+"""The faults of each stage. A stage begins with a working store, which must work again after the faults.
 
 Clients write only to a few *hot* keys. A *retired* key is only read from then on, so no later write can hide
 that one was lost (see `clients`).
@@ -8,15 +8,24 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
-from itertools import product
+from random import Random
 
+from topologies.store_testing import machine
 from topologies.store_testing.cluster import DELAY_S_MAX, DELAYED_RATIO, DUPLICATED_RATIO, LOST_RATIO, Cluster
 from topologies.store_testing.judging import stop_at_violation
-from topologies.store_testing.progress import await_progress
-from topologies.store_testing.results import FaultSpan
-from underlay.faults import Crash, LinkDown, Partition
+from topologies.store_testing.nemesis import Nemesis, rounds
+from topologies.store_testing.progress import await_audit, await_failover, await_progress
+from topologies.store_testing.results import FAILOVER_NODES_MIN, FaultSpan
+from underlay.faults import Crash, Partition
+
+Stage = Callable[[Cluster], None]
 
 _POWER_CUTS = 3
+_PARTITIONS_DURATIONS = 11
+_SIDE_BY_SIDE_S_MIN = 20.0
+"""For a shorter time, more clusters are not worth starting."""
+_IDLE_CORES_MIN = 0.1
+"""An extra cluster ends after a round in which the machine had less to spare."""
 
 
 def calm(cluster: Cluster) -> None:
@@ -36,16 +45,27 @@ def lossy(cluster: Cluster) -> None:
     _recover(cluster)
 
 
-def partitions(cluster: Cluster) -> None:
-    leaders = _change_leader_twice(cluster)
-    for node in _in_turn(cluster, done=leaders):
-        _isolate(cluster, (node,))
-    count = cluster.settings.node_count
-    if count >= 4:
-        busier_half = _busiest_first(cluster)[: count // 2]
-        _isolate(cluster, tuple(busier_half))
-    if count >= 3:
-        _bridge(cluster)
+def partitions(cluster: Cluster, start_cluster: Callable[[Stage], None] = lambda _: None) -> None:
+    """Measure failover with one clean cut for each node. Then cut at random, in as many clusters as fit."""
+    settings = cluster.settings
+    end_s = cluster.now + _PARTITIONS_DURATIONS * settings.duration_s
+    usage = machine.measure(cluster)
+    for node in _in_turn(cluster):
+        with _isolation(cluster, node):
+            if settings.node_count >= FAILOVER_NODES_MIN:
+                await_failover(cluster, node)
+            else:
+                _run_until_write(cluster, (node,), settings.duration_s)
+            # A deposed leader's reads are stale from now on.
+            cluster.run_for(min(1.0, settings.duration_s / 2))
+        _recover(cluster)
+    waits_s = [failover.waited_s for failover in cluster.failovers if failover.accepted]
+    election_s = min(settings.duration_s, max([min(1.0, settings.duration_s / 2), *waits_s]))
+    length_s = max(end_s - cluster.now, _PARTITIONS_DURATIONS * settings.duration_s / 2)
+    if length_s >= _SIDE_BY_SIDE_S_MIN:
+        for _ in range(machine.spare_clusters(usage, machine.measure(cluster), settings.node_count)):
+            start_cluster(lambda other: _cut_at_random(other, election_s, length_s))
+    _cut_at_random(cluster, election_s, cluster.now + length_s)
 
 
 def crashes(cluster: Cluster) -> None:
@@ -71,7 +91,7 @@ def power_cut(cluster: Cluster) -> None:
         _recover(cluster)
 
 
-STAGES: dict[str, Callable[[Cluster], None]] = {
+STAGES: dict[str, Stage] = {
     "calm": calm,
     "lossy": lossy,
     "partitions": partitions,
@@ -86,48 +106,32 @@ def _recover(cluster: Cluster) -> None:
     stop_at_violation(cluster.workload.calls.values())
 
 
-def _isolation(cluster: Cluster, nodes: tuple[str, ...]) -> AbstractContextManager[None]:
-    clients = [client for client, node in cluster.workload.node_of.items() if node in nodes]
-    description = f"{', '.join(nodes)} and the clients {', '.join(clients)} were cut off from the others"
-    isolated_side = (*nodes, *clients)
-    faults = (Partition((isolated_side,)),)
+def _isolation(cluster: Cluster, node: str) -> AbstractContextManager[None]:
+    clients = [client for client, asked in cluster.workload.node_of.items() if asked == node]
+    description = f"{node} and the clients {', '.join(clients)} were cut off from the others"
+    faults = (Partition(((node, *clients),)),)
     # The retired keys show lost writes. The one that stays hot shows stale values.
     cluster.workload.retire_keys(cluster.workload.hot_keys - 1)
-    return cluster.suffering(FaultSpan(kind="isolate", nodes=nodes, description=description, faults=faults))
+    return cluster.suffering(FaultSpan(kind="isolate", nodes=(node,), description=description, faults=faults))
 
 
-def _isolate(cluster: Cluster, nodes: tuple[str, ...]) -> None:
-    with _isolation(cluster, nodes):
-        _allow_failover(cluster, nodes)
-    _recover(cluster)
-
-
-def _change_leader_twice(cluster: Cluster) -> tuple[str, str]:
-    """Cut off a follower, the leader and its successor, without a pause. Return the last two.
-
-    So each election has a node that has just returned and must not be trusted. The follower has missed
-    writes, and the deposed leader has writes that were never committed.
-    """
-    leader, *_, follower = _busiest_first(cluster)
-    with _isolation(cluster, (follower,)):
-        cluster.run_for(cluster.settings.duration_s / 2)
-    with _isolation(cluster, (leader,)):
-        _allow_failover(cluster, (leader,))
-        stop_at_violation(cluster.workload.calls.values())
-        successor = next(node for node in _busiest_first(cluster) if node != leader)
-    _isolate(cluster, (successor,))
-    return leader, successor
-
-
-def _bridge(cluster: Cluster) -> None:
-    """Split the nodes into two halves, which both still reach a follower between them."""
-    *others, middle = _busiest_first(cluster)
-    left, right = others[::2], others[1::2]
-    description = f"{', '.join(left)} could not reach {', '.join(right)}, but {middle} reached all"
-    faults = tuple(LinkDown(a, b) for a, b in product(left, right))
-    with cluster.suffering(FaultSpan(kind="bridge", nodes=(middle,), description=description, faults=faults)):
-        cluster.run_for(cluster.settings.duration_s)
-    _recover(cluster)
+def _cut_at_random(cluster: Cluster, election_s: float, end_s: float) -> None:
+    seed, workload = cluster.settings.seed, cluster.workload
+    nemesis = Nemesis(cluster, Random(f"nemesis {seed}"), election_s, end_s)
+    schedule = rounds(Random(f"rounds {seed}"))
+    is_extra = cluster.number > 0
+    previous_key = 0
+    while cluster.now < end_s:
+        first_key, since_s = workload.first_hot_key, cluster.now
+        idle_before_s = machine.idle_s() if is_extra else 0.0
+        nemesis.play(*next(schedule))
+        await_progress(cluster)
+        await_audit(cluster, first_key)
+        # Older keys are checked at the end of the stage. Otherwise each round would take ever longer.
+        stop_at_violation(call for call in workload.calls.values() if call.key >= previous_key)
+        previous_key = first_key
+        if is_extra and machine.idle_s() - idle_before_s < _IDLE_CORES_MIN * (cluster.now - since_s):
+            return
 
 
 def _allow_failover(cluster: Cluster, absent: tuple[str, ...]) -> None:
@@ -156,12 +160,12 @@ def _run_until_write(cluster: Cluster, absent: tuple[str, ...], limit_s: float) 
     cluster.run_until(written, limit_s)
 
 
-def _in_turn(cluster: Cluster, done: tuple[str, ...] = ()) -> Iterator[str]:
+def _in_turn(cluster: Cluster) -> Iterator[str]:
     """Yield each node once, the busiest first, right after a write.
 
     The nodes are ranked again each time, because a fixed order could miss a leader that changes.
     """
-    waiting = [node for node in cluster.settings.nodes if node not in done]
+    waiting = list(cluster.settings.nodes)
     while waiting:
         node = next(node for node in _busiest_first(cluster) if node in waiting)
         waiting.remove(node)
@@ -172,6 +176,6 @@ def _in_turn(cluster: Cluster, done: tuple[str, ...] = ()) -> Iterator[str]:
 def _busiest_first(cluster: Cluster) -> list[str]:
     """Run briefly, and rank the nodes by their traffic with peers. A leader usually has the most."""
     before = {node: server.peer_messages for node, server in cluster.servers.items()}
-    cluster.run_for(cluster.settings.duration_s / 8)
+    cluster.run_for(min(0.5, cluster.settings.duration_s / 8))
     traffic = {node: cluster.servers[node].peer_messages - before[node] for node in cluster.settings.nodes}
     return sorted(cluster.settings.nodes, key=lambda node: traffic[node], reverse=True)

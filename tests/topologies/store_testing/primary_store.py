@@ -2,6 +2,7 @@
 
 import json
 import os
+import socket
 import sys
 from pathlib import Path
 
@@ -30,6 +31,8 @@ def main():
     send(me, init["src"], {"type": "init_ok", "in_reply_to": init["body"]["msg_id"]})
     path = Path(os.environ["BIRDHOUSE_DATA"], "values")
     values = {}
+    if "socket" in sys.argv:
+        socket.socket().detach()
     if path.exists() and "forgets" not in sys.argv:
         values = dict(json.loads(path.read_text()))
     for line in sys.stdin:
@@ -44,8 +47,11 @@ def main():
         if "executes-twice" in sys.argv:
             execute(values, body)
         reply = execute(values, body)
-        path.with_suffix(".new").write_text(json.dumps(list(values.items())))
-        path.with_suffix(".new").replace(path)
+        if "local-file" in sys.argv:
+            Path(f"{me}.json").write_text(json.dumps(values).ljust(10_000))
+        if "in-memory" not in sys.argv:
+            path.with_suffix(".new").write_text(json.dumps(list(values.items())))
+            path.with_suffix(".new").replace(path)
         for _ in range(2):
             send(me, client, reply | {"in_reply_to": body["msg_id"]})
 

@@ -12,9 +12,9 @@ from tests.gateway.dashboard.devtools import CHROMIUM, Browser
 from topologies.replay import excerpt
 from topologies.store_testing.evidence.folder import write_evidence
 from topologies.store_testing.evidence.terminal import describe
-from topologies.store_testing.evidence.words import explanation
+from topologies.store_testing.evidence.words import explanation, headline
 from topologies.store_testing.judging import judge_safety
-from topologies.store_testing.results import FaultSpan, Problem, StageResult, StoreCall, StoreResult
+from topologies.store_testing.results import Failover, FaultSpan, Problem, StageResult, StoreCall, StoreResult
 from underlay.faults import Partition
 from underlay.simulation.scenario import every_pair, plan_of
 from underlay.tracing.message_log import Contents, Received, Sent
@@ -116,6 +116,7 @@ def write_folder(stage, folder):
             [FIRST, call("read", 3, 4, read_json='"1"')],
             'A found the value "1", but no client had asked to write',
         ),
+        ([*STALE[:2], call("cas", 6, 7, expected=1, value=3)], "Wrong compare-and-set: B wrote 2."),
         ([FIRST, call("cas", 3, 4, "mismatch", expected=1, value=2)], "was told that the value is not 1"),
         (
             [call("write", 1, 2, "refused", value=1, error_code=11), STALE[2]],
@@ -152,6 +153,32 @@ def test_the_text_timeline_keeps_the_order_of_all_starts_and_ends(count, tmp_pat
     times_s = [t_s for call in calls for t_s in (call.invoked_s, call.returned_s)] + [3, 9]
     for (_, left), (_, right) in combinations(sorted(zip(times_s, columns, strict=True)), 2):
         assert left < right
+
+
+@pytest.mark.parametrize(
+    ("answers", "failover", "start"),
+    [
+        ([True, True, True], "yes", "Passed: 1 call under 1 fault were linearizable. In 3 of 3"),
+        ([None, False, True], "no", "Linearizable, but no failover"),
+        ([True, None, True], "unknown", "Linearizable, but failover is unproven"),
+        ([], "not-tested", "Passed: 1 call under 1 fault were linearizable. Failover was not tested"),
+    ],
+)
+def test_the_first_line_reports_failover(answers, failover, start):
+    failovers = [Failover(node="n1", accepted=answer, waited_s=1) for answer in answers]
+    result = result_of(stage_of([FIRST], failovers=failovers))
+    assert result.failover == "no-majority"
+    result.nodes += ("n3",)
+    assert result.failover == failover
+    assert headline(result).startswith(start)
+
+
+def test_a_proof_merges_most_of_many_faults(tmp_path):
+    stage = judged(STALE)
+    stage.faults *= 40
+    text = describe(result_of(stage), tmp_path)
+    assert text.count("n2 was cut off") == 5
+    assert "35 more faults" in text
 
 
 def test_a_write_with_an_indefinite_error_has_no_end(tmp_path):

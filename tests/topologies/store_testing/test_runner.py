@@ -3,14 +3,20 @@
 import signal
 import subprocess
 import sys
+from contextlib import ExitStack
+from itertools import pairwise
 from math import inf
 from pathlib import Path
 
 import psutil
 import pytest
+from msgspec.structs import replace
 
 from tests.waiting import until
-from topologies.store_testing import cluster, process, progress
+from topologies.store_testing import cluster, machine, process, progress, stages
+from topologies.store_testing.fleet import Fleet
+from topologies.store_testing.nemesis import cut_of
+from topologies.store_testing.results import StageFailed
 from topologies.store_testing.runner import run_stages
 from topologies.store_testing.settings import Settings
 from underlay.errors import InputError
@@ -49,16 +55,70 @@ def impatient(monkeypatch):
 def test_a_correct_store_passes_partitions_that_take_effect(tmp_path):
     stage = last_stage(tmp_path, *STORE, "large", stages=("partitions",), node_count=3)
     assert stage.verdict == "passed"
-    *isolations, bridge = stage.faults
-    assert sorted(span.nodes for span in isolations[1:]) == [("n1",), ("n2",), ("n3",)]
-    assert isolations[0].to_s == isolations[1].from_s
-    assert bridge.kind == "bridge"
+    isolations = stage.faults[:3]
+    assert sorted(span.nodes for span in isolations) == [("n1",), ("n2",), ("n3",)]
+    # n1 has the only copy, but so short a cut proves nothing.
+    assert {failover.node: failover.accepted for failover in stage.failovers}["n1"] is None
     forwarded = [call for call in stage.calls if call.replied_by not in ("", call.node)]
     assert forwarded
     for span in isolations:
         for call in forwarded:
             if span.nodes[0] in ("n1", call.node):
                 assert not span.from_s < call.invoked_s <= call.returned_s < span.to_s
+
+
+def working_cluster(folder, resources, *command, **changes):
+    started = cluster.Cluster(Settings(command=command, **DEFAULTS | changes), folder, resources, Fleet(), 0)
+    progress.await_progress(started)
+    return started
+
+
+def test_a_single_copy_does_not_fail_over(tmp_path, monkeypatch):
+    monkeypatch.setattr(progress, "_STALLED_RATIO_MAX", inf)
+    with ExitStack() as resources:
+        store = working_cluster(tmp_path, resources, *STORE, node_count=3, require_failover=True)
+        with store.suffering(cut_of("leader", ["n2", "n1", "n3"], 1)):
+            progress.await_failover(store, "n2")
+        store.settings = replace(store.settings, patience_s=0.3)
+        with (
+            store.suffering(cut_of("leader", ["n1", "n2", "n3"], 1)),
+            pytest.raises(StageFailed, match="while n1"),
+        ):
+            progress.await_failover(store, "n1")
+    assert [failover.accepted for failover in store.failovers] == [True, False]
+
+
+@pytest.mark.linux
+@pytest.mark.parametrize(("habit", "contained"), [("", True), ("socket", False), ("local-file", False)])
+def test_a_store_that_could_clash_gets_no_second_cluster(tmp_path, monkeypatch, habit, contained):
+    monkeypatch.chdir(tmp_path)
+    with ExitStack() as resources:
+        store = working_cluster(tmp_path / "out", resources, *STORE, "in-memory", habit)
+        # `wchar` grows only when a write returns, so a first sample may be a line short.
+        samples = []
+        for _ in range(4):
+            samples.append(machine.measure(store))
+            progress.await_progress(store)
+    assert (
+        any(before and machine.is_self_contained(before, after) for before, after in pairwise(samples))
+        == contained
+    )
+
+
+def test_a_violation_in_an_extra_cluster_becomes_the_result(tmp_path, monkeypatch):
+    def cut_at_random(store, *_):
+        if store.number == 0:
+            store.run_for(inf)  # until it is dismissed
+        store.logs["n1"].note("extra")
+        stages.power_cut(store)
+
+    monkeypatch.setattr(stages, "_cut_at_random", cut_at_random)
+    monkeypatch.setattr(stages, "_SIDE_BY_SIDE_S_MIN", 0)
+    monkeypatch.setattr(machine, "spare_clusters", lambda *_: 1)
+    stage = last_stage(tmp_path, *STORE, "forgets", stages=("partitions",), node_count=2)
+    assert (stage.verdict, len(stage.other_clusters)) == ("violation", 1)
+    assert "extra" in (tmp_path / "partitions/logs/n1.log").read_text()
+    assert [path.name for path in tmp_path.iterdir()] == ["partitions"]
 
 
 def test_the_folder_survives_a_crash(tmp_path):
@@ -121,7 +181,15 @@ def test_sigkill_leaves_no_daemon_behind(tmp_path):
 
 
 @pytest.mark.parametrize(
-    "changes", [{"stages": ("clam",)}, {"stages": ("partitions",)}, {"link": "x"}, {"duplicates": True}]
+    "changes",
+    [
+        {"stages": ("clam",)},
+        {"stages": ("partitions",)},
+        {"link": "x"},
+        {"duplicates": True},
+        {"require_failover": True},
+        {"require_failover": True, "node_count": 3},
+    ],
 )
 def test_invalid_settings_create_no_folder(tmp_path, changes):
     with pytest.raises(InputError):

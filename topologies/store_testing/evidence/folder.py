@@ -51,6 +51,7 @@ def result_json(result: StoreResult, folder: Path) -> str:
         "format": FORMAT,
         "headline": words.headline(result),
         "exit_code": EXIT_CODES[result.verdict],
+        "failover": result.failover,
         "folder": str(folder),
         **msgspec.to_builtins(result),
     }

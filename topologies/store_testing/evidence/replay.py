@@ -128,7 +128,13 @@ def _outage(span: FaultSpan, network: Network, pairs: list[tuple[str, str]]) -> 
     state = NetworkState(network)
     for fault in span.faults:
         state.apply(fault)
-    links = [index for index, (a, b) in enumerate(pairs) if span.kind == "loss" or not state.passes(a, b)]
+
+    def is_affected(a: str, b: str) -> bool:
+        if span.kind == "noise":
+            return a in span.nodes and b in span.nodes
+        return span.kind == "loss" or (a, b) in span.links or (b, a) in span.links or not state.passes(a, b)
+
+    links = [index for index, (a, b) in enumerate(pairs) if is_affected(a, b)]
     return {
         "name": span.description,
         "devices": state.down,

@@ -9,11 +9,14 @@ from __future__ import annotations
 from math import inf
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from topologies.store_testing.evidence import words
 from topologies.store_testing.results import FaultSpan, StageResult, StoreCall
 
 _OUTCOMES = ("unknown", "refused", "answered")
 """From worst to best."""
+_FAULT_ROWS_MAX = 6
 
 
 class Bar(NamedTuple):
@@ -50,6 +53,7 @@ def proof_timeline(stage: StageResult) -> Timeline:
     first_s = min(times_s)
     last_s = max(times_s)
     faults = [fault for fault in stage.faults if fault.from_s <= last_s and first_s <= fault.to_s]
+    faults = _abridged(faults)
     for fault in faults:
         times_s += [t_s for t_s in (fault.from_s, fault.to_s) if first_s <= t_s <= last_s]
     times_s = sorted(set(times_s))
@@ -83,13 +87,25 @@ def stage_timeline(stage: StageResult, nodes: tuple[str, ...], slots: int) -> Ti
     for node, tones in best_outcomes.items():
         bars = [Bar(start=slot / slots, end=(slot + 1) / slots, tone=tones[slot]) for slot in sorted(tones)]
         rows.append(Row(node, bars))
-    rows += [_fault_row(fault, position(fault.from_s), position(fault.to_s)) for fault in stage.faults]
+    rows += [
+        _fault_row(fault, position(fault.from_s), position(fault.to_s)) for fault in _abridged(stage.faults)
+    ]
     if stage.proof:
         start_s = min(call.invoked_s for call in stage.proof)
         end_s = words.moment_s(stage)
         bar = Bar(position(start_s), position(end_s), "culprit")
         rows.append(Row("proof", [bar], "up to the impossible reply", f"{start_s:.2f} to {end_s:.2f} s"))
     return Timeline(rows, [(quarter / 4, stage.duration_s * quarter / 4) for quarter in range(5)])
+
+
+def _abridged(faults: list[FaultSpan]) -> list[FaultSpan]:
+    """Keep the first faults, which tend to do the damage, and the last, which reveal it. Merge the others."""
+    if len(faults) <= _FAULT_ROWS_MAX:
+        return faults
+    first, middle, last = faults[:3], faults[3:-2], faults[-2:]
+    description = f"{len(middle)} more faults, which the replay shows"
+    merged = replace(middle[0], description=description, to_s=max(fault.to_s for fault in middle))
+    return [*first, merged, *last]
 
 
 def _end_s(call: StoreCall) -> float:

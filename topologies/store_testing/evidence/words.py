@@ -24,9 +24,7 @@ def headline(result: StoreResult) -> str:
     if stage.verdict == "violation":
         return f"Failed in stage {stage.name}: the store is not linearizable."
     if stage.verdict == "passed":
-        calls = counted(sum(len(stage.calls) for stage in result.stages), "call")
-        stages = counted(len(result.stages), "stage")
-        return f"Passed: {calls} in {stages} were linearizable, and the store made progress between faults."
+        return _passed(result)
     assert stage.problem is not None
     if stage.verdict == "undecided":
         return f"Undecided in stage {stage.name}, which is not a pass: {stage.problem.message}"
@@ -39,6 +37,10 @@ def stage_rows(result: StoreResult) -> list[tuple[str, ...]]:
     for stage in result.stages:
         cells = [f"{number:,}" for number in (*outcome_counts(stage).values(), len(stage.faults))]
         rows.append((stage.name, stage.verdict.replace("-", " "), *cells, f"{stage.duration_s:.1f} s"))
+        rows += [
+            ("+ cluster", "", f"{cluster.calls:,}", "", "", "", f"{cluster.faults:,}", "")
+            for cluster in stage.other_clusters
+        ]
     blanks = [""] * (len(STAGE_HEADINGS) - 2)
     return rows + [(name, "not run", *blanks) for name in result.skipped]
 
@@ -120,6 +122,29 @@ def shortened(text: str, most: int) -> str:
     return f"{text[: most - 3]}..."
 
 
+def _passed(result: StoreResult) -> str:
+    others = [cluster for stage in result.stages for cluster in stage.other_clusters]
+    calls = sum(len(stage.calls) for stage in result.stages) + sum(cluster.calls for cluster in others)
+    faults = sum(len(stage.faults) for stage in result.stages) + sum(cluster.faults for cluster in others)
+    tried = f"{counted(calls, 'call')} under {counted(faults, 'fault')} were linearizable"
+    if result.failover == "no-majority":
+        return f"Passed: {tried}. Failover was not tested: a majority without one node needs three nodes."
+    if result.failover == "not-tested":
+        return f"Passed: {tried}. Failover was not tested: that needs the stage partitions."
+    if result.failover == "yes":
+        slowest_s = max(failover.waited_s for failover in result.failovers)
+        return (
+            f"Passed: {tried}. In {len(result.failovers)} of {len(result.nodes)} failover tests, "
+            f"one for each node, the majority accepted writes within {slowest_s:.2f} s."
+        )
+    missed = [failover for failover in result.failovers if not failover.accepted]
+    nodes = " or ".join(failover.node for failover in missed)
+    symptom = f"the majority accepted no write for {missed[0].waited_s:.1f} s while {nodes} was cut off"
+    if result.failover == "no":
+        return f"Linearizable, but no failover: {symptom}. {tried}."
+    return f"Linearizable, but failover is unproven: {symptom}. {tried}. Use --require-failover to decide."
+
+
 def _contradiction(stage: StageResult) -> str:
     """Explain why the calls are not linearizable.
 
@@ -138,6 +163,11 @@ def _contradiction(stage: StageResult) -> str:
         return f"{other} {_effect(proof[other])}. {culprit} began after {other} had ended"
 
     match stage.reason:
+        case "stale-read" if call.kind == "cas":
+            return (
+                f"Wrong compare-and-set: {afterwards()}, but succeeded with the older value {seen}, which "
+                f"{source} wrote. Either it compared a stale copy, or comparing and writing are not one step."
+            )
         case "stale-read":
             return f"Stale value: {afterwards()}, but found the older value {seen}, which {source} wrote."
         case "lost-write":

@@ -1,0 +1,212 @@
+"""The random schedule of the stage `partitions`: rounds of cuts that follow each other without a pause.
+
+Most bugs of a replicated store need a leader that is replaced at a bad moment, by a node that has missed
+something. So a cut usually hits the leader, and lasts only until a successor shows in the `traffic`. The next
+cut hits that successor, while the deposed leader returns with writes that it never committed. The idea is
+that of the unreliable "Figure 8" test in MIT's Raft lab.
+
+Faults can mask each other: a late message repairs the log that a cut left incomplete. So each round uses only
+some kinds of fault (swarm testing). All weights and times here are assumptions.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
+from itertools import permutations, product
+from random import Random
+from typing import Literal, NamedTuple
+
+from topologies.store_testing.cluster import Cluster
+from topologies.store_testing.results import FaultSpan
+from topologies.store_testing.switch import Noise
+
+Shape = Literal["leader", "follower", "outgoing", "incoming", "bridge", "all"]
+"""What is cut. `outgoing` and `incoming` are the leader's links in one direction."""
+Ending = Literal["takeover", "write", "later"]
+"""A cut ends before a successor's first broadcast arrives, at the first acknowledged write, or later."""
+
+
+class Move(NamedTuple):
+    shape: Shape
+    ending: Ending
+    holds: bool = False
+    """Whether the cut holds messages back instead of losing them."""
+    quiet: bool = False
+    """Whether only the cut-off nodes get calls at first, so a successor has only old writes to commit."""
+
+
+class Round(NamedTuple):
+    noise: Noise
+    moves: list[Move]
+
+
+def rounds(rng: Random) -> Iterator[Round]:
+    """Endless random rounds. Each mix is used once before any is repeated."""
+
+    def moves(shapes: Sequence[Shape], endings: Sequence[Ending], holding_ratio: float = 0.0) -> list[Move]:
+        return [Move(rng.choice(shapes), rng.choice(endings), rng.random() < holding_ratio) for _ in range(5)]
+
+    while True:
+        figure_8 = [Move("leader", "takeover", quiet=True), Move("leader", "write", quiet=True)]
+        lagging = [Move("follower", "later"), Move("leader", "write"), Move("leader", "later")]
+        duel = [Move("all", "later", holds=True), Move("bridge", "later"), Move("leader", "write")]
+        mixes = [
+            # Logs diverge.
+            Round(Noise(), moves(["leader"], ["takeover", "write", "write"])),
+            Round(Noise(), figure_8 * 3),
+            Round(Noise(delay_s_max=rng.choice([0, 0.03])), lagging * 2),
+            # A leader is cut off with many messages under way.
+            Round(
+                Noise(delay_s_max=0.08),
+                moves(["leader", "outgoing", "outgoing"], ["write", "later", "later"]),
+            ),
+            # Messages arrive after their sender has been replaced.
+            Round(Noise(held_ratio=0.15, delay_s_max=0.01), moves(["leader"], ["write", "later", "later"])),
+            Round(
+                Noise(delay_s_max=0.02),
+                moves(["leader", "incoming", "leader"], ["takeover", "write", "later"], 0.8),
+            ),
+            # Candidates compete.
+            Round(Noise(delay_s_max=rng.choice([0.02, 0.15])), duel * 2),
+            Round(
+                Noise(rng.choice([0.1, 0.2]), 0.05, 0.04),
+                moves(
+                    ["leader", "leader", "outgoing", "bridge", "follower"],
+                    ["takeover", "write", "later"],
+                    0.3,
+                ),
+            ),
+        ]
+        rng.shuffle(mixes)
+        yield from mixes
+
+
+def cut_of(shape: Shape, nodes: Sequence[str], minority_size: int) -> FaultSpan:
+    """The fault for a shape. `nodes` begins with the leader."""
+    if shape == "all":
+        links = tuple(permutations(nodes, 2))
+        return FaultSpan(
+            kind="isolate", nodes=tuple(nodes), description="no node reached another", links=links
+        )
+    if shape == "follower":
+        nodes = nodes[::-1]
+    if shape == "bridge" and len(nodes) > 2:
+        *others, middle = nodes
+        left, right = others[::2], others[1::2]
+        description = f"{', '.join(left)} could not reach {', '.join(right)}, but {middle} reached all"
+        links = (*product(left, right), *product(right, left))
+        return FaultSpan(kind="bridge", nodes=(middle,), description=description, links=links)
+    minority, majority = tuple(nodes[:minority_size]), nodes[minority_size:]
+    outgoing, incoming = tuple(product(minority, majority)), tuple(product(majority, minority))
+    names = ", ".join(minority)
+    if shape == "outgoing":
+        description = f"{names} heard the other nodes, but could not reach them"
+        return FaultSpan(kind="one-way", nodes=minority, description=description, links=outgoing)
+    if shape == "incoming":
+        description = f"{names} reached the other nodes, but could not hear them"
+        return FaultSpan(kind="one-way", nodes=minority, description=description, links=incoming)
+    description = f"{names} could neither reach nor hear the other nodes"
+    return FaultSpan(kind="isolate", nodes=minority, description=description, links=outgoing + incoming)
+
+
+class Nemesis:
+    """Plays rounds on a cluster until `end_s`. `election_s` is about how long a failover takes."""
+
+    def __init__(self, cluster: Cluster, rng: Random, election_s: float, end_s: float) -> None:
+        self._cluster = cluster
+        self._rng = rng
+        self._election_s = election_s
+        self._end_s = end_s
+        self._linger_s = min(0.5, cluster.settings.duration_s / 2)
+
+    def play(self, noise: Noise, moves: Sequence[Move]) -> None:
+        """Play one round, and heal the network."""
+        cluster = self._cluster
+        with ExitStack() as stack:
+            if any(noise):
+                span = FaultSpan(kind="noise", nodes=cluster.settings.nodes, description=_describe(noise))
+                stack.enter_context(cluster.suffering(span))
+            cluster.switch.noise = noise
+            self._linger(absent=())
+            leader = cluster.traffic.busiest_first()[0]
+            for move in moves:
+                if cluster.now < self._end_s:
+                    leader = self._cut(move, leader)
+            cluster.switch.noise = Noise()
+            cluster.switch.release()
+
+    def _cut(self, move: Move, leader: str) -> str:
+        """Make one move. Return the node that seems to lead afterwards."""
+        cluster, rng = self._cluster, self._rng
+        followers = [node for node in cluster.settings.nodes if node != leader]
+        rng.shuffle(followers)
+        nodes = [leader, *followers]
+        if move.shape == "bridge" and rng.random() < 0.4:
+            nodes.reverse()
+        largest_minority = max(1, len(followers) // 2)
+        span = cut_of(move.shape, nodes, rng.choice([1, largest_minority, len(nodes) // 2]))
+        if move.holds:
+            span.description += "; the messages arrived later"
+        # Retired keys show lost writes. A key that stays hot shows writes that are repeated or reordered.
+        cluster.workload.retire_keys(cluster.workload.hot_keys - rng.choice([0, 0, 1]))
+        cluster.switch.cut_holds = move.holds
+        cluster.switch.release(rng.choice([0, 0.5, 0.5, 1]))
+        with cluster.suffering(span):
+            if move.shape not in ("all", "bridge"):
+                return self._await_successor(move, span.nodes)
+            cluster.run_for(self._election_s * rng.uniform(0.8, 1.5))
+            if move.shape == "all":
+                cluster.switch.release()
+                return leader
+            self._await_write((), self._linger_s)
+            return cluster.traffic.busiest_first()[0]
+
+    def _await_successor(self, move: Move, absent: tuple[str, ...]) -> str:
+        cluster, traffic = self._cluster, self._cluster.traffic
+        if move.quiet:
+            cluster.workload.paused_nodes = [node for node in cluster.settings.nodes if node not in absent]
+        cluster.run_for(self._linger_s / 5)  # Replies from before the cut are no sign of a successor.
+        takeovers, writes = len(traffic.takeovers), len(traffic.acknowledgers)
+
+        def successors() -> list[str]:
+            return [node for node in traffic.takeovers[takeovers:] if node not in absent]
+
+        def written() -> bool:
+            return any(node not in absent for node in traffic.acknowledgers[writes:])
+
+        # A leader whose heartbeats still arrive is rarely replaced, and an idle successor may stay unseen.
+        elections = 1.5 if move.shape == "incoming" or move.quiet else 3
+        cluster.run_until(lambda: bool(successors()) or written(), elections * self._election_s)
+        if move.quiet and not successors():
+            cluster.workload.paused_nodes = []
+            cluster.run_until(lambda: bool(successors()) or written(), self._election_s)
+        if move.ending != "takeover" and successors():
+            cluster.switch.release(self._rng.choice([0, 0, 0.5]))
+            cluster.run_until(written, self._linger_s if move.quiet else self._election_s)
+        cluster.workload.paused_nodes = []
+        if move.ending == "later":
+            cluster.switch.release(self._rng.choice([0, 0.5]))
+            self._linger(absent)
+        elif successors():
+            return successors()[-1]
+        return traffic.busiest_first(absent)[0]
+
+    def _linger(self, absent: tuple[str, ...]) -> None:
+        """Let the clients work, and stop at an acknowledgement, when the fewest nodes know of that write."""
+        self._cluster.run_for(self._linger_s * self._rng.uniform(0.4, 1.4))
+        self._await_write(absent, self._linger_s)
+
+    def _await_write(self, absent: tuple[str, ...], limit_s: float) -> None:
+        nodes = self._cluster.traffic.acknowledgers
+        first = len(nodes)
+        self._cluster.run_until(lambda: any(node not in absent for node in nodes[first:]), limit_s)
+
+
+def _describe(noise: Noise) -> str:
+    parts = [f"messages between nodes were delayed by up to {noise.delay_s_max:g} s"]
+    if noise.lost_ratio:
+        parts.append(f"{noise.lost_ratio * 100:g} % lost")
+    if noise.held_ratio:
+        parts.append(f"{noise.held_ratio * 100:g} % held back")
+    return ", ".join(parts)
