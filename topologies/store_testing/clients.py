@@ -41,6 +41,8 @@ class Workload:
         self.running = False
         self.paused_nodes: list[str] = []
         """The nodes whose clients make no calls."""
+        self.separate_keys = False
+        """Whether each writer keeps to its own hot key, so that it hides no lost write of another."""
         self.fault_began_s = -_EAGER_S
         self.needs_cas = False
         """Whether to prefer cas to plain writes.
@@ -86,6 +88,10 @@ class Workload:
         if self.unread_keys:
             call.key = rng.choice(self.unread_keys)
         elif client in self.writers:
+            if self.separate_keys:
+                call.key = (
+                    self.first_hot_key + (self.writers.index(client) - self.first_hot_key) % self.hot_keys
+                )
             self._make_write(call, rng)
         else:
             # The latest write is the one that a node most likely lacks. Retired keys are read repeatedly,

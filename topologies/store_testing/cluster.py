@@ -128,7 +128,7 @@ class Cluster:
         while not condition():
             if self.now >= end_s:
                 return False
-            self._step()
+            self.step()
         return True
 
     @contextmanager
@@ -156,7 +156,7 @@ class Cluster:
             self._world.apply(Heal())
         self._world.run_until(self.now)
 
-    def _step(self) -> None:
+    def step(self) -> None:
         """Wait for a process or the next event, advance the clock, and pass on what the processes printed."""
         self.fleet.check(self.number)
         self.switch.forward(self.now)

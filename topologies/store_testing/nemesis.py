@@ -11,7 +11,7 @@ some kinds of fault (swarm testing). All weights and times here are assumptions.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from itertools import permutations, product
 from random import Random
@@ -21,10 +21,19 @@ from topologies.store_testing.cluster import Cluster
 from topologies.store_testing.results import FaultSpan
 from topologies.store_testing.switch import Noise
 
-Shape = Literal["leader", "follower", "outgoing", "incoming", "bridge", "all"]
-"""What is cut. `outgoing` and `incoming` are the leader's links in one direction."""
-Ending = Literal["takeover", "write", "later"]
-"""A cut ends before a successor's first broadcast arrives, at the first acknowledged write, or later."""
+Shape = Literal["leader", "follower", "outgoing", "incoming", "bridge", "hub", "all"]
+"""What is cut. `outgoing` and `incoming` are the leader's links in one direction.
+
+Two halves share one node: a follower in a `bridge`, and the leader in a `hub`.
+"""
+Ending = Literal["campaign", "takeover", "write", "later"]
+"""When a cut of a minority ends.
+
+- `campaign`: another node has asked for votes, but has no reply yet.
+- `takeover`: it has won, but none of its messages as a leader has arrived.
+- `write`: it acknowledges its first write.
+- `later`: it has led for a while.
+"""
 
 
 class Move(NamedTuple):
@@ -48,14 +57,23 @@ def rounds(rng: Random) -> Iterator[Round]:
         return [Move(rng.choice(shapes), rng.choice(endings), rng.random() < holding_ratio) for _ in range(5)]
 
     while True:
-        figure_8 = [Move("leader", "takeover", quiet=True), Move("leader", "write", quiet=True)]
+        figure_8 = [
+            Move("leader", "takeover", quiet=True),
+            Move("leader", "write", quiet=True),
+            Move("leader", "later"),
+        ]
+        late_votes = [
+            Move("leader", "campaign"),
+            Move("leader", "later", holds=True),
+            Move("leader", "write"),
+        ]
         lagging = [Move("follower", "later"), Move("leader", "write"), Move("leader", "later")]
-        duel = [Move("all", "later", holds=True), Move("bridge", "later"), Move("leader", "write")]
+        duel = [Move("all", "later", holds=True), Move("hub", "later"), Move("leader", "write")]
         mixes = [
             # Logs diverge.
             Round(Noise(), moves(["leader"], ["takeover", "write", "write"])),
-            Round(Noise(), figure_8 * 3),
-            Round(Noise(delay_s_max=rng.choice([0, 0.03])), lagging * 2),
+            Round(Noise(), figure_8 * 2),
+            Round(Noise(delay_s_max=rng.choice([0, 0.03])), [*lagging, Move("bridge", "later"), *lagging]),
             # A leader is cut off with many messages under way.
             Round(
                 Noise(delay_s_max=0.08),
@@ -68,7 +86,8 @@ def rounds(rng: Random) -> Iterator[Round]:
                 moves(["leader", "incoming", "leader"], ["takeover", "write", "later"], 0.8),
             ),
             # Candidates compete.
-            Round(Noise(delay_s_max=rng.choice([0.02, 0.15])), duel * 2),
+            Round(Noise(delay_s_max=rng.choice([0.01, 0.08])), duel * 2),
+            Round(Noise(), late_votes * 2),
             Round(
                 Noise(rng.choice([0.1, 0.2]), 0.05, 0.04),
                 moves(
@@ -89,9 +108,9 @@ def cut_of(shape: Shape, nodes: Sequence[str], minority_size: int) -> FaultSpan:
         return FaultSpan(
             kind="isolate", nodes=tuple(nodes), description="no node reached another", links=links
         )
-    if shape == "follower":
+    if shape in ("follower", "hub"):
         nodes = nodes[::-1]
-    if shape == "bridge" and len(nodes) > 2:
+    if shape in ("bridge", "hub") and len(nodes) > 2:
         *others, middle = nodes
         left, right = others[::2], others[1::2]
         description = f"{', '.join(left)} could not reach {', '.join(right)}, but {middle} reached all"
@@ -133,6 +152,7 @@ class Nemesis:
             for move in moves:
                 if cluster.now < self._end_s:
                     leader = self._cut(move, leader)
+            cluster.workload.separate_keys = False
             cluster.switch.noise = Noise()
             cluster.switch.release()
 
@@ -142,38 +162,56 @@ class Nemesis:
         followers = [node for node in cluster.settings.nodes if node != leader]
         rng.shuffle(followers)
         nodes = [leader, *followers]
-        if move.shape == "bridge" and rng.random() < 0.4:
-            nodes.reverse()
         largest_minority = max(1, len(followers) // 2)
         span = cut_of(move.shape, nodes, rng.choice([1, largest_minority, len(nodes) // 2]))
         if move.holds:
             span.description += "; the messages arrived later"
-        # Retired keys show lost writes. A key that stays hot shows writes that are repeated or reordered.
-        cluster.workload.retire_keys(cluster.workload.hot_keys - rng.choice([0, 0, 1]))
+        # Separate and retired keys show lost writes. Shared keys show conflicting and repeated ones.
+        cluster.workload.separate_keys = move.ending == "write" or rng.random() < 0.4
+        kept_keys = 0 if cluster.workload.separate_keys else rng.choice([0, 1])
+        cluster.workload.retire_keys(cluster.workload.hot_keys - kept_keys)
         cluster.switch.cut_holds = move.holds
-        cluster.switch.release(rng.choice([0, 0.5, 0.5, 1]))
+        if move.shape == "hub":  # The hub hears both candidates, but they do not learn of each other.
+            cluster.switch.release(lost_on=span.links)
+        else:
+            cluster.switch.release(rng.choice([0, 0.5, 1, 1]))
         with cluster.suffering(span):
-            if move.shape not in ("all", "bridge"):
-                return self._await_successor(move, span.nodes)
-            cluster.run_for(self._election_s * rng.uniform(0.8, 1.5))
             if move.shape == "all":
-                cluster.switch.release()
+                self._await_candidates(followers, count=2)
                 return leader
-            self._await_write((), self._linger_s)
-            return cluster.traffic.busiest_first()[0]
+            if move.shape in ("bridge", "hub"):
+                cluster.run_for(self._election_s * rng.uniform(0.5, 1.5))
+                self._linger(absent=())
+                return cluster.traffic.busiest_first()[0]
+            if move.ending == "campaign":
+                return self._await_candidates([node for node in nodes if node not in span.nodes], count=1)
+            if move.holds and move.ending == "later":
+                # The cut-off node times out. It gets a follower's old replies, but no news of the leader.
+                cluster.run_for(1.5 * self._election_s)
+                cluster.switch.release_from(cluster.traffic.busiest_first(span.nodes)[-1])
+            return self._await_successor(move, span.nodes)
+
+    def _await_candidates(self, nodes: list[str], count: int) -> str:
+        """Wait until `count` of the nodes have broadcast. Return the last of them."""
+        cluster, broadcast_s = self._cluster, self._cluster.traffic.broadcast_s
+        since_s = cluster.now + self._linger_s / 5
+        cluster.run_until(
+            lambda: sum(broadcast_s[node] > since_s for node in nodes) >= count, 2 * self._election_s
+        )
+        cluster.step()  # The requests pass the switch.
+        return max(nodes, key=broadcast_s.__getitem__)
 
     def _await_successor(self, move: Move, absent: tuple[str, ...]) -> str:
         cluster, traffic = self._cluster, self._cluster.traffic
         if move.quiet:
             cluster.workload.paused_nodes = [node for node in cluster.settings.nodes if node not in absent]
-        cluster.run_for(self._linger_s / 5)  # Replies from before the cut are no sign of a successor.
-        takeovers, writes = len(traffic.takeovers), len(traffic.acknowledgers)
+        takeovers = len(traffic.takeovers)
+        # An older write may be in the deposed leader's log too, so its return would not lose that one.
+        written = self._watch_writes(absent, after_call=0 if move.quiet else len(cluster.workload.calls))
+        cluster.run_for(self._linger_s / 10)  # Otherwise a leaderless store would get a cut for each write.
 
         def successors() -> list[str]:
             return [node for node in traffic.takeovers[takeovers:] if node not in absent]
-
-        def written() -> bool:
-            return any(node not in absent for node in traffic.acknowledgers[writes:])
 
         # A leader whose heartbeats still arrive is rarely replaced, and an idle successor may stay unseen.
         elections = 1.5 if move.shape == "incoming" or move.quiet else 3
@@ -195,12 +233,13 @@ class Nemesis:
     def _linger(self, absent: tuple[str, ...]) -> None:
         """Let the clients work, and stop at an acknowledgement, when the fewest nodes know of that write."""
         self._cluster.run_for(self._linger_s * self._rng.uniform(0.4, 1.4))
-        self._await_write(absent, self._linger_s)
+        self._cluster.run_until(self._watch_writes(absent), self._linger_s)
 
-    def _await_write(self, absent: tuple[str, ...], limit_s: float) -> None:
-        nodes = self._cluster.traffic.acknowledgers
-        first = len(nodes)
-        self._cluster.run_until(lambda: any(node not in absent for node in nodes[first:]), limit_s)
+    def _watch_writes(self, absent: tuple[str, ...], after_call: int = 0) -> Callable[[], bool]:
+        """A condition that holds once a node that is not `absent` has acknowledged another write."""
+        writes = self._cluster.traffic.acknowledgements
+        first = len(writes)
+        return lambda: any(node not in absent and call > after_call for node, call in writes[first:])
 
 
 def _describe(noise: Noise) -> str:

@@ -132,7 +132,7 @@ class Server(Node):
             self._to_switch(ctx.device, envelope.dest, line)
         elif envelope.dest in self._clients:
             line = self._lines.add(envelope)
-            self._traffic.on_reply(ctx.device, line.contents.fields.get("type", ""))
+            self._traffic.on_reply(ctx.device, line.contents.fields)
             ctx.send(address(self._clients[envelope.dest], protocol.NODE), line)
         elif envelope.dest == protocol.INIT_CLIENT:
             self._on_init_reply(ctx.device, envelope)

@@ -21,7 +21,7 @@ from underlay.faults import Crash, Partition
 Stage = Callable[[Cluster], None]
 
 _POWER_CUTS = 3
-_PARTITIONS_DURATIONS = 11
+_PARTITIONS_DURATIONS = 12
 _SIDE_BY_SIDE_S_MIN = 20.0
 """For a shorter time, more clusters are not worth starting."""
 _IDLE_CORES_MIN = 0.1
@@ -41,7 +41,7 @@ def lossy(cluster: Cluster) -> None:
     if cluster.settings.duplicates:
         description += f"; {DUPLICATED_RATIO * 100:g} % were duplicated"
     with cluster.suffering(FaultSpan(kind="loss", nodes=cluster.settings.nodes, description=description)):
-        cluster.run_for(2 * cluster.settings.duration_s)
+        cluster.run_for(1.5 * cluster.settings.duration_s)
     _recover(cluster)
 
 

@@ -6,7 +6,7 @@ cut the node off before it arrives.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from heapq import heappop, heappush
 from itertools import count
 from random import Random
@@ -40,7 +40,7 @@ class Switch:
         self._rng = rng
         self._order = count()
         self._waiting: list[tuple[float, int, Link, Send]] = []
-        self._held: list[Send] = []
+        self._held: list[tuple[Link, Send]] = []
 
     def offer(self, link: Link, send: Send, now_s: float) -> None:
         due_s = now_s + self._rng.uniform(0, self.noise.delay_s_max)
@@ -51,21 +51,30 @@ class Switch:
         while self._waiting and self._waiting[0][0] <= now_s:
             _, _, link, send = heappop(self._waiting)
             if link in self.cut and self.cut_holds:
-                self._hold(send)
+                self._hold(link, send)
             elif link in self.cut or self._rng.random() < self.noise.lost_ratio:
                 send(True)
             elif self._rng.random() < self.noise.held_ratio:
-                self._hold(send)
+                self._hold(link, send)
             else:
                 send(False)
 
-    def release(self, ratio: float = 1.0) -> None:
+    def release(self, ratio: float = 1.0, lost_on: Collection[Link] = ()) -> None:
         """Send a share of the held messages in random order, even across a cut."""
         self._rng.shuffle(self._held)
         for _ in range(round(ratio * len(self._held))):
-            self._held.pop()(False)
+            link, send = self._held.pop()
+            send(link in lost_on)
 
-    def _hold(self, send: Send) -> None:
-        self._held.append(send)
+    def release_from(self, sender: str) -> None:
+        """Send the held messages of one node, oldest first unless a release has shuffled them."""
+        for link, send in self._held:
+            if link[0] == sender:
+                send(False)
+        self._held = [(link, send) for link, send in self._held if link[0] != sender]
+
+    def _hold(self, link: Link, send: Send) -> None:
+        self._held.append((link, send))
         if len(self._held) > _HELD_MAX:
-            self._held.pop(self._rng.randrange(_HELD_MAX))(True)
+            _, evicted = self._held.pop(self._rng.randrange(_HELD_MAX))
+            evicted(True)

@@ -7,7 +7,8 @@ be a leader's, such as Raft's AppendEntries. A node that begins to broadcast it 
 from __future__ import annotations
 
 from collections import Counter, deque
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
+from contextlib import suppress
 from math import inf
 
 _BROADCAST_S = 0.01
@@ -22,8 +23,10 @@ class Traffic:
     def __init__(self, nodes: tuple[str, ...]) -> None:
         self.takeovers: list[str] = []
         """A node is added whenever it begins to broadcast like a leader."""
-        self.acknowledgers: list[str] = []
-        """The node behind each acknowledgement of a write or cas."""
+        self.acknowledgements: list[tuple[str, float]] = []
+        """The node and the call's number for each acknowledged write or cas."""
+        self.broadcast_s = dict.fromkeys(nodes, -inf)
+        """When each node last broadcast anything."""
         self._nodes = nodes
         self._recent: deque[tuple[str, str, bool]] = deque(maxlen=12 * len(nodes))
         self._last_sent: dict[tuple[str, str], tuple[str, float]] = {}
@@ -31,15 +34,17 @@ class Traffic:
         self._leader_label = ""
         self._led_s = dict.fromkeys(nodes, -inf)
 
-    def on_reply(self, node: str, label: str) -> None:
-        if label in ("write_ok", "cas_ok"):
-            self.acknowledgers.append(node)
+    def on_reply(self, node: str, fields: Mapping[str, str]) -> None:
+        if fields.get("type") in ("write_ok", "cas_ok"):
+            with suppress(KeyError, ValueError):  # The client reports an invalid reply.
+                self.acknowledgements.append((node, float(fields["in_reply_to"])))
 
     def on_peer_message(self, sender: str, receiver: str, label: str, now_s: float) -> None:
         last_receiver, last_s = self._last_sent.get((sender, label), (receiver, -inf))
         self._last_sent[sender, label] = (receiver, now_s)
         is_broadcast = receiver != last_receiver and now_s - last_s <= _BROADCAST_S
         if is_broadcast:
+            self.broadcast_s[sender] = now_s
             self._broadcasts[label] += 1
             self._leader_label = max(self._leader_label, label, key=self._broadcasts.__getitem__)
         leads = is_broadcast and label == self._leader_label

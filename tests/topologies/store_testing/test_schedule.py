@@ -27,6 +27,7 @@ def test_the_seed_decides_the_rounds():
         ("outgoing", "ab ac"),
         ("incoming", "ba ca"),
         ("bridge", "ab ba"),
+        ("hub", "bc cb"),
         ("all", "ab ac ba bc ca cb"),
     ],
 )
