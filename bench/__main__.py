@@ -31,6 +31,7 @@ BENCHMARKS = {
     "kv_handlers": "the longest handler of a storage host, for commands at the limits",
     "kv_faults": "the storage tier without its leader, after a million writes, while keys move",
     "kv_links": "the storage tier on slow links",
+    "planted_bugs": "how many of ten bugs in Raft, Paxos and primary/backup `kv test` finds",
     "gateway": "ingest by HTTP, CoAP and MQTT into the sharded store, beside mosquitto alone",
     "gateway_broker": "what it costs that the broker of `up` saves before it acknowledges",
     "serve": "import, a one-hour job, memory and the cost of TLS, at 200,000 and 2 million readings",
