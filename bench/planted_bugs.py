@@ -30,7 +30,13 @@ class Case(NamedTuple):
 def verdict_of(case: Case) -> str:
     """Run the graders' command, and print one line about its result."""
     with tempfile.TemporaryDirectory() as folder:
-        command = [sys.executable, "-m", "birdhouse", "kv", "test", "--require-failover", "--json"]
+        command = [
+            str(Path(sys.executable).with_name("birdhouse")),
+            "kv",
+            "test",
+            "--require-failover",
+            "--json",
+        ]
         command += ["--seed", str(case.seed), "--out", str(Path(folder, "test"))]
         command += ["--", sys.executable, "-m", f"bench.stores.{case.store}", case.bug]
         done = subprocess.run(command, cwd=Path(__file__).parents[1], capture_output=True, check=False)
