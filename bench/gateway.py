@@ -31,8 +31,8 @@ from edge.mqtt.messages import CLIENT
 from edge.mqtt.model_client import ModelClient
 from edge.observation import Observation, ObservationId
 from edge.star import Star, StarConfig, SubscribeConfig
-from gateway.http.server import http_binding
 from gateway.ingest.coap import coap_ingest_plan
+from gateway.ingest.http.server import http_binding
 from gateway.messages import NODE
 from gateway.node import Gateway
 from kv.client import Client

@@ -23,7 +23,7 @@ from random import Random
 
 import psutil
 
-from gateway.http.server import http_binding
+from gateway.ingest.http.server import http_binding
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.engine.coordinator import CoordinatorConfig
 from gateway.mapreduce.engine.deployment import jobs_plan

@@ -29,10 +29,10 @@ import msgspec
 import psutil
 
 from gateway.api_client import ApiClient, ApiError
+from gateway.cluster.client import client_of
+from gateway.cluster.folder import ensure_local, open_machine
 from gateway.mapreduce.executors.deployed import JobApiClient, run_deployed
 from gateway.mapreduce.jobs import ready_made
-from gateway.service.client import client_of
-from gateway.service.cluster_folder import ensure_local, open_machine
 from gateway.service.options import Options
 from gateway.service.plan import site_of
 from gateway.service.ports import chosen_ports

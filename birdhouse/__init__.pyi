@@ -7,12 +7,11 @@ from edge.dissemination import DeviceContext as DeviceContext
 from edge.dissemination import Dissemination as Dissemination
 from edge.observation import Observation as Observation
 from edge.observation import ObservationId as ObservationId
-from gateway.import_records.catalogue import ImportEntry as ImportEntry
-from gateway.importing.files import import_files as import_files
-from gateway.importing.history import list_imports as list_imports
-from gateway.importing.history import undo_import as undo_import
-from gateway.importing.results import ImportFailed as ImportFailed
-from gateway.importing.results import ImportResult as ImportResult
+from gateway.imports.client.files import import_files as import_files
+from gateway.imports.client.history import list_imports as list_imports
+from gateway.imports.client.history import undo_import as undo_import
+from gateway.imports.client.results import ImportFailed as ImportFailed
+from gateway.imports.client.results import ImportResult as ImportResult
 from gateway.mapreduce import Job as Job
 from gateway.mapreduce import JobFailed as JobFailed
 from gateway.mapreduce import Line as Line
@@ -43,6 +42,7 @@ from gateway.mapreduce.aggregates import TopK as TopK
 from gateway.mapreduce.aggregates import Variance as Variance
 from gateway.service import kv_commands
 from gateway.service.serving import serve as serve
+from gateway.storage.import_records.catalogue import ImportEntry as ImportEntry
 from kv.checking.api import HistoryCheck as HistoryCheck
 from kv.checking.api import check_history as check_history
 from kv.checking.counterexample import Counterexample as Counterexample
@@ -78,10 +78,10 @@ from topologies.faults.export import export_timeline as export_timeline
 from topologies.metrics.verdict import RunVerdict as RunVerdict
 from topologies.replay.api import Replay as Replay
 from topologies.replay.api import replay as replay
-from topologies.running.live_network import LiveNetwork as LiveNetwork
-from topologies.running.live_network import WaitTimeout as WaitTimeout
-from topologies.running.live_records import StoredDeadLetter as StoredDeadLetter
-from topologies.running.live_records import StoredObservation as StoredObservation
+from topologies.running.live_networks.live_network import LiveNetwork as LiveNetwork
+from topologies.running.live_networks.live_network import WaitTimeout as WaitTimeout
+from topologies.running.live_networks.live_records import StoredDeadLetter as StoredDeadLetter
+from topologies.running.live_networks.live_records import StoredObservation as StoredObservation
 from topologies.spec.architectures import Options as Options
 from topologies.spec.model import Spec as Spec
 from topologies.studies.fixes.result import Fix as Fix

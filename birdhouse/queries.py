@@ -229,7 +229,8 @@ def _gateway(data: object, token: str, ca: Path | None) -> ApiClient | None:
     if isinstance(data, str) and data.startswith(("http://", "https://")):
         return ApiClient([data], token, ca)
     if isinstance(data, str | os.PathLike) and os.path.isdir(data):
-        from gateway.service import client, cluster
+        from gateway.cluster import client
+        from gateway.cluster import config as cluster
 
         if Path(data, cluster.FILE).exists():
             return client.client_of(Path(data), Role.ADMIN, token=token, ca=ca)

@@ -44,7 +44,7 @@ def _runs_in(name: str) -> list[Path]:
 def _export(run: Path, path: Path) -> None:
     import msgspec
 
-    from gateway.formats.documents import to_document
+    from gateway.observations.formats.documents import to_document
     from topologies.running.stored_observations import stored_observations
 
     with path.open("wb") as file:

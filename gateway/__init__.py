@@ -4,22 +4,24 @@ Start with `node`, which connects the parts. `messages` has what endpoints and o
 
 An observation passes these packages in order:
 
-- `http`, `ingest` (CoAP) or `service` (MQTT) receives a message. A dissemination sends straight to `node`.
-- `formats` decodes the message into observations.
-- `intake` accepts or rejects each one, by the rules in `observations`, and `devices` counts it.
-- `delivery` routes and spools it, and writes it to its destinations. `storage` has helpers for the store.
-- `packing` later moves it into a block (`series`), and `retention` or `deletion` removes it.
+1. `ingest` receives a message over HTTP, MQTT or CoAP. A dissemination sends straight to `node`.
+2. `observations` decodes and validates it, so that `ingest` can accept or reject it.
+3. `devices` counts it, and remembers the latest value.
+4. `delivery` routes and spools it, and writes it to its destinations.
+5. `storage` reads it back, later packs it into a block, and finally removes it.
+6. `mapreduce` runs jobs and SQL over it, and `dashboard` shows it.
 
 Other questions:
 
-- How does a file reach the store? `importing`, then `import_handling`. `import_records` remembers it.
-- How do jobs and SQL run? `mapreduce`.
-- Who answers a read? `queries`, which asks the other gateways through `peers`. `dashboard` shows the answers.
-- How does a command reach a gateway? `api_client`, which `admin` also uses.
+- How does a file reach the store? `imports`.
+- Who answers a read? `queries`, which asks the other gateways through `peers`.
+- Who answers a request to delete? `deletion_requests`.
+- How does a command reach a gateway? `api_client`.
 - What starts a gateway? `service` for `birdhouse serve`. It shares `deployment` with `birdhouse up`.
-- How do emulated devices find each other by name? `dns`.
-- What does a gateway report? `events` and `auditing` for traces, `ingest_log` and `host_report` for its
-  owner, and the diagnostics in `rules`.
+- Which machines does a service have? `cluster`.
+- What runs only in an experiment? `experiments`.
+- What does a gateway report? `events` for traces, `ingest_log` and `host_report` for its owner, and the
+  diagnostics in `rules`.
 """
 
 import underlay.renamed  # noqa: F401  (makes the import paths of earlier releases work)

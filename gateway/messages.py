@@ -422,7 +422,7 @@ class ClockStep(msgspec.Struct, frozen=True, array_like=True):
 
 
 class ClockState(msgspec.Struct, frozen=True):
-    """A gateway's clock, for `gateway.retention.clocks`."""
+    """A gateway's clock, for `gateway.storage.retention.clocks`."""
 
     name: str
     unix_s: float

@@ -1,7 +1,7 @@
 """The gateway node: creates the gateway's parts, and passes messages and timers to them.
 
-The parts validate, deduplicate, route and spool observations. `gateway.intake.replies` answers the senders.
-A *spool* is the durable queue for one destination, and a *writer* delivers it (`gateway.delivery`).
+The parts validate, deduplicate, route and spool observations. `gateway.ingest.intake.replies` answers the
+senders. A *spool* is the durable queue for one destination, and a *writer* delivers it (`gateway.delivery`).
 
 An observation is acknowledged once it is durable in a spool or as a dead letter, or if it is a duplicate. It
 stays in the spool until its destination confirms that it is durable there, however long that takes. A sender
@@ -19,11 +19,10 @@ import msgspec
 from edge.events import Stored
 from edge.observation import DEAD_LETTERS, Observation, Observed
 from edge.sink import BrokerState, Unreadable
-from gateway.auditing.audit import AUDIT, Audit
-from gateway.deletion.messages import DeletionRequest
-from gateway.deletion.requests import answer_deletion_request
+from gateway.deletion_requests import answer_deletion_request
 from gateway.delivery.condition_changes import APPLY_CHANGES, ConditionChanges
 from gateway.delivery.confirmation import CHECK, Confirmations
+from gateway.delivery.dead_letters import DeadLetterRouter
 from gateway.delivery.destinations.dispatch import LANES, Destinations, bounds_of, paced
 from gateway.delivery.destinations.parts import NextPart, Part
 from gateway.delivery.destinations.store import StoreDestination
@@ -42,14 +41,12 @@ from gateway.devices.registry import Registry
 from gateway.devices.silence import WATCH, Change, SilenceWatch
 from gateway.devices.tokens import FOLLOW_TOKENS, TokenFollower, TokenRequest
 from gateway.events import DestinationWritten
-from gateway.import_handling.catalogue_requests import answer_catalogue_request
-from gateway.import_handling.writer import ImportWriter
-from gateway.import_records.catalogue import CatalogueRequest
-from gateway.import_records.readings import AskBudgets, Import
+from gateway.experiments.auditing.audit import AUDIT, Audit
+from gateway.imports.server.catalogue_requests import answer_catalogue_request
+from gateway.imports.server.writer import ImportWriter
+from gateway.ingest.intake.admission import Admitter
+from gateway.ingest.intake.replies import DurableReply, Replier
 from gateway.ingest_log import IngestLog
-from gateway.intake.admission import Admitter
-from gateway.intake.dead_letters import DeadLetterRouter
-from gateway.intake.replies import DurableReply, Replier
 from gateway.messages import (
     Answer,
     Ask,
@@ -69,11 +66,14 @@ from gateway.messages import (
 from gateway.observations.times import gateway_time
 from gateway.observations.validation import Limits
 from gateway.queries import QueryHandler
-from gateway.retention.clocks import ClockHistory
-from gateway.retention.holds import LimitsRequest, LimitStatus
-from gateway.retention.limits import LETTERS_MIN, Retention
-from gateway.retention.sweeper import SWEEP, OnClocks, Sweeper
+from gateway.storage.deletion.messages import DeletionRequest
+from gateway.storage.import_records.catalogue import CatalogueRequest
+from gateway.storage.import_records.readings import AskBudgets, Import
 from gateway.storage.monitor import StoreMonitor
+from gateway.storage.retention.clocks import ClockHistory
+from gateway.storage.retention.holds import LimitsRequest, LimitStatus
+from gateway.storage.retention.limits import LETTERS_MIN, Retention
+from gateway.storage.retention.sweeper import SWEEP, OnClocks, Sweeper
 from kv.client import Client
 from kv.messages import CLIENT_MESSAGES
 from underlay.messages import Message, Protocol
@@ -145,7 +145,7 @@ class Gateway(Node):
         self._sweeper = self._create_sweeper()
         self._packer = None
         if self._config.pack:
-            from gateway.packing.packer import Packer  # noqa: PLC0415 (it loads NumPy)
+            from gateway.storage.packing.packer import Packer  # noqa: PLC0415 (it loads NumPy)
 
             self._packer = Packer(self._client, self._log, self._sweeper.is_busy)
 

@@ -11,12 +11,12 @@ import msgspec
 
 from edge.observation import Observation, series_prefix
 from edge.sink import BrokerState
+from gateway.delivery.dead_letters import DeadLetterTable
 from gateway.delivery.routing.routes import STORE, Counts, Route, Table
 from gateway.delivery.writer import Writer
 from gateway.devices.recovery import Recovery
 from gateway.devices.registry import Registry
 from gateway.ingest_log import IngestLog
-from gateway.intake.dead_letters import DeadLetterTable
 from gateway.messages import (
     Answer,
     Ask,
@@ -42,14 +42,14 @@ from gateway.messages import (
 )
 from gateway.observations.validation import PAYLOAD_LIMIT_DEFAULT
 from gateway.peers import Peers
-from gateway.retention.clocks import ClockHistory
-from gateway.series import DamagedBlock
-from gateway.series.listing import series_of_device, series_page
-from gateway.series.reader import read_page, read_value
 from gateway.storage.large_observations import Manifest
 from gateway.storage.monitor import ANSWER_S, StoreMonitor, current_members
 from gateway.storage.reader import DEADLINE_S, StoreReader, problem_of
+from gateway.storage.retention.clocks import ClockHistory
 from gateway.storage.script import CommandFailed, Script, run_script
+from gateway.storage.series import DamagedBlock
+from gateway.storage.series.listing import series_of_device, series_page
+from gateway.storage.series.reader import read_page, read_value
 from kv.client import Client, Reply
 from kv.messages import Status
 from underlay.node import Address, Context

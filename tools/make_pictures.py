@@ -22,7 +22,7 @@ import birdhouse
 from tests.docs.manual import ROOT, blocks
 from tests.gateway.dashboard.devtools import Browser
 from tests.gateway.dashboard.page import ELECTIONS, LEADERS, LIVE, THUMBNAILS
-from tests.gateway.http.hosting import document
+from tests.gateway.ingest.http.hosting import document
 from tests.gateway.service.served import served
 from tests.ports import free_port
 from tests.topologies.running.live_system import COMMAND, output, up

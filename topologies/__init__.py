@@ -69,7 +69,7 @@ else:
     # Hidden from type checkers, which would otherwise accept misspelt names.
     def __getattr__(name: str) -> object:
         if name == "live":  # works without the packages that the other functions import
-            return import_module("topologies.running.live_api").live
+            return import_module("topologies.running.live_networks.live_api").live
         if name in __all__:
             return getattr(import_module("topologies.api"), name)
         raise AttributeError(f"module 'topologies' has no attribute {name!r}")

@@ -32,7 +32,7 @@ from topologies.running.comparison import Case, plan_comparison, run_comparison,
 from topologies.running.export_targets import check_target
 from topologies.running.grid import Settings, swept
 from topologies.running.interrupts import keeping, report_hint
-from topologies.running.live_api import live as live
+from topologies.running.live_networks.live_api import live as live
 from topologies.running.runner import (
     OnMessage,
     quiet,
@@ -219,7 +219,7 @@ def up(
 
     Other arguments and errors are as in `run`.
     """
-    from topologies.running.live import keep_up, live_enforcer
+    from topologies.running.live_networks.live import keep_up, live_enforcer
 
     source = source_of(spec, architecture or ())
     experiment = single_experiment(source, seed, settings, unending=True)
@@ -244,7 +244,7 @@ def fault(kind: str, *, run: str | None = None, **keys: Any) -> Injected:
     `keys` are those of a spec's `[[fault]]`, without `at_s`. If several networks are up, `run` is the id or
     the folder of one. Raises InputError if no network is up or the fault does not fit it.
     """
-    from topologies.running.live import inject
+    from topologies.running.live_networks.live import inject
 
     return inject({"kind": kind, **keys}, run)
 

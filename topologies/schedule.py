@@ -208,7 +208,7 @@ class RunSchedule(msgspec.Struct, frozen=True, kw_only=True):
     """None without a storage tier, and in older runs."""
     rate_limits: tuple[RateLimit, ...] = ()
     load_spans_s: dict[str, float] = {}
-    """By device, if any has a budget of airtime: see `topologies.planning.load_spans`."""
+    """By device, if any has a budget of airtime: see `topologies.planning.load.load_spans`."""
     sensors: tuple[PlacedSensor, ...] = ()
     """Empty in older runs."""
     unmeasured_faults: tuple[str, ...] = ()

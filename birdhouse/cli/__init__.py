@@ -2,9 +2,9 @@
 
 Start with `app`, which lists each command with its module. Modules whose names end in `tables` print results.
 
+- Where are the commands? `experiments`, `service`, `analysis` (`data` and `job`), `store` (`kv`) and `doctor`
 - Which options do commands share? `options`, `settings`, `tokens`
 - How does an error become a message and an exit code? `group`. How are warnings printed? `diagnostics`
-- What do `run` and `compare` print? `outcome`. Campaigns and lifetime studies: `one_screen`
 - How does an installation get the examples? `examples`
 - Why does a command start quickly, survive a closed pipe, and leave no files of root? `startup`, `pipes`,
   `sudo`

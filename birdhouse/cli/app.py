@@ -9,30 +9,24 @@ from typing import Annotated
 
 import typer
 
-from birdhouse.cli import (
+from birdhouse.cli import doctor
+from birdhouse.cli.analysis import data, job
+from birdhouse.cli.diagnostics import with_diagnostics
+from birdhouse.cli.experiments import (
     calibrate,
     campaign,
-    cluster,
-    data,
-    device,
-    doctor,
-    importing,
-    job,
-    kv,
     lifetime,
     live,
     question,
     replay,
-    routes,
     runs,
-    serve,
     specs,
-    stored_data,
     timeline,
     why,
 )
-from birdhouse.cli.diagnostics import with_diagnostics
 from birdhouse.cli.group import Commands
+from birdhouse.cli.service import cluster, device, importing, routes, serve, stored_data
+from birdhouse.cli.store import kv
 
 _COMPARE = "Compare topologies"
 _FAILURES = "Emulate failures"

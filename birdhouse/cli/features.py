@@ -72,8 +72,8 @@ def _store(folder: Path) -> None:
 
 def _service(folder: Path) -> None:
     """Create a service's folder and certificates, and start its storage host, gateway and broker."""
-    from gateway.service.cluster_folder import ensure_local, open_machine
-    from gateway.service.mqtt import find_mosquitto
+    from gateway.cluster.folder import ensure_local, open_machine
+    from gateway.ingest.mqtt.endpoint import find_mosquitto
     from gateway.service.options import Options
     from gateway.service.plan import site_of
     from gateway.service.serving import check_broker

@@ -87,7 +87,7 @@ def api_client(
         directory = DEFAULT_FOLDER
     if directory is None:
         return ApiClient([at or DEFAULT_URL], token, ca)
-    from gateway.service.client import client_of
+    from gateway.cluster.client import client_of
 
     return client_of(directory, role, at=at, token=token, ca=ca)
 

@@ -75,8 +75,8 @@ class RecordedTrack(RegularTrack):
 
 @lru_cache(maxsize=32)
 def _series(packed: bytes, version: tuple[int, int]) -> dict[str, dict[str, Points]]:
-    from underlay.data.tables.blocks import blocks  # noqa: PLC0415
-    from underlay.data.tables.rows import Reading, readings  # noqa: PLC0415
+    from underlay.data.tables.opening.blocks import blocks  # noqa: PLC0415
+    from underlay.data.tables.parsing.rows import Reading, readings  # noqa: PLC0415
     from underlay.data.tables.selection import recorded_layout  # noqa: PLC0415 (imports numpy)
 
     recording = msgspec.msgpack.decode(packed, type=Recording)

@@ -1,9 +1,9 @@
 """One attempt to store readings of a device among loose and packed ones, for live senders and imports alike.
 
 A reading is *loose* if it has its own key in the store, and *packed* if it is a row of a compressed block
-(`gateway.series`). An *undo* removes the readings of one import. For that, an import lists its loose keys in
-*claims*. A key has a *mark* there if only imports brought its reading, and an undo deletes no loose reading
-without one (`gateway.retention.claims`).
+(`gateway.storage.series`). An *undo* removes the readings of one import. For that, an import lists its loose
+keys in *claims*. A key has a *mark* there if only imports brought its reading, and an undo deletes no loose
+reading without one (`gateway.storage.retention.claims`).
 
 The writer looks up keys, decides which readings are new, and commits one transaction. That fails if a new key
 was taken meanwhile, if a block has changed or appeared where the writer looked, or if an undo has run. The
@@ -16,15 +16,15 @@ from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Mapping
 
-from gateway.retention import claims
-from gateway.retention.recording import Recorder
-from gateway.series.block import Block, packable
-from gateway.series.codec import decode_block
-from gateway.series.editing import plan_insertion
-from gateway.series.keys import after
-from gateway.series.provenance import brought_again, brought_first
-from gateway.series.reader import SeriesReader
+from gateway.storage.retention import claims
+from gateway.storage.retention.recording import Recorder
 from gateway.storage.script import ROUTE_BY_KEY, Script, is_vacant, read_existing
+from gateway.storage.series.block import Block, packable
+from gateway.storage.series.codec import decode_block
+from gateway.storage.series.editing import plan_insertion
+from gateway.storage.series.keys import after
+from gateway.storage.series.provenance import brought_again, brought_first
+from gateway.storage.series.reader import SeriesReader
 from kv.limits import COMMAND_BYTES_MAX, INLINE_BYTES_MAX
 from kv.operations import Command
 from underlay.node import Context

@@ -10,9 +10,9 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from gateway.formats.reading import is_temperature
 from gateway.mapreduce.model.payload_units import stated_unit, value_field
 from gateway.mapreduce.model.records import Record
+from gateway.observations.formats.reading import is_temperature
 from underlay.data.meaning import base_unit, convert, key_of, plain_names
 
 TEXT_CHARACTERS_MAX = 200

@@ -3,5 +3,5 @@
 - Which value is the latest? Start with `registry`. `recovery` keeps it in line with the store.
 - When may a value from the store be wrong? `leader_watch`.
 - When is a device silent? `silence`.
-- Which token belongs to a device? `tokens`. Its topics are in `gateway.service.mqtt_topics`.
+- Which token belongs to a device? `tokens`. Its topics are in `gateway.ingest.mqtt.topics`.
 """

@@ -2,7 +2,7 @@
 
 The *tier* is the key-value store, and a *slot* is one partition of its keys. A *series* is the observations
 of one device and kind. Its *ends* are its last key in the past, and its first and last keys in the future
-(`gateway.series.ends`).
+(`gateway.storage.series.ends`).
 
 A gateway needs this once if its disk is new, and regularly if others write or delete there: imports, other
 gateways and retention. The cost follows the number of series, not their length, because only slots that have
@@ -31,12 +31,12 @@ from gateway.devices.leader_watch import LeaderWatch
 from gateway.devices.registry import LatestEntry, Registry
 from gateway.messages import Latest
 from gateway.observations.times import GatewayClock, future_begins_s
-from gateway.series import DamagedBlock
-from gateway.series.ends import END_MS, OBSERVATION_KEY, Ends, Series, is_gap, next_keys, time_ms
-from gateway.series.reader import read_value
 from gateway.storage.identity import says_the_same
 from gateway.storage.large_observations import Manifest, stored_observation
 from gateway.storage.script import ROUTE_BY_KEY, Script, SlotsMissing, run_script
+from gateway.storage.series import DamagedBlock
+from gateway.storage.series.ends import END_MS, OBSERVATION_KEY, Ends, Series, is_gap, next_keys, time_ms
+from gateway.storage.series.reader import read_value
 from gateway.storage.slots import WINDOW_SLOTS, count_slots
 from kv.client import Client
 from kv.features import Level

@@ -23,7 +23,6 @@ from msgspec.structs import replace
 
 from edge.intervals import Intervals
 from edge.observation import Observation, ObservationId
-from gateway.import_records.tables import REMAINDER_KIND
 from gateway.messages import DeviceState, Latest
 from gateway.observations.readings import GAP_PAYLOAD
 from gateway.observations.times import (
@@ -35,6 +34,7 @@ from gateway.observations.times import (
     on_gateway_clock,
 )
 from gateway.observations.validation import NAME, UNNUMBERED_MIN
+from gateway.storage.import_records.tables import REMAINDER_KIND
 from underlay.store import Store, prefix_end
 
 GAPS_MAX = 1000

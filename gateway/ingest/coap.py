@@ -45,10 +45,10 @@ from edge.coap.messages import (
 from edge.coap.model import ModelEndpoint
 from edge.observation import Observation
 from edge.sink import Unreadable
-from gateway.formats import decoder
-from gateway.formats.documents import Malformed
-from gateway.formats.source import Source
 from gateway.messages import NODE, Decision, Judged, Offered, Refused
+from gateway.observations.formats import decoder
+from gateway.observations.formats.documents import Malformed
+from gateway.observations.formats.source import Source
 from gateway.observations.validation import Limits, size_error
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer, address

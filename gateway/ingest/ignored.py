@@ -9,8 +9,8 @@ import msgspec
 from edge.mqtt.ignored_topics import REPORT_TOPIC
 from edge.mqtt.messages import Received
 from edge.star import Star
-from gateway.formats.documents import Malformed, parse_json
 from gateway.messages import NODE, Ignored
+from gateway.observations.formats.documents import Malformed, parse_json
 from underlay.messages import Message
 from underlay.node import Address, Context, address
 

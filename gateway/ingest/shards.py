@@ -34,11 +34,11 @@ from edge.queues.delivery_queue import RETRY_TIMER
 from edge.sink import BrokerState, Busy, Kept
 from edge.star import SubscribeConfig, Subscriber
 from gateway.delivery.destinations.topics import paho_client
-from gateway.formats.decoder import Decoder, subscriptions
-from gateway.formats.source import Source
 from gateway.ingest.ignored import forward_ignored
 from gateway.ingest.precedence import FailureDetector, preference, shard_of
 from gateway.messages import NODE
+from gateway.observations.formats.decoder import Decoder, subscriptions
+from gateway.observations.formats.source import Source
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer, address, device_of
 from underlay.plan import Binding, BindingPlan, DevicePlan, NodePlan

@@ -12,7 +12,7 @@ import msgspec
 from edge.observation import Observation
 from edge.sensors.datasets import Measurement, Motion
 from underlay.data.meaning import looks_like_a_time, value_fields
-from underlay.data.tables.cells import GAP_FIELDS
+from underlay.data.tables.parsing.cells import GAP_FIELDS
 
 JPEG_START = b"\xff\xd8"
 GAP_PAYLOAD = msgspec.msgpack.encode(GAP_FIELDS)

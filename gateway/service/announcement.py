@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from shlex import quote
 
-from gateway.service.cluster_folder import Machine
+from gateway.cluster.folder import Machine
 from gateway.service.options import Options
 from kv.service.status import StoreStatus
 from underlay.kernel.system import LINUX

@@ -15,9 +15,9 @@ import msgspec
 import tomli_w
 
 from gateway.api_client import ApiError
-from gateway.service.client import client_of
-from gateway.service.cluster import TOKENS, Cluster, Host, Ports, default_layout, from_tables, load, read_text
-from gateway.service.cluster_folder import (
+from gateway.cluster.client import client_of
+from gateway.cluster.config import TOKENS, Cluster, Host, Ports, default_layout, from_tables, load, read_text
+from gateway.cluster.folder import (
     CA_KEY,
     changing,
     check_identity,
@@ -29,7 +29,7 @@ from gateway.service.cluster_folder import (
     save_text,
     store_of,
 )
-from gateway.service.cluster_stamp import check_stamp, write_stamp
+from gateway.cluster.stamp import check_stamp, write_stamp
 from gateway.service.kv_commands import Backup, restore_online
 from underlay.durations import with_numbers
 from underlay.errors import InputError

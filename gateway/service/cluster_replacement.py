@@ -18,10 +18,10 @@ from time import monotonic, sleep
 
 import msgspec
 
-from gateway.service.cluster import FILE, Cluster, load, parse, read_text
+from gateway.cluster.config import FILE, Cluster, load, parse, read_text
+from gateway.cluster.folder import DATA, DISCARD, changing, identity_in, save_text, store_of
+from gateway.cluster.text import with_value
 from gateway.service.cluster_admin import load_as_administrator, write_machines
-from gateway.service.cluster_folder import DATA, DISCARD, changing, identity_in, save_text, store_of
-from gateway.service.cluster_text import with_value
 from gateway.service.feature_level import combined
 from gateway.service.reporting import ANSWER_S, WrongHost, connect_to_host, fetch_reports
 from kv.features import Level

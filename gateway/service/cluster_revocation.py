@@ -19,11 +19,11 @@ from pathlib import Path
 
 import msgspec
 
-from gateway.service.cluster import TOKENS, Cluster, load, parse, read_text
+from gateway.cluster.config import TOKENS, Cluster, load, parse, read_text
+from gateway.cluster.folder import changing, check_identity, identity_in, issue, save_text
+from gateway.cluster.text import with_value
 from gateway.service.cluster_admin import GENERATION_GAP, load_as_administrator, write_machines
-from gateway.service.cluster_folder import changing, check_identity, identity_in, issue, save_text
 from gateway.service.cluster_replacement import awaiting_replacement, mark_pending, wait_until_clear
-from gateway.service.cluster_text import with_value
 from gateway.service.probes import Probe, Secrets
 from underlay.errors import InputError, RunFailed, unknown
 from underlay.node import device_of

@@ -1,7 +1,7 @@
 """Finds the cluster's feature level (`kv.features`), and refuses the hosts that are below it.
 
 The level in use rises when every host is known to have a higher one, or when another host already uses a
-higher one. It never falls, and the supervisor saves it in the stamp (`cluster_stamp`).
+higher one. It never falls, and the supervisor saves it in the stamp (`gateway.cluster.stamp`).
 
 A host announces its own level in the hello of each connection. Releases 0.3.0 and 0.4.0 announce none. They
 differ in that only 0.4.0 answers a request for its report (`reporting`). So such a host is *unverified* until
@@ -14,8 +14,8 @@ from __future__ import annotations
 import mmap
 from collections.abc import Callable, Iterator
 
+from gateway.cluster.config import Cluster, gateway_of
 from gateway.host_report import Reports
-from gateway.service.cluster import Cluster, gateway_of
 from kv.features import NEWEST, Features, Level, Levels
 from underlay.node import Address, device_of
 

@@ -10,11 +10,11 @@ from pathlib import Path
 import msgspec
 
 from gateway.api_client import ApiClient, ApiError
-from gateway.retention.holds import ROUTE, Confirmation, LimitsState
-from gateway.service.cluster import Cluster
-from gateway.service.cluster_folder import DATA, identity_in
-from gateway.service.cluster_stamp import read_stamp
+from gateway.cluster.config import Cluster
+from gateway.cluster.folder import DATA, identity_in
+from gateway.cluster.stamp import read_stamp
 from gateway.service.reporting import RETENTION, fetch_reports
+from gateway.storage.retention.holds import ROUTE, Confirmation, LimitsState
 from kv.service.service import is_served
 from underlay.errors import InputError, RunFailed
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import msgspec
 
-from gateway.service.mqtt import RemoteBroker
+from gateway.ingest.mqtt.endpoint import RemoteBroker
 
 
 class Options(msgspec.Struct, frozen=True):

@@ -9,6 +9,9 @@ from shlex import quote
 import msgspec
 
 from edge.coap.access import CoapAccess
+from gateway.cluster.config import Cluster
+from gateway.cluster.folder import Machine
+from gateway.cluster.stamp import read_levels
 from gateway.delivery.destinations.dispatch import bindings as destination_bindings
 from gateway.delivery.routing.config import live_sources
 from gateway.delivery.routing.routes import STORE
@@ -16,28 +19,25 @@ from gateway.delivery.spool import PREFIX as SPOOLS
 from gateway.delivery.spool import Bounds
 from gateway.deployment import with_unprivileged_jobs
 from gateway.devices.registry import PREFIX as LATEST_VALUES
-from gateway.formats.source import ESPHOME, Source
-from gateway.http.server import HttpConfig, http_binding
-from gateway.http.supervisor_client import NetworkInfo
 from gateway.ingest.coap import NAME as COAP_INGEST
 from gateway.ingest.coap import coap_ingest_plan
+from gateway.ingest.http.clients.supervisor_client import NetworkInfo
+from gateway.ingest.http.server import HttpConfig, http_binding
+from gateway.ingest.mqtt import endpoint as mqtt
+from gateway.ingest.mqtt.intake import NAME as MQTT_INGEST
 from gateway.mapreduce.engine.coordinator import CoordinatorConfig
 from gateway.mapreduce.engine.deployment import Connect, jobs_plan
 from gateway.mapreduce.engine.messages import JOBS, WORKER
 from gateway.mapreduce.engine.rpc import STUB
 from gateway.messages import NODE
 from gateway.node import Gateway, GatewayConfig
+from gateway.observations.formats.source import ESPHOME, Source
 from gateway.observations.validation import Limits
-from gateway.retention.holds import LimitStatus
-from gateway.service import mqtt
-from gateway.service.cluster import Cluster
-from gateway.service.cluster_folder import Machine
-from gateway.service.cluster_stamp import read_levels
 from gateway.service.feature_level import REPORTER, SharedLevels
-from gateway.service.mqtt_intake import NAME as MQTT_INGEST
 from gateway.service.options import Options
 from gateway.service.ports import Endpoint, client_endpoints
 from gateway.service.reporting import ReportBoard, reporter_plan, reporter_port, reports_for_metrics
+from gateway.storage.retention.holds import LimitStatus
 from kv.client import Client
 from kv.features import Features
 from kv.redis.binding import Listener, redis_port

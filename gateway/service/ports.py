@@ -9,7 +9,7 @@ from ipaddress import IPv4Address
 
 import msgspec
 
-from gateway.service.cluster import FILE, LOOPBACK, Cluster, Ports
+from gateway.cluster.config import FILE, LOOPBACK, Cluster, Ports
 from gateway.service.options import Options
 from underlay.errors import InputError, unknown
 

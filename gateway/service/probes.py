@@ -19,8 +19,8 @@ from functools import partial
 import msgspec
 
 from edge.mqtt.client_packets import CONNECT, packet, string
+from gateway.cluster.config import Cluster
 from gateway.messages import NODE
-from gateway.service.cluster import Cluster
 from gateway.service.feature_level import REPORTER
 from gateway.service.reporting import connect_to_host, fetch_report
 from underlay.security.credentials import Credentials, Role

@@ -4,13 +4,13 @@ Each setting is judged on its own. If one bad file made the machine ignore all c
 token or certificate alive. So what replaces a rejected setting never grants access that was withdrawn:
 
 - The cluster file: the previous one, but with the newest generation of each other host, and without the
-  access that the rejected one withdraws (`cluster_withdrawals`).
+  access that the rejected one withdraws (`gateway.cluster.withdrawals`).
 - A token: nobody has its role.
 - The user's certificate: a process that starts presents the cluster's certificate.
 - The host's certificate or key: no process starts. One with outdated credentials is still stopped.
 
 A host's *generation* is a number in its certificate's name. Raising it shuts out the host's earlier machines
-(`cluster_replacement`). A folder's *stamp* records the generations too (`cluster_stamp`).
+(`cluster_replacement`). A folder's *stamp* records the generations too (`gateway.cluster.stamp`).
 """
 
 from __future__ import annotations
@@ -23,10 +23,10 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from gateway.service.cluster import CA, FILE, Cluster, load, read_text
-from gateway.service.cluster_folder import Machine, check_identity, own_hosts
-from gateway.service.cluster_stamp import check_stamp, read_stamp
-from gateway.service.cluster_withdrawals import with_withdrawals
+from gateway.cluster.config import CA, FILE, Cluster, load, read_text
+from gateway.cluster.folder import Machine, check_identity, own_hosts
+from gateway.cluster.stamp import check_stamp, read_stamp
+from gateway.cluster.withdrawals import with_withdrawals
 from gateway.service.options import Options
 from gateway.service.plan import all_endpoints
 from gateway.service.ports import check_free

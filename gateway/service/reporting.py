@@ -18,8 +18,8 @@ from typing import ClassVar
 import msgspec
 from msgspec.structs import replace
 
+from gateway.cluster.config import NODE_PORTS, Cluster
 from gateway.host_report import HostReport, Reports
-from gateway.service.cluster import NODE_PORTS, Cluster
 from gateway.service.feature_level import REPORTER, SharedLevels
 from kv.features import NEWEST
 from underlay.errors import InputError

@@ -11,9 +11,9 @@ from functools import partial
 from pathlib import Path
 
 from edge.mqtt.broker_check import check_private_broker
-from gateway.service.cluster import FILE, Cluster
-from gateway.service.cluster_folder import DATA, Machine, ensure_local, open_machine
-from gateway.service.mqtt import find_mosquitto, remote_broker
+from gateway.cluster.config import FILE, Cluster
+from gateway.cluster.folder import DATA, Machine, ensure_local, open_machine
+from gateway.ingest.mqtt.endpoint import find_mosquitto, remote_broker
 from gateway.service.options import Options
 from gateway.service.plan import all_endpoints
 from gateway.service.ports import check_free, chosen_ports

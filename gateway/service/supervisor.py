@@ -12,14 +12,14 @@ import msgspec
 from msgspec.structs import replace
 
 from gateway.api_client import ApiError
+from gateway.cluster.client import client_of
+from gateway.cluster.config import FILE, Cluster, Ingest, Storage
+from gateway.cluster.folder import Machine, secure_store
+from gateway.cluster.limits import misspelled_kinds
+from gateway.cluster.stamp import STAMP, read_levels
 from gateway.delivery.routing.config import Routing
 from gateway.host_report import HostReport
 from gateway.service.announcement import announcement, waiting_for
-from gateway.service.client import client_of
-from gateway.service.cluster import FILE, Cluster, Ingest, Storage
-from gateway.service.cluster_folder import Machine, secure_store
-from gateway.service.cluster_limits import misspelled_kinds
-from gateway.service.cluster_stamp import STAMP, read_levels
 from gateway.service.feature_level import UpgradeLog
 from gateway.service.log_relay import LogRelay
 from gateway.service.options import Options

@@ -1,4 +1,12 @@
-"""How the gateway reads, writes and monitors the key-value store.
+"""Stored data: its form in the key-value store, and how it is read, packed and removed.
+
+The life of a stored reading:
+
+- Which forms can it have? `series`. Who moves it from its own key into a block? `packing`.
+- Who removes it? `retention` by age or size, and `deletion` on request.
+- What is kept about the file that it came from? `import_records`.
+
+Access to the store:
 
 - How are dependent commands written? Start with `script`.
 - How is an observation read? `reader`. `large_observations` handles those that need several commands.

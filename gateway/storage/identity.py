@@ -18,13 +18,13 @@ from hashlib import blake2b
 from typing import Any
 
 from edge.observation import Observation, alternate_key
-from gateway.formats.reading import device_name, kind_name
-from gateway.formats.values import in_base_unit, times_in, unit_field
+from gateway.observations.formats.reading import device_name, kind_name
+from gateway.observations.formats.values import in_base_unit, times_in, unit_field
 from gateway.observations.readings import decode_reading, notes_of, whole_value
 from gateway.observations.validation import UNNUMBERED
 from gateway.storage.large_observations import stored_fingerprint, stored_observation, stored_time_s
 from underlay.data.meaning import base_unit, key_of, names_a_source, plain_names, unit_name
-from underlay.data.tables.event_logs import names_a_detector
+from underlay.data.tables.columns.event_logs import names_a_detector
 
 _DEPTH_MAX = 16
 _TRUTH = {"true": 1, "false": 0, "True": 1, "False": 0}

@@ -12,8 +12,8 @@ import topologies
 from underlay.renamed import MOVED_NAMES, RENAMED
 
 MOVED = RENAMED | {  # and some modules below the packages that moved
-    "gateway.api.app": "gateway.http.app",
-    "gateway.names.plan": "gateway.dns.plan",
+    "gateway.api.app": "gateway.ingest.http.app",
+    "gateway.names.plan": "gateway.experiments.dns.plan",
     "topologies.build.experiment": "topologies.planning.experiment",
     "topologies.kv_service.service": "kv.service.service",
     "underlay.aggregates.extremes": "gateway.mapreduce.aggregates.extremes",

@@ -7,10 +7,10 @@ import pytest
 
 from birdhouse import TableOptions, import_files
 from birdhouse.queries import QueryResult
+from gateway.cluster.client import client_of
 from gateway.mapreduce.api.job_runs import run, source_of
 from gateway.mapreduce.api.job_sql import run_sql
 from gateway.observations.validation import UNNUMBERED
-from gateway.service.client import client_of
 from tests.gateway.service.served import served
 from underlay.data.tables.ambiguity import Ambiguous
 from underlay.security.credentials import Role

@@ -6,8 +6,8 @@ Only decoding is pinned, because another zlib may compress differently.
 import msgspec
 
 from edge.observation import Observation, ObservationId
-from gateway.series.codec import decode_block
-from gateway.series.keys import UNDATED, BlockKey
+from gateway.storage.series.codec import decode_block
+from gateway.storage.series.keys import UNDATED, BlockKey
 
 KEY = (
     b"packed:obs:{pond}:level:0001714557720.000:0000000000 "

@@ -9,25 +9,25 @@ import msgspec
 
 from edge.observation import Observation, ObservationId, series_prefix
 from gateway.delivery.destinations.store import StoreDestination
-from gateway.import_handling import undo
-from gateway.import_handling.blocks import request_problem
-from gateway.import_handling.undo_safety import begin_with_permit
-from gateway.import_handling.writer import ImportWriter
-from gateway.import_records.catalogue import ImportDescription, ImportedSource
-from gateway.import_records.readings import Import
+from gateway.imports.server import undo
+from gateway.imports.server.blocks import request_problem
+from gateway.imports.server.undo_safety import begin_with_permit
+from gateway.imports.server.writer import ImportWriter
 from gateway.observations.validation import UNNUMBERED
-from gateway.packing.merging import merge_blocks
-from gateway.packing.moving import pack_window
-from gateway.retention.census import Census, reading_bytes
-from gateway.retention.limits import Retention
-from gateway.retention.recording import Recorder
-from gateway.retention.slot_access import SlotAccess, Sweep
-from gateway.retention.sweeper import count_and_delete
-from gateway.series import codec
-from gateway.series.block import Block
-from gateway.series.keys import end_of
+from gateway.storage.import_records.catalogue import ImportDescription, ImportedSource
+from gateway.storage.import_records.readings import Import
 from gateway.storage.large_observations import Manifest, stored_fingerprint
+from gateway.storage.packing.merging import merge_blocks
+from gateway.storage.packing.moving import pack_window
+from gateway.storage.retention.census import Census, reading_bytes
+from gateway.storage.retention.limits import Retention
+from gateway.storage.retention.recording import Recorder
+from gateway.storage.retention.slot_access import SlotAccess, Sweep
+from gateway.storage.retention.sweeper import count_and_delete
 from gateway.storage.script import run_script
+from gateway.storage.series import codec
+from gateway.storage.series.block import Block
+from gateway.storage.series.keys import end_of
 from kv.features import Levels
 from kv.slots import slot_of
 from tests.gateway.scripted_tier import ScriptedTier

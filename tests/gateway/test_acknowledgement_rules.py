@@ -16,19 +16,19 @@ from gateway.delivery.routing.routes import Route
 from gateway.delivery.routing.targets import Topic
 from gateway.delivery.spool import END, PREFIX, RETRY_AFTER_S, Bounds, Spool
 from gateway.delivery.undated import BATCH_MAX, PICTURE_WINDOW_S
-from gateway.formats.source import Source
+from gateway.ingest.mqtt.intake import Intake, Origin
 from gateway.messages import Decision, HandedOn, HandOn, Judged, Offered, Undated, Unidentified
 from gateway.node import Gateway, GatewayConfig
 from gateway.observations.duplicates import RETRY_WINDOW_S, Duplicates
+from gateway.observations.formats.source import Source
 from gateway.observations.validation import UNNUMBERED
-from gateway.retention.limits import Retention
-from gateway.retention.sweeper import IDLE_S
-from gateway.service.mqtt_intake import Intake, Origin
 from gateway.storage.large_observations import Manifest
 from gateway.storage.monitor import StoreMonitor
-from tests.gateway.retention.model import items_of, observed
+from gateway.storage.retention.limits import Retention
+from gateway.storage.retention.sweeper import IDLE_S
 from tests.gateway.scene import ONWARD, ids, make_observation, make_observations
 from tests.gateway.scripted_tier import ScriptedTier
+from tests.gateway.storage.retention.model import items_of, observed
 from tests.scripted import ScriptedContext
 from underlay.store import OrderedMap
 

@@ -9,8 +9,8 @@ from gateway.delivery.routing.rate import TokenBucket
 from gateway.delivery.routing.routes import Condition, Route
 from gateway.devices.recovery import tombstone_key
 from gateway.devices.tokens import TokenRequest
-from gateway.import_records.readings import Import, Imported
 from gateway.messages import DeadLetters, Devices, Fetch, RouteStates
+from gateway.storage.import_records.readings import Import, Imported
 from tests.gateway.alert_site import AFTER_S, LONG_S, Site
 from tests.gateway.scene import ToGateway
 from underlay.faults import Crash, Restart

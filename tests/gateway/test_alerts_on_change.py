@@ -11,7 +11,7 @@ from gateway.delivery.condition_changes import MARK_EXPIRY_S, forget_conditions
 from gateway.delivery.routing.config import Routing
 from gateway.delivery.routing.routes import Condition, Route
 from gateway.delivery.routing.targets import Webhook
-from gateway.import_records.readings import Import, Imported
+from gateway.storage.import_records.readings import Import, Imported
 from tests.gateway.alert_site import Site
 from tests.gateway.scene import ToGateway
 from underlay.errors import InputError

@@ -3,7 +3,7 @@
 from gateway.devices.recovery import Recovery
 from gateway.messages import Devices, StorageState
 from gateway.node import GatewayConfig
-from gateway.retention.limits import Retention
+from gateway.storage.retention.limits import Retention
 from kv.operations import Outcome
 from kv.sharding.config import Configuration, join
 from kv.slots import SLOTS, slot_of

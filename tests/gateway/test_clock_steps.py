@@ -5,10 +5,10 @@ from functools import partial
 import msgspec
 import pytest
 
-from gateway.formats.decoder import Decoder
 from gateway.messages import NODE, Ask, Devices, Offered
 from gateway.node import Gateway, GatewayConfig
-from gateway.retention.limits import Retention
+from gateway.observations.formats.decoder import Decoder
+from gateway.storage.retention.limits import Retention
 from kv.tiers import tier
 from tests.gateway.scene import HOSTS, WIRE, Endpoint, Execute, StoreClient, ToGateway, client_of
 from underlay.clock import DeviceClock

@@ -6,10 +6,10 @@ import pytest
 
 from birdhouse import kv
 from edge.observation import Observation, ObservationId
-from gateway.series.codec import encode_blocks
 from gateway.storage.large_observations import Manifest
+from gateway.storage.series.codec import encode_blocks
 from kv import service
-from tests.gateway.series.samples import SERIES, block_of, random_entries
+from tests.gateway.storage.series.samples import SERIES, block_of, random_entries
 from tests.kv.command_line import done, serving
 from tests.ports import free_port
 from underlay.errors import BirdhouseError

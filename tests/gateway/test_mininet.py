@@ -12,7 +12,7 @@ import pytest
 from edge.mqtt.model_broker import BrokerConfig
 from edge.mqtt.mosquitto import mosquitto
 from edge.mqtt.packets import BROKER
-from gateway.http.server import HttpConfig, http_binding
+from gateway.ingest.http.server import HttpConfig, http_binding
 from topologies.planning.building import build_experiment
 from topologies.planning.plan import build_plan
 from topologies.spec.reader import parse_spec

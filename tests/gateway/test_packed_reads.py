@@ -8,17 +8,17 @@ import pytest
 from msgspec.structs import replace
 
 from edge.observation import Observation
-from gateway.http.reads import _page_of_readings
+from gateway.ingest.http.endpoints.reads import _page_of_readings
 from gateway.messages import Devices, Fetch, TimeRange
 from gateway.node import GatewayConfig
 from gateway.observations.readings import GAP_PAYLOAD
-from gateway.series.codec import encode_blocks
-from gateway.series.ends import Ends, Series, time_ms
-from gateway.series.reader import read_page
 from gateway.storage.script import CommandFailed
+from gateway.storage.series.codec import encode_blocks
+from gateway.storage.series.ends import Ends, Series, time_ms
+from gateway.storage.series.reader import read_page
 from kv.slots import slot_of
 from tests.gateway.scene import Scene, make_observation, make_observations
-from tests.gateway.series.samples import END, MAY_S, SERIES, Store, block_of, random_entries
+from tests.gateway.storage.series.samples import END, MAY_S, SERIES, Store, block_of, random_entries
 from underlay.faults import Crash, LoseDisk, Restart
 
 SERVICE = GatewayConfig(durable_registry=True, follow_store=True, takes_imports=True)

@@ -10,18 +10,18 @@ import pytest
 
 from edge.observation import Observation, ObservationId
 from gateway.delivery import device_write
-from gateway.import_handling import planning as import_planning
-from gateway.import_handling import storing as import_storing
-from gateway.import_handling.blocks import request_problem
-from gateway.import_handling.undo import undo_some
-from gateway.import_records.readings import ImportCounts, Imported
+from gateway.imports.server import planning as import_planning
+from gateway.imports.server import storing as import_storing
+from gateway.imports.server.blocks import request_problem
+from gateway.imports.server.undo import undo_some
 from gateway.observations.readings import Notes, with_notes
 from gateway.observations.validation import UNNUMBERED
-from gateway.series import DamagedBlock, codec
-from gateway.series.block import Coded
-from gateway.series.keys import BlockKey
-from gateway.series.shapes import Shape
+from gateway.storage.import_records.readings import ImportCounts, Imported
 from gateway.storage.large_observations import stored_time_s
+from gateway.storage.series import DamagedBlock, codec
+from gateway.storage.series.block import Coded
+from gateway.storage.series.keys import BlockKey
+from gateway.storage.series.shapes import Shape
 from tests.gateway.interleaving import NOW_S, Gateways, as_blocks, block_of, overtakings, reading
 
 FIRST = reading({"value": 1}, NOW_S)
@@ -131,7 +131,7 @@ def test_a_batch_over_too_many_blocks_is_divided(monkeypatch):
 
 
 def test_a_reading_of_too_many_imports_is_permanent(monkeypatch):
-    monkeypatch.setattr("gateway.series.provenance.IMPORTS_MAX", 2)
+    monkeypatch.setattr("gateway.storage.series.provenance.IMPORTS_MAX", 2)
     gateways = Gateways(packs=True)
     for count in (3, 2, 1):
         gateways.import_(str(count), as_blocks(*SERIES[:count])).run()

@@ -9,17 +9,17 @@ from unittest.mock import Mock
 import msgspec
 import pytest
 
-from birdhouse.cli import device as device_commands
+from birdhouse.cli.service import device as device_commands
 from gateway.delivery.destinations.webhook_messages import message_of
 from gateway.devices.registry import Registry
-from gateway.formats.decoder import Decoder
-from gateway.http.health import reading_metrics
-from gateway.http.state import device_document
+from gateway.ingest.http.endpoints.health import reading_metrics
+from gateway.ingest.http.views.state import device_document
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.compute.scratch import MemoryScratch
 from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_task, reduce_task
 from gateway.mapreduce.model.split_file import framed
 from gateway.mapreduce.output.results import Result
+from gateway.observations.formats.decoder import Decoder
 
 NOW_S = 1_750_000_100.0
 TIME = {"time": 1_750_000_000}

@@ -8,9 +8,9 @@ from pathlib import Path
 import msgspec
 
 from edge.observation import Observation, ObservationId
-from gateway.import_records import catalogue
-from gateway.retention.claims import UNMARKED, Claim, ClaimKey, end_key, mark_of
+from gateway.storage.import_records import catalogue
 from gateway.storage.large_observations import Manifest
+from gateway.storage.retention.claims import UNMARKED, Claim, ClaimKey, end_key, mark_of
 from tests.gateway.scripted_tier import ScriptedTier
 from underlay.data.tables.schema import read_schema
 

@@ -7,10 +7,10 @@ from unittest.mock import Mock
 import pytest
 
 from edge.observation import Observation, ObservationId
+from gateway.cluster.folder import ensure_local, open_machine
 from gateway.devices.registry import PREFIX as LATEST_VALUES
 from gateway.messages import NODE, Offered
 from gateway.node import Gateway
-from gateway.service.cluster_folder import ensure_local, open_machine
 from gateway.service.options import Options
 from gateway.service.plan import site_of
 from gateway.storage.monitor import StoreMonitor

@@ -7,9 +7,9 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from gateway.service.cluster import read_text
-from gateway.service.cluster_folder import ensure_local, save_text
-from gateway.service.cluster_text import with_value
+from gateway.cluster.config import read_text
+from gateway.cluster.folder import ensure_local, save_text
+from gateway.cluster.text import with_value
 from gateway.service.ports import chosen_ports
 from tests.gateway.service.packing import blocks_in, eager_birdhouse, loose_keys
 from tests.gateway.service.served import Served, served

@@ -17,7 +17,7 @@ from gateway.mapreduce.executors import deployed
 from gateway.mapreduce.jobs import names, ready_made
 from gateway.mapreduce.model.job import IMPORTED_PARAMETER, load
 from gateway.mapreduce.model.objects import object_source
-from tests.gateway.importing.list_store import LEVELS_TABLE
+from tests.gateway.imports.client.list_store import LEVELS_TABLE
 from tests.matrix.servers import Servers
 from underlay.errors import BirdhouseError
 

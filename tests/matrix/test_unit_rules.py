@@ -7,11 +7,11 @@ import pytest
 
 import birdhouse
 from birdhouse.queries import QueryResult
+from gateway.cluster.client import client_of
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.api.job_runs import run
 from gateway.mapreduce.api.job_sql import run_sql
 from gateway.mapreduce.model.inputs import AmbiguousFile
-from gateway.service.client import client_of
 from tests.matrix.servers import Servers
 from underlay.security.credentials import Role
 

@@ -24,8 +24,8 @@ from topologies.calibration.table import delimited_rows, read_table
 from topologies.calibration.uplinks import is_json, json_rows
 from topologies.formats import seconds
 from topologies.rules.studies import CENSORED_GAPS, FEW_GAPS, LINK_DRIFT
-from underlay.data.tables.containers import packing_of, unpacked
-from underlay.data.tables.encodings import encoding_of, unicode_form
+from underlay.data.tables.opening.containers import packing_of, unpacked
+from underlay.data.tables.opening.encodings import encoding_of, unicode_form
 from underlay.diagnostics import Diagnostic, report, visible
 from underlay.errors import InputError
 from underlay.wording import counted

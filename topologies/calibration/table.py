@@ -16,8 +16,8 @@ from topologies.calibration.counters import Entry, period_of, unwrapped
 from topologies.calibration.frames import log_of
 from topologies.calibration.log import Log
 from topologies.rules.studies import IRREGULAR_LOG
-from underlay.data.tables.cells import name_of
-from underlay.data.tables.times import PER_SECOND, detect_format, time_parser
+from underlay.data.tables.parsing.cells import name_of
+from underlay.data.tables.parsing.times import PER_SECOND, detect_format, time_parser
 from underlay.errors import InputError, suggestion, unknown
 
 T = TypeVar("T")

@@ -17,10 +17,10 @@ from topologies.network.motion.reach import describe_motion
 from topologies.network.topology import Topology, build_topology
 from topologies.planning.building import build_experiment
 from topologies.planning.commands import command_diagnostics
-from topologies.planning.dilation_factors import allowed_factors
 from topologies.planning.experiment import Experiment
 from topologies.planning.plan import build_plan
 from topologies.planning.site import ground_of, site_places
+from topologies.planning.timing.dilation_factors import allowed_factors
 from topologies.spec.code import code_of
 from topologies.spec.graph import hops_from
 from topologies.spec.inputs import check_not_an_input

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from itertools import pairwise
 
 from topologies.planning.experiment import Experiment
-from topologies.planning.pace import PACKET_BYTES
+from topologies.planning.timing.pace import PACKET_BYTES
 from topologies.rules import capacity as rules
 from topologies.rules.specs import UNUSED_KEY
 from topologies.spec.model import StorageSettings

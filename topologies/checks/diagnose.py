@@ -23,7 +23,7 @@ from topologies.checks import (
 from topologies.faults.timeline import timeline_diagnostics
 from topologies.planning.commands import command_diagnostics
 from topologies.planning.experiment import Experiment
-from topologies.planning.replays import unit_diagnostics
+from topologies.planning.sensing.replays import unit_diagnostics
 from topologies.rules import capacity as rules
 from topologies.spec.architectures.gossip import GossipOptions
 from topologies.spec.options import UnconfirmedOptions

@@ -8,7 +8,7 @@ from topologies.checks.first_hop import first_hops
 from topologies.formats import seconds
 from topologies.planning.airtime import observation_bytes
 from topologies.planning.experiment import Experiment
-from topologies.planning.pace import paces
+from topologies.planning.timing.pace import paces
 from topologies.rules import capacity as rules
 from topologies.spec.graph import hops_from
 from underlay.diagnostics import Diagnostic

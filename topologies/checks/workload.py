@@ -10,7 +10,7 @@ from edge.uplinks.unconfirmed import OBSERVATION_BYTES_MAX
 from topologies.formats import seconds
 from topologies.planning.airtime import observation_bytes
 from topologies.planning.experiment import Experiment
-from topologies.planning.sensors import switched_on_s
+from topologies.planning.sensing.sensors import switched_on_s
 from topologies.rules import capacity as rules
 from topologies.spec.model import Spec
 from underlay.diagnostics import Diagnostic

@@ -29,7 +29,7 @@ _EVENT_MODULES = (
     "edge.events",
     "edge.program.events",
     "edge.roaming.messages",
-    "gateway.dns.events",
+    "gateway.experiments.dns.events",
     "gateway.events",
     "gateway.mapreduce.events",
     "kv.events",

@@ -23,10 +23,10 @@ from topologies.planning.commands import check_commands
 from topologies.planning.common_nodes import workload
 from topologies.planning.experiment import Experiment
 from topologies.planning.flows.placement import traffic_nodes
-from topologies.planning.modems import with_modem_modes
-from topologies.planning.replays import load_replay
 from topologies.planning.roaming import cells_of
-from topologies.planning.sensor_units import with_common_units
+from topologies.planning.sensing.replays import load_replay
+from topologies.planning.sensing.sensor_units import with_common_units
+from topologies.planning.timing.modems import with_modem_modes
 from topologies.protocols.source import ProtocolSource, read_source
 from topologies.spec.architectures import Options
 from topologies.spec.architectures.program import PROGRAM

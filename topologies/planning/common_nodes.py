@@ -113,7 +113,7 @@ def _storage_nodes(experiment: Experiment) -> Iterator[tuple[str, NodePlan]]:
 def _sink_node(experiment: Experiment) -> NodePlan:
     make: Callable[[], Node]
     if experiment.unending:
-        from gateway.intake.plain_sink import ValidatingSink
+        from gateway.ingest.intake.plain_sink import ValidatingSink
 
         make = partial(ValidatingSink, _limits(experiment.spec))
     else:
@@ -149,7 +149,7 @@ def _gateway_config(experiment: Experiment, device: str) -> GatewayConfig:
     )
     # Only a live network can start with stored data.
     if experiment.unending and routing.table.leading_to(STORE):
-        from gateway.retention.holds import LimitStatus
+        from gateway.storage.retention.holds import LimitStatus
 
         config = replace(config, limit_status=LimitStatus(config.retention))
     if device not in sinks:
@@ -198,7 +198,7 @@ def _read_back_at_s(experiment: Experiment, device: str, needed_s: float = READ_
 
 
 def _recording_client_of(storage: Tier, retries: RetryPolicy, lanes: int) -> Client[Context]:
-    from gateway.auditing.history import RecordingClient
+    from gateway.experiments.auditing.history import RecordingClient
 
     return RecordingClient(storage.directory(), retries, lanes=lanes)
 

@@ -13,15 +13,15 @@ from edge.caching.node import POSTED
 from edge.coap.messages import ENDPOINT as COAP
 from edge.coap.messages import PORT as COAP_PORT
 from gateway.deployment import with_binding, with_unprivileged_jobs
-from gateway.dns.plan import Served, names_plan
-from gateway.dns.server import NAME as DNS
-from gateway.dns.server import PORT as DNS_PORT
-from gateway.formats.source import Source
-from gateway.http.server import PORT as HTTP_PORT
-from gateway.http.server import HttpConfig, http_binding
-from gateway.http.supervisor_client import NetworkInfo
+from gateway.experiments.dns.plan import Served, names_plan
+from gateway.experiments.dns.server import NAME as DNS
+from gateway.experiments.dns.server import PORT as DNS_PORT
 from gateway.ingest.coap import NAME as COAP_INGEST
 from gateway.ingest.coap import RESOURCE, coap_ingest_plan
+from gateway.ingest.http.clients.supervisor_client import NetworkInfo
+from gateway.ingest.http.server import PORT as HTTP_PORT
+from gateway.ingest.http.server import HttpConfig, http_binding
+from gateway.observations.formats.source import Source
 from kv.redis.binding import PORT as REDIS_PORT
 from kv.redis.binding import Listener, redis_port
 from topologies.faults.timeline import timeline

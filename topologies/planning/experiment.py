@@ -29,12 +29,12 @@ from kv.node_names import CLIENTS, OPERATOR
 from topologies.faults.timeline import timeline
 from topologies.faults.victims import crashing
 from topologies.network.topology import Topology
-from topologies.planning.crystals import Crystals
 from topologies.planning.gateways import gateways_of
-from topologies.planning.idle import IdleScale, idle_scale_of
-from topologies.planning.replays import Replay
-from topologies.planning.sensors import sensors_of
-from topologies.planning.sleep import sleep_configs
+from topologies.planning.sensing.replays import Replay
+from topologies.planning.sensing.sensors import sensors_of
+from topologies.planning.timing.crystals import Crystals
+from topologies.planning.timing.idle import IdleScale, idle_scale_of
+from topologies.planning.timing.sleep import sleep_configs
 from topologies.planning.viewers import requests_of
 from topologies.protocols.source import ProtocolSource
 from topologies.schedule import PlacedClients
@@ -51,8 +51,8 @@ from underlay.power.sun import Sun
 
 if TYPE_CHECKING:
     from gateway.mapreduce.model.job import JobSource
-    from topologies.planning.storage_timing import StorageTiming
     from topologies.planning.store import ChangingTier
+    from topologies.planning.timing.storage_timing import StorageTiming
 
 SENSORS = "sensors"
 SINK = "sink"
@@ -221,7 +221,7 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
 
     @cached_property
     def timing(self) -> StorageTiming:
-        from topologies.planning.storage_timing import StorageTiming
+        from topologies.planning.timing.storage_timing import StorageTiming
 
         return StorageTiming(self.spec, self.topology, live=self.unending)
 

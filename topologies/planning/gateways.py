@@ -9,8 +9,8 @@ import msgspec
 from gateway.delivery.routing.config import Routing, live_sources
 from gateway.delivery.routing.routes import STORE
 from gateway.delivery.routing.targets import Destination, Topic, UpstreamGateway
-from gateway.formats.source import Source
-from gateway.retention.limits import Retention
+from gateway.observations.formats.source import Source
+from gateway.storage.retention.limits import Retention
 from topologies.network.topology import Roles
 from topologies.spec.model import Spec
 from underlay.errors import InputError

@@ -11,8 +11,8 @@ from collections.abc import Sequence
 
 from edge.gossip.config import Quiet, Speed
 from topologies.planning.experiment import Experiment
-from topologies.planning.pace import receive_waits_s
 from topologies.planning.roaming import cells_of
+from topologies.planning.timing.pace import receive_waits_s
 from topologies.spec.architectures.gossip import GossipOptions
 from underlay.paths.routes import Router
 

@@ -18,8 +18,8 @@ from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.job import JobSource, load
 from topologies.network.topology import Topology
-from topologies.planning.idle import idle_scale_of
-from topologies.planning.pace import PACKET_BYTES, Pace, paces
+from topologies.planning.timing.idle import idle_scale_of
+from topologies.planning.timing.pace import PACKET_BYTES, Pace, paces
 from topologies.spec.graph import hops_from
 from topologies.spec.model import JobSettings, Spec
 from underlay.errors import InputError

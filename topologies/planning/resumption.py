@@ -40,7 +40,7 @@ class Numbering(msgspec.Struct, frozen=True):
 
 
 class Checkpoint(msgspec.Struct, frozen=True):
-    """The state needed to resume a network. `topologies.running.data_folder` stores it."""
+    """The state needed to resume a network. `topologies.running.live_networks.data_folder` stores it."""
 
     placement: dict[str, str | int]
     """The settings that decide which disk holds which data. They cannot change between starts."""

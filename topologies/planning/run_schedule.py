@@ -20,9 +20,9 @@ from topologies.network.topology import Topology
 from topologies.planning.airtime import observation_bytes
 from topologies.planning.experiment import Experiment
 from topologies.planning.flows.placement import flows_of
-from topologies.planning.load_spans import load_spans_s
-from topologies.planning.one_offs import one_off_tables
-from topologies.planning.sensors import sensors_of
+from topologies.planning.load.load_spans import load_spans_s
+from topologies.planning.load.one_offs import one_off_tables
+from topologies.planning.sensing.sensors import sensors_of
 from topologies.planning.site import ground_of, relief_of, site_places
 from topologies.protocols.source import ProtocolSource
 from topologies.schedule import STATED_BATTERIES, PlacedSensor, RateLimit, RunSchedule, Sleeper, StorageDisk

@@ -23,8 +23,8 @@ from kv.workload.directory import Replaced, with_successors
 from kv.workload.operator import Operator, Order
 from kv.workload.replica import MeasuredReplica, Measuring
 from topologies.network.topology import Topology
-from topologies.planning.sensors import switched_on_s
-from topologies.planning.storage_timing import StorageTiming
+from topologies.planning.sensing.sensors import switched_on_s
+from topologies.planning.timing.storage_timing import StorageTiming
 from topologies.schedule import PlacedClients
 from topologies.spec.model import Spec
 from topologies.spec.tables.clients import OUTSTANDING_MAX, ZIPF_EXPONENT

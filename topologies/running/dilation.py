@@ -22,7 +22,7 @@ import msgspec
 
 from topologies.formats import seconds
 from topologies.manifest import EmulationValidity
-from topologies.planning.dilation_factors import allowed_factors
+from topologies.planning.timing.dilation_factors import allowed_factors
 from topologies.rules import runs as rules
 from topologies.running.parallel import worker_count
 from topologies.spec.model import Spec

@@ -23,10 +23,10 @@ from topologies.manifest import EmulationValidity, FabricChoice, Manifest, devic
 from topologies.metrics import summarize
 from topologies.network.motion.sampled_tracks import sampled_tracks_of
 from topologies.planning.experiment import Experiment
-from topologies.planning.periods import daylight_sources, periods_s, rare_events
+from topologies.planning.load.periods import daylight_sources, periods_s, rare_events
+from topologies.planning.load.workloads import workloads
 from topologies.planning.plan import build_plan
 from topologies.planning.run_schedule import schedule_of
-from topologies.planning.workloads import workloads
 from topologies.rules import runs as rules
 from topologies.rules.reports import JOB_UNFINISHED
 from topologies.running.countdown import Countdown

@@ -1,6 +1,6 @@
 """Time zones and ISO 8601, for every place where a user or a device writes a time.
 
-Other notations belong to their readers: a table's are in `underlay.data.tables.times`.
+Other notations belong to their readers: a table's are in `underlay.data.tables.parsing.times`.
 """
 
 from __future__ import annotations

@@ -20,7 +20,6 @@ import msgspec
 from edge.observation import DEAD_LETTERS, Observation, ObservationId
 from gateway.delivery.device_queue import Entry
 from gateway.delivery.writer import Finish
-from gateway.retention.recording import Recorder
 from gateway.storage.identity import is_stored_as
 from gateway.storage.large_observations import (
     WHOLE_BYTES_MAX,
@@ -32,6 +31,7 @@ from gateway.storage.large_observations import (
     try_s_of,
     write_chunks,
 )
+from gateway.storage.retention.recording import Recorder
 from gateway.storage.script import call_script
 from kv.client import Client, Reply
 from kv.features import Level

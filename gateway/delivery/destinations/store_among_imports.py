@@ -1,7 +1,8 @@
 """Writes live readings to a store that may also have imported and packed readings.
 
-A *packed* reading is a row of a compressed block, and has no key of its own in the store (`gateway.series`).
-A reading's *usual key* is `Observation.key()`. If that holds a different reading, it gets another key.
+A *packed* reading is a row of a compressed block, and has no key of its own in the store
+(`gateway.storage.series`). A reading's *usual key* is `Observation.key()`. If that holds a different reading,
+it gets another key.
 
 Usually a batch is newer than all packed blocks and all claims (the records of which readings an import
 brought). It then costs one read, one more read for each kind, and the write (`_append`). Readings that
@@ -16,14 +17,14 @@ from __future__ import annotations
 from bisect import bisect_right
 
 from gateway.delivery.device_write import DeviceWrite, TooManyBlocks, are_outside_blocks
-from gateway.retention import claims
-from gateway.retention.recording import Recorder
-from gateway.series import DamagedBlock
-from gateway.series.ends import time_ms
-from gateway.series.reader import SeriesReader
 from gateway.storage.identity import is_stored_as, live_keys
 from gateway.storage.large_observations import stored_alternate_keys, stored_observation, stored_time_s
+from gateway.storage.retention import claims
+from gateway.storage.retention.recording import Recorder
 from gateway.storage.script import ROUTE_BY_KEY, Script
+from gateway.storage.series import DamagedBlock
+from gateway.storage.series.ends import time_ms
+from gateway.storage.series.reader import SeriesReader
 from kv.limits import INLINE_BYTES_MAX
 from kv.transactions import Transaction
 from underlay.node import Context

@@ -17,8 +17,8 @@ from gateway.delivery.routing.targets import (
     check_target,
     place_of,
 )
-from gateway.formats.filters import overlap
-from gateway.formats.source import READY_MADE, Source
+from gateway.observations.formats.filters import overlap
+from gateway.observations.formats.source import READY_MADE, Source
 from underlay.errors import InputError, unknown
 
 RESERVED = (STORE, DROP, TABLE)

@@ -23,7 +23,7 @@ UNMATCHED = "unmatched"
 DEAD_LETTER = "dead-letter"
 """The name of the route for dead letters."""
 TABLE = "table"
-"""The default destination of dead letters (`gateway.intake.dead_letters`)."""
+"""The default destination of dead letters (`gateway.delivery.dead_letters`)."""
 
 URGENT = 101
 """The priority of notices of silence, above any that a spec can set. See `gateway.delivery.spool`."""

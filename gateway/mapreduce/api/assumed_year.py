@@ -11,8 +11,8 @@ from msgspec.structs import replace
 
 from gateway.mapreduce.model.inputs import FileSplit, InputPlan, as_bad_file
 from gateway.mapreduce.output.results import Result
-from underlay.data.tables.undated import checked_year
-from underlay.data.tables.yearless import lacks_year, pattern_and_start
+from underlay.data.tables.parsing.undated import checked_year
+from underlay.data.tables.parsing.yearless import lacks_year, pattern_and_start
 
 _YEARS = ("2025", "2021", "2034")
 """No leap years, like 1900. Their weekdays are 2, 4 and 6 days later, so each date meets a weekend."""

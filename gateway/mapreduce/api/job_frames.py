@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 from zoneinfo import ZoneInfo
 
-from underlay.data.tables.cells import name_of
+from underlay.data.tables.parsing.cells import name_of
 from underlay.data.times import zone_names
 from underlay.errors import InputError
 

@@ -43,9 +43,9 @@ from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.mapreduce.output.unknown_names import Series
 from gateway.mapreduce.output.unnamed_directions import check_stored_mean
-from underlay.data.tables import times
 from underlay.data.tables.compatibility import kind_instead_of_default
 from underlay.data.tables.options import TableOptions
+from underlay.data.tables.parsing import times
 from underlay.data.tables.schema import embedded
 from underlay.data.tables.series import summary
 from underlay.diagnostics import Diagnostic

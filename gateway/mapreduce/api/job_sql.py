@@ -15,8 +15,6 @@ from msgspec.structs import replace
 
 from gateway import rules
 from gateway.api_client import ApiClient, ApiError
-from gateway.import_records.catalogue import fetch_catalogue, tables_of
-from gateway.import_records.tables import ImportedTable
 from gateway.mapreduce.api.assumed_year import check_year, in_year, require_year
 from gateway.mapreduce.api.job_runs import Outcome, outcome_of, run
 from gateway.mapreduce.columnar.scan import obstacle
@@ -49,10 +47,12 @@ from gateway.mapreduce.sql.stored_source import views_of_store
 from gateway.mapreduce.sql.unit_check import check_conversion, check_units, may_convert, may_repeat_conversion
 from gateway.mapreduce.sql.usage import QueryUsage, without_comments
 from gateway.mapreduce.sql.written_units import series_source, written_rows
-from underlay.data.tables.locations import InputName, input_files
+from gateway.storage.import_records.catalogue import fetch_catalogue, tables_of
+from gateway.storage.import_records.tables import ImportedTable
+from underlay.data.tables.columns.time_columns import NoTimeColumn
+from underlay.data.tables.opening.locations import InputName, input_files
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.schema import embedded
-from underlay.data.tables.time_columns import NoTimeColumn
 from underlay.data.times import zone_of
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError

@@ -1,7 +1,8 @@
 """Runs the tasks of built-in aggregates on DuckDB.
 
-This is a fast path. The row reader, `underlay.data.tables.rows`, defines what a row means, and gets every
-unusual row. Start with `scan` for files, or `stored` for the store. Both produce the columns of `batch`.
+This is a fast path. The row reader, `underlay.data.tables.parsing.rows`, defines what a row means, and gets
+every unusual row. Start with `scan` for files, or `stored` for the store. Both produce the columns of
+`batch`.
 
 - How does text become a batch? `chunks`, then `cells`, then `readings` with `times`.
 - When do the rows stay inside DuckDB? `summary`, for counts, sums and extremes.

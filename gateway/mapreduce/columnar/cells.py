@@ -4,8 +4,8 @@ DuckDB's casts are too generous: they read `1_0` as 10, `+-1` as -1 and `epoch` 
 doubles, and cells that it would misread stay text. Columns are addressed by position, so that no text of the
 file becomes SQL.
 
-A *chunk* is a bounded number of rows in DuckDB (`chunks`). The *row reader* (`underlay.data.tables.rows`) is
-the slower path, which defines what a row means.
+A *chunk* is a bounded number of rows in DuckDB (`chunks`). The *row reader*
+(`underlay.data.tables.parsing.rows`) is the slower path, which defines what a row means.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Turns the cells of a chunk into batches, as `underlay.data.tables.rows.readings` turns a row into records.
+"""Turns the cells of a chunk into batches, as the row reader turns a row into records.
 
 It applies the row reader's own functions to the distinct cells. A row is *usual* if they all succeed and a
 batch can hold their results. The other rows are left to the row reader.
@@ -32,9 +32,9 @@ from gateway.mapreduce.columnar.chunks import Chunk, Stretch, copies_in, reading
 from gateway.mapreduce.columnar.times import ask_times
 from gateway.mapreduce.model.inputs import Selection, matcher
 from underlay.data.meaning import convert
-from underlay.data.tables.cells import name_of, number_of, value_parser
 from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.rows import sequence_of, units_of
+from underlay.data.tables.parsing.cells import name_of, number_of, value_parser
+from underlay.data.tables.parsing.rows import sequence_of, units_of
 
 VALUE = ""
 """Stands for `Record.value` among the names of fields."""

@@ -3,8 +3,8 @@
 The row reader defines what a table means. DuckDB takes the usual rows, and the row reader gets all others
 under their own line numbers. Together they give exactly the records and bad rows of `records_of_file`.
 
-The *row reader* (`underlay.data.tables.rows`) is the slower path, which defines what a row means. A row is
-*usual* if it is valid and a batch can hold its values (`readings`).
+The *row reader* (`underlay.data.tables.parsing.rows`) is the slower path, which defines what a row means. A
+row is *usual* if it is valid and a batch can hold its values (`readings`).
 """
 
 from __future__ import annotations
@@ -25,9 +25,9 @@ from gateway.mapreduce.columnar.summary import Summarizer, Summary
 from gateway.mapreduce.model.inputs import FileSplit
 from gateway.mapreduce.model.records import Record, Row, UnnumberedRow
 from gateway.mapreduce.model.row_kinds import aliased
-from underlay.data.tables import rows
-from underlay.data.tables.blocks import Block
 from underlay.data.tables.layout import Layout
+from underlay.data.tables.opening.blocks import Block
+from underlay.data.tables.parsing import rows
 
 __all__ = ["Piece", "Wanted", "obstacle", "scan"]
 

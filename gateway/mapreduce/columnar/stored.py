@@ -5,7 +5,8 @@ example payload of a block (`series.values`). A series becomes columns if it con
 with one name and unit. Any other series is read record by record, because the rules for mixed series must see
 all its fields.
 
-A stored reading is either *loose*, at its own key, or *packed*, as a row of a block (`gateway.series`).
+A stored reading is either *loose*, at its own key, or *packed*, as a row of a block
+(`gateway.storage.series`).
 """
 
 from __future__ import annotations
@@ -31,11 +32,11 @@ from gateway.mapreduce.columnar.readings import VALUE, Wanted
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.sorted_runs import Pair
 from gateway.mapreduce.model.split_file import parts_in
-from gateway.mapreduce.model.stored_view import Naming, StoredView
+from gateway.mapreduce.model.stored.stored_view import Naming, StoredView
 from gateway.observations.readings import is_event
-from gateway.series.block import Block, Coded
-from gateway.series.shapes import Shape
-from gateway.series.values import value_column
+from gateway.storage.series.block import Block, Coded
+from gateway.storage.series.shapes import Shape
+from gateway.storage.series.values import value_column
 from underlay.data.meaning import is_guess, unit_name
 
 _EXPANSION = 16

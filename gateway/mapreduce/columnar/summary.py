@@ -40,9 +40,9 @@ from gateway.mapreduce.columnar.readings import (
 from gateway.mapreduce.columnar.states import DIGIT_BITS
 from gateway.mapreduce.columnar.times import clock_of
 from gateway.mapreduce.model.inputs import matcher
-from underlay.data.tables.cells import BUOY_MARKER, MISSING_WORDS, value_parser
+from underlay.data.tables.checking.profile import SENTINELS
 from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.profile import SENTINELS
+from underlay.data.tables.parsing.cells import BUOY_MARKER, MISSING_WORDS, value_parser
 
 DAY_S = 86_400
 DIGITS = {"digit0": 0, "digit1": -1, "digit2": -2, "digit3": -3}

@@ -20,9 +20,9 @@ from gateway.mapreduce.compute.profiling import RECORDS_MAX, Profiler, batch_of,
 from gateway.mapreduce.model.inputs import FileSplit
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.records import Record
-from underlay.data.tables.cells import name_of
-from underlay.data.tables.profile import hashed
-from underlay.data.tables.rows import aligned_cells
+from underlay.data.tables.checking.profile import hashed
+from underlay.data.tables.parsing.cells import name_of
+from underlay.data.tables.parsing.rows import aligned_cells
 
 _BLOCK_BYTES = 1 << 16
 

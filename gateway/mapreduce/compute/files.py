@@ -12,15 +12,15 @@ import msgspec
 
 from gateway.mapreduce.compute.text import lines_of
 from gateway.mapreduce.model.inputs import BadFile, ExpectedInput, FileSplit, Selection, as_bad_file
-from gateway.mapreduce.model.lookups import Lookups
 from gateway.mapreduce.model.markers import is_gap_record
 from gateway.mapreduce.model.records import AnyRecord, Record, Row, UnnumberedRow
-from gateway.mapreduce.model.row_fields import Columns
 from gateway.mapreduce.model.row_kinds import aliased
+from gateway.mapreduce.model.stored.lookups import Lookups
+from gateway.mapreduce.model.stored.row_fields import Columns
 from gateway.observations.readings import from_cell
-from underlay.data.tables.blocks import BLOCK_BYTES, Block, blocks, text_blocks
 from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.rows import readings, sequence_of, units_of
+from underlay.data.tables.opening.blocks import BLOCK_BYTES, Block, blocks, text_blocks
+from underlay.data.tables.parsing.rows import readings, sequence_of, units_of
 
 OnSkipped = Callable[[str, str], None]
 """Called with the location and the reason for each skipped row."""

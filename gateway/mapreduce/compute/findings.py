@@ -20,7 +20,7 @@ from numpy.typing import NDArray
 from gateway.mapreduce.columnar.summary import DAY_S
 from gateway.mapreduce.model.inputs import FileSplit
 from gateway.observations.validation import UNNUMBERED_MIN
-from underlay.data.tables.profile import (
+from underlay.data.tables.checking.profile import (
     ROW,
     Coded,
     Hashes,

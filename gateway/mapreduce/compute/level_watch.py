@@ -16,16 +16,16 @@ from gateway.mapreduce.model.counters import Counters
 from gateway.mapreduce.model.inputs import FileSplit
 from gateway.mapreduce.model.job import Job, JobSource, takes_parameter
 from gateway.mapreduce.model.levels import LEVEL_COLUMN, LEVELS, LevelReport, level_column
-from gateway.mapreduce.model.lookups import Lookups
 from gateway.mapreduce.model.operators import Grouping
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.split_file import observations_in
-from gateway.mapreduce.model.stored_view import StoredView
+from gateway.mapreduce.model.stored.lookups import Lookups
+from gateway.mapreduce.model.stored.stored_view import StoredView
 from gateway.mapreduce.unit_trials.value_trials import hash_of, outputs_of
-from underlay.data.tables.blocks import text_blocks
-from underlay.data.tables.event_logs import EVENT_KIND
+from underlay.data.tables.columns.event_logs import EVENT_KIND
+from underlay.data.tables.columns.views import Wanted
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.views import Wanted
+from underlay.data.tables.opening.blocks import text_blocks
 
 _LEVEL_NAME = re.compile(rb"observation[ _]?level")
 _Leveled = Iterator[tuple[object, Record]]

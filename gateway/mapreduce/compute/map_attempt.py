@@ -21,7 +21,6 @@ from typing import Any, cast
 import msgspec
 from msgspec.structs import replace
 
-from gateway.import_records.tables import REMAINDER_KIND, ImportedTable
 from gateway.mapreduce.aggregates import Sum, Unsuitable
 from gateway.mapreduce.columnar.batch import Batch
 from gateway.mapreduce.columnar.grouping import (
@@ -48,20 +47,21 @@ from gateway.mapreduce.compute.unit_watch import UnitWatch
 from gateway.mapreduce.model.counters import Counters
 from gateway.mapreduce.model.errors import JobFailed, describe_error
 from gateway.mapreduce.model.facts import Facts
-from gateway.mapreduce.model.imported_columns import RowView
 from gateway.mapreduce.model.inputs import FOLLOWING, TABLES, BadFile, FileSplit, Selection
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, target_units, wanted_of
 from gateway.mapreduce.model.keys import BadKey
-from gateway.mapreduce.model.lookups import Lookups
 from gateway.mapreduce.model.operators import Collector, Grouping, UserCodeError
 from gateway.mapreduce.model.payload_units import Converter, unit_in_name
 from gateway.mapreduce.model.query import TIMED, VALUE, reading
 from gateway.mapreduce.model.records import AnyRecord, Record
 from gateway.mapreduce.model.same_instant import distinct
 from gateway.mapreduce.model.split_file import unpacks_to
-from gateway.mapreduce.model.stored_view import StoredView
+from gateway.mapreduce.model.stored.imported_columns import RowView
+from gateway.mapreduce.model.stored.lookups import Lookups
+from gateway.mapreduce.model.stored.stored_view import StoredView
 from gateway.mapreduce.model.usage import DeclaresUsage, find_usage
 from gateway.mapreduce.unit_trials.value_trials import outputs_of
+from gateway.storage.import_records.tables import REMAINDER_KIND, ImportedTable
 from underlay.data.database import connect, has_duckdb
 
 COLUMNAR_BYTES_MIN: float = 1 << 17

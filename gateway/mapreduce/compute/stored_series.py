@@ -18,7 +18,6 @@ from typing import Any
 
 import numpy as np
 
-from gateway.formats.values import times_in
 from gateway.mapreduce.aggregates import takes_numbers
 from gateway.mapreduce.columnar.batch import Batch
 from gateway.mapreduce.compute.profiling import RECORDS_MAX, series_of
@@ -27,12 +26,13 @@ from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import ATTRIBUTES, VALUE, has_reading
 from gateway.mapreduce.model.records import AnyRecord, Record, Row, is_large_file
+from gateway.observations.formats.values import times_in
 from gateway.observations.readings import JPEG_START, is_event, json_value
 from gateway.observations.validation import UNNUMBERED_MIN
 from underlay.data import meaning
 from underlay.data.meaning import is_one_of, key_of, names_a_source
-from underlay.data.tables.profile import Coded, Profile, outliers
-from underlay.data.tables.units import may_differ_in_unit
+from underlay.data.tables.checking.profile import Coded, Profile, outliers
+from underlay.data.tables.checking.units import may_differ_in_unit
 from underlay.wording import abridged_list
 
 MIXES_UNITS = "mixes the units"

@@ -10,11 +10,11 @@ from typing import IO
 from gateway.mapreduce.model.counters import count
 from gateway.mapreduce.model.inputs import as_bad_file
 from gateway.mapreduce.model.line import Line
-from underlay.data.tables.blocks import BLOCK_BYTES
-from underlay.data.tables.containers import packing_of, unpacked
-from underlay.data.tables.encodings import encoding_of, unicode_form
-from underlay.data.tables.headers import SAMPLE_ROWS
-from underlay.data.tables.sniffing import ENCODING_BYTES
+from underlay.data.tables.detecting.headers import SAMPLE_ROWS
+from underlay.data.tables.detecting.sniffing import ENCODING_BYTES
+from underlay.data.tables.opening.blocks import BLOCK_BYTES
+from underlay.data.tables.opening.containers import packing_of, unpacked
+from underlay.data.tables.opening.encodings import encoding_of, unicode_form
 
 _GARBLED = "lines that are not UTF-8"
 """The counter of lines in which bytes were replaced."""

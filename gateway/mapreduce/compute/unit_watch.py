@@ -36,7 +36,7 @@ from gateway.mapreduce.model.operators import Collector, Column, Field, Function
 from gateway.mapreduce.model.payload_units import stated_unit
 from gateway.mapreduce.model.query import ATTRIBUTES, TIMED, VALUE
 from gateway.mapreduce.model.records import AnyRecord, Record
-from gateway.mapreduce.model.stored_view import StoredView
+from gateway.mapreduce.model.stored.stored_view import StoredView
 from gateway.mapreduce.model.units import (
     Conversion,
     Conversions,
@@ -51,8 +51,8 @@ from gateway.mapreduce.unit_trials.key_watch import KeyWatch, column_units
 from gateway.mapreduce.unit_trials.table_watch import TableWatch
 from gateway.mapreduce.unit_trials.value_trials import origin_of
 from underlay.data.meaning import names_a_unit, unit_name
+from underlay.data.tables.checking.units import units_as_read
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.units import units_as_read
 
 _REPORT_BYTES_MAX = 768 * 1024
 """The size limit for the names of kinds and units, so that the report fits in a value of the store."""

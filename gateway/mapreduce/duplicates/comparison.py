@@ -24,14 +24,14 @@ from typing import Any, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from gateway.formats.reading import device_name, kind_name
 from gateway.mapreduce.columnar.batch import Batch, Integers, Mask
 from gateway.mapreduce.compute.files import SEQUENCE_FIELD
 from gateway.mapreduce.duplicates.identity import WideColumn, fields_hash, mixed, names_hash, time_bits
 from gateway.mapreduce.duplicates.passes import Task, Workspace, run_pass
 from gateway.mapreduce.duplicates.spans import Overlap
+from gateway.observations.formats.reading import device_name, kind_name
+from underlay.data.tables.checking.profile import hashed, text_hashes
 from underlay.data.tables.copies import WHOLE_ROW, Copies, pack_bitmap
-from underlay.data.tables.profile import hashed, text_hashes
 
 _ENTRY = np.dtype([("time", "u8"), ("identity", "u8"), ("row", "i8"), ("column", "i4"), ("width", "i4")])
 """A record on disk. `row` is its file's number and its line, and `width` counts the readings of that row."""

@@ -23,7 +23,7 @@ from numpy.typing import NDArray
 from gateway.mapreduce.duplicates.identity import Compared, fields_hash, names_hash, time_bits
 from gateway.mapreduce.duplicates.passes import Task, Workspace, run_pass
 from gateway.mapreduce.duplicates.prefixes import prefixes
-from underlay.data.tables.profile import hashed
+from underlay.data.tables.checking.profile import hashed
 
 _PROBES = 64
 """The number of early changes in each file that are looked up in the other files."""

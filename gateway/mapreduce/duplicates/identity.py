@@ -18,8 +18,6 @@ from msgspec.structs import replace
 from xxhash import xxh3_128_hexdigest
 
 from edge.observation import Observation, ObservationId
-from gateway.formats.reading import kind_name
-from gateway.formats.values import in_base_unit, unit_of
 from gateway.mapreduce.columnar.batch import Batch, Texts, Values
 from gateway.mapreduce.columnar.scan import Wanted, scan
 from gateway.mapreduce.compute.files import SEQUENCE_FIELD, records_by_line
@@ -28,16 +26,18 @@ from gateway.mapreduce.compute.profiling import RECORDS_MAX, batch_of, bits_of
 from gateway.mapreduce.model.inputs import FileSplit
 from gateway.mapreduce.model.records import Record, Row
 from gateway.mapreduce.model.row_kinds import as_written
+from gateway.observations.formats.reading import kind_name
+from gateway.observations.formats.values import in_base_unit, unit_of
 from gateway.observations.readings import is_event, notes_of
 from gateway.observations.validation import UNNUMBERED, UNNUMBERED_MIN
 from gateway.storage.identity import identifying
 from underlay.data.database import connect
 from underlay.data.meaning import base_unit, convert
-from underlay.data.tables.event_logs import EVENT_KIND
+from underlay.data.tables.checking.profile import Hashes, hashed, text_hashes
+from underlay.data.tables.checking.units import units_as_read
+from underlay.data.tables.columns.event_logs import EVENT_KIND
 from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.profile import Hashes, hashed, text_hashes
-from underlay.data.tables.rows import units_of
-from underlay.data.tables.units import units_as_read
+from underlay.data.tables.parsing.rows import units_of
 
 _BUDGET_BYTES = 32 << 20
 

@@ -27,10 +27,10 @@ from gateway.mapreduce.model.operators import Grouping
 from gateway.mapreduce.model.query import ATTRIBUTES
 from gateway.mapreduce.model.same_instant import as_read
 from underlay.data.tables.ambiguity import Choice
+from underlay.data.tables.columns.views import Wanted
 from underlay.data.tables.copies import EACH_FILE, Copies
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.views import Wanted
 from underlay.errors import RunFailed
 from underlay.kernel.temporary import temporary_folder
 

@@ -15,8 +15,8 @@ from msgspec.structs import replace
 
 from gateway.mapreduce.duplicates.identity import Compared
 from gateway.mapreduce.model.inputs import as_bad_file
-from underlay.data.tables.blocks import blocks, parts
-from underlay.data.tables.rows import Reading, readings
+from underlay.data.tables.opening.blocks import blocks, parts
+from underlay.data.tables.parsing.rows import Reading, readings
 
 _PARTS_MAX = 32
 _PART_BYTES_MIN = 1 << 15

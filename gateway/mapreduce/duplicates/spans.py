@@ -14,12 +14,12 @@ import numpy as np
 from msgspec.structs import replace
 from numpy.typing import NDArray
 
-from gateway.formats.reading import device_name, kind_name
 from gateway.mapreduce.columnar.batch import Doubles, Mask, Texts
 from gateway.mapreduce.columnar.cells import combinations
 from gateway.mapreduce.duplicates.identity import Compared
 from gateway.mapreduce.duplicates.passes import Task, Workspace, run_pass
-from underlay.data.tables.profile import hashed, text_hashes
+from gateway.observations.formats.reading import device_name, kind_name
+from underlay.data.tables.checking.profile import hashed, text_hashes
 
 _SPAN = np.dtype([("series", "u8"), ("file", "u4"), ("first_s", "f8"), ("last_s", "f8")])
 """The time range of one series in one file."""

@@ -21,8 +21,6 @@ import msgspec
 from msgspec.structs import replace
 
 from edge.sensors.datasets import SENSOR_UNITS
-from gateway.import_records.catalogue import read_catalogue, tables_of
-from gateway.import_records.tables import ImportedTable
 from gateway.mapreduce.compute.scratch import NO_RECORD, Scratch, read_progress
 from gateway.mapreduce.compute.tasks import (
     SAMPLES_MAX,
@@ -53,6 +51,8 @@ from gateway.mapreduce.engine.split_reader import SplitReader
 from gateway.mapreduce.model.facts import Facts
 from gateway.mapreduce.model.inputs import TABLES, FileSplit, RangeSplit, StoreSplit
 from gateway.mapreduce.model.job import JobSource
+from gateway.storage.import_records.catalogue import read_catalogue, tables_of
+from gateway.storage.import_records.tables import ImportedTable
 from gateway.storage.reader import problem_of
 from gateway.storage.script import Script, run_script
 from kv.client import Client, Reply

@@ -19,8 +19,8 @@ from gateway.mapreduce.engine.attempts import WRITE_DEADLINE_S
 from gateway.mapreduce.engine.chunks import DELETED_CHUNKS_MAX
 from gateway.mapreduce.engine.job_log import JobStore
 from gateway.mapreduce.engine.messages import RESULTS, AskJobs, Attempt, JobsTold, NotThere, attempt_of_key
-from gateway.series.ends import next_keys
 from gateway.storage.script import ROUTE_BY_KEY, Script, run_script
+from gateway.storage.series.ends import next_keys
 from gateway.storage.slots import visit_slots
 from kv.client import Client
 from kv.slots import SLOTS

@@ -5,8 +5,9 @@ loose ones, then the rows of blocks. In this order, a reading that is packed mea
 without any get no task. A slot with too many for one split is cut at sampled keys. Its pieces adjoin and the
 outer ones are open-ended, so they cover the slot whatever is written or packed meanwhile.
 
-A stored reading is either *loose*, at its own key, or *packed*, as a row of a block (`gateway.series`). A
-*slot* is a partition of the keys, and a *group* is the replicas that serve some slots.
+A stored reading is either *loose*, at its own key, or *packed*, as a row of a block
+(`gateway.storage.series`). A *slot* is a partition of the keys, and a *group* is the replicas that serve some
+slots.
 """
 
 from __future__ import annotations
@@ -35,8 +36,8 @@ from gateway.mapreduce.engine.planning import (
 )
 from gateway.mapreduce.model.inputs import RangeSplit, StoreSplit
 from gateway.mapreduce.model.key_ranges import KeyRanges
-from gateway.series.keys import PREFIX, BlockKey, end_of
 from gateway.storage.reader import PAGE_KEYS, problem_of
+from gateway.storage.series.keys import PREFIX, BlockKey, end_of
 from kv.client import Client, Reply
 from kv.slots import slot_of
 from underlay.node import Context

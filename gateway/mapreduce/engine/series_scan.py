@@ -3,8 +3,9 @@
 Asking for each series by itself would be slow for thousands of short ones. So the reader's requests are
 answered from two skip scans (`kv.machine.series`), one of loose keys and one of blocks.
 
-A stored reading is either *loose*, at its own key, or *packed*, as a row of a block (`gateway.series`). A
-`Script` yields a command and receives the store's reply (`gateway.storage.script`).
+A stored reading is either *loose*, at its own key, or *packed*, as a row of a block
+(`gateway.storage.series`). A `Script` yields a command and receives the store's reply
+(`gateway.storage.script`).
 """
 
 from __future__ import annotations
@@ -13,9 +14,9 @@ from collections import deque
 from typing import Any
 
 from gateway.mapreduce.model.key_ranges import KeyRanges
-from gateway.series.keys import PREFIX, end_of
-from gateway.series.reader import PAGE_KEYS, SeriesPage, SeriesReader
 from gateway.storage.script import ROUTE_BY_KEY, Script
+from gateway.storage.series.keys import PREFIX, end_of
+from gateway.storage.series.reader import PAGE_KEYS, SeriesPage, SeriesReader
 from kv.machine.series import series_of
 from kv.slots import SLOTS, slot_of
 

@@ -7,8 +7,8 @@ The chunks of a large observation are read at the current revision, so it is lef
 meanwhile. They go to the file one by one, because the worker shares its process with the store: no picture is
 ever whole in its memory. For the same reason, blocks are not decoded here.
 
-A stored reading is either *loose*, at its own key, or *packed*, as a row of a block (`gateway.series`). A
-large observation has a *manifest* at its key, which names its chunks.
+A stored reading is either *loose*, at its own key, or *packed*, as a row of a block
+(`gateway.storage.series`). A large observation has a *manifest* at its key, which names its chunks.
 """
 
 from __future__ import annotations
@@ -26,10 +26,10 @@ from gateway.mapreduce.model.inputs import FOLLOWING, RangeSplit, StoreSplit
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.split_file import framed, page_value
 from gateway.observations.readings import JPEG_START
-from gateway.series.reader import SeriesPage
 from gateway.storage.large_observations import Manifest, Then, try_s_of
 from gateway.storage.reader import page_command, parse_page
 from gateway.storage.script import ROUTE_BY_KEY, CommandFailed, Script
+from gateway.storage.series.reader import SeriesPage
 from kv.client import Client, Reply
 from kv.limits import LOW_ROOM_BYTES
 from kv.operations import Command

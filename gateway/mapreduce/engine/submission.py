@@ -18,8 +18,8 @@ from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import BadFile, FileGroup, FileSplit, plan_inputs, split_files
 from gateway.mapreduce.model.job import expected_input, load
 from gateway.mapreduce.model.key_ranges import KeyRanges
-from underlay.data.tables.locations import input_path
-from underlay.data.tables.s3 import S3Path
+from underlay.data.tables.opening.locations import input_path
+from underlay.data.tables.opening.s3 import S3Path
 from underlay.kernel.users import NOBODY, User, is_mapped
 from underlay.messages import Message
 

@@ -32,7 +32,7 @@ from gateway.mapreduce.model.facts import must_repeat, unit_targets
 from gateway.mapreduce.model.inputs import BadFile, FileSplit
 from gateway.mapreduce.model.job import JobSource, load
 from gateway.mapreduce.model.units import REPEATS_MAX, Targets
-from underlay.data.tables.s3 import S3Path
+from underlay.data.tables.opening.s3 import S3Path
 from underlay.kernel.system import DEADLINE_STATUS, cores, limit_memory, set_deadline
 from underlay.support.pool import WorkerDied, process_pool
 

@@ -38,8 +38,8 @@ from gateway.mapreduce.model.inputs import (
 from gateway.mapreduce.model.job import JobSource, expected_input, load
 from gateway.mapreduce.model.units import Targets
 from gateway.mapreduce.output.results import Result
-from underlay.data.tables.locations import InputName, input_files, input_path
-from underlay.data.tables.s3 import S3Path
+from underlay.data.tables.opening.locations import InputName, input_files, input_path
+from underlay.data.tables.opening.s3 import S3Path
 from underlay.errors import Unavailable
 from underlay.kernel.temporary import temporary_folder
 from underlay.support.dask_cluster import ClusterFailed, DaskCluster, dask_cluster

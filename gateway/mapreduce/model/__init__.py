@@ -7,10 +7,9 @@ Start with `job`. `query` builds a job declaratively, and `objects` wraps one fr
 - What if a sensor has no value? `markers` and `marker_operands`.
 - What is its input? `inputs`, with `bounds`, `levels` and `same_instant`.
 - Which fields does it read? `usage`. Which storage keys? `key_ranges`.
-- Which code belongs to it, and how does that get any column? `job_code`; `row_fields` and `lookups`.
+- Which code belongs to it? `job_code`.
 - Which units do its readings get? `units`, `unit_evidence` and `payload_units`.
-- How do stored records become rows again? `imported_rows`. They get their files' names for kinds and columns
-  from `stored_view`, `imported_kinds` and `imported_columns`.
+- How do stored records become rows again? `stored`.
 - How is data encoded for and between tasks? `split_file`, `keys` and `sorted_runs`.
 - What does a task report? `counters`, `facts` and `errors`.
 """

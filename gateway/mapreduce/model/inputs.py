@@ -23,22 +23,22 @@ from typing import IO, Any
 import msgspec
 from msgspec.structs import replace
 
-from gateway.formats.reading import device_name, kind_name, stored_pattern
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.intervals import reads_interval_ends, refusal, usual_step
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.row_kinds import with_common_aliases
+from gateway.observations.formats.reading import device_name, kind_name, stored_pattern
 from kv.slots import SLOTS, slot_of
 from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.blocks import BLOCK_BYTES, END, count_lines, parts
-from underlay.data.tables.containers import is_empty, unpacked
+from underlay.data.tables.columns.views import Wanted, view
 from underlay.data.tables.copies import EACH_FILE
+from underlay.data.tables.detecting.sniffing import SUFFIXES
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.locations import InputName, input_files, input_path, pinned_name
+from underlay.data.tables.opening.blocks import BLOCK_BYTES, END, count_lines, parts
+from underlay.data.tables.opening.containers import is_empty, unpacked
+from underlay.data.tables.opening.locations import InputName, input_files, input_path, pinned_name
 from underlay.data.tables.options import MissedKeys, TableOptions
-from underlay.data.tables.sniffing import SUFFIXES
-from underlay.data.tables.views import Wanted, view
 from underlay.errors import InputError, RunFailed
 from underlay.messages import FRAME_BYTES_MAX, MESSAGE_BYTES_MAX
 from underlay.node import Address
@@ -174,7 +174,7 @@ class FileSplit(msgspec.Struct, frozen=True, array_like=True, tag=2):
     label: str = ""
     """Distinguishes input files with the same name. If empty, the base name is used."""
     layout: Layout | None = None
-    """How to read a table. Its splits are those of `underlay.data.tables.blocks.parts`."""
+    """How to read a table. Its splits are those of `underlay.data.tables.opening.blocks.parts`."""
 
     @property
     def file(self) -> Path:

@@ -16,11 +16,11 @@ from pathlib import Path
 
 import msgspec
 
-from gateway.formats.reading import device_name
-from underlay.data.tables.blocks import BLOCK_BYTES, blocks, text_blocks
+from gateway.observations.formats.reading import device_name
+from underlay.data.tables.columns.views import Wanted
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.rows import readings
-from underlay.data.tables.views import Wanted
+from underlay.data.tables.opening.blocks import BLOCK_BYTES, blocks, text_blocks
+from underlay.data.tables.parsing.rows import readings
 
 MARK = "ends_interval"
 _INTERVAL = {"interval", "period", "hour"}
@@ -45,7 +45,7 @@ def reads_interval_ends(path: Path, layout: Layout, wanted: Wanted) -> bool:
 
 def marked_series(path: Path, layout: Layout) -> list[tuple[str, str]]:
     """The devices and kinds that an export marks. A file may join the exports of several series."""
-    from underlay.data.tables.distinct import distinct_rows  # noqa: PLC0415 (slow imports)
+    from underlay.data.tables.detecting.distinct import distinct_rows  # noqa: PLC0415 (slow imports)
 
     series = set()
     if layout.native:

@@ -23,11 +23,9 @@ from zlib import crc32
 
 import msgspec
 
-from gateway.import_records.tables import ImportedTable
 from gateway.mapreduce.model.bounds import BOUNDS, narrowed
 from gateway.mapreduce.model.errors import OBJECT_FILE, JobFailed, describe_error
 from gateway.mapreduce.model.filling import Filling
-from gateway.mapreduce.model.imported_kinds import ImportedNames, live_kinds
 from gateway.mapreduce.model.inputs import BadFile, ExpectedInput, Selection, as_bad_file
 from gateway.mapreduce.model.intervals import refusal
 from gateway.mapreduce.model.joining import NearestJoin
@@ -44,12 +42,14 @@ from gateway.mapreduce.model.operators import (
     lag_of,
 )
 from gateway.mapreduce.model.printing import printing_to_stderr
-from gateway.mapreduce.model.stored_view import stored_kind
+from gateway.mapreduce.model.stored.imported_kinds import ImportedNames, live_kinds
+from gateway.mapreduce.model.stored.stored_view import stored_kind
 from gateway.mapreduce.model.units import AS_WRITTEN, UNIT_RULE_PARAMETER, UNIT_RULES, Conversions
 from gateway.mapreduce.model.usage import DeclaresUsage, Usage, find_usage, find_wanted, may_read_payloads
+from gateway.storage.import_records.tables import ImportedTable
 from underlay.data.meaning import unit_name
+from underlay.data.tables.columns.views import Wanted
 from underlay.data.tables.options import MissedKeys, TableOptions
-from underlay.data.tables.views import Wanted
 from underlay.errors import suggestion
 from underlay.support.bounded import BoundedMap
 

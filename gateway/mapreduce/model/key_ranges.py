@@ -1,7 +1,7 @@
 """The storage keys that a job needs, in the terms of `kv.machine.series`.
 
 A *series* is the keys with one prefix `obs:{device}:kind:`, in time order. A *loose* reading has a key of its
-own, and a *packed* one is a row of a compressed *block* (`gateway.series`).
+own, and a *packed* one is a row of a compressed *block* (`gateway.storage.series`).
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from collections.abc import Iterable
 import msgspec
 
 from gateway.observations.validation import EVENT_S_MAX
-from gateway.series.keys import PREFIX
+from gateway.storage.series.keys import PREFIX
 from kv.operations import Command
 
 _UNBOUNDED = b""

@@ -13,16 +13,16 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from gateway.formats.reading import CELSIUS_DIGITS, kind_name
-from gateway.formats.values import unit_field, unit_of
 from gateway.mapreduce.model.records import Record
+from gateway.observations.formats.reading import CELSIUS_DIGITS, kind_name
+from gateway.observations.formats.values import unit_field, unit_of
 from underlay.data import rules
 from underlay.data.meaning import base_unit, convert, key_of, unit_name
-from underlay.data.tables.blocks import text_blocks
-from underlay.data.tables.cells import name_of
-from underlay.data.tables.headings import heading_of, kind_and_unit
+from underlay.data.tables.columns.headings import heading_of, kind_and_unit
+from underlay.data.tables.columns.views import Wanted, column_called, columns_called, kinds_called
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.views import Wanted, column_called, columns_called, kinds_called
+from underlay.data.tables.opening.blocks import text_blocks
+from underlay.data.tables.parsing.cells import name_of
 from underlay.errors import InputError
 
 _HASH = re.compile(r"-[0-9a-f]{8}$")
@@ -129,7 +129,7 @@ def _unit_clashes(layouts: Sequence[Layout]) -> Iterator[tuple[str, tuple[str, s
 
     Tables are converted by their own spelling of a kind, so `Power` in kW stays beside `power` in W.
     """
-    from underlay.data.tables.units import units_as_read  # noqa: PLC0415 (slow imports)
+    from underlay.data.tables.checking.units import units_as_read  # noqa: PLC0415 (slow imports)
 
     tables = [layout for layout in layouts if not layout.has_payloads]
     if len(tables) < 2 or not any(layout.kind_aliases or layout.value_aliases for layout in tables):
@@ -187,8 +187,8 @@ class _Line(msgspec.Struct):
 
 def _kinds_in(path: Path, layout: Layout, enough: set[str]) -> list[str]:
     """The kinds of a file. The search may end once it has found those in `enough`."""
-    from underlay.data.tables.distinct import distinct_rows  # noqa: PLC0415 (slow imports)
-    from underlay.data.tables.headers import first_rows  # noqa: PLC0415
+    from underlay.data.tables.detecting.distinct import distinct_rows  # noqa: PLC0415 (slow imports)
+    from underlay.data.tables.detecting.headers import first_rows  # noqa: PLC0415
 
     kinds: set[str] = set()
     if layout.native:

@@ -9,8 +9,8 @@ from operator import attrgetter
 from msgspec.structs import replace
 
 from gateway.mapreduce.model.records import Record
+from underlay.data.tables.columns.views import Wanted
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.views import Wanted
 
 
 def as_read(layout: Layout, view: Layout, wanted: Wanted) -> Layout:

@@ -4,7 +4,7 @@ Each frame has a 4-byte length prefix. It is a loose observation, or a `SeriesPa
 the task decodes.
 
 A *loose* reading has a key of its own, and a *packed* one is a row of a compressed *block*
-(`gateway.series`).
+(`gateway.storage.series`).
 """
 
 from __future__ import annotations
@@ -17,10 +17,10 @@ import msgspec
 
 from edge.observation import Observation
 from gateway.mapreduce.model.errors import JobFailed
-from gateway.series import DamagedBlock
-from gateway.series.block import Block
-from gateway.series.keys import BlockKey
-from gateway.series.reader import SeriesPage
+from gateway.storage.series import DamagedBlock
+from gateway.storage.series.block import Block
+from gateway.storage.series.keys import BlockKey
+from gateway.storage.series.reader import SeriesPage
 
 _PAGE = b"\xc1"
 """Begins the frame of a page. MessagePack never uses this byte."""

@@ -35,7 +35,7 @@ from gateway.mapreduce.model.inputs import Selection
 from gateway.mapreduce.model.job_code import may_hide_lookups, nodes_of, parse
 from gateway.mapreduce.model.joining import NearestJoin, Side
 from gateway.mapreduce.model.operators import Field, Functions, Grouping, Operator
-from underlay.data.tables.views import Wanted
+from underlay.data.tables.columns.views import Wanted
 
 _BUILDERS = (f"{__package__}.query", f"{__package__}.operators")
 _COUNTING = (Count, Distinct, TopK)

@@ -44,11 +44,11 @@ from gateway.observations.validation import EVENT_S_MAX
 from underlay.data.meaning import QUANTITIES, is_one_of
 from underlay.data.rules import AMBIGUOUS_ZONE, NON_NUMERIC, SENTINEL_VALUE, UTC_ASSUMED
 from underlay.data.tables.ambiguity import Ambiguous, Choice
-from underlay.data.tables.headers import first_rows
+from underlay.data.tables.detecting.headers import first_rows
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.rows import time_cell
+from underlay.data.tables.parsing.rows import time_cell
+from underlay.data.tables.parsing.times import PER_SECOND, moment_of, table_zone
 from underlay.data.tables.survey import sample_blocks, survey, without_zone
-from underlay.data.tables.times import PER_SECOND, moment_of, table_zone
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError, nearest, suggestion
 from underlay.wording import abridged_list

@@ -26,10 +26,10 @@ from gateway.mapreduce.model.usage import Usage, is_same_code
 from gateway.mapreduce.output.copies import about_copies
 from gateway.mapreduce.output.results import iso_time
 from underlay.data.rules import CONFLICTS, DATED_DEVICES, NON_NUMERIC
-from underlay.data.tables.devices import may_name_devices
-from underlay.data.tables.headers import first_rows
-from underlay.data.tables.rows import time_cell
-from underlay.data.tables.series_rules import AS_EVENTS, as_device, device_option, names_nothing
+from underlay.data.tables.checking.series_rules import AS_EVENTS, as_device, device_option, names_nothing
+from underlay.data.tables.columns.devices import may_name_devices
+from underlay.data.tables.detecting.headers import first_rows
+from underlay.data.tables.parsing.rows import time_cell
 from underlay.data.tables.survey import about_outliers
 from underlay.diagnostics import Diagnostic
 from underlay.wording import abridged_list, counted

@@ -9,11 +9,11 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterable, Iterator, Sequence
 
-from gateway.import_records.tables import REMAINDER_KIND
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.model.inputs import FileSplit, Selection, matcher
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.row_kinds import stored_kinds_called
+from gateway.storage.import_records.tables import REMAINDER_KIND
 from underlay.errors import InputError, nearest
 from underlay.wording import abridged_list
 

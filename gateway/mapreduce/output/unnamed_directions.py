@@ -15,7 +15,6 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from gateway.formats.reading import kind_name
 from gateway.mapreduce.aggregates import Mean
 from gateway.mapreduce.aggregates.direction import compass_degrees
 from gateway.mapreduce.compute.files import records_of_file
@@ -31,6 +30,7 @@ from gateway.mapreduce.model.job import DIRECTIONS_PARAMETER, JobSource, load
 from gateway.mapreduce.model.operators import Grouping
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.output.results import Result
+from gateway.observations.formats.reading import kind_name
 from underlay.data.meaning import QUANTITIES, is_one_of
 from underlay.data.tables.ambiguity import Choice
 

@@ -17,12 +17,12 @@ from gateway.mapreduce.model.inputs import (
     as_bad_file,
     plan_inputs,
 )
-from underlay.data.tables.headers import below_units
+from underlay.data.tables.columns.views import Wanted
+from underlay.data.tables.detecting.headers import below_units
+from underlay.data.tables.detecting.totals import with_total
+from underlay.data.tables.detecting.untimed import untimed_outline
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.totals import with_total
-from underlay.data.tables.untimed import untimed_outline
-from underlay.data.tables.views import Wanted
 
 
 def plan_source(paths: Sequence[Path], options: TableOptions) -> InputPlan:

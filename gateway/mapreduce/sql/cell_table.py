@@ -26,10 +26,10 @@ from gateway.mapreduce.columnar.chunks import (
 from gateway.mapreduce.columnar.scan import OnSkipped
 from gateway.mapreduce.columnar.times import ask_times
 from gateway.mapreduce.output.parquet import literal
-from underlay.data.tables.cells import MISSING_WORDS
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.rows import DASHES, aligned_cells, fitted, is_filler, skips_dashes
-from underlay.data.tables.times import RepeatedTime, time_parser
+from underlay.data.tables.parsing.cells import MISSING_WORDS
+from underlay.data.tables.parsing.rows import DASHES, aligned_cells, fitted, is_filler, skips_dashes
+from underlay.data.tables.parsing.times import RepeatedTime, time_parser
 
 _CHUNK_BYTES = 64 << 20
 _GIVEN_ROWS = """(SELECT unnest(from_json(?, '[["VARCHAR"]]')) AS cells)"""

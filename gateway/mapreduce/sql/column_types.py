@@ -21,10 +21,10 @@ from gateway.mapreduce.sql.cell_table import CellTable, is_present
 from gateway.mapreduce.sql.database import distinct_names
 from gateway.mapreduce.sql.time_columns import CLOCK, DATE_FORMATS, DAY_LETTERS, time_layout
 from underlay.data import rules
-from underlay.data.tables.cells import decimal_sign, name_of, number_of, value_parser
-from underlay.data.tables.column_types import type_of
+from underlay.data.tables.columns.column_types import type_of
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.options import TableOptions
+from underlay.data.tables.parsing.cells import decimal_sign, name_of, number_of, value_parser
 from underlay.diagnostics import Diagnostic, Rule
 from underlay.errors import InputError
 

@@ -4,7 +4,7 @@ As a job, it reads each group of the store at one revision. A batch is gzipped J
 `plain_readings`. Both are compressed, because they pass through the store (`engine.query_copies`).
 
 A *plain* reading is one number and perhaps its unit. A *remainder* is a record with the cells of an imported
-row that its readings do not hold (`gateway.import_records.tables`).
+row that its readings do not hold (`gateway.storage.import_records.tables`).
 """
 
 from __future__ import annotations
@@ -17,7 +17,6 @@ from typing import Any, BinaryIO
 import msgspec
 from xxhash import xxh3_128_digest
 
-from gateway.import_records.tables import REMAINDER_KIND
 from gateway.mapreduce.columnar.stored import StoredPiece
 from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.inputs import Selection
@@ -29,6 +28,7 @@ from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.sql.plain_readings import encode_plain
 from gateway.observations.readings import is_event, notes_of
 from gateway.observations.validation import UNNUMBERED, UNNUMBERED_MIN
+from gateway.storage.import_records.tables import REMAINDER_KIND
 
 _BATCH_BYTES = 1 << 20
 _PIECE_BYTES = VALUE_BYTES_MAX - 16

@@ -12,7 +12,7 @@ from gateway.mapreduce.model.levels import LEVELS, MIXED_LEVELS, level_column
 from gateway.mapreduce.output.parquet import quoted
 from gateway.mapreduce.sql.usage import QueryUsage
 from underlay.data.tables.ambiguity import Ambiguous, Choice
-from underlay.data.tables.distinct import distinct_rows
+from underlay.data.tables.detecting.distinct import distinct_rows
 
 
 def check_levels(database: Any, usage: QueryUsage, plan: InputPlan, headings: Iterable[str]) -> None:

@@ -23,9 +23,9 @@ from typing import Any
 
 import msgspec
 
-from gateway.import_records.tables import ImportedTable
-from gateway.mapreduce.model.imported_rows import Exported, RowBuilder, TableRow
+from gateway.mapreduce.model.stored.imported_rows import Exported, RowBuilder, TableRow
 from gateway.mapreduce.output.parquet import literal
+from gateway.storage.import_records.tables import ImportedTable
 
 # The placeholders are arbitrary numbers that are unlikely to be in any other cell.
 _VALUE_PLACEHOLDER = 918_273_645_546

@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from gateway.import_records.tables import ImportedTable
 from gateway.mapreduce.compute.stored_series import MIXES_UNITS, about_series
-from gateway.mapreduce.model.imported_kinds import imported_kinds
+from gateway.mapreduce.model.stored.imported_kinds import imported_kinds
 from gateway.mapreduce.sql.usage import QueryUsage
+from gateway.storage.import_records.tables import ImportedTable
 from underlay.diagnostics import Diagnostic
 
 _SERIES = "SELECT device, kind, flatten(list(DISTINCT json_keys(fields))) FROM exported GROUP BY 1, 2"

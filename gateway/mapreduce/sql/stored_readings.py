@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from gateway.import_records.tables import ImportedTable
-from gateway.mapreduce.model.imported_kinds import imported_kinds, live_kinds
+from gateway.mapreduce.model.stored.imported_kinds import imported_kinds, live_kinds
 from gateway.mapreduce.output.parquet import literal
 from gateway.mapreduce.sql.cell_table import is_present
 from gateway.mapreduce.sql.usage import QueryUsage
-from underlay.data.tables.event_logs import EVENT_KIND
-from underlay.data.tables.views import spelling_in
+from gateway.storage.import_records.tables import ImportedTable
+from underlay.data.tables.columns.event_logs import EVENT_KIND
+from underlay.data.tables.columns.views import spelling_in
 
 
 def spell_as_in_query(database: Any, tables: Sequence[ImportedTable], usage: QueryUsage) -> None:

@@ -6,8 +6,8 @@ The DuckDB table `exported` has the stored records (`readings`). To bound the me
 of one span of time after another, and passes them on to a table of cells for each imported table.
 
 A *remainder* is a record with the cells of an imported row that its readings do not hold
-(`gateway.import_records.tables`). A row is *uncertain* if the store cannot tell which readings belong to it
-(`model.imported_rows`).
+(`gateway.storage.import_records.tables`). A row is *uncertain* if the store cannot tell which readings belong
+to it (`model.imported_rows`).
 """
 
 from __future__ import annotations
@@ -22,8 +22,7 @@ from typing import Any
 
 import msgspec
 
-from gateway.import_records.tables import REMAINDER_KIND, ImportedTable
-from gateway.mapreduce.model.imported_rows import VALUE_FIELDS, Exported, RowBuilder, TableRow
+from gateway.mapreduce.model.stored.imported_rows import VALUE_FIELDS, Exported, RowBuilder, TableRow
 from gateway.mapreduce.output.parquet import literal
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.sql.cell_table import CellTable
@@ -34,6 +33,7 @@ from gateway.mapreduce.sql.plain_rows import create_templates, rebuild_plain
 from gateway.mapreduce.sql.readings import field_columns, readings_of_export
 from gateway.mapreduce.sql.table_choice import LIVE, KeyColumns, create_source, question, related, tells_apart
 from gateway.mapreduce.sql.usage import QueryUsage
+from gateway.storage.import_records.tables import REMAINDER_KIND, ImportedTable
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError

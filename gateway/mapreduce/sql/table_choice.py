@@ -13,11 +13,11 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
-from gateway.import_records.tables import ImportedTable
 from gateway.mapreduce.output.parquet import quoted
 from gateway.mapreduce.sql.database import distinct_names
 from gateway.mapreduce.sql.source import united
 from gateway.mapreduce.sql.usage import QueryUsage
+from gateway.storage.import_records.tables import ImportedTable
 from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.errors import InputError, unknown
 

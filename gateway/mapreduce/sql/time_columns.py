@@ -7,10 +7,10 @@ from collections.abc import Callable, Iterable
 
 from msgspec.structs import replace
 
-from underlay.data.tables import times
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.recording_times import is_offset
+from underlay.data.tables.parsing import times
+from underlay.data.tables.parsing.recording_times import is_offset
 
 _DAY_ORDERS = ("dmy", "mdy", "ymd")
 DATE_FORMATS = ("iso", *_DAY_ORDERS)

@@ -40,9 +40,9 @@ from gateway.mapreduce.unit_trials.value_trials import (
     outputs_of,
 )
 from underlay.data.meaning import base_unit, convert, unit_name
-from underlay.data.tables.headings import heading_of
+from underlay.data.tables.checking.units import units_as_read
+from underlay.data.tables.columns.headings import heading_of
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.units import units_as_read
 
 KEYS_MAX = 20_000
 """The number of keys that a task may report, so that its report fits in a value of the store."""

@@ -42,7 +42,7 @@ from gateway.mapreduce.unit_trials.expectation import (
 )
 from gateway.mapreduce.unit_trials.proofs import converts_formula, converts_operands, differ_by_calibration
 from underlay.data.meaning import UNIT_NAMES, base_unit, convert, is_one_of, names_a_unit, unit_name
-from underlay.data.tables.units import units_as_read
+from underlay.data.tables.checking.units import units_as_read
 
 _SIZES = ("value", "value * (1.01 + rowid % 7 / 100)", "value * 1000", "value / 1000")
 _VALUES = (*_SIZES, "-value - 1000")

@@ -6,7 +6,7 @@ they are the functions of `kv.service`, and raise the same errors, or `DamagedBl
 Packing only moves entries into blocks. So a command that handles the loose keys first misses none.
 
 A *loose* reading has a key of its own, and a *packed* one is a row of a compressed *block*
-(`gateway.series`). A large observation is stored in *chunks*, and its own key holds a *manifest*
+(`gateway.storage.series`). A large observation is stored in *chunks*, and its own key holds a *manifest*
 (`gateway.storage.large_observations`).
 """
 
@@ -18,11 +18,11 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TypeVar
 
-from gateway.retention.pages import series_of
-from gateway.series.keys import ENTRY_KEY, PREFIX, BlockKey, end_of
-from gateway.series.reader import PAGE_KEYS, SeriesPage, SeriesReader
 from gateway.storage.large_observations import Manifest
+from gateway.storage.retention.pages import series_of
 from gateway.storage.script import ROUTE_BY_KEY, Script
+from gateway.storage.series.keys import ENTRY_KEY, PREFIX, BlockKey, end_of
+from gateway.storage.series.reader import PAGE_KEYS, SeriesPage, SeriesReader
 from kv.client.tcp_client import Store, StoreFailed, value_of
 from kv.operations import Command
 from kv.service import data
@@ -191,7 +191,7 @@ def _delete_from_first_block(keys: list[bytes], reader: SeriesReader) -> Script[
     stored, end = yield from reader.stored_blocks(keys[0], end_of(series_of(keys[0])), limit=1)
     if not stored:
         return [], end
-    from gateway.series.editing import plan_deletion  # it loads NumPy
+    from gateway.storage.series.editing import plan_deletion  # it loads NumPy
 
     packed = yield from reader.packed_values(keys[: bisect_left(keys, end)])
     commands = yield from plan_deletion(reader, packed)

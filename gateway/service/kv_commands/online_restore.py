@@ -12,7 +12,7 @@ from kv.service import Backup, SecureStore, Where
 from underlay.errors import InputError, RunFailed
 
 if TYPE_CHECKING:
-    from gateway.service.cluster import Cluster
+    from gateway.cluster.config import Cluster
 
 
 def restore_online(
@@ -35,7 +35,7 @@ def restore_online(
 
 
 def _cluster_at(where: Where) -> Cluster | None:
-    from gateway.service.cluster import FILE, load
+    from gateway.cluster.config import FILE, load
 
     if not isinstance(where, SecureStore) or where.data is None:
         return None

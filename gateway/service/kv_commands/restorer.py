@@ -6,8 +6,8 @@ service packs and nothing is in its way. Otherwise its missing entries become lo
 them later.
 
 A *loose* reading has a key of its own, and a *packed* one is a row of a compressed *block*
-(`gateway.series`). A `Row` says when a reading was stored, and a `Page` lists such rows
-(`gateway.retention.pages`).
+(`gateway.storage.series`). A `Row` says when a reading was stored, and a `Page` lists such rows
+(`gateway.storage.retention.pages`).
 """
 
 from __future__ import annotations
@@ -19,16 +19,16 @@ from functools import partial
 from itertools import groupby
 from random import Random
 
-from gateway.retention import limit_record
-from gateway.retention.pages import Page, Row, decode_rows, encode_pages, series_of
-from gateway.series import DamagedBlock
-from gateway.series.block import Block
-from gateway.series.codec import decode_block
-from gateway.series.editing import replacement
-from gateway.series.keys import UNDATED, BlockKey, after
-from gateway.series.reader import SeriesReader
 from gateway.service.kv_commands.keys import commit, run_with_reader
+from gateway.storage.retention import limit_record
+from gateway.storage.retention.pages import Page, Row, decode_rows, encode_pages, series_of
 from gateway.storage.script import Script
+from gateway.storage.series import DamagedBlock
+from gateway.storage.series.block import Block
+from gateway.storage.series.codec import decode_block
+from gateway.storage.series.editing import replacement
+from gateway.storage.series.keys import UNDATED, BlockKey, after
+from gateway.storage.series.reader import SeriesReader
 from kv.client.tcp_client import Store, value_of
 from kv.operations import Command
 from kv.service.recovery.online_restore import BATCH_KEYS, write_batch

@@ -18,7 +18,7 @@ from typer.testing import CliRunner, Result
 
 import topologies
 from birdhouse.cli.app import app
-from birdhouse.cli.catalogue import TOPICS, examples
+from birdhouse.cli.experiments.catalogue import TOPICS, examples
 from birdhouse.cli.settings import parse_settings
 from topologies import api
 from topologies.running import comparison, fabrics, runner

@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 from birdhouse.cli.app import app
 from gateway.mapreduce.api import job_runs
 from tests.underlay.data.diagnosed import text_of
-from topologies.planning.replays import load_replay
+from topologies.planning.sensing.replays import load_replay
 from topologies.spec.model import SensorSettings
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError

@@ -16,7 +16,7 @@ from birdhouse.cli import features
 from birdhouse.cli.doctor import doctor
 from edge.mqtt.broker_check import APPARMOR_RULES, check_private_broker, check_star_broker
 from edge.mqtt.private_broker import PrivateBroker
-from gateway.service.cluster_folder import ensure_local, open_machine
+from gateway.cluster.folder import ensure_local, open_machine
 from gateway.service.serving import check_broker, serve
 from tests.edge.mqtt.loopback import needs_mosquitto
 from tests.ports import free_port

@@ -5,7 +5,8 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
-from birdhouse.cli import app, kv
+from birdhouse.cli import app
+from birdhouse.cli.store import kv
 from underlay.errors import InputError
 
 COMMANDS = [

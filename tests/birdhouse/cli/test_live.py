@@ -9,10 +9,10 @@ import pytest
 from typer.testing import CliRunner
 
 from birdhouse.cli.app import app
-from birdhouse.cli.live import print_endpoints
+from birdhouse.cli.experiments.live import print_endpoints
 from tests.underlay.emulation.run.journals import killed_while_making
 from topologies.planning.deployment import Endpoint
-from topologies.running.live import choose_run
+from topologies.running.live_networks.live import choose_run
 from underlay import faults
 from underlay.emulation.run import cleanup, control
 from underlay.errors import InputError

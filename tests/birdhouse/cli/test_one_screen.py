@@ -2,7 +2,7 @@
 
 import pytest
 
-from birdhouse.cli.one_screen import one_screen
+from birdhouse.cli.experiments.one_screen import one_screen
 
 
 @pytest.mark.parametrize("name", ["star", "star, " + "key=value, " * 9])

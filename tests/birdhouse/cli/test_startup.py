@@ -19,7 +19,7 @@ ROOT = Path(__file__).parents[3]
 LIBRARIES = {"aiocoap", "asyncio", "distributed", "dns", "duckdb", "fastapi", "jinja2", "matplotlib"}
 LIBRARIES |= {"mininet", "networkx", "paho", "rocksdict", "scapy"}
 OPTIONAL_PARTS = {"gateway.mapreduce.compute.tasks", "gateway.node", "kv.machine", "topologies.studies"}
-OPTIONAL_PARTS |= {"topologies.spec.files.formats", "underlay.data.tables.rows"}
+OPTIONAL_PARTS |= {"topologies.spec.files.formats", "underlay.data.tables.parsing.rows"}
 PACKAGES = {"birdhouse", "edge", "gateway", "kv", "topologies", "underlay"}
 COMMANDS = [
     # The command, the most modules of ours that it may load, and what else it does not need.

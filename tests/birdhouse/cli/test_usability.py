@@ -16,7 +16,7 @@ from typer.testing import CliRunner
 
 from birdhouse.cli import tables
 from birdhouse.cli.app import app
-from birdhouse.cli.catalogue import TOPICS
+from birdhouse.cli.experiments.catalogue import TOPICS
 from birdhouse.cli.sudo import owned_by_caller
 
 ROOT = Path(__file__).parents[3]

@@ -11,8 +11,8 @@ import pytest
 from tests.gateway.dashboard.devtools import CHROMIUM, Browser
 from tests.gateway.dashboard.page import LIVE, THUMBNAILS
 from tests.gateway.dashboard.stand_in import PHOTOGRAPH
-from tests.gateway.http.contract import Contract
-from tests.gateway.http.hosting import document
+from tests.gateway.ingest.http.contract import Contract
+from tests.gateway.ingest.http.hosting import document
 from tests.gateway.service.served import served
 from tests.waiting import PATIENCE_S, until
 

@@ -4,8 +4,8 @@ import pytest
 
 from gateway.node import GatewayConfig
 from tests.gateway.dashboard.devtools import CHROMIUM, Browser
-from tests.gateway.http.contract import Contract
-from tests.gateway.http.hosting import HOSTS, Cluster, document, running
+from tests.gateway.ingest.http.contract import Contract
+from tests.gateway.ingest.http.hosting import HOSTS, Cluster, document, running
 from tests.waiting import until
 
 pytestmark = pytest.mark.integration

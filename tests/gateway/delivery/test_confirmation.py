@@ -11,7 +11,7 @@ from edge.sink import Unreadable
 from gateway.delivery.spool import Bounds
 from gateway.messages import NODE, Devices, Ignored, IgnoredTopics, Offered, TimeRange, Undated
 from gateway.node import Gateway, GatewayConfig
-from gateway.retention.limits import Retention
+from gateway.storage.retention.limits import Retention
 from kv.tiers import tier
 from tests.gateway.scene import HOSTS, Endpoint, Scene, ToGateway, client_of, ids, make_observations
 from underlay.faults import Crash, Heal, LoseDisk, Partition, Restart

@@ -7,7 +7,7 @@ import pytest
 
 from edge.observation import Observation, ObservationId
 from gateway.delivery.routing.routes import Condition, Route, Table
-from gateway.http.health import reading_metrics
+from gateway.ingest.http.endpoints.health import reading_metrics
 from gateway.mapreduce import Record
 from gateway.messages import DeviceState, Latest
 

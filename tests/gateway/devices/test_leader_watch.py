@@ -7,9 +7,9 @@ import pytest
 from msgspec.structs import replace
 
 from gateway.devices import recovery
-from gateway.http import reads
-from gateway.http.errors import Problem
-from gateway.http.node_client import NodeError
+from gateway.ingest.http.clients.node_client import NodeError
+from gateway.ingest.http.endpoints import reads
+from gateway.ingest.http.errors import Problem
 from gateway.messages import Devices, HealthCheck
 from gateway.node import GatewayConfig
 from kv.integrity.replica import CheckedReplica

@@ -19,10 +19,10 @@ from edge.mqtt.messages import (
 from edge.observation import Arrived, Observation
 from edge.sink import Busy, Kept, Unreadable
 from edge.star import Star, SubscribeConfig, Subscriber
-from gateway.formats.decoder import Decoder
-from gateway.formats.source import READY_MADE
 from gateway.ingest.shards import Shard
 from gateway.node import Gateway
+from gateway.observations.formats.decoder import Decoder
+from gateway.observations.formats.source import READY_MADE
 from gateway.observations.readings import decode_reading
 from topologies.planning.building import build_experiment
 from topologies.planning.deployment import unending

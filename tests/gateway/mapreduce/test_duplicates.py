@@ -23,8 +23,8 @@ from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.inputs import ExpectedInput, Selection, plan_inputs
 from tests.gateway.mapreduce.scene import IMPORT, Scene
 from underlay.data.tables.ambiguity import Ambiguous
+from underlay.data.tables.columns.views import Wanted
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.views import Wanted
 
 START_S = 1_717_200_000
 LONG, WIDE = ("device", "t_event", "kind", "value"), ("device", "t_event", "rain", "wind")

@@ -2,16 +2,16 @@
 
 import pytest
 
-from gateway.importing.checking import InputFiles
+from gateway.imports.client.checking import InputFiles
 from gateway.mapreduce.api.job_sql import run_sql
 from gateway.mapreduce.compute import map_attempt
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.output.diagnosis import diagnose
-from tests.gateway.importing.pipeline import read_and_sort
-from underlay.data.tables.blocks import blocks
+from tests.gateway.imports.client.pipeline import read_and_sort
+from underlay.data.tables.opening.blocks import blocks
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.rows import Reading, readings
+from underlay.data.tables.parsing.rows import Reading, readings
 from underlay.data.tables.schema_saving import common_schema, for_later_files
 from underlay.data.tables.series import layout_of
 

@@ -3,10 +3,10 @@
 import pytest
 
 from birdhouse import query
+from underlay.data.tables.columns.views import Wanted, view
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.selection import layouts_for
 from underlay.data.tables.series import layout_of, summary
-from underlay.data.tables.views import Wanted, view
 
 
 def table(folder, *lines):

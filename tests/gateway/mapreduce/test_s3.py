@@ -15,8 +15,8 @@ from gateway.mapreduce.executors.on_dask import plan_on_dask, run_on_dask
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.inputs import plan_inputs
 from tests.s3_server import KEY_ID, SECRET, s3_server
-from underlay.data.tables import s3
-from underlay.data.tables.locations import input_files
+from underlay.data.tables.opening import s3
+from underlay.data.tables.opening.locations import input_files
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 from underlay.support.pool import dask_client

@@ -13,8 +13,8 @@ from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.inputs import plan_inputs
 from tests.s3_server import use_only
-from underlay.data.tables import s3
-from underlay.data.tables.locations import input_files
+from underlay.data.tables.opening import s3
+from underlay.data.tables.opening.locations import input_files
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration

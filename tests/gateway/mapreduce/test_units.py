@@ -13,7 +13,7 @@ import birdhouse
 from birdhouse.cli.app import app
 from birdhouse.queries import QueryResult
 from edge.observation import Observation, ObservationId
-from gateway.http import answers
+from gateway.ingest.http import answers
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.api.job_outputs import summary_lines
 from gateway.mapreduce.api.job_runs import run

@@ -5,8 +5,8 @@ import shutil
 from typer.testing import CliRunner
 
 from birdhouse.cli.app import app
+from gateway.cluster.config import Host
 from gateway.service import cluster_admin
-from gateway.service.cluster import Host
 from gateway.service.ports import chosen_ports
 from tests.ports import free_port
 from underlay.security.credentials import Credentials, Role, load_token

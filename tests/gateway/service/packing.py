@@ -6,8 +6,8 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
-from gateway.series.keys import PREFIX, BlockKey
-from gateway.service.cluster_folder import store_of
+from gateway.cluster.folder import store_of
+from gateway.storage.series.keys import PREFIX, BlockKey
 from kv import service
 from kv.client import Client
 from kv.transactions import Transaction
@@ -39,7 +39,7 @@ def _packs(command) -> bool:
 
 def _main(crash_file: Path) -> None:
     from birdhouse.cli import main
-    from gateway.packing import backlog, packer
+    from gateway.storage.packing import backlog, packer
 
     call = Client.call
 

@@ -14,9 +14,9 @@ from threading import Thread
 import pytest
 
 import birdhouse
+from gateway.cluster.config import parse
 from gateway.delivery.destinations.webhook import Post
 from gateway.delivery.destinations.webhook_binding import post
-from gateway.service.cluster import parse
 from tests.gateway.service.served import served
 from tests.waiting import until
 from underlay.errors import InputError

@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from edge.mqtt.client_packets import packet, string
-from gateway.service.cluster_folder import identity_in
-from tests.gateway.formats.exif_pictures import taken_at
+from gateway.cluster.folder import identity_in
+from tests.gateway.observations.formats.exif_pictures import taken_at
 from tests.gateway.service.mqtt_clients import picture, publish, stored
 from tests.gateway.service.served import served
 from tests.needs import skip_or_fail

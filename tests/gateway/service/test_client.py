@@ -3,9 +3,9 @@
 import pytest
 
 from birdhouse.cli.tokens import DEFAULT_URL, api_client
-from gateway.http.server import HttpBinding, HttpConfig
-from gateway.service.cluster import DEFAULT_FOLDER
-from gateway.service.cluster_folder import ensure_local, open_machine
+from gateway.cluster.config import DEFAULT_FOLDER
+from gateway.cluster.folder import ensure_local, open_machine
+from gateway.ingest.http.server import HttpBinding, HttpConfig
 from tests.ports import free_port
 from tests.underlay.security.ports import IP, running
 from underlay.errors import InputError

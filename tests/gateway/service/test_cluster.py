@@ -6,11 +6,11 @@ import shutil
 import pytest
 from cryptography import x509
 
+from gateway.cluster.config import FILE, Host, load, parse
+from gateway.cluster.folder import ensure_local, identity_in, open_machine
+from gateway.cluster.text import with_value
 from gateway.service import cluster_admin
 from gateway.service.announcement import announcement
-from gateway.service.cluster import FILE, Host, load, parse
-from gateway.service.cluster_folder import ensure_local, identity_in, open_machine
-from gateway.service.cluster_text import with_value
 from gateway.service.options import Options
 from gateway.service.serving import serve
 from underlay.errors import InputError

@@ -7,11 +7,11 @@ from contextlib import ExitStack
 import pytest
 
 from birdhouse import import_files, undo_import
+from gateway.cluster.config import load, read_text
+from gateway.cluster.folder import ensure_local, save_text, store_of
+from gateway.cluster.text import with_value
 from gateway.service import cluster_admin, cluster_replacement
-from gateway.service.cluster import load, read_text
-from gateway.service.cluster_folder import ensure_local, save_text, store_of
 from gateway.service.cluster_replacement import begin, finish
-from gateway.service.cluster_text import with_value
 from gateway.service.ports import chosen_ports
 from kv import service
 from tests.gateway.service.administration import birdhouse, init_cluster

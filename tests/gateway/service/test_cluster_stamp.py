@@ -6,10 +6,10 @@ from typing import Literal
 import msgspec
 import pytest
 
-from gateway.service.cluster import read_text
-from gateway.service.cluster_folder import ensure_local, open_machine, save_text
-from gateway.service.cluster_stamp import STAMP, Stamp, read_levels, read_stamp
-from gateway.service.cluster_text import with_value
+from gateway.cluster.config import read_text
+from gateway.cluster.folder import ensure_local, open_machine, save_text
+from gateway.cluster.stamp import STAMP, Stamp, read_levels, read_stamp
+from gateway.cluster.text import with_value
 
 
 class FileOfVersion2(msgspec.Struct):

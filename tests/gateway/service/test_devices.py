@@ -15,8 +15,8 @@ from typer.testing import CliRunner
 
 from birdhouse.cli.app import app
 from edge.observation import Observation, ObservationId
-from gateway.service.cluster_folder import ensure_local
-from gateway.service.cluster_text import with_value
+from gateway.cluster.folder import ensure_local
+from gateway.cluster.text import with_value
 from tests.gateway.service.served import served
 from tests.ports import free_port
 from tests.underlay.security.ports import IP, PATIENCE_S, connect, read_to_end

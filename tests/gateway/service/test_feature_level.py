@@ -4,8 +4,8 @@ from itertools import permutations, product
 
 import pytest
 
+from gateway.cluster.config import Cluster, Host
 from gateway.host_report import HostReport
-from gateway.service.cluster import Cluster, Host
 from gateway.service.feature_level import (
     UNVERIFIED_POLLS_MAX,
     SharedLevels,

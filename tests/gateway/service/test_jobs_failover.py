@@ -7,8 +7,8 @@ from contextlib import ExitStack, suppress
 import pytest
 
 from gateway.api_client import ApiError
-from gateway.service.client import client_of
-from gateway.service.cluster import load
+from gateway.cluster.client import client_of
+from gateway.cluster.config import load
 from tests.gateway.service.administration import birdhouse, init_cluster
 from tests.gateway.service.served import Served
 from tests.waiting import until

@@ -7,10 +7,10 @@ import pytest
 from msgspec.structs import replace
 
 from gateway.api_client import ApiClient, ApiError
+from gateway.cluster.config import load, read_text
+from gateway.cluster.folder import ensure_local, identity_in, save_text, store_of
+from gateway.cluster.text import with_value
 from gateway.service import cluster_revocation
-from gateway.service.cluster import load, read_text
-from gateway.service.cluster_folder import ensure_local, identity_in, save_text, store_of
-from gateway.service.cluster_text import with_value
 from gateway.service.ports import chosen_ports
 from kv import service
 from tests.gateway.service.administration import admin_token, birdhouse, create, deliver, tokens

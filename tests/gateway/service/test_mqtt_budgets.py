@@ -4,9 +4,9 @@ import asyncio
 from unittest.mock import AsyncMock, Mock
 
 from edge.mqtt.client_packets import Publication
-from gateway.service.mqtt_budgets import NodeClient, SlowReaders
-from gateway.service.mqtt_intake import Origin
-from gateway.service.mqtt_local import Decided
+from gateway.ingest.mqtt.budgets import NodeClient, SlowReaders
+from gateway.ingest.mqtt.intake import Origin
+from gateway.ingest.mqtt.local import Decided
 from underlay.hosting.uploads import MEMORY_BYTES_MAX
 
 

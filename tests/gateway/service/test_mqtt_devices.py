@@ -9,8 +9,8 @@ from contextlib import contextmanager
 import paho.mqtt.client as paho
 import pytest
 
-from gateway.formats.source import Source
-from gateway.service.mqtt_topics import DeviceTopics
+from gateway.ingest.mqtt.topics import DeviceTopics
+from gateway.observations.formats.source import Source
 from tests.gateway.service.mqtt_clients import publish, stored
 from tests.gateway.service.served import BIRDHOUSE, served
 from tests.waiting import until

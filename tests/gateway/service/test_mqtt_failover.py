@@ -10,10 +10,10 @@ from edge.mqtt.model_broker import BrokerConfig
 from edge.mqtt.model_client import ModelClient
 from edge.mqtt.mosquitto import mosquitto
 from edge.mqtt.paho_binding import PahoBinding
+from gateway.ingest.mqtt.intake import Contents
+from gateway.ingest.mqtt.remote import RemoteIngest
 from gateway.messages import Ask, TimeRange
 from gateway.node import Gateway, GatewayConfig
-from gateway.service.mqtt_intake import Contents
-from gateway.service.mqtt_remote import RemoteIngest
 from kv.tiers import tier
 from tests.gateway.scene import HOSTS, Endpoint, ToGateway, client_of
 from underlay.faults import Crash, LinkDown, LinkUp, Restart

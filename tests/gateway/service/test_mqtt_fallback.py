@@ -12,7 +12,7 @@ from edge.mqtt.client_packets import SUBSCRIBE, Login, packet
 from edge.mqtt.durable_broker import read_header
 from edge.mqtt.messages import REFUSED, Acknowledge, Connect, Connected, Failed, Received
 from edge.mqtt.remote import RemoteBinding
-from gateway.service.mqtt import RemoteBroker
+from gateway.ingest.mqtt.endpoint import RemoteBroker
 from tests.edge.mqtt.streams import PUBACK, publish
 from tests.gateway.service.mqtt_clients import stored
 from tests.gateway.service.served import Served

@@ -6,12 +6,12 @@ import pytest
 
 from edge.mqtt.client_packets import Publication
 from edge.sink import Busy, Kept
-from gateway.formats.source import ESPHOME, READY_MADE, Source
+from gateway.ingest.mqtt.intake import Intake, Origin
+from gateway.ingest.mqtt.local import LocalIngest, Submitted
 from gateway.messages import Decision, Ignored, Judged, Offered, Skipped
+from gateway.observations.formats.source import ESPHOME, READY_MADE, Source
 from gateway.observations.readings import GAP_PAYLOAD
 from gateway.observations.validation import Limits
-from gateway.service.mqtt_intake import Intake, Origin
-from gateway.service.mqtt_local import LocalIngest, Submitted
 from tests.scripted import ScriptedContext
 from underlay.security.credentials import Principal, Role
 

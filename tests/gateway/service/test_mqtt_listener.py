@@ -14,7 +14,7 @@ import pytest
 
 from edge.mqtt.client_packets import packet, string
 from edge.mqtt.mosquitto import find_mosquitto
-from gateway.service.mqtt_listener import Listener, ListenerBinding
+from gateway.ingest.mqtt.listener import Listener, ListenerBinding
 from tests.gateway.service.mqtt_clients import command, picture, publish, stored, stored_pictures
 from tests.gateway.service.served import served
 from tests.ports import free_port
@@ -263,7 +263,7 @@ def test_a_client_other_than_the_owner_needs_a_token(service, tmp_path, monkeypa
 
 
 def test_a_stall_within_a_small_packet_times_out_and_idleness_does_not(service, tmp_path, monkeypatch):
-    monkeypatch.setattr("gateway.service.mqtt_relay.STALL_S", 0.01, raising=False)
+    monkeypatch.setattr("gateway.ingest.mqtt.relay.STALL_S", 0.01, raising=False)
 
     def stall(port):
         listener = Mock(port=lambda _: port)

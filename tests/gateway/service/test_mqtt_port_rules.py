@@ -11,13 +11,13 @@ import pytest
 
 from edge.mqtt.bridge_replay import PAUSE_S
 from edge.mqtt.client_packets import Login, packet, string
+from gateway.ingest.mqtt import relay as mqtt_relay
+from gateway.ingest.mqtt.budgets import NodeClient, SlowReaders
+from gateway.ingest.mqtt.listener import Listener, ListenerBinding
+from gateway.ingest.mqtt.local import Decided, LocalIngest
+from gateway.ingest.mqtt.relay import Shared
 from gateway.messages import Decision, Judged, Offered
 from gateway.observations.validation import Limits
-from gateway.service import mqtt_relay
-from gateway.service.mqtt_budgets import NodeClient, SlowReaders
-from gateway.service.mqtt_listener import Listener, ListenerBinding
-from gateway.service.mqtt_local import Decided, LocalIngest
-from gateway.service.mqtt_relay import Shared
 from tests.edge.mqtt.streams import PING, PUBACK, PUBREL, Peer, connect, in_loop, publish, settle, wait
 from tests.gateway.scripted_tier import ScriptedTier
 from tests.scripted import ScriptedContext
@@ -208,7 +208,7 @@ async def test_unreadable_input_that_is_too_large_to_keep_is_not_acknowledged(po
 
 @in_loop
 async def test_all_clients_share_a_bound_on_what_waits_for_the_store(tmp_path, monkeypatch):
-    monkeypatch.setattr("gateway.service.mqtt_budgets._SMALL_MESSAGES_BYTES_MAX", 1)
+    monkeypatch.setattr("gateway.ingest.mqtt.budgets._SMALL_MESSAGES_BYTES_MAX", 1)
     port = Port(tmp_path)
     for _ in range(2):
         client, _ = await port.session()

@@ -15,8 +15,8 @@ from msgspec.structs import replace
 
 from edge.mqtt.messages import Connect
 from edge.mqtt.remote import RemoteBinding
-from gateway.service.cluster_folder import ensure_local
-from gateway.service.mqtt import find_mosquitto, remote_broker
+from gateway.cluster.folder import ensure_local
+from gateway.ingest.mqtt.endpoint import find_mosquitto, remote_broker
 from gateway.service.ports import chosen_ports
 from tests.gateway.service.mqtt_clients import dead_letters, picture, publish, stored, stored_pictures
 from tests.gateway.service.served import Served, served

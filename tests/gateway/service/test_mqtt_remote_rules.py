@@ -17,13 +17,13 @@ from edge.mqtt.messages import (
     Subscribed,
 )
 from edge.sink import BrokerState, Kept, Unreadable
-from gateway.formats.source import Source
+from gateway.ingest.mqtt import deliveries as mqtt_deliveries
+from gateway.ingest.mqtt.claim import POLL_S, SILENT_POLLS, SessionRecord
+from gateway.ingest.mqtt.remote import RemoteIngest
+from gateway.ingest.mqtt.subscriptions import Subscriptions
 from gateway.messages import Decision, Judged, Offered, Unidentified
+from gateway.observations.formats.source import Source
 from gateway.observations.validation import UNNUMBERED_MIN, Limits
-from gateway.service import mqtt_deliveries
-from gateway.service.mqtt_claim import POLL_S, SILENT_POLLS, SessionRecord
-from gateway.service.mqtt_remote import RemoteIngest
-from gateway.service.mqtt_subscriptions import Subscriptions
 from tests.gateway.scripted_tier import ScriptedTier
 from tests.scripted import ScriptedContext
 
@@ -161,7 +161,7 @@ def test_a_closed_connection_acknowledges_nothing_and_gives_the_session_up():
 
 
 def test_a_gateway_that_gave_the_session_up_pauses_and_first_stores_what_is_left(monkeypatch):
-    monkeypatch.setattr("gateway.service.mqtt_remote._LEFT_OVER_BYTES_MAX", 1)
+    monkeypatch.setattr("gateway.ingest.mqtt.remote._LEFT_OVER_BYTES_MAX", 1)
     reader = Reader().connect()
     for polls, messages in ((1, []), (10, [message(1)])):
         offers = reader.receive(*messages, Disconnected("hub", "closed"))
@@ -197,7 +197,7 @@ def test_a_connection_is_given_up_only_when_all_subscriptions_are_refused(last_c
 
 
 def test_the_pause_between_failed_connections_is_bounded(monkeypatch):
-    monkeypatch.setattr("gateway.service.mqtt_remote._PAUSE_POLLS_MAX", 3)
+    monkeypatch.setattr("gateway.ingest.mqtt.remote._PAUSE_POLLS_MAX", 3)
     reader = Reader()
     for _ in range(5):
         reader.connect().receive(Disconnected("hub", "closed"))

@@ -7,8 +7,8 @@ from itertools import permutations, product
 import pytest
 
 from edge.mqtt.messages import REFUSED, Connected, Received, Subscribe, Subscribed, topic_matches
-from gateway.formats.source import Source
-from gateway.service.mqtt_subscriptions import Subscriptions
+from gateway.ingest.mqtt.subscriptions import Subscriptions
+from gateway.observations.formats.source import Source
 
 TOPICS = ["/".join(levels) for length in (1, 2, 3) for levels in product("ab", repeat=length)]
 

@@ -5,10 +5,10 @@ import socket
 
 import pytest
 
-from gateway.service.cluster import FILE, load, read_text
-from gateway.service.cluster_folder import open_machine, save_text
+from gateway.cluster.config import FILE, load, read_text
+from gateway.cluster.folder import open_machine, save_text
+from gateway.cluster.text import with_value
 from gateway.service.cluster_revocation import begin
-from gateway.service.cluster_text import with_value
 from gateway.service.options import Options
 from gateway.service.reloading import SettingsReader
 from tests.gateway.service.administration import admin_token, create, deliver, tokens

@@ -7,19 +7,19 @@ from types import SimpleNamespace
 
 import pytest
 
-from gateway.retention.pages import Page, Row, decode_rows, encode_pages
-from gateway.series.codec import decode_block, encode_blocks
-from gateway.series.editing import plan_insertion
-from gateway.series.keys import UNDATED, BlockKey
-from gateway.series.reader import SeriesReader
-from gateway.service.cluster_folder import ensure_local, store_of
+from gateway.cluster.folder import ensure_local, store_of
 from gateway.service.kv_commands.online_restore import _packs
 from gateway.service.kv_commands.restorer import Restorer
+from gateway.storage.retention.pages import Page, Row, decode_rows, encode_pages
+from gateway.storage.series.codec import decode_block, encode_blocks
+from gateway.storage.series.editing import plan_insertion
+from gateway.storage.series.keys import UNDATED, BlockKey
+from gateway.storage.series.reader import SeriesReader
 from kv.client import tcp_client
 from kv.operations import Operation
 from kv.service.recovery import online_restore
 from kv.service.recovery.backup_file import Keys
-from tests.gateway.series.samples import MAY_S, Store, block_of, random_entries
+from tests.gateway.storage.series.samples import MAY_S, Store, block_of, random_entries
 
 
 class Target(Store):

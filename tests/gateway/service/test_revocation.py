@@ -9,10 +9,10 @@ from typer.testing import CliRunner
 
 from birdhouse.cli.app import app
 from gateway.api_client import ApiClient, ApiError
+from gateway.cluster.config import FILE, load, read_text
+from gateway.cluster.folder import save_text, store_of
+from gateway.cluster.text import with_value
 from gateway.service import cluster_admin
-from gateway.service.cluster import FILE, load, read_text
-from gateway.service.cluster_folder import save_text, store_of
-from gateway.service.cluster_text import with_value
 from kv import service
 from tests.gateway.service.administration import admin_token, birdhouse, create, deliver, tokens
 from tests.gateway.service.served import Served, served

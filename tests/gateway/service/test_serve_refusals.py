@@ -7,9 +7,9 @@ import pytest
 from typer.testing import CliRunner
 
 from birdhouse.cli.app import app
-from gateway.service.cluster import Host
+from gateway.cluster.config import Host
+from gateway.cluster.folder import ensure_local, identity_in
 from gateway.service.cluster_admin import create
-from gateway.service.cluster_folder import ensure_local, identity_in
 from gateway.service.ports import chosen_ports
 from gateway.service.supervisor import MachineSupervisor
 from tests.ports import free_port

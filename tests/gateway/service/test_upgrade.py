@@ -14,9 +14,9 @@ from pathlib import Path
 
 import pytest
 
-from gateway.service.cluster import load
-from gateway.service.cluster_folder import store_of
-from gateway.service.cluster_stamp import read_levels
+from gateway.cluster.config import load
+from gateway.cluster.folder import store_of
+from gateway.cluster.stamp import read_levels
 from gateway.service.ports import chosen_ports
 from kv import service
 from kv.features import NEWEST

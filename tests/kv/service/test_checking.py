@@ -4,8 +4,8 @@ import shutil
 
 import pytest
 
-from birdhouse.cli.kv_check import show_checks
-from birdhouse.cli.kv_tables import show
+from birdhouse.cli.store.kv_check import show_checks
+from birdhouse.cli.store.kv_tables import show
 from kv import service
 from kv.operations import Operation
 from kv.service.diagnosis import differences, disk_reports

@@ -5,7 +5,7 @@ from collections import Counter
 import pytest
 
 import topologies
-from birdhouse.cli.outcome import print_comparison
+from birdhouse.cli.experiments.outcome import print_comparison
 from kv.machine import KeyValueMachine
 from kv.operations import Outcome
 from tests.topologies.clients.runs import SHARDED, run, spec_file

@@ -3,7 +3,7 @@
 import pytest
 
 import topologies
-from birdhouse.cli.timeline import timeline
+from birdhouse.cli.experiments.timeline import timeline
 from tests.topologies.faults.schedules import spec_of
 from topologies.faults.explicit import applied, explicit_faults, tables_of, with_faults
 from topologies.network.topology import build_topology

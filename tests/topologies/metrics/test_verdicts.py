@@ -10,7 +10,7 @@ from edge.caching.cache import CacheEntry
 from edge.observation import Observed
 from edge.sink import Kept, Sink
 from gateway.delivery.destinations.store import StoreDestination
-from gateway.intake.admission import Admitter
+from gateway.ingest.intake.admission import Admitter
 from gateway.node import Gateway
 from kv.client import Client
 from kv.messages import Answered

@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from topologies.network.topology import build_topology
-from topologies.planning.pace import paces, receive_waits_s
+from topologies.planning.timing.pace import paces, receive_waits_s
 from topologies.spec.model import Spec
 
 

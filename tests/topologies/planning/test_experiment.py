@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from birdhouse.cli.catalogue import examples
+from birdhouse.cli.experiments.catalogue import examples
 from edge.gossip.peer import GossipConfig
 from tests.topologies.planning.plans import SMALL, changed, simulated
 from topologies.network.topology import build_topology

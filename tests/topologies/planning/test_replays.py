@@ -5,7 +5,7 @@ import pytest
 
 import birdhouse
 from topologies.planning.building import build_experiment
-from topologies.planning.replays import unit_diagnostics
+from topologies.planning.sensing.replays import unit_diagnostics
 from topologies.spec.reader import parse_spec, to_toml
 from underlay.errors import InputError
 

@@ -18,7 +18,7 @@ from topologies.planning.building import build_experiment
 from topologies.planning.deployment import unending
 from topologies.planning.plan import build_plan
 from topologies.planning.resumption import resume, resumed_plan
-from topologies.running.data_folder import RECORD, kept_folder, temporary_folder
+from topologies.running.live_networks.data_folder import RECORD, kept_folder, temporary_folder
 from topologies.spec.reader import parse_spec
 from underlay.emulation.run import cleanup
 from underlay.errors import InputError, RunFailed

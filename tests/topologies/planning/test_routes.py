@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 import topologies
-from birdhouse.cli.routes import explain_routing
+from birdhouse.cli.service.routes import explain_routing
 from edge.mqtt.packets import BROKER
 from topologies.planning.building import build_experiment
 from topologies.planning.plan import build_plan

@@ -10,7 +10,7 @@ from tests.topologies.simulating import simulate
 from topologies.planning.architectures.star import deploy
 from topologies.planning.building import build_experiment
 from topologies.planning.deployment import unending
-from topologies.planning.pace import Pace, paces
+from topologies.planning.timing.pace import Pace, paces
 from topologies.spec.architectures.star import StarOptions
 from underlay.links.link import LinkSpec
 from underlay.network import Channel, Device, Link, Network

@@ -3,7 +3,7 @@
 import pytest
 
 import birdhouse
-from birdhouse.cli.outcome import answer_of
+from birdhouse.cli.experiments.outcome import answer_of
 from topologies.reporting.rows import lines
 
 pytestmark = pytest.mark.experiment

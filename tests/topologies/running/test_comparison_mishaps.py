@@ -6,7 +6,7 @@ import pytest
 from rich.console import Console
 
 import topologies
-from birdhouse.cli.full_tables import survival_table
+from birdhouse.cli.experiments.full_tables import survival_table
 from tests.topologies.running.small_spec import SPEC
 from topologies.faults.victims import busiest_first
 from topologies.manifest import EmulationValidity

@@ -7,7 +7,7 @@ from topologies.manifest import EmulationValidity
 from topologies.planning.building import build_experiment
 from topologies.planning.plan import build_plan
 from topologies.running import dilation
-from topologies.running.live import keep_up
+from topologies.running.live_networks.live import keep_up
 from topologies.spec.reader import parse_spec
 from underlay.errors import InputError
 

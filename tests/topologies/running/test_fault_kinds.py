@@ -5,7 +5,7 @@ from functools import partial
 
 import pytest
 
-from gateway.http.server import PORT
+from gateway.ingest.http.server import PORT
 from tests.topologies.running.live_system import (
     COMMAND,
     PAXOS_SPEC,

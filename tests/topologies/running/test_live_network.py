@@ -18,7 +18,7 @@ import birdhouse
 from gateway.api_client import ApiClient, ApiError
 from tests.processes import is_alive
 from tests.waiting import PATIENCE_S, until
-from topologies.running.live import sink_dead_letters
+from topologies.running.live_networks.live import sink_dead_letters
 from underlay.emulation.run.cleanup import state_directory
 
 pytestmark = [pytest.mark.emulation, pytest.mark.patient]

@@ -5,7 +5,7 @@ import json
 import pytest
 
 import birdhouse
-from topologies.running import live_process
+from topologies.running.live_networks import live_process
 from underlay.kernel import cgroups, disk_image
 
 pytestmark = [pytest.mark.emulation, pytest.mark.patient]

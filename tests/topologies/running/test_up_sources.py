@@ -7,7 +7,7 @@ import pytest
 
 from tests.gateway.dashboard.devtools import CHROMIUM, Browser
 from tests.gateway.dashboard.stand_in import PHOTOGRAPH
-from tests.gateway.http.contract import Contract
+from tests.gateway.ingest.http.contract import Contract
 from tests.topologies.running.live_system import await_, output, up
 
 pytestmark = [

@@ -5,7 +5,7 @@ import re
 import pytest
 
 import topologies
-from birdhouse.cli.outcome import print_comparison
+from birdhouse.cli.experiments.outcome import print_comparison
 from topologies.spec.options import VARIANTS
 
 pytestmark = pytest.mark.experiment

@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from birdhouse.cli.catalogue import examples
+from birdhouse.cli.experiments.catalogue import examples
 from topologies import quickstart
 from topologies.network.topology import build_topology
 from topologies.spec.model import LinkSettings, Spec, Variant

@@ -9,7 +9,7 @@ import tomli_w
 import birdhouse
 from topologies.faults.timeline import timeline
 from topologies.network.topology import build_topology
-from topologies.planning.sensors import sensors_of
+from topologies.planning.sensing.sensors import sensors_of
 from topologies.spec.legacy.migration import with_old_defaults
 from topologies.spec.reader import parse_spec
 

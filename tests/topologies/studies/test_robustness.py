@@ -5,7 +5,7 @@ import shlex
 import pytest
 
 import birdhouse
-from birdhouse.cli.robustness import print_robustness
+from birdhouse.cli.experiments.robustness import print_robustness
 from birdhouse.cli.settings import parse_settings
 from topologies.network.topology import build_topology
 from topologies.reporting.answer.contenders import RunRow

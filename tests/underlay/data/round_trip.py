@@ -1,11 +1,11 @@
 """Holds every table case to one law: its saved schema gives the same records as its detection."""
 
-from underlay.data.tables.blocks import BLOCK_BYTES, blocks
+from underlay.data.tables.columns.views import as_rows
+from underlay.data.tables.opening.blocks import BLOCK_BYTES, blocks
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.rows import Reading, readings
+from underlay.data.tables.parsing.rows import Reading, readings
 from underlay.data.tables.schema_saving import schemas_of
 from underlay.data.tables.selection import layouts_for
-from underlay.data.tables.views import as_rows
 from underlay.errors import InputError
 
 

@@ -10,15 +10,15 @@ from unittest.mock import Mock
 import pytest
 
 from tests.underlay.data.forms import T
-from underlay.data.tables import detection
-from underlay.data.tables.blocks import blocks
+from underlay.data.tables.columns.views import Wanted, view
+from underlay.data.tables.detecting import detection
+from underlay.data.tables.opening.blocks import blocks
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.rows import Reading, readings
+from underlay.data.tables.parsing.rows import Reading, readings
+from underlay.data.tables.parsing.times import day_order
 from underlay.data.tables.schema_saving import common_schema
 from underlay.data.tables.selection import layouts_for
 from underlay.data.tables.series import layout_of, layouts_of
-from underlay.data.tables.times import day_order
-from underlay.data.tables.views import Wanted, view
 from underlay.errors import InputError
 
 DAY_S = 86_400
@@ -246,7 +246,9 @@ def test_one_short_date_follows_the_name_or_states_the_convention(sign):
 
 
 def test_a_year_in_the_future_is_not_assumed(monkeypatch):
-    monkeypatch.setattr("underlay.data.tables.short_years._today", datetime(2025, 1, 1, tzinfo=UTC).date)
+    monkeypatch.setattr(
+        "underlay.data.tables.parsing.short_years._today", datetime(2025, 1, 1, tzinfo=UTC).date
+    )
     with pytest.raises(InputError, match="24 August 2030 or 30 August 2024"):
         read([dated(["24/08/30 10:00"])])
 

@@ -27,10 +27,10 @@ from tests.underlay.data.forms import (
     zipped,
 )
 from tests.underlay.data.round_trip import checked_layouts
-from underlay.data.tables.blocks import blocks, parts
-from underlay.data.tables.detection import sniff
+from underlay.data.tables.detecting.detection import sniff
+from underlay.data.tables.opening.blocks import blocks, parts
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.rows import Reading, readings
+from underlay.data.tables.parsing.rows import Reading, readings
 from underlay.errors import InputError
 
 

@@ -7,14 +7,14 @@ import pytest
 
 from tests.underlay.data.round_trip import checked_layouts
 from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.blocks import blocks
-from underlay.data.tables.known_formats import known_formats
+from underlay.data.tables.columns.views import Wanted
+from underlay.data.tables.detecting.known_formats import known_formats
+from underlay.data.tables.opening.blocks import blocks
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.rows import Reading, readings
+from underlay.data.tables.parsing.rows import Reading, readings
 from underlay.data.tables.schema_saving import common_schema, for_later_files
 from underlay.data.tables.selection import layouts_for
 from underlay.data.tables.series import layouts_of, summary
-from underlay.data.tables.views import Wanted
 from underlay.errors import InputError
 
 AT = "2025-05-14 10:00:00"

@@ -6,8 +6,8 @@ from pathlib import Path
 import duckdb
 import pytest
 
-from underlay.data.tables import locations
-from underlay.data.tables.containers import parquet_errors
+from underlay.data.tables.opening import locations
+from underlay.data.tables.opening.containers import parquet_errors
 from underlay.errors import InputError, RunFailed
 
 

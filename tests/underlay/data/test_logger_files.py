@@ -3,9 +3,9 @@
 import pytest
 
 from underlay.data.tables.options import TableOptions
+from underlay.data.tables.parsing.times import time_parser
 from underlay.data.tables.schema_saving import common_schema
 from underlay.data.tables.series import layout_of, layouts_of
-from underlay.data.tables.times import time_parser
 
 OPTIONS = TableOptions()
 

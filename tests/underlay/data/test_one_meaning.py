@@ -10,12 +10,12 @@ from gateway.mapreduce.model.inputs import plan_inputs
 from gateway.mapreduce.model.job import expected_input
 from tests.underlay.data.forms import T
 from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.blocks import blocks
+from underlay.data.tables.columns.views import Wanted
+from underlay.data.tables.opening.blocks import blocks
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.rows import Reading, readings
+from underlay.data.tables.parsing.rows import Reading, readings
 from underlay.data.tables.selection import layouts_for
 from underlay.data.tables.series import layout_of
-from underlay.data.tables.views import Wanted
 
 HEADINGS = ["logger,note", "station,sensor", "site,channel", "device,lage", "ort,id", "site,species"]
 JOBS = [

@@ -6,12 +6,13 @@ import numpy as np
 import pytest
 
 from tests.underlay.data.forms import T
-from underlay.data.tables import distinct, file_rules
+from underlay.data.tables.checking import file_rules
+from underlay.data.tables.checking.profile import Coded, Profile, sentinels_in
+from underlay.data.tables.checking.series_rules import check_series
+from underlay.data.tables.detecting import distinct
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.profile import Coded, Profile, sentinels_in
 from underlay.data.tables.series import layouts_of
-from underlay.data.tables.series_rules import check_series
 
 
 def merged(splits):

@@ -4,11 +4,11 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from underlay.data.tables.blocks import blocks
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.repeated_hours import blocks_near_changes
-from underlay.data.tables.rows import cells_of
-from underlay.data.tables.times import RepeatedTime, table_zone, time_parser
+from underlay.data.tables.opening.blocks import blocks
+from underlay.data.tables.parsing.repeated_hours import blocks_near_changes
+from underlay.data.tables.parsing.rows import cells_of
+from underlay.data.tables.parsing.times import RepeatedTime, table_zone, time_parser
 
 
 @pytest.mark.parametrize(

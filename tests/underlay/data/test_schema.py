@@ -6,9 +6,9 @@ import pytest
 
 from tests.underlay.data.forms import T
 from tests.underlay.data.round_trip import checked_layouts
-from underlay.data.tables.blocks import blocks
+from underlay.data.tables.opening.blocks import blocks
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.rows import Reading, readings
+from underlay.data.tables.parsing.rows import Reading, readings
 from underlay.data.tables.schema import read_schema
 from underlay.data.tables.schema_saving import common_schema
 from underlay.data.tables.series import layouts_of

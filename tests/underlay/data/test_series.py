@@ -11,9 +11,9 @@ from hypothesis import strategies as st
 from tests.underlay.data.diagnosed import text_of
 from tests.underlay.data.forms import T
 from tests.underlay.data.round_trip import checked_layouts
-from underlay.data.tables.blocks import blocks, parts
+from underlay.data.tables.opening.blocks import blocks, parts
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.rows import Reading, readings
+from underlay.data.tables.parsing.rows import Reading, readings
 from underlay.data.tables.series import layouts_of, summary
 from underlay.data.tables.survey import survey
 from underlay.errors import InputError

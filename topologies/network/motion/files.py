@@ -14,8 +14,8 @@ from topologies.network.motion.tables import table_recording
 from topologies.spec.files.sites.reading import kml_in_archive, read_sites
 from topologies.spec.files.sites.records import PositionOptions, Records
 from topologies.spec.limits import TRACK_BYTES_MAX
-from underlay.data.tables.containers import packing_of, unpacked
-from underlay.data.tables.encodings import unicode_form
+from underlay.data.tables.opening.containers import packing_of, unpacked
+from underlay.data.tables.opening.encodings import unicode_form
 from underlay.errors import InputError
 from underlay.radio.motion import Point, Track, Waypoint
 

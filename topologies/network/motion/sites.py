@@ -18,7 +18,7 @@ from topologies.spec.files.sites.identifiers import usual_name
 from topologies.spec.files.sites.model import SiteGraph
 from topologies.spec.files.sites.points import crs_of, points_of
 from topologies.spec.files.sites.records import Line, PositionOptions, Records
-from underlay.data.tables.times import time_parser
+from underlay.data.tables.parsing.times import time_parser
 
 
 class Use(NamedTuple):

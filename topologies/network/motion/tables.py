@@ -30,15 +30,15 @@ from topologies.spec.files.sites.records import PositionOptions
 from topologies.spec.files.sites.table import below_units, read_table, rows_of, table_layout
 from topologies.spec.limits import DEVICES_MAX
 from underlay.data.meaning import DEVICE_NAMES
-from underlay.data.tables.blocks import blocks
-from underlay.data.tables.detection import sniff
-from underlay.data.tables.headings import heading_of
+from underlay.data.tables.columns.headings import heading_of
+from underlay.data.tables.columns.time_columns import NoTimeColumn
+from underlay.data.tables.detecting.detection import sniff
+from underlay.data.tables.detecting.sniffing import device_of_file
 from underlay.data.tables.layout import Layout
+from underlay.data.tables.opening.blocks import blocks
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.rows import readings
-from underlay.data.tables.sniffing import device_of_file
-from underlay.data.tables.time_columns import NoTimeColumn
-from underlay.data.tables.times import PER_SECOND
+from underlay.data.tables.parsing.rows import readings
+from underlay.data.tables.parsing.times import PER_SECOND
 from underlay.errors import InputError, unknown
 
 _SPELLINGS = {

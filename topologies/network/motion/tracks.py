@@ -21,8 +21,8 @@ from topologies.spec.limits import check_waypoints
 from topologies.spec.model import DeviceSettings, Spec
 from topologies.spec.shapes import Geometric
 from topologies.spec.tables.motion import TrackSettings
-from underlay.data.tables.cells import name_of
 from underlay.data.tables.options import TableOptions, as_spec_keys
+from underlay.data.tables.parsing.cells import name_of
 from underlay.errors import InputError, unknown
 from underlay.network import seeded
 from underlay.radio.motion import Point, Track, Waypoint, random_waypoints

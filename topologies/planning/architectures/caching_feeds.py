@@ -3,7 +3,7 @@
 A *feed* names one log of observations (`edge.caching.feeds`). A *mirror* is an awake device that serves such
 a log for a sleeping one. A log's *head* is its newest entry. A *renewal* is an observer's new registration
 when Max-Age ends. A workload is *quiet* if its sensors report so rarely that idle timers can be long
-(`topologies.planning.idle`).
+(`topologies.planning.timing.idle`).
 """
 
 from __future__ import annotations

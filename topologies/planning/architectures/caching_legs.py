@@ -23,7 +23,7 @@ from edge.coap.packets import BLOCK_BYTES
 from edge.sensors.sensor import SensorConfig
 from topologies.planning.airtime import observation_bytes, typical_bytes
 from topologies.planning.experiment import Experiment
-from topologies.planning.pace import paces, receive_waits_s
+from topologies.planning.timing.pace import paces, receive_waits_s
 from topologies.spec.architectures.caching import CachingOptions
 from underlay.access.transceiver import fitted_radios
 from underlay.links.link import LinkSpec

@@ -36,8 +36,8 @@ from topologies.planning.airtime import observation_bytes
 from topologies.planning.architectures import Deployment
 from topologies.planning.experiment import PORTS, Experiment
 from topologies.planning.gossip_checks import quiet_settings
-from topologies.planning.pace import receive_waits_s
 from topologies.planning.roaming import cells_of
+from topologies.planning.timing.pace import receive_waits_s
 from topologies.spec.architectures.gossip import GossipOptions
 from topologies.spec.graph import hops_from
 from underlay.links.link import LinkSpec

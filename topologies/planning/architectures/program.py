@@ -7,7 +7,7 @@ from functools import partial
 
 from edge.program.node import INPUT, OUTPUT, ProgramNode
 from edge.sensors.sensor import SensorConfig
-from gateway.formats.documents import to_document
+from gateway.observations.formats.documents import to_document
 from topologies.planning.architectures import Deployment
 from topologies.planning.commands import located, not_simulated
 from topologies.planning.experiment import Experiment

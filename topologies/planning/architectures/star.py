@@ -1,7 +1,8 @@
 """Star: every birdhouse is an MQTT client of a broker on the hub, the single point of failure.
 
-Timers and windows that the spec omits follow each client's route to the brokers (`topologies.planning.pace`).
-On fast links the defaults of `edge.mqtt` apply. On a quiet workload the idle timers are longer.
+Timers and windows that the spec omits follow each client's route to the brokers
+(`topologies.planning.timing.pace`). On fast links the defaults of `edge.mqtt` apply. On a quiet workload the
+idle timers are longer.
 
 A client's *patience* is how long it waits for the broker. The keep-alive, the connect timeout and the backoff
 are derived from it.
@@ -31,14 +32,14 @@ from edge.viewers.star import CLIENT as VIEWERS_CLIENT
 from edge.viewers.star import StarViewers
 from gateway.delivery.destinations.topics import paho_client
 from gateway.delivery.routing.targets import Topic
-from gateway.formats.decoder import MALFORMED_TOPICS, Decoder, subscriptions
-from gateway.formats.source import Source
+from gateway.observations.formats.decoder import MALFORMED_TOPICS, Decoder, subscriptions
+from gateway.observations.formats.source import Source
 from topologies.planning.airtime import observation_bytes
 from topologies.planning.architectures import Deployment
 from topologies.planning.experiment import Experiment
 from topologies.planning.gateways import sources_of
-from topologies.planning.idle import IdleScale
-from topologies.planning.pace import Pace, paces
+from topologies.planning.timing.idle import IdleScale
+from topologies.planning.timing.pace import Pace, paces
 from topologies.spec.architectures.star import SESSION_EXPIRY_S, StarOptions
 from underlay.errors import InputError
 from underlay.paths.hops import class_a_waits_s

@@ -21,7 +21,7 @@ from topologies.spec.files.links import FILE_KEYS
 from topologies.spec.files.names import identifier, one_line
 from topologies.spec.files.quantities import Meaning, factor, meaning_of, name_has_unit
 from topologies.spec.files.survey_rows import MISSING, Survey
-from underlay.data.tables.encodings import encoding_of, unicode_form
+from underlay.data.tables.opening.encodings import encoding_of, unicode_form
 
 _SEPARATORS = ",;\t| "
 _NODE = "(node|device|host|site|end|endpoint)"

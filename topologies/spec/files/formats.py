@@ -21,9 +21,9 @@ from topologies.spec.files.sites.points import site_graph
 from topologies.spec.files.sites.reading import kml_in_archive, read_sites
 from topologies.spec.files.sites.records import PositionOptions, Records
 from topologies.spec.files.sites.table import read_table, rows_of, table_layout
-from underlay.data.tables.cells import QUANTITY
-from underlay.data.tables.encodings import unicode_form
+from underlay.data.tables.opening.encodings import unicode_form
 from underlay.data.tables.options import TableOptions, as_spec_keys
+from underlay.data.tables.parsing.cells import QUANTITY
 from underlay.errors import InputError
 
 FILE_BYTES_MAX = 200_000_000

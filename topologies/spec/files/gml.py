@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from topologies.spec.files.graph import Attributes, FileGraph, file_error, listed
-from underlay.data.tables.encodings import encoding_of, unicode_form
+from underlay.data.tables.opening.encodings import encoding_of, unicode_form
 
 _GML_TOKEN = re.compile(
     r'"[^"]*"'  # a string

@@ -9,7 +9,7 @@ from functools import cache, partial
 from typing import NamedTuple
 
 from topologies.spec.files.quantities import Meaning, convert, meaning_of
-from underlay.data.tables.cells import number_of
+from underlay.data.tables.parsing.cells import number_of
 from underlay.data.times import parse_iso
 
 MISSING = ("", "-", "na", "n/a", "#n/a", "nan", "null", "none")

@@ -34,7 +34,7 @@ from topologies.metrics.records.trace_data import TraceData
 from topologies.metrics.timeliness.delivery import Pairs
 from topologies.planning.building import build_experiment
 from topologies.planning.experiment import Experiment
-from topologies.planning.one_offs import one_off_tables
+from topologies.planning.load.one_offs import one_off_tables
 from topologies.planning.plan import build_plan
 from topologies.planning.run_schedule import schedule_of
 from topologies.running.runner import manifest_of

@@ -26,12 +26,11 @@ from msgspec.structs import replace
 from underlay.data import rules
 from underlay.data.meaning import QUANTITIES, base_unit, is_one_of, key_of, unit_name
 from underlay.data.tables.ambiguity import Question
-from underlay.data.tables.devices import with_device_columns
-from underlay.data.tables.distinct import distinct_rows
-from underlay.data.tables.event_logs import EVENT_KIND
-from underlay.data.tables.file_rules import apart
-from underlay.data.tables.headers import first_rows
-from underlay.data.tables.headings import (
+from underlay.data.tables.checking.file_rules import apart
+from underlay.data.tables.checking.series_rules import AS_EVENTS, check_series
+from underlay.data.tables.columns.devices import with_device_columns
+from underlay.data.tables.columns.event_logs import EVENT_KIND
+from underlay.data.tables.columns.headings import (
     SPELLINGS,
     by_spelling,
     distinct_fields,
@@ -40,13 +39,14 @@ from underlay.data.tables.headings import (
     heading_of,
     kind_and_unit,
 )
+from underlay.data.tables.columns.views import Wanted, columns_called, with_kind_names
+from underlay.data.tables.detecting.distinct import distinct_rows
+from underlay.data.tables.detecting.headers import first_rows
+from underlay.data.tables.detecting.sniffing import device_of_file
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.options import MissedKeys, TableOptions
-from underlay.data.tables.rows import device_of
+from underlay.data.tables.parsing.rows import device_of
 from underlay.data.tables.series import meanings_of, sample_rows
-from underlay.data.tables.series_rules import AS_EVENTS, check_series
-from underlay.data.tables.sniffing import device_of_file
-from underlay.data.tables.views import Wanted, columns_called, with_kind_names
 from underlay.errors import InputError
 
 _DEFAULT_KIND = "temperature"

@@ -6,8 +6,8 @@ import codecs
 
 from msgspec.structs import replace
 
-from underlay.data.tables import times
 from underlay.data.tables.options import TableOptions
+from underlay.data.tables.parsing import times
 from underlay.errors import InputError
 
 

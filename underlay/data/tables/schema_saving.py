@@ -6,16 +6,16 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from underlay.data.tables.event_logs import EVENT_KIND
-from underlay.data.tables.known_formats import known_formats
+from underlay.data.tables.checking.units import units_in
+from underlay.data.tables.columns.event_logs import EVENT_KIND
+from underlay.data.tables.detecting.known_formats import known_formats
+from underlay.data.tables.detecting.partial_schemas import fits, matched
+from underlay.data.tables.detecting.schema_layouts import schema_of
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.partial_schemas import fits, matched
+from underlay.data.tables.parsing.times import PER_SECOND
 from underlay.data.tables.schema import OPTIONAL_ROLES, Column, Schema, stated
-from underlay.data.tables.schema_layouts import schema_of
 from underlay.data.tables.series import layouts_of
-from underlay.data.tables.times import PER_SECOND
-from underlay.data.tables.units import units_in
 from underlay.errors import InputError
 from underlay.support.files import replacing
 

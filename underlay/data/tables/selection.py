@@ -16,18 +16,18 @@ from msgspec.structs import replace
 
 from underlay.data.tables import compatibility
 from underlay.data.tables.ambiguity import Ambiguous, Question
-from underlay.data.tables.column_types import no_numbers_error
-from underlay.data.tables.event_logs import EVENT_KIND
-from underlay.data.tables.file_rules import apart
-from underlay.data.tables.headers import first_rows
+from underlay.data.tables.checking.file_rules import apart
+from underlay.data.tables.columns.column_types import no_numbers_error
+from underlay.data.tables.columns.event_logs import EVENT_KIND
+from underlay.data.tables.columns.time_columns import NoTimeColumn
+from underlay.data.tables.columns.views import Wanted, possible_values, value_question, with_spellings
+from underlay.data.tables.detecting.headers import first_rows
+from underlay.data.tables.detecting.sniffing import blaming
+from underlay.data.tables.detecting.untimed import untimed_layout
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import MissedKeys, TableOptions
+from underlay.data.tables.parsing.undated import checked_clock, checked_year
 from underlay.data.tables.series import in_one_unit, meanings_of
-from underlay.data.tables.sniffing import blaming
-from underlay.data.tables.time_columns import NoTimeColumn
-from underlay.data.tables.undated import checked_clock, checked_year
-from underlay.data.tables.untimed import untimed_layout
-from underlay.data.tables.views import Wanted, possible_values, value_question, with_spellings
 
 _EVERYTHING = Wanted()
 

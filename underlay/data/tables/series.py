@@ -20,35 +20,41 @@ from msgspec.structs import replace
 
 from underlay.data import rules
 from underlay.data.meaning import UNIX_S_MAX, unit_name
-from underlay.data.tables.blocks import blocks
-from underlay.data.tables.cells import QUANTITY, doubtful_thousands, may_identify, number_of, value_parser
-from underlay.data.tables.column_types import ambiguous_list
-from underlay.data.tables.cut_rows import cut_rows
-from underlay.data.tables.detection import decided, renamed, stored_as
-from underlay.data.tables.file_rules import apart
-from underlay.data.tables.headers import (
+from underlay.data.tables.checking.cut_rows import cut_rows
+from underlay.data.tables.checking.file_rules import apart
+from underlay.data.tables.checking.series_rules import Rows, check_series
+from underlay.data.tables.checking.units import Usage, units_in, with_one_unit
+from underlay.data.tables.columns.column_types import ambiguous_list
+from underlay.data.tables.columns.views import Wanted
+from underlay.data.tables.detecting.detection import decided, renamed, stored_as
+from underlay.data.tables.detecting.headers import (
     SAMPLE_ROWS,
     filled_rows,
     first_rows,
     recurring_heading,
     with_sections,
 )
+from underlay.data.tables.detecting.notations import has_local_times
+from underlay.data.tables.detecting.schema_layouts import check_cells, prefix_of
+from underlay.data.tables.detecting.skipped_rows import with_skipped_rows
+from underlay.data.tables.detecting.sniffing import blaming, search
+from underlay.data.tables.detecting.styles import Alike, grouped
+from underlay.data.tables.detecting.totals import with_total
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.notations import has_local_times
+from underlay.data.tables.opening.blocks import blocks
 from underlay.data.tables.options import TableOptions, mismatch
-from underlay.data.tables.repeated_hours import with_second_pass
-from underlay.data.tables.rows import aligned_cells, time_cell
+from underlay.data.tables.parsing.cells import (
+    QUANTITY,
+    doubtful_thousands,
+    may_identify,
+    number_of,
+    value_parser,
+)
+from underlay.data.tables.parsing.repeated_hours import with_second_pass
+from underlay.data.tables.parsing.rows import aligned_cells, time_cell
+from underlay.data.tables.parsing.times import PER_SECOND, WRONG_SCALE_S, time_parser
 from underlay.data.tables.schema import Schema, stated
-from underlay.data.tables.schema_layouts import check_cells, prefix_of
-from underlay.data.tables.series_rules import Rows, check_series
-from underlay.data.tables.skipped_rows import with_skipped_rows
-from underlay.data.tables.sniffing import blaming, search
-from underlay.data.tables.styles import Alike, grouped
 from underlay.data.tables.survey import sample_blocks
-from underlay.data.tables.times import PER_SECOND, WRONG_SCALE_S, time_parser
-from underlay.data.tables.totals import with_total
-from underlay.data.tables.units import Usage, units_in, with_one_unit
-from underlay.data.tables.views import Wanted
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 

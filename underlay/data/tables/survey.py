@@ -17,12 +17,19 @@ import msgspec
 import numpy as np
 
 from underlay.data import rules
-from underlay.data.tables.blocks import BLOCK_BYTES, Block, blocks
-from underlay.data.tables.cells import QUANTITY
+from underlay.data.tables.checking.profile import (
+    Coded,
+    Floats,
+    Profile,
+    outliers,
+    sentinels_in,
+    shared_instants,
+)
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.profile import Coded, Floats, Profile, outliers, sentinels_in, shared_instants
-from underlay.data.tables.rows import Reading, aligned_cells, readings, time_cell
-from underlay.data.tables.times import PER_SECOND, moment_of
+from underlay.data.tables.opening.blocks import BLOCK_BYTES, Block, blocks
+from underlay.data.tables.parsing.cells import QUANTITY
+from underlay.data.tables.parsing.rows import Reading, aligned_cells, readings, time_cell
+from underlay.data.tables.parsing.times import PER_SECOND, moment_of
 from underlay.diagnostics import Diagnostic
 from underlay.wording import counted
 

@@ -19,8 +19,8 @@ from gateway.mapreduce.model.inputs import BadFile, FileGroup, FileSplit, Select
 from tests.gateway.mapreduce.columnar.dirty_tables import ROWS, dirty_files
 from tests.gateway.mapreduce.scene import IMPORT
 from underlay.data.database import connect
-from underlay.data.tables.blocks import parts
 from underlay.data.tables.layout import Field, Layout
+from underlay.data.tables.opening.blocks import parts
 
 CASES = 12
 """Tables for each seed of a sweep."""

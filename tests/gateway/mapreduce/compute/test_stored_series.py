@@ -4,11 +4,11 @@ import json
 
 import pytest
 
-from gateway.formats.decoder import Decoder
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.compute.scratch import MemoryScratch
 from gateway.mapreduce.compute.tasks import MapRequest, map_task
-from tests.gateway.formats.decoding import NOON, NOW, SOURCES
+from gateway.observations.formats.decoder import Decoder
+from tests.gateway.observations.formats.decoding import NOON, NOW, SOURCES
 
 MEAN = 'Observations().key("device", "kind").aggregate(mean=Mean())'
 TWO_SENSORS = [{"sensor": "inside", "temperature": 21}, {"sensor": "outside", "temperature": 3}]

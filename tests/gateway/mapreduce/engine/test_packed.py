@@ -19,9 +19,9 @@ from gateway.mapreduce.model.inputs import FOLLOWING, RangeSplit
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.split_file import observations_in
-from gateway.series.block import Block
-from gateway.series.codec import encode_blocks
-from gateway.series.keys import BlockKey
+from gateway.storage.series.block import Block
+from gateway.storage.series.codec import encode_blocks
+from gateway.storage.series.keys import BlockKey
 from kv.machine import series
 from kv.slots import SLOTS, slot_of
 from tests.gateway.mapreduce.scene import BY_KIND, Scene, sequential

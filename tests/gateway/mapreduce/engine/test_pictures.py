@@ -16,9 +16,9 @@ from gateway.mapreduce.model.inputs import Selection
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.sql.export import export_source
 from gateway.observations.readings import JPEG_START
-from gateway.series.block import Block
-from gateway.series.codec import encode_blocks
 from gateway.storage.large_observations import CHUNK_BYTES, Manifest
+from gateway.storage.series.block import Block
+from gateway.storage.series.codec import encode_blocks
 from tests.gateway.mapreduce.scene import IMPORT, Scene
 
 CHECKSUMS = JobSource(

@@ -5,8 +5,7 @@ from msgspec.msgpack import encode
 from msgspec.structs import replace
 
 from edge.observation import Observation, ObservationId
-from gateway.import_records.catalogue import ImportedSource, ImportEntry, tables_of
-from gateway.importing.checking import InputFiles
+from gateway.imports.client.checking import InputFiles
 from gateway.mapreduce.compute.scratch import MemoryScratch
 from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_task, reduce_task
 from gateway.mapreduce.model.inputs import Selection
@@ -17,7 +16,8 @@ from gateway.mapreduce.sql import export, stored_source
 from gateway.mapreduce.sql.database import load_on_disk, open_database
 from gateway.mapreduce.sql.usage import QueryUsage
 from gateway.observations.readings import GAP_PAYLOAD, event_payload
-from tests.gateway.importing.pipeline import read_and_sort
+from gateway.storage.import_records.catalogue import ImportedSource, ImportEntry, tables_of
+from tests.gateway.imports.client.pipeline import read_and_sort
 from underlay.data.tables.options import TableOptions
 
 WIDE = (

@@ -11,7 +11,6 @@ import pytest
 
 from edge.observation import Observation, ObservationId
 from edge.sensors.datasets import Measurement
-from gateway.formats.reading import device_name, kind_name
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.engine import queries, range_planning
 from gateway.mapreduce.engine.job_state import JobLog
@@ -22,6 +21,7 @@ from gateway.mapreduce.model.inputs import Selection
 from gateway.mapreduce.model.job import load
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.records import Record
+from gateway.observations.formats.reading import device_name, kind_name
 from gateway.observations.validation import EVENT_S_MAX
 from kv.machine import KeyValueMachine, series
 from kv.machine.keyspace import Keyspace

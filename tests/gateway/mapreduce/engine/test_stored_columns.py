@@ -18,15 +18,15 @@ from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_with_
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.job import load
 from gateway.mapreduce.model.split_file import framed, page_value
-from gateway.mapreduce.model.stored_view import StoredView
+from gateway.mapreduce.model.stored.stored_view import StoredView
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.observations.readings import event_payload
-from gateway.series.block import Block
-from gateway.series.codec import encode_blocks
-from gateway.series.reader import SeriesPage
+from gateway.storage.series.block import Block
+from gateway.storage.series.codec import encode_blocks
+from gateway.storage.series.reader import SeriesPage
 from tests.gateway.mapreduce.scene import IMPORT
-from underlay.data.tables import views
+from underlay.data.tables.columns import views
 
 PLAIN = {
     "numbers": [encode(number) for number in (1, 1.0, -0.0, 0.1, -9999, 0.1)],

@@ -14,8 +14,8 @@ from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.observations.validation import EVENT_S_MAX
 from kv.machine import series
 from kv.slots import SLOTS, slot_of
-from tests.gateway.retention.model import observed
 from tests.gateway.scripted_tier import ScriptedTier
+from tests.gateway.storage.retention.model import observed
 from tests.scripted import ScriptedContext
 
 EVERYTHING = KeyRanges.of([b"*"], -inf, inf)

@@ -7,7 +7,7 @@ import duckdb
 import pytest
 from msgspec.structs import replace
 
-from gateway.importing.checking import InputFiles
+from gateway.imports.client.checking import InputFiles
 from gateway.mapreduce import JobFailed, JobSource
 from gateway.mapreduce.compute import findings, map_attempt
 from gateway.mapreduce.compute.examination import examine

@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from gateway.http import answers
+from gateway.ingest.http import answers
 from gateway.mapreduce.engine.messages import JobState
 from gateway.mapreduce.model.inputs import FileSplit
 from underlay.data.tables.layout import Layout

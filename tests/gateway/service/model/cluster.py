@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
-from gateway.service.cluster_folder import store_of
+from gateway.cluster.folder import store_of
 from kv import service
 from tests.gateway.service.model.clients import Client, Failure
 from tests.gateway.service.model.model import Settings

@@ -5,7 +5,7 @@ import json
 import pytest
 
 import topologies
-from birdhouse.cli.outcome import print_run
+from birdhouse.cli.experiments.outcome import print_run
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.smoke

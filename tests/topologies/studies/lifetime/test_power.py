@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 
 import birdhouse
-from birdhouse.cli.one_screen import one_screen
+from birdhouse.cli.experiments.one_screen import one_screen
 from topologies.metrics.power.projection.battery_life import Load, average_year, life_s
 from topologies.planning.building import build_experiment
 from topologies.spec.profiles import device_profiles

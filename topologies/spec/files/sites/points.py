@@ -26,7 +26,7 @@ from topologies.spec.files.sites.former_names import former_names
 from topologies.spec.files.sites.identifiers import name_columns, names_of
 from topologies.spec.files.sites.model import SiteGraph, metres, number
 from topologies.spec.files.sites.records import PositionOptions, Record, Records
-from underlay.data.tables.cells import decimal_sign, number_of
+from underlay.data.tables.parsing.cells import decimal_sign, number_of
 from underlay.errors import InputError, unknown
 
 _ROLES = ("device", "x", "y", "lat", "lon", "altitude")

@@ -19,7 +19,7 @@ from topologies.spec.files.sites.gpx import read_gpx
 from topologies.spec.files.sites.kml import read_kml
 from topologies.spec.files.sites.model import SiteGraph
 from topologies.spec.files.sites.records import Records
-from underlay.data.tables.encodings import unicode_form
+from underlay.data.tables.opening.encodings import unicode_form
 
 _START_BYTES = 65_536
 

@@ -9,8 +9,8 @@ from typing import Any, NamedTuple
 from topologies.spec.files.graph import counted
 from topologies.spec.files.names import one_line
 from topologies.spec.tables.motion import Duplicates
-from underlay.data.tables.cells import MISSING_WORDS
 from underlay.data.tables.options import TableOptions
+from underlay.data.tables.parsing.cells import MISSING_WORDS
 
 
 class PositionOptions(NamedTuple):

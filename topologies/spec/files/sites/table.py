@@ -13,13 +13,13 @@ from msgspec.structs import replace
 from topologies.spec.files.names import one_line
 from topologies.spec.files.sites.columns import axes_of, measures_position, named_column
 from topologies.spec.files.sites.records import PositionOptions, Record, Records
-from underlay.data.tables.blocks import blocks
-from underlay.data.tables.cells import MISSING_WORDS, name_of
-from underlay.data.tables.containers import sheet_names
+from underlay.data.tables.detecting.sniffing import container_of, head_of, outline
 from underlay.data.tables.layout import Layout
+from underlay.data.tables.opening.blocks import blocks
+from underlay.data.tables.opening.containers import sheet_names
 from underlay.data.tables.option_checks import checked
-from underlay.data.tables.rows import cells_of
-from underlay.data.tables.sniffing import container_of, head_of, outline
+from underlay.data.tables.parsing.cells import MISSING_WORDS, name_of
+from underlay.data.tables.parsing.rows import cells_of
 from underlay.errors import InputError
 
 _SEPARATORS = ",;\t| "

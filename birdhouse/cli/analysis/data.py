@@ -1,0 +1,100 @@
+"""`birdhouse data`, and the options of all commands that read tables."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable
+from functools import wraps
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from birdhouse.cli.diagnostics import with_diagnostics
+from birdhouse.cli.group import Commands
+from birdhouse.cli.options import JsonOption
+from underlay.data.tables.options import TableOptions
+
+app = typer.Typer(
+    name="data",
+    cls=Commands,
+    help="Inspect your own data files: CSV, Excel, JSON or Parquet.",
+    no_args_is_help=True,
+)
+
+# Each table option has a type, a placeholder and a help text.
+_FLAGS: dict[str, tuple[Any, str, str]] = {
+    "schema": (str, "FILE", "A schema from `data look --save-schema`. A file that differs is an error."),
+    "columns": (
+        list[str],
+        "NAME=COLUMN,...",
+        "Which column is device, kind, t_event, value or sequence: device=entity_id,value=state. "
+        "With one column per kind: temperature=T,humidity=RH. "
+        "Join columns with t_event=Date+Time or device=site+id.",
+    ),
+    "device": (str, "NAME", "The device name, if there is no device column. Default: the file's name."),
+    "kind": (str, "NAME", "The kind of reading, if there is no kind column."),
+    "missing": (list[str], "VALUE,...", "Values that mark a missing reading, such as -999,-99.9,ERR."),
+    "timezone": (str, "ZONE", "Zone of times without an offset, such as Europe/Berlin. Default: UTC."),
+    "time_format": (str, "FORMAT", "s, ms, us, ns, excel, iso, dmy, mdy, ymd, or a strptime pattern."),
+    "separator": (str, "CHAR", "The character between cells, or tab."),
+    "decimal": (str, "CHAR", "The decimal point or comma."),
+    "encoding": (str, "NAME", "The text encoding, such as cp1252."),
+    "sheet": (str, "NAME", "The sheet of a workbook."),
+    "header_line": (int, "N", "The line with the column names; 0 if there is none."),
+    "shape": (str, "SHAPE", "readings (series of values) or events (one record per row)."),
+}
+_PANEL = "Reading tables (detected unless given)"
+
+
+def with_table_options(command: Callable[..., None]) -> Callable[..., None]:
+    """Replace a command's parameter `table` by one flag for each of the `TableOptions`."""
+
+    @wraps(command)
+    def with_flags(**arguments: Any) -> None:
+        set_flags: dict[str, Any] = {}
+        for name in _FLAGS:
+            value = arguments.pop(name, None)
+            if value is not None:
+                set_flags[name] = value
+        # `--columns` and `--missing` are repeatable, and each occurrence may be a comma-separated list.
+        set_flags["columns"] = ",".join(set_flags.get("columns", ()))
+        markers: list[str] = []
+        for occurrence in set_flags.get("missing", ()):
+            markers += [marker.strip() for marker in occurrence.split(",")]
+        set_flags["missing"] = tuple(markers)
+        command(**arguments, table=TableOptions(**set_flags))
+
+    # Typer reads the options from a function's signature, so the wrapper gets one that has the flags.
+    original_parameters = inspect.signature(command, eval_str=True).parameters
+    parameters = [parameter for parameter in original_parameters.values() if parameter.name != "table"]
+    for name, (value_type, metavar, help_text) in _FLAGS.items():
+        option = typer.Option(
+            None, f"--{name.replace('_', '-')}", metavar=metavar, help=help_text, rich_help_panel=_PANEL
+        )
+        parameters.append(
+            inspect.Parameter(
+                name, inspect.Parameter.KEYWORD_ONLY, default=option, annotation=value_type | None
+            )
+        )
+    with_flags.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
+    with_flags.__annotations__ = {parameter.name: parameter.annotation for parameter in parameters}
+    return with_flags
+
+
+@app.command()
+@with_diagnostics
+@with_table_options
+def look(
+    file: Annotated[list[str], typer.Argument(metavar="FILE...", help="Data files, folders or globs.")],
+    as_json: JsonOption = False,
+    save_schema: Annotated[
+        Path | None, typer.Option(metavar="FILE", help="Write the schema, for use with --schema.")
+    ] = None,
+    *,
+    table: TableOptions,
+) -> None:
+    """Show how files are parsed: their schema, time span, gaps and skipped rows."""
+    from birdhouse.cli.analysis.data_tables import print_look
+
+    print_look(file, table, as_json=as_json, schema_file=save_schema)

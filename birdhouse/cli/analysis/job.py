@@ -1,0 +1,359 @@
+"""`birdhouse job`: the command line of `gateway.mapreduce.api.job_runs`."""
+
+from __future__ import annotations
+
+import sys
+from enum import StrEnum
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from birdhouse.cli.analysis.data import with_table_options
+from birdhouse.cli.analysis.several_inputs import SeveralInputs
+from birdhouse.cli.diagnostics import with_diagnostics
+from birdhouse.cli.group import Commands
+from birdhouse.cli.options import JsonOption
+from birdhouse.cli.startup import loading
+from birdhouse.cli.tokens import (
+    DEFAULT_URL,
+    AtOption,
+    CaOption,
+    DirOption,
+    TokenFileOption,
+    TokenOption,
+    api_client,
+)
+from underlay.data.tables.options import TableOptions, flags_of
+from underlay.security.credentials import Role
+
+_NO_GATEWAY = ""
+ROOT_NOTE = (
+    "`birdhouse serve` starts a gateway, and so does `birdhouse up`. "
+    "Without a gateway, run a job on files with --input, "
+    "or add it to a spec and simulate it with `birdhouse compare`."
+)
+
+app = typer.Typer(
+    name="job",
+    cls=Commands,
+    help="Run MapReduce jobs over the birdhouses' data or your own files.",
+    epilog=ROOT_NOTE,
+    no_args_is_help=True,
+)
+
+
+class Executor(StrEnum):
+    birdhouse = "birdhouse"
+    local = "local"
+    dask = "dask"
+
+
+class Format(StrEnum):
+    table = "table"
+    csv = "csv"
+    jsonl = "jsonl"
+    parquet = "parquet"
+
+
+IdArgument = Annotated[str, typer.Argument(metavar="ID")]
+JobArgument = Annotated[
+    str,
+    typer.Argument(metavar="JOB", help="A job file, or the name of a ready-made job (`birdhouse job list`)."),
+]
+SetOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--set",
+        metavar="NAME=VALUE",
+        help="A parameter of the job, such as window=1d or fill=linear; repeatable. "
+        "`birdhouse job list` shows them.",
+    ),
+]
+
+
+def _export_run(ctx: typer.Context, inputs: list[str] | None) -> list[str]:
+    from birdhouse.run_inputs import with_run_exported
+
+    return ctx.with_resource(with_run_exported(inputs or []))
+
+
+InputOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--input",
+        callback=_export_run,
+        metavar="FILE",
+        help="Read a file (CSV, Excel, JSON, Parquet, text), folder, glob or s3:// URL instead of the store; "
+        "repeatable. A run's folder gives what that run stored. "
+        "`birdhouse data look FILE` shows how it is parsed.",
+    ),
+]
+SinceOption = Annotated[
+    str | None, typer.Option(metavar="TIME", help="Read only from this time on, such as 2024-06-01T08:00.")
+]
+UntilOption = Annotated[str | None, typer.Option(metavar="TIME", help="Read only before this time.")]
+FormatOption = Annotated[Format, typer.Option("--format", help="Format of the result.")]
+OutOption = Annotated[Path | None, typer.Option(help="Write the result to this file.")]
+RowsOption = Annotated[int, typer.Option(metavar="N", min=1, help="Maximum number of rows in a table.")]
+PlotOption = Annotated[Path | None, typer.Option(help="Also plot the result to this .svg or .png file.")]
+PlotColumnOption = Annotated[
+    list[str] | None, typer.Option(metavar="NAME", help="The column to plot; repeatable. Default: the mean.")
+]
+PlotUnitOption = Annotated[str, typer.Option(metavar="UNIT", help="The plot's unit, if the input has none.")]
+
+
+@app.command(cls=SeveralInputs, epilog=ROOT_NOTE)
+@with_diagnostics
+@with_table_options
+def run(
+    job: JobArgument,
+    settings: SetOption = None,
+    executor: Annotated[
+        Executor | None,
+        typer.Option(help="Default: birdhouse (the running network), or local with --input."),
+    ] = None,
+    inputs: InputOption = None,
+    since: SinceOption = None,
+    until: UntilOption = None,
+    directory: DirOption = None,
+    at: AtOption = DEFAULT_URL,
+    token: TokenOption = "",
+    token_file: TokenFileOption = None,
+    ca: CaOption = None,
+    workers: Annotated[
+        int, typer.Option(metavar="N", min=1, help="Number of workers in a local Dask cluster.")
+    ] = 2,
+    scheduler: Annotated[str, typer.Option(metavar="ADDRESS", help="Use this running Dask scheduler.")] = "",
+    form: FormatOption = Format.table,
+    out: OutOption = None,
+    plot: PlotOption = None,
+    plot_column: PlotColumnOption = None,
+    plot_unit: PlotUnitOption = "",
+    rows: RowsOption = 40,
+    *,
+    table: TableOptions,
+) -> None:
+    """Run a job and print its result.
+
+    For example: birdhouse job run hourly --input garden.csv --plot hourly.png
+    """
+    with loading():
+        from birdhouse import job_plots
+        from birdhouse.cli.analysis.job_tables import live_progress, output, save_plot
+        from birdhouse.cli.analysis.other_percentiles import check_percentile
+        from gateway.mapreduce.api import job_outputs, job_runs
+        from gateway.mapreduce.model.job import expected_input
+        from underlay.data.tables.opening.locations import input_files
+
+    job_outputs.check_output(out, form.value, [Path(job)])  # before the job's code runs
+    job_plots.check_plot(plot, plot_column, plot_unit)
+    parameters = _parameters(settings, since=since, until=until)
+    if job == "percentiles":
+        places = [*(("input", path) for path in inputs or []), ("dir", directory), ("at", at)]
+        flags = [f"--{flag}={place}" for flag, place in places if place]
+        check_percentile(parameters, [*flags, *flags_of(table)])
+    source = job_runs.source_of(job, parameters, table, reads_files=bool(inputs))
+    paths = input_files(inputs or [], text=not expected_input(source).records)
+    job_outputs.check_output(out, form.value, paths)
+    if executor is None:
+        executor = Executor.local if paths else Executor.birdhouse
+    on_gateway = executor is Executor.birdhouse
+    api = api_client(at, directory, token, token_file, ca, Role.ADMIN) if on_gateway else _NO_GATEWAY
+    show_progress = bool(api) and sys.stderr.isatty()
+    with live_progress(quiet=not show_progress) as on_progress:
+        outcome = job_runs.run(
+            source,
+            executor.value,
+            paths,
+            at=api,
+            workers=workers,
+            scheduler=scheduler,
+            on_progress=on_progress,
+        )
+    output(outcome, form, out, rows)
+    save_plot(outcome, plot, plot_column, plot_unit)
+
+
+class _SqlCommand(SeveralInputs):
+    """Accepts a query that starts with a `--` comment, which looks like an option but has several lines."""
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        args = list(args)
+        for index, argument in enumerate(args):
+            if argument.startswith("--") and "\n" in argument:
+                args[index] = f" {argument}"  # with a leading space, it is not parsed as an option
+        return super().parse_args(ctx, args)
+
+
+@app.command(cls=_SqlCommand)
+@with_diagnostics
+@with_table_options
+def sql(
+    query: Annotated[str, typer.Argument(metavar="QUERY", help="A SELECT statement in DuckDB's dialect.")],
+    inputs: InputOption = None,
+    settings: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--set", metavar="NAME=VALUE", help="The rule for mixed units: `input.unit.*=convert`, or `keep`."
+        ),
+    ] = None,
+    since: SinceOption = None,
+    until: UntilOption = None,
+    directory: DirOption = None,
+    at: AtOption = DEFAULT_URL,
+    token: TokenOption = "",
+    token_file: TokenFileOption = None,
+    ca: CaOption = None,
+    form: FormatOption = Format.table,
+    out: OutOption = None,
+    plot: PlotOption = None,
+    plot_column: PlotColumnOption = None,
+    plot_unit: PlotUnitOption = "",
+    rows: RowsOption = 40,
+    *,
+    table: TableOptions,
+) -> None:
+    """Query files, or a snapshot of the store, with SQL.
+
+    The table `source` has the files' own rows and headings. `readings` has a row for each value: device,
+    kind, time, value and the fields. "describe source" lists the columns. Days and hours follow --timezone.
+
+    For example: birdhouse job sql "select kind, max(value) from readings group by all" --input garden.csv
+    """
+    with loading():
+        from birdhouse import job_plots
+        from birdhouse.cli.analysis.job_tables import output, save_plot
+        from gateway.mapreduce.api import job_outputs, job_sql
+        from underlay.data.tables.opening.locations import input_files
+
+    paths = input_files(inputs or [])
+    job_outputs.check_output(out, form.value, [*paths, *job_sql.files_of_query(query)])
+    job_plots.check_plot(plot, plot_column, plot_unit)
+    is_local = paths or not job_sql.needs_data(query)
+    api = _NO_GATEWAY if is_local else api_client(at, directory, token, token_file, ca, Role.ADMIN)
+    outcome = job_sql.run_sql(
+        query, paths, table, since=since, until=until, at=api, parameters={**_parameters(settings)}
+    )
+    output(outcome, form, out, rows)
+    save_plot(outcome, plot, plot_column, plot_unit)
+
+
+@app.command("list")
+@with_diagnostics
+def list_(
+    directory: DirOption = None,
+    at: AtOption = DEFAULT_URL,
+    token: TokenOption = "",
+    token_file: TokenFileOption = None,
+    ca: CaOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """List a gateway's jobs and the ready-made jobs."""
+    from birdhouse.cli.analysis.job_tables import print_jobs
+    from gateway.mapreduce.api import job_runs
+
+    api = api_client(at, directory, token, token_file, ca, Role.ADMIN)
+    # Looking up the ready-made jobs needs no gateway. Scripts always learn that none answered.
+    expected = as_json or directory is not None or bool(at)
+    print_jobs(job_runs.list_jobs(api, expected=expected), as_json=as_json)
+
+
+@app.command()
+@with_diagnostics
+def status(
+    id_: IdArgument,
+    directory: DirOption = None,
+    at: AtOption = DEFAULT_URL,
+    token: TokenOption = "",
+    token_file: TokenFileOption = None,
+    ca: CaOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Show the state of a job and its tasks."""
+    from birdhouse.cli.analysis.job_tables import print_state
+    from gateway.mapreduce.api import job_runs
+
+    api = api_client(at, directory, token, token_file, ca, Role.ADMIN)
+    print_state(job_runs.gateway(api).job(id_), as_json=as_json)
+
+
+@app.command()
+@with_diagnostics
+def result(
+    id_: IdArgument,
+    directory: DirOption = None,
+    at: AtOption = DEFAULT_URL,
+    token: TokenOption = "",
+    token_file: TokenFileOption = None,
+    ca: CaOption = None,
+    form: FormatOption = Format.table,
+    out: OutOption = None,
+    rows: RowsOption = 40,
+) -> None:
+    """Fetch the result of a finished job."""
+    from birdhouse.cli.analysis.job_tables import output
+    from gateway.mapreduce.api import job_outputs, job_runs
+
+    job_outputs.check_output(out, form.value)
+    api = api_client(at, directory, token, token_file, ca, Role.ADMIN)
+    output(job_runs.fetch_result(id_, api), form, out, rows)
+
+
+@app.command()
+@with_diagnostics
+def cancel(
+    id_: IdArgument,
+    directory: DirOption = None,
+    at: AtOption = DEFAULT_URL,
+    token: TokenOption = "",
+    token_file: TokenFileOption = None,
+    ca: CaOption = None,
+) -> None:
+    """Stop a job and discard its partial result."""
+    from gateway.mapreduce.api import job_runs
+
+    api = api_client(at, directory, token, token_file, ca, Role.ADMIN)
+    state = job_runs.gateway(api).cancel(id_)
+    print(f"job {state.id} is {state.state}")
+
+
+@app.command(cls=SeveralInputs)
+@with_diagnostics
+@with_table_options
+def explain(
+    job: JobArgument,
+    settings: SetOption = None,
+    inputs: InputOption = None,
+    since: SinceOption = None,
+    until: UntilOption = None,
+    directory: DirOption = None,
+    at: AtOption = DEFAULT_URL,
+    token: TokenOption = "",
+    token_file: TokenFileOption = None,
+    ca: CaOption = None,
+    as_json: JsonOption = False,
+    *,
+    table: TableOptions,
+) -> None:
+    """Show a job's plan: its splits, their readers and the data sent over the network."""
+    from birdhouse.cli.analysis.job_tables import print_plan
+    from gateway.mapreduce.api import job_plans, job_runs
+
+    parameters = _parameters(settings, since=since, until=until)
+    source = job_runs.source_of(job, parameters, table, reads_files=bool(inputs))
+    api = _NO_GATEWAY if inputs else api_client(at, directory, token, token_file, ca, Role.ADMIN)
+    plan = job_plans.explain_job(source, inputs or [], api)
+    print_plan(plan, as_json=as_json)
+
+
+def _parameters(settings: list[str] | None, **flags: str | None) -> dict[str, str]:
+    parameters = {name: value for name, value in flags.items() if value is not None}
+    for setting in settings or []:
+        name, equals, value = setting.partition("=")
+        if not equals or not name:
+            raise typer.BadParameter(f"--set expects NAME=VALUE, got {setting!r}")
+        if flags.get(name) is not None:
+            raise typer.BadParameter(f"give either --{name} or --set {name}=, not both")
+        parameters[name] = value
+    return parameters

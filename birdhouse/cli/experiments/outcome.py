@@ -1,0 +1,84 @@
+"""Prints the outcome of `run` and `compare`: one screen, or with `--all` every table."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+
+import typer
+from rich.table import Table
+from rich.text import Text
+
+from birdhouse.cli.diagnostics import print_notes
+from birdhouse.cli.experiments.full_tables import comparison_tables, survival_table
+from birdhouse.cli.options import EXIT_UNMET
+from birdhouse.cli.tables import console
+from topologies.captures import read_analysis
+from topologies.reporting import without_sensors
+from topologies.reporting.shown_runs import ShownRun, shown_runs
+from topologies.reporting.terminal import table
+from topologies.reporting.terminal.screen import answer_lines, footer, screen
+from topologies.results import Comparison, Run
+
+
+def print_run(run: Run, *, show_all: bool) -> None:
+    group = run.with_baseline()
+    runs = shown_runs([member.folder for member in group.runs], group.names)
+    if show_all or without_sensors.only_traffic(group.summaries):
+        _print_all([table.comparison(group.summaries)], runs, run.folder)
+    else:
+        _print_lines(screen(runs, run.folder))
+
+
+def print_comparison(comparison: Comparison, *, show_all: bool, figure: str | None = None) -> None:
+    runs = shown_runs([run.folder for run in comparison.runs], comparison.names())
+    if without_sensors.only_traffic([run.summary for run in runs]):
+        _print_all(comparison_tables(comparison), runs, comparison.folder)
+    elif not show_all:
+        _print_lines(screen(runs, comparison.folder, figure))
+    elif any(run.row.killed for run in runs):
+        _print_all([survival_table(comparison)], runs, comparison.folder)
+    else:
+        _print_all(comparison_tables(comparison), runs, comparison.folder)
+
+
+def exit_if_unmet(runs: Iterable[Run]) -> None:
+    """Name each unmet expectation on stderr, and exit if there is any."""
+    lines = [f"birdhouse: {run.folder}: {expectation}" for run in runs for expectation in run.summary.unmet]
+    if lines:
+        print("\n".join(lines), file=sys.stderr)
+        raise typer.Exit(EXIT_UNMET)
+
+
+def answer_of(comparison: Comparison) -> list[str]:
+    return without_sensors.answer_to(shown_runs([run.folder for run in comparison.runs], comparison.names()))
+
+
+def _print_all(tables: Iterable[Table], runs: Sequence[ShownRun], folder: Path) -> None:
+    from birdhouse.cli.analysis.job_tables import print_run_jobs  # imports the job engine
+
+    _print_lines([*answer_lines(runs), Text()])
+    for further_table in tables:
+        console().print(further_table)
+    analyses = {}
+    for run in runs:
+        analysis = read_analysis(run.folder)
+        if analysis is not None:
+            analyses[run.folder.name] = analysis
+    if analyses:
+        console().print(table.protocols(analyses))
+    print_run_jobs([(run.folder, run.manifest.architecture, run.jobs()) for run in runs])
+    print_notes()
+    _print_lines([Text(), *footer(runs, folder, folded=False)])
+
+
+def _print_lines(lines: Iterable[Text]) -> None:
+    """Print styled lines, replacing characters that the terminal cannot show.
+
+    Each is replaced by exactly one character, so that the styles keep their offsets.
+    """
+    out = console()
+    for line in lines:
+        line.plain = line.plain.encode(out.encoding, "replace").decode(out.encoding)
+        out.print(line, soft_wrap=True)

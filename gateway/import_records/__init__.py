@@ -1,5 +1,0 @@
-"""What the store keeps about imports.
-
-Start with `catalogue`, the list of imports. `readings` defines an imported reading. `tables` has what is
-needed to turn records into rows again, which `gateway.mapreduce.model.imported_rows` does.
-"""

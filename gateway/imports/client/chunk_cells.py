@@ -1,0 +1,140 @@
+"""Fetches what an import needs of a chunk's cells, and finds the rows that only the row reader can judge.
+
+A *chunk* is a batch of a table's rows in DuckDB (`gateway.mapreduce.columnar.chunks`). The *row reader*
+(`underlay.data.tables.parsing.rows`) is slower, and defines what a row means. `at` is the index of a column.
+A layout has a negative index for a column that the table lacks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+from itertools import repeat
+from math import inf, nan
+from typing import Any
+
+import numpy as np
+
+from gateway.imports.client.columns import FACTS
+from gateway.mapreduce.columnar.batch import WHOLE_LIMIT, Mask, Texts, Values, is_held
+from gateway.mapreduce.columnar.cells import Cells, text_of
+from gateway.mapreduce.columnar.chunks import Chunk
+from gateway.mapreduce.columnar.readings import in_second_pass
+from gateway.mapreduce.columnar.times import ask_times
+from gateway.observations.validation import EVENT_S_MAX, SEQUENCE_MAX, UNNUMBERED
+from gateway.storage.series.block import Floats, Integers
+from underlay.data.tables.layout import Field, Layout
+from underlay.data.tables.parsing.cells import number_of, value_parser
+
+_CELL_LETTERS_MAX = 1000
+"""With longer cells, a remainder might exceed the size of a payload."""
+
+
+def cells_at(texts: Texts, rows: Integers) -> Iterator[str]:
+    return map(texts.values.__getitem__, texts.codes[rows].tolist())
+
+
+class ChunkCells:
+    """The cells of a non-empty chunk, valid until the next chunk is read.
+
+    `usual` is False for the rows that must go to the row reader.
+
+    Args:
+        texts: the columns whose text is needed.
+        keeps_values: whether the text of the values may be needed too.
+    """
+
+    def __init__(
+        self, database: Any, chunk: Chunk, layout: Layout, texts: Sequence[int], *, keeps_values: bool
+    ) -> None:
+        self._layout = layout
+        self.lines = np.concatenate([stretch.lines for stretch in chunk.stretches])
+        self.size = len(self.lines)
+        columns = [field for field in layout.fields if layout.wide or field == layout.value]
+        numeric = [field.at for field in columns if field.numeric and not field.text]
+        texts = [*texts, *(field.at for field in columns if field.at not in numeric)]
+
+        # Request all columns and load them at once. `numbers` and `times` hold functions that fetch results.
+        self._cells = cells = Cells(database, chunk.rows, self.size)
+        text_columns = texts + numeric if keeps_values else texts
+        self._names = {at: cells.ask(text_of(at)) for at in text_columns}
+        number_columns = [at for at in (layout.sequence, layout.t_gen, *numeric) if at >= 0]
+        numbers = {at: cells.ask_numbers(at, layout.decimal) for at in number_columns}
+        times = ask_times(cells, layout)
+        cells.load()
+
+        t_event = times(np.concatenate([in_second_pass(stretch) for stretch in chunk.stretches]))
+        first_s, last_s = layout.time_range_s or (0.0, inf)
+        self.usual: Mask = (max(first_s, 0.0) <= t_event) & (t_event <= min(last_s, EVENT_S_MAX))
+        self.facts = np.zeros(self.size, FACTS)
+        self.facts["t_event"] = self.facts["t_gen"] = t_event
+        self.facts["sequence"] = UNNUMBERED
+        if layout.sequence >= 0:
+            self._read_sequence(numbers[layout.sequence]())
+        if layout.t_gen >= 0:
+            self._read_t_gen(numbers[layout.t_gen]())
+        for at in texts:
+            self._check(self.texts(at))
+        self._filled: dict[Field, Mask] = {}
+        self.values = {field: self._values(field, numbers.get(field.at)) for field in columns}
+
+    def markers(self, field: Field) -> Mask:
+        """Which cells have no value, although they are not empty."""
+        return self._filled[field] & ~self.values[field].present()
+
+    def texts(self, at: int) -> Texts:
+        return self._cells.texts(self._names[at])
+
+    def rows(self, rows: Integers, texts: dict[int, Texts]) -> Iterator[tuple[str, ...]]:
+        """Return the cells of these rows. Columns that are not in `texts` are empty."""
+        columns: list[Iterable[str]] = [repeat("", len(rows)) for _ in self._layout.names]
+        for at, column in texts.items():
+            columns[at] = cells_at(column, rows)
+        return zip(*columns, strict=True)
+
+    def _read_sequence(self, sequence: Values) -> None:
+        numbers = sequence.numbers
+        is_whole = numbers == np.floor(numbers)
+        self.usual &= is_whole & (numbers >= 0) & (numbers <= SEQUENCE_MAX)
+        self.facts["sequence"] = np.where(self.usual, numbers, 0)
+
+    def _read_t_gen(self, t_gen: Values) -> None:
+        # A code below 0 means that the cell is not text.
+        self.usual &= t_gen.texts.codes < 0
+        self.facts["t_gen"] = np.where(np.isnan(t_gen.numbers), self.facts["t_event"], t_gen.numbers)
+
+    def _check(self, texts: Texts) -> None:
+        """Mark rows as unusual if a cell is long, or has a line end that the row reader would change."""
+        self.usual &= ~texts.test(lambda cell: "\r" in cell or len(cell) > _CELL_LETTERS_MAX)
+
+    def _values(self, field: Field, fetch_numbers: Callable[[], Values] | None) -> Values:
+        if fetch_numbers is None:
+            self._filled[field] = self.texts(field.at).test(str.strip)
+            return self._parsed(field, self.texts(field.at))
+        plain = fetch_numbers()
+        self._check(plain.texts)
+        self._filled[field] = ~np.isnan(plain.numbers) | plain.texts.test(str.strip)
+        # A double may have rounded a larger integer, so leave that to the row reader.
+        self.usual &= ~plain.whole | (np.abs(plain.numbers) < WHOLE_LIMIT)
+        numbers = self._without_missing(plain.numbers)
+        # Cells that are not plain numbers get their value from the row reader's parser.
+        others = self._parsed(field, plain.texts)
+        is_other = np.isnan(numbers)
+        whole = np.where(is_other, others.whole, plain.whole)
+        return Values(np.where(is_other, others.numbers, numbers), whole, others.texts)
+
+    def _without_missing(self, numbers: Floats) -> Floats:
+        """Replace the numbers that stand for a missing value, such as -9999, by NaN."""
+        for word in self._layout.missing:
+            with suppress(ValueError, OverflowError):
+                marker = number_of(word)
+                if marker == float(marker):  # a double holds it exactly
+                    numbers = np.where(numbers == float(marker), nan, numbers)
+        return numbers
+
+    def _parsed(self, field: Field, texts: Texts) -> Values:
+        # Parse each distinct text once. The code -1 selects the final None.
+        values = [*map(value_parser(self._layout, field), texts.values), None]
+        self.usual &= np.array(list(map(is_held, values)))[texts.codes]
+        representable = [value if is_held(value) else None for value in values]
+        return Values.of(representable).take(texts.codes)

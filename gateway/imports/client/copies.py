@@ -1,0 +1,97 @@
+"""Finds the readings of an import that share a key: the same series, millisecond and sequence number.
+
+There are two cases:
+
+- Exports overlap, so several files have the identical reading, once each. Only the first row is kept. The
+  others are its *twins*, and are only counted.
+- In any other case the key is *shared*, for example if one file has the same row twice. Equal readings within
+  a file are numbered as *copies* 0, 1, 2 and so on, so that the store can keep them all.
+
+`gateway.storage.identity` says when two readings are equal.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from itertools import groupby
+from typing import NamedTuple
+
+import numpy as np
+from numpy.typing import NDArray
+
+from edge.observation import Observation
+from gateway.imports.client.columns import Columns
+from gateway.storage.identity import content_of
+from gateway.storage.series.block import Integers, times_ms
+
+
+class _Reading(NamedTuple):
+    file: int
+    observation: Observation
+    row: int
+    """Its index in the input columns."""
+
+
+def with_copies(columns: Columns, *, distinct: bool) -> Columns:
+    """Set `copy`, `twins` and `shares_key` in `columns.facts`, and return the rows without the twins.
+
+    The rows must be sorted by key and file. With `distinct`, a copy that an earlier file has is dropped too.
+    """
+    facts = columns.facts
+    is_first_of_key = _changes(columns.series.codes, times_ms(facts["t_event"]), facts["sequence"])
+    if is_first_of_key.all():
+        return columns
+    key_of_row = np.cumsum(is_first_of_key) - 1  # the keys are numbered from 0
+
+    # A key is shared if any row after its first is not a twin.
+    shared_keys = key_of_row[~is_first_of_key & ~_is_twin_of_previous(columns)]
+    is_shared = np.isin(key_of_row, shared_keys)
+    rows_per_key = np.bincount(key_of_row)
+    facts["shares_key"] = is_shared
+    facts["twins"] = np.where(is_shared, 0, rows_per_key[key_of_row] - 1)
+
+    is_kept = is_first_of_key | is_shared
+    output_order = np.arange(len(columns))
+    for readings in _readings_by_key(columns, np.flatnonzero(is_shared), key_of_row):
+        first_row = readings[0].row
+        # Sort by file and then by content, so that the order of a file's rows does not matter.
+        readings.sort(key=lambda reading: (reading.file, reading.observation.encode()))
+        copies_in_file = Counter[tuple[int, bytes]]()
+        copies_kept = Counter[bytes]()
+        for position, (file, observation, row) in enumerate(readings, start=first_row):
+            output_order[position] = row
+            content = content_of(observation)
+            copy = copies_in_file[file, content]
+            copies_in_file[file, content] += 1
+            facts["copy"][row] = copy
+            if distinct and copy < copies_kept[content]:  # an earlier file has this copy
+                is_kept[position] = False
+            else:
+                copies_kept[content] += 1
+    return columns.take(output_order[is_kept])
+
+
+def _readings_by_key(columns: Columns, rows: Integers, key_of_row: Integers) -> Iterator[list[_Reading]]:
+    """Yield the readings in `rows`, as one list for each key."""
+    files = columns.facts["file"][rows].tolist()
+    observations = columns.take(rows).observations()
+    readings = map(_Reading, files, observations, rows.tolist())
+    for _, group in groupby(readings, key=lambda reading: key_of_row[reading.row]):
+        yield list(group)
+
+
+def _is_twin_of_previous(columns: Columns) -> NDArray[np.bool_]:
+    """Whether each row has the times and the payload of the row before it, but is from another file."""
+    facts = columns.facts
+    # Floats are compared by their bits, so that 0.0 and -0.0 differ.
+    float_bits = [facts[name].view(np.int64) for name in ("t_event", "t_gen", "number")]
+    is_from_other_file = _changes(facts["file"])
+    is_identical = ~_changes(columns.shape.codes, *float_bits)
+    return is_from_other_file & is_identical
+
+
+def _changes(*columns: Integers) -> NDArray[np.bool_]:
+    """Whether each row differs from the one before it in any of the columns. True for the first row."""
+    differences = [column[1:] != column[:-1] for column in columns]
+    return np.append(True, np.any(differences, axis=0))

@@ -1,0 +1,62 @@
+"""Answers an endpoint's requests to list, begin, complete and undo imports."""
+
+from __future__ import annotations
+
+from gateway.devices.recovery import Recovery
+from gateway.imports.server.undo import UndoProgress, undo_some
+from gateway.imports.server.undo_safety import begin_with_permit
+from gateway.imports.server.writer import TRY_S
+from gateway.messages import Answer
+from gateway.storage.import_records import catalogue
+from gateway.storage.import_records.catalogue import CatalogueRequest
+from gateway.storage.script import CommandFailed, Script, run_script
+from gateway.storage.series import DamagedBlock
+from kv.client import Client
+from underlay.node import Address, Context
+
+
+def answer_catalogue_request(
+    ctx: Context,
+    client: Client[Context],
+    recovery: Recovery,
+    sender: Address,
+    request: CatalogueRequest,
+) -> None:
+    """Run the request's script, which sends its commands from this gateway to the store, and reply.
+
+    The end of an undo is reported once this gateway's latest values reflect it.
+    """
+
+    def done(ctx: Context, answer: Answer | None) -> None:
+        assert answer is not None
+        if isinstance(answer.body, UndoProgress) and answer.body.state == "undone":
+            recovery.refresh(ctx, lambda ctx: ctx.send(sender, answer))
+        else:
+            ctx.send(sender, answer)
+
+    script: Script[object]
+    match request.action:
+        case "list":
+            script = catalogue.read_catalogue()
+        case "begin":
+            identity = f"{ctx.unix_now} {ctx.rng.getrandbits(64):x}".encode()
+            script = begin_with_permit(
+                request.id,
+                request.description,
+                ctx.unix_now,
+                levels=client.features.levels(),
+                new_identity=identity,
+            )
+        case "complete":
+            script = catalogue.complete(request.id)
+        case "undo":
+            script = undo_some(request.id)
+    run_script(ctx, client, as_answer(request.token, script), done, try_s=TRY_S)
+
+
+def as_answer(token: int, script: Script[object]) -> Script[Answer]:
+    """The script's result, or its error."""
+    try:
+        return Answer(token, (yield from script))
+    except (CommandFailed, DamagedBlock) as error:
+        return Answer(token, problem=str(error))

@@ -1,0 +1,155 @@
+"""An async client of the gateway node, with timeouts and a limit on pending requests."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from edge.observation import Observation
+from edge.sink import Unreadable
+from gateway.delivery.confirmation import WAIT_S_MAX
+from gateway.devices.tokens import TokenAction, TokenRequest
+from gateway.messages import (
+    Answer,
+    AnyQuestion,
+    Ask,
+    Decision,
+    Fetch,
+    Judged,
+    Offered,
+    RefreshLatest,
+    Refused,
+    StoredRange,
+    TimeRange,
+)
+from gateway.storage.deletion.messages import DeletionRequest, DeletionStep
+from gateway.storage.import_records.catalogue import Action, CatalogueRequest
+from gateway.storage.import_records.readings import AskBudgets, Import, Readings
+from gateway.storage.retention.holds import LimitsRequest
+from underlay.messages import Message
+
+TIMEOUT_S = 15.0
+"""Longer than the node's own timeouts, so that its more specific error arrives first."""
+TRANSFER_TIMEOUT_S = TIMEOUT_S + WAIT_S_MAX
+"""For requests that may move photographs. The node gives up much sooner if the store makes no progress."""
+PENDING_MAX = 512
+
+
+class NodeUnavailable(Exception):
+    """The node is overloaded or down. The message is shown to the HTTP client."""
+
+
+class NodeError(Exception):
+    """The node replied with an error. The message is shown to the HTTP client."""
+
+
+class RequestTracker:
+    """Sends numbered requests through `send`, and matches the replies to them."""
+
+    def __init__(self, send: Callable[[Message], None]) -> None:
+        self._send = send
+        self._number = 0
+        self._waiting: dict[int, asyncio.Future[Any]] = {}
+
+    async def _request(self, make_request: Callable[[int], Message], *, transfers: bool = False) -> Any:
+        """Return a request's reply. Raises NodeUnavailable, or NodeError if the reply has a `problem`."""
+        if len(self._waiting) >= PENDING_MAX:
+            raise NodeUnavailable("too many requests are in progress")
+        self._number += 1
+        number = self._number
+        future = asyncio.get_running_loop().create_future()
+        self._waiting[number] = future
+        timeout_s = TRANSFER_TIMEOUT_S if transfers else TIMEOUT_S
+        try:
+            self._send(make_request(number))
+            reply = await asyncio.wait_for(future, timeout_s)
+        except TimeoutError as error:
+            raise NodeUnavailable("the gateway does not answer") from error
+        finally:
+            del self._waiting[number]
+        if isinstance(reply, Exception):
+            raise reply
+        problem = getattr(reply, "problem", "")
+        if problem:
+            raise NodeError(problem)
+        return reply
+
+    def _complete(self, number: int, reply: Message | Exception) -> None:
+        future = self._waiting.get(number)
+        if future is not None and not future.done():
+            future.set_result(reply)
+
+
+class NodeClient(RequestTracker):
+    """Sends requests through `send`. `endpoint` labels dead letters; `now` is the device's clock."""
+
+    def __init__(self, send: Callable[[Message], None], endpoint: str, now: Callable[[], float]) -> None:
+        super().__init__(send)
+        self.now = now
+        self._endpoint = endpoint
+
+    async def offer(self, observations: Sequence[Observation]) -> tuple[Decision, ...]:
+        """Return one decision per observation, once all are durable or refused."""
+        offered = tuple(observations)
+        reply: Judged = await self._request(
+            lambda number: Offered(number, self._endpoint, offered), transfers=True
+        )
+        return reply.decisions
+
+    async def store(self, readings: Readings, *, measure: bool, import_id: str = "") -> Any:
+        """Return the answer to an `Import`. Raises NodeError."""
+        answer: Answer = await self._request(
+            lambda number: Import(number, readings, measure, import_id), transfers=True
+        )
+        return answer.body
+
+    async def catalogue(self, action: Action, import_id: str = "", description: bytes = b"") -> Any:
+        """Return the answer to a `CatalogueRequest`. Raises NodeError."""
+        answer: Answer = await self._request(
+            lambda number: CatalogueRequest(number, action, import_id, description), transfers=True
+        )
+        return answer.body
+
+    async def device_tokens(self, action: TokenAction, device: str = "", token_hash: str = "") -> Any:
+        """Return the answer to a `TokenRequest`. Raises NodeError."""
+        answer: Answer = await self._request(lambda number: TokenRequest(number, action, device, token_hash))
+        return answer.body
+
+    async def deletion(self, step: DeletionStep) -> Any:
+        """Return the answer to a `DeletionRequest`. Raises NodeError."""
+        answer: Answer = await self._request(lambda number: DeletionRequest(number, step), transfers=True)
+        return answer.body
+
+    async def refresh_latest(self) -> None:
+        """Wait until the node has searched the store for latest values."""
+        await self._request(RefreshLatest, transfers=True)
+
+    async def budgets(self) -> Any:
+        """Return the answer to `AskBudgets`. Raises NodeError."""
+        answer: Answer = await self._request(AskBudgets)
+        return answer.body
+
+    async def limits(self, confirmed_code: str = "") -> Any:
+        """Return the answer to a `LimitsRequest`."""
+        answer: Answer = await self._request(lambda number: LimitsRequest(number, confirmed_code))
+        return answer.body
+
+    async def ask(self, question: AnyQuestion, *, alone: bool = False) -> Any:
+        """Return the query's result, merged across peer gateways unless `alone`. Raises NodeError."""
+        transfers = isinstance(question, Fetch | TimeRange | StoredRange)
+        answer: Answer = await self._request(lambda number: Ask(number, question, alone), transfers=transfers)
+        return answer.body
+
+    def unreadable(self, sender: str, reason: str, sample: bytes) -> None:
+        """Record undecodable input as a dead letter."""
+        self._send(Unreadable(self._endpoint, sender, reason, sample))
+
+    def refused(self, sender: str, reason: str) -> None:
+        """Log why input was refused."""
+        self._send(Refused(self._endpoint, sender, reason))
+
+    def on_message(self, message: Message) -> None:
+        """Complete the request that this message answers, if any."""
+        if isinstance(message, Judged | Answer):
+            self._complete(message.token, message)

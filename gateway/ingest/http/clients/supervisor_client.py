@@ -1,0 +1,189 @@
+"""Reads the running network's state and injects faults through the supervisor's control socket.
+
+Link usage comes from the ether's trace, which records it once a second. The *ether* is the process that
+emulates the links. Elections come from the storage hosts' traces. All I/O runs in a thread, so that it does
+not block the device's nodes.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict, deque
+from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from gateway.ingest.http.clients.elections import Elections
+from gateway.ingest.http.clients.tail import Tail
+from underlay.emulation.run import control
+from underlay.errors import BirdhouseError
+from underlay.faults import AnyFault
+from underlay.faults.requests import FaultRequest
+from underlay.network import Network
+from underlay.tracing.trace import LinkUsage
+
+USAGE_WINDOW_S = 3.0
+KEEP_UP_S = 30.0
+"""How often the traces are read without a client. A trace file takes far longer to fill and rotate."""
+
+
+class NotRunning(Exception):
+    """There is no run, or it does not answer. The message is shown to the HTTP client."""
+
+
+class NetworkInfo(msgspec.Struct, frozen=True):
+    """The experiment's name, network, device roles, architecture and kind of storage."""
+
+    name: str = ""
+    network: Network = Network(())
+    roles: Mapping[str, str] = {}
+    architecture: str = ""
+    storage: str = ""
+
+
+class _UsageRecord(msgspec.Struct):
+    t: float
+    event: str
+    source: str = ""
+    target: str = ""
+    bytes_on_air: int = 0
+    lost: int = 0
+    queue_dropped: int = 0
+    cut: int = 0
+
+
+class SupervisorClient:
+    """A client of the run named `run`, which is None outside an emulated network."""
+
+    def __init__(self, place: NetworkInfo, run: str | None) -> None:
+        self.place = place
+        self.emulated = run is not None
+        self._run = run
+        self._lock = asyncio.Lock()
+        self._ether: Tail | None = None
+        self._elections: Elections | None = None
+        self._traced_hosts = [name for name, role in place.roles.items() if role == "storage"]
+        self._usage: deque[_UsageRecord] = deque()
+        self.faults: list[dict[str, Any]] = []
+        """The newest faults and process deaths, as of the last `snapshot`."""
+
+    async def snapshot(self) -> dict[str, Any]:
+        """Return the current state of devices and links. Raises NotRunning."""
+        async with self._lock:  # calls share the read position in the trace
+            return await asyncio.to_thread(self._snapshot)
+
+    async def keep_up(self) -> None:
+        """Read the traces also while no client asks, so that no election is lost when they rotate."""
+        while self._traced_hosts:
+            await asyncio.sleep(KEEP_UP_S)
+            with suppress(NotRunning):
+                await self.snapshot()
+
+    async def inject(self, fault: AnyFault | FaultRequest) -> control.Injected:
+        """Inject a fault. Raises NotRunning, or BirdhouseError if the fault is invalid."""
+        return await asyncio.to_thread(control.inject, fault, self._run_name())
+
+    def _run_name(self) -> str:
+        if self._run is None:
+            raise NotRunning("this gateway is not part of an emulated network")
+        return self._run
+
+    def _snapshot(self) -> dict[str, Any]:
+        try:
+            status = control.status(self._run_name())
+        except BirdhouseError as error:
+            raise NotRunning(str(error)) from error
+        if self._ether is None or self._elections is None:
+            shards = Path(status["folder"]) / "shards"
+            self._ether = Tail(shards / "1-ether.jsonl")
+            self._elections = Elections(shards / f"2-{host}.jsonl" for host in self._traced_hosts)
+        self._elections.read()
+        self._take_usage(self._ether.lines())
+        rates = self._rates(status["t_s"])
+        devices = self._describe_devices(status["devices"])
+        up = {device["name"]: device["up"] for device in devices}
+        cut = {frozenset(pair) for pair in status.get("cut", ())}
+        links = self._describe_links(up, cut, rates)
+        self.faults = status["events"]
+        leaders = dict(self._elections.leaders)
+        for group, leader in self._elections.leaders.items():
+            if not up.get(leader):
+                leaders[group] = ""
+        return {
+            "t_s": status["t_s"],
+            "run": status["run"],
+            "devices": devices,
+            "links": links,
+            "faults": status["faults"],
+            "events": status["events"],
+            # Not the sum of the links: a frame on a channel is on the link to every device in range.
+            "bytes_per_s": sum((rate["bytes_per_s"] for rate in rates.values()), 0.0),
+            "elections": list(self._elections.listed),
+            "leaders": leaders,
+        }
+
+    def _describe_devices(self, states: Mapping[str, Any]) -> list[dict[str, Any]]:
+        positions = {device.name: (device.x, device.y) for device in self.place.network.devices}
+        devices = []
+        for name, state in states.items():
+            x, y = positions.get(name, (None, None))
+            role = self.place.roles.get(name, "")
+            flags = {flag: state[flag] for flag in ("up", "paused", "failed")}
+            devices.append({"name": name, "role": role, "x": x, "y": y, **flags})
+        return devices
+
+    def _describe_links(
+        self, up: Mapping[str, bool], cut: set[frozenset[str]], rates: Mapping[frozenset[str], Any]
+    ) -> list[dict[str, Any]]:
+        """Describe each link and each pair on a channel. A device that is down does not make it `cut`."""
+
+        def describe(a: str, b: str, profile: str, loss_ratio: float) -> dict[str, Any]:
+            pair = frozenset((a, b))
+            return {
+                "a": a,
+                "b": b,
+                "up": pair not in cut and up.get(a, False) and up.get(b, False),
+                "cut": pair in cut,
+                "profile": profile,
+                "loss_ratio": loss_ratio,
+                **rates[pair],
+            }
+
+        network = self.place.network
+        links = [describe(link.a, link.b, link.profile, link.forward.loss_ratio) for link in network.links]
+        for channel in network.channels:
+            for a, b in channel.pairs:
+                link = describe(a, b, channel.profile, channel.spec.loss_ratio)
+                # The trace records what a device sends on a channel with the target `*`.
+                sent = (rates[frozenset((device, "*"))]["bytes_per_s"] for device in (a, b))
+                links.append({**link, "channel": channel.name, "bytes_per_s": sum(sent)})
+        return links
+
+    def _take_usage(self, lines: list[bytes]) -> None:
+        """Collect the link usage records from new trace lines."""
+        wanted = LinkUsage.__struct_config__.tag
+        for line in lines:
+            try:
+                record = _decoder.decode(line)
+            except msgspec.DecodeError:
+                continue
+            if record.event == wanted:
+                self._usage.append(record)
+
+    def _rates(self, now_s: float) -> defaultdict[frozenset[str], dict[str, float]]:
+        while self._usage and self._usage[0].t < now_s - USAGE_WINDOW_S:
+            self._usage.popleft()
+        by_pair = defaultdict[frozenset[str], dict[str, float]](
+            lambda: {"bytes_per_s": 0.0, "lost_per_s": 0.0}
+        )
+        for usage in self._usage:
+            rates = by_pair[frozenset((usage.source, usage.target))]
+            rates["bytes_per_s"] += usage.bytes_on_air / USAGE_WINDOW_S
+            rates["lost_per_s"] += (usage.lost + usage.queue_dropped + usage.cut) / USAGE_WINDOW_S
+        return by_pair
+
+
+_decoder = msgspec.json.Decoder(_UsageRecord)

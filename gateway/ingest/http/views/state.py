@@ -1,0 +1,174 @@
+"""Builds the dashboard's state document: network, devices, storage, routes and destinations."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any
+
+import msgspec
+
+from gateway.delivery.reading_values import main_value
+from gateway.ingest.http.answers import DashboardDeadLetter
+from gateway.ingest.http.clients.node_client import NodeClient, NodeError, NodeUnavailable
+from gateway.ingest.http.clients.supervisor_client import NotRunning, SupervisorClient
+from gateway.ingest.http.views.pictures import may_be_picture
+from gateway.messages import (
+    DeadLetters,
+    DestinationStates,
+    Devices,
+    DeviceState,
+    GroupState,
+    HealthCheck,
+    HealthState,
+    IgnoredTopics,
+    Latest,
+    RouteStates,
+    StorageState,
+)
+from gateway.observations.readings import decode_reading
+from kv.client.directory import CONTROLLER
+from underlay.kernel.dilation import unix_s
+from underlay.node import device_of
+
+INTERVAL_S = 0.5
+STORAGE_INTERVAL_S = 2.0
+"""Replicas are polled less often, because polling adds traffic to the tier's links."""
+DEAD_LETTERS_SHOWN = 10
+_LETTER_FIELDS = DashboardDeadLetter.__struct_fields__
+
+
+class Feed:
+    """Caches the state document for all clients."""
+
+    def __init__(self, node: NodeClient, supervisor: SupervisorClient) -> None:
+        self._node = node
+        self._supervisor = supervisor
+        self._document: dict[str, Any] = {}
+        self._made_s = -INTERVAL_S
+        self._making = asyncio.Lock()
+        self._storage: list[dict[str, Any]] = []
+        self._storage_s = -STORAGE_INTERVAL_S
+        self._leaders: dict[str, str] = {}
+
+    async def document(self) -> dict[str, Any]:
+        """Return the state, rebuilt at most once per `INTERVAL_S`."""
+        async with self._making:
+            if asyncio.get_running_loop().time() - self._made_s >= INTERVAL_S:
+                self._document = await self._make()
+                self._made_s = asyncio.get_running_loop().time()
+            return self._document
+
+    async def _make(self) -> dict[str, Any]:
+        problems = []
+        network: dict[str, Any] = {"t_s": 0.0, "run": "", "devices": [], "links": []}
+        health: HealthState | None = None
+        if self._supervisor.emulated:
+            try:
+                network = await self._supervisor.snapshot()
+            except NotRunning as error:
+                problems.append(str(error))
+        else:
+            health = await self._node.ask(HealthCheck())
+            network["t_s"] = unix_s()
+        senders: tuple[DeviceState, ...] = await self._node.ask(Devices())
+        leaders = network.get("leaders", {})
+        if leaders != self._leaders:  # ask at once, so that the table of groups agrees with the map
+            self._leaders = leaders
+            self._storage_s = -STORAGE_INTERVAL_S
+        are_groups_known = health is None or any(group.name != CONTROLLER for group in health.groups)
+        if are_groups_known:
+            await self._ask_storage(problems)  # with unknown groups, this waits for a long timeout
+        # After a restart of the gateway, the traces may no longer reach back to a group's election.
+        polled_leaders = {group["name"]: device_of(group["leader"]) for group in self._storage}
+        routes = await self._node.ask(RouteStates())
+        destinations = await self._node.ask(DestinationStates())
+        letters = await self._node.ask(DeadLetters(DEAD_LETTERS_SHOWN))
+        if health:
+            problems.extend(health.problems)
+        return {
+            "now": network["t_s"],
+            "run": {
+                "name": self._supervisor.place.name or "gateway",
+                "fabric": "mininet" if network["run"] else "",
+                "architecture": self._supervisor.place.architecture,
+                "storage": self._supervisor.place.storage,
+            },
+            "devices": _devices(network["devices"], senders),
+            "links": network["links"],
+            "storage": self._storage,
+            "routes": routes,
+            "destinations": destinations,
+            "dead_letters": [{name: getattr(letter, name) for name in _LETTER_FIELDS} for letter in letters],
+            "faults": network.get("faults", []),
+            "events": list(self._supervisor.faults),
+            "problems": problems,
+            "bytes_per_s": network.get("bytes_per_s", 0.0),
+            "elections": network.get("elections", []),
+            "leaders": polled_leaders | leaders,
+            "health": health,
+            "ignored_topics": await self._node.ask(IgnoredTopics()),
+        }
+
+    async def _ask_storage(self, problems: list[str]) -> None:
+        if asyncio.get_running_loop().time() - self._storage_s < STORAGE_INTERVAL_S:
+            return
+        self._storage_s = asyncio.get_running_loop().time()
+        try:
+            groups: tuple[GroupState, ...] = await self._node.ask(StorageState())
+        except (NodeError, NodeUnavailable) as error:
+            problems.append(str(error))
+        else:
+            self._storage = [group_document(group) for group in groups]
+
+
+def group_document(group: GroupState) -> dict[str, Any]:
+    """A storage group in JSON."""
+    replicas = [{"address": address, "answers": answers} for address, answers in group.replicas.items()]
+    return {**msgspec.structs.asdict(group), "replicas": replicas}
+
+
+def latest_document(latest: Latest) -> dict[str, Any]:
+    """A device's newest observation of a kind in JSON: a reading's value, or the key to fetch it by."""
+    main = main_value(latest.kind, latest.payload)
+    return {
+        "kind": latest.kind,
+        "id": latest.id,
+        "t_event": latest.t_event,
+        "t_gen": latest.t_gen,
+        "size_bytes": latest.size_bytes,
+        "value": decode_reading(latest.kind, latest.payload) if latest.payload else None,
+        "object_key": latest.key.decode() if may_be_picture(latest) else None,
+        "main_value": main.value,
+        "unit": main.unit,
+        "text": main.text,
+    }
+
+
+def device_document(state: DeviceState) -> dict[str, Any]:
+    """A device as the gateway knows it, in JSON."""
+    latest = [latest_document(reading) for reading in state.latest]
+    return {**msgspec.structs.asdict(state), "latest": latest}
+
+
+_NEVER_HEARD: dict[str, Any] = {
+    "kept": 0,
+    "duplicates": 0,
+    "reused_numbers": 0,
+    "dead_letters": 0,
+    "last_heard": None,
+    "age_s": None,
+    "latest": [],
+    "silent": False,
+}
+
+
+def _devices(in_network: list[dict[str, Any]], senders: tuple[DeviceState, ...]) -> list[dict[str, Any]]:
+    """List the network's devices in order, then the senders outside the network."""
+    documents = {state.name: device_document(state) for state in senders}
+    devices: list[dict[str, Any]] = []
+    for device in in_network:
+        document = documents.pop(device["name"], {})
+        devices.append(_NEVER_HEARD | document | device)
+    outsider: dict[str, Any] = {"role": "", "x": None, "y": None, "up": True, "paused": False, "failed": {}}
+    devices += [outsider | document for document in documents.values()]
+    return devices

@@ -1,0 +1,187 @@
+"""Replies to the senders of observations: endpoints, disseminations and other gateways.
+
+`admission` decides whether an observation is accepted. This module decides when the sender learns that. An
+acknowledgement waits until the gateway's writes are durable. With `acknowledge_stored`, it also waits for the
+store; see `gateway.delivery.confirmation`.
+
+Each handler of observations gives `_decide` two functions: `ingest` admits one observation, and `respond`
+sends the decisions in the form that the sender understands.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+
+import msgspec
+
+from edge.observation import Arrived, Observation, Observed
+from edge.sink import Busy, Kept, Unreadable
+from gateway.delivery.confirmation import Admission, Confirmations, Ingest, Respond
+from gateway.delivery.dead_letters import DeadLetterRouter
+from gateway.delivery.destinations.parts import Part, PartAssembler
+from gateway.delivery.writer import Writer
+from gateway.devices.silence import SilenceWatch
+from gateway.events import SpoolFull
+from gateway.ingest.intake.admission import Admitter
+from gateway.ingest.intake.backoff import Backoff
+from gateway.ingest_log import IngestLog
+from gateway.messages import NODE, DeadLetter, Decision, HandedOn, HandOn, Judged, Offered
+from gateway.observations.times import gateway_time
+from underlay.messages import Message
+from underlay.node import Address, Context
+
+
+class DurableReply(Message, frozen=True, array_like=True, tag=900):
+    """Sent to the node itself once its writes are durable, to release `reply`."""
+
+    transport = "local"
+    to: Address
+    reply: Kept | Judged | HandedOn
+
+
+class Replier:
+    """Admits what senders bring, and replies to them. `pump` makes the writers deliver their spools."""
+
+    def __init__(
+        self,
+        *,
+        admitter: Admitter,
+        confirmations: Confirmations,
+        dead_letters: DeadLetterRouter,
+        writers: Mapping[str, Writer],
+        pump: Callable[[Context], None],
+        silence: SilenceWatch | None,
+        log: IngestLog,
+        acknowledge_stored: bool,
+        keep_dead_letters: bool,
+    ) -> None:
+        self._admitter = admitter
+        self._confirmations = confirmations
+        self._dead_letters = dead_letters
+        self._writers = writers
+        self._pump = pump
+        self._silence = silence
+        self._log = log
+        self._acknowledge_stored = acknowledge_stored
+        self._keep_dead_letters = keep_dead_letters
+        self._parts = PartAssembler()
+        self._backoff = Backoff()
+
+    def on_offered(self, ctx: Context, sender: Address, message: Offered) -> None:
+        """Reply to an endpoint with a decision for each observation, once the accepted ones are durable."""
+
+        def ingest(ctx: Context, observation: Observation) -> Admission:
+            return self._admitter.admit(ctx, message.door, observation)
+
+        def respond(ctx: Context, decisions: tuple[Decision, ...]) -> None:
+            ctx.when_durable(DurableReply(sender, Judged(message.token, decisions)))
+
+        self._decide(ctx, message.door, message.observations, ingest, respond)
+        self._pump(ctx)
+
+    def on_observed(self, ctx: Context, sender: Address, message: Observed) -> None:
+        """Reply to a dissemination with `Kept` once the observation is durable, or with `Busy`."""
+        device = message.observation.id.device
+        _, _, endpoint = sender.rpartition("/")
+        wait_s = self._backoff.wait_s(device, ctx.now)
+        if wait_s:
+            ctx.send(sender, Busy(message.receipt, wait_s))
+            return
+        refused = False
+
+        def ingest(ctx: Context, observation: Observation) -> Admission:
+            must_keep = self._acknowledge_stored or self._keep_dead_letters
+            may_drop = Arrived.of(message).may_drop_surplus and not must_keep
+            return self._admitter.admit(ctx, endpoint, observation, may_drop_surplus=may_drop)
+
+        def respond(ctx: Context, decisions: tuple[Decision, ...]) -> None:
+            nonlocal refused
+            (decision,) = decisions
+            refused = decision.outcome == "busy"
+            if not refused:
+                self._backoff.unblock(device)
+                ctx.when_durable(DurableReply(sender, Kept(message.receipt)))
+                return
+            if self._backoff.block(device, decision.id, ctx.now + decision.retry_after_s):
+                spooled_bytes = sum(writer.spool.size_bytes for writer in self._writers.values())
+                ctx.emit(SpoolFull(decision.id, spooled_bytes))
+            ctx.send(sender, Busy(message.receipt, decision.retry_after_s))
+
+        self._decide(ctx, endpoint, (message.observation,), ingest, respond)
+        if not refused:
+            self._pump(ctx)
+
+    def on_handed_on(self, ctx: Context, sender: Address, received: HandOn | Part) -> None:
+        """Accept a forwarded batch up to the first refusal, which preserves its order."""
+        if isinstance(received, Part):
+            message = self._parts.on_part(ctx, sender, received)
+        else:
+            message = received
+        if message is None:
+            return
+        last_decision: Decision | None = None
+
+        def ingest(ctx: Context, observation: Observation) -> Admission:
+            nonlocal last_decision
+            if last_decision and last_decision.outcome == "busy":
+                return Admission(msgspec.structs.replace(last_decision, id=str(observation.id)))
+            admission = self._admitter.admit(ctx, NODE, observation, message.hops)
+            last_decision = admission.decision
+            return admission
+
+        def respond(ctx: Context, decisions: tuple[Decision, ...]) -> None:
+            ctx.when_durable(DurableReply(sender, HandedOn(message.token, decisions)))
+
+        self._decide(ctx, NODE, message.observations, ingest, respond)
+        self._pump(ctx)
+
+    def on_unreadable(self, ctx: Context, sender: Address, message: Unreadable) -> None:
+        """Record input that could not be decoded as a dead letter. Only input with an id gets a reply."""
+        letter = DeadLetter(
+            at=gateway_time(ctx.now, ctx.unix_now),
+            door=message.door,
+            id="",
+            reason=message.reason,
+            sample=message.sample,
+            sender=message.sender,
+        )
+
+        def respond(ctx: Context, decisions: tuple[Decision, ...]) -> None:
+            (decision,) = decisions
+            if decision.outcome == "busy":
+                self._log.refused(ctx, message.door, message.sender, decision.reason)
+                ctx.send(sender, Busy(message.id, decision.retry_after_s))
+            else:
+                ctx.when_durable(DurableReply(sender, Kept(message.id)))
+
+        if not message.id:
+            self._dead_letters.note(ctx, letter)
+        elif self._acknowledge_stored:
+            self._confirmations.submit_letter(ctx, lambda ctx: self._dead_letters.admit(ctx, letter), respond)
+        else:
+            respond(ctx, (self._dead_letters.admit(ctx, letter).decision,))
+
+    def _decide(
+        self,
+        ctx: Context,
+        endpoint: str,
+        observations: Sequence[Observation],
+        ingest: Ingest,
+        respond: Respond,
+    ) -> None:
+        """Ingest observations and respond: at once, or with `acknowledge_stored` when the store has them."""
+
+        def log_and_respond(ctx: Context, decisions: tuple[Decision, ...]) -> None:
+            for decision in decisions:
+                if decision.outcome == "busy":
+                    device, _, _ = decision.id.rpartition(":")
+                    self._log.refused(ctx, endpoint, device, decision.reason)
+                    break  # only the first refusal is logged
+            if self._silence:
+                self._silence.on_decisions(ctx, decisions)
+            respond(ctx, decisions)
+
+        if self._acknowledge_stored:
+            self._confirmations.submit(ctx, observations, ingest, log_and_respond)
+        else:
+            log_and_respond(ctx, tuple(ingest(ctx, observation).decision for observation in observations))

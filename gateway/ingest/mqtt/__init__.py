@@ -1,0 +1,11 @@
+"""MQTT ingest for `birdhouse serve`, on the service's own port or from the user's broker.
+
+Start with `endpoint`, which chooses between the two.
+
+- How does the service's own port work? `listener` and `local`.
+- Where does an upload wait? `relay`, within `budgets`.
+- Which topics belong to a device? `topics`.
+- How is the user's broker read? `remote`, with `claim` and `deliveries`.
+- Is a message a copy or a replay? `subscriptions` and `repeats`.
+- How does it reach the gateway node? `intake`.
+"""

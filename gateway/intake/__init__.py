@@ -1,8 +1,0 @@
-"""Accepts or rejects an observation, whichever endpoint it came through.
-
-Start with `admission`.
-
-- When does the sender get its acknowledgement? `replies`.
-- What becomes of invalid input? `dead_letters`; without a storage tier, `plain_sink`.
-- How long must a refused device wait? `backoff`.
-"""

@@ -1,0 +1,265 @@
+"""Gives a job the columns of imported tables of readings, as `tables.views.view` does for files.
+
+An import stores each reading of a row as a separate record. If a job needs several cells of a row, its splits
+keep the records of each instant together (`KeyRanges.whole_rows`). The task then rebuilds the rows with
+`imported_rows`, which also builds the SQL table `source`.
+
+`Wanted` lists the columns that the job names. It *inspects* those that its keys or its own code may read. A
+*wide* table has a column for each kind. `at` is the index of a column.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from copy import copy
+from functools import lru_cache
+from itertools import groupby
+from operator import attrgetter
+from typing import Any, BinaryIO
+
+from edge.observation import Observation
+from gateway.mapreduce.model.inputs import BadFile, Selection
+from gateway.mapreduce.model.markers import is_gap_record
+from gateway.mapreduce.model.payload_units import Converter
+from gateway.mapreduce.model.records import Record
+from gateway.mapreduce.model.split_file import observations_in
+from gateway.mapreduce.model.stored.imported_rows import Exported, RowBuilder, TableRow
+from gateway.mapreduce.model.stored.lookups import Lookups
+from gateway.mapreduce.model.stored.row_fields import Columns
+from gateway.mapreduce.model.stored.stored_view import StoredView
+from gateway.observations.formats.reading import kind_name
+from gateway.observations.formats.values import unit_of
+from gateway.observations.readings import is_event
+from gateway.storage.import_records.tables import ImportedTable
+from underlay.data.meaning import base_unit, unit_name
+from underlay.data.tables.columns.views import Wanted, needs_rows, unconverted, view
+from underlay.data.tables.layout import Field, Layout
+from underlay.data.tables.parsing.cells import EMPTY_CELLS, value_parser
+
+Watch = Callable[[Iterable[Record]], Iterable[object]]
+"""Notes the units of readings that reach the job only as cells of a row."""
+
+
+class RowView:
+    """Like `StoredView`, with the rest of each imported row."""
+
+    def __init__(
+        self, tables: Sequence[ImportedTable], wanted: Wanted, stored: StoredView, lookups: Lookups
+    ) -> None:
+        self._stored = stored
+        self._builder = RowBuilder(tables)
+        self._tables = [_TableView(table, wanted, stored, lookups) for table in tables]
+        self._no_columns = Columns(Layout(), Layout(), lookups)
+        self._event_columns = lru_cache(maxsize=1024)(lambda names: _event_columns(names, lookups))
+        self._may_select_tables = needs_rows("readings", wanted, names_columns=True)
+
+    def records(self, file: BinaryIO, selection: Selection, watch: Watch) -> Iterator[Record]:
+        """The selected records in a file of `SplitReader`. Raises BadFile."""
+        takes = selection.takes()
+        joinable = []
+        for observation in observations_in(file):
+            if self._builder.may_join(observation.id.device, observation.kind):
+                joinable.append(observation)
+            else:
+                yield from map(self._watched, self._stored.selected([observation], takes))
+
+        instant = attrgetter("id.device", "t_event", "id.sequence")
+        for _, of_instant in groupby(sorted(joinable, key=instant), instant):
+            observations = {Exported.of(Record.of(observation)): observation for observation in of_instant}
+            labels: dict[str, Any] = {}
+            for row in self._builder.rows(list(observations)):
+                if isinstance(row, TableRow):
+                    labels = self._tables[row.table].labels(row)
+                    yield from self._tables[row.table].records(row, observations, takes, watch)
+                else:
+                    for record in self._stored.selected([observations[row]], takes):
+                        if is_gap_record(record):
+                            record.fields = labels | record.fields
+                        yield self._watched(record)
+
+    def _watched(self, record: Record) -> Record:
+        """Make a record of no table report the names that it lacks. An event has its whole row."""
+        if is_event(record.payload):
+            cells = {name: cell for name, cell in record.fields.items() if name not in record.added_fields}
+            names = tuple(cells)
+            return self._event_columns(names).attached(record, lambda field: cells[names[field.at]])
+        if self._may_select_tables:
+            return self._no_columns.attached(record, [])
+        return record
+
+
+def _event_columns(names: tuple[str, ...], lookups: Lookups) -> Columns:
+    layout = Layout(names=names, columns=tuple(Field(name, at) for at, name in enumerate(names)))
+    return Columns(layout, layout, lookups)
+
+
+class _TableView:
+    """How one job reads the rows of one table."""
+
+    def __init__(self, table: ImportedTable, wanted: Wanted, stored: StoredView, lookups: Lookups) -> None:
+        self._table = table
+        self._wanted = wanted
+        self._stored = stored
+        self._layout = layout = view(table.layout, wanted)
+        self._by_row = table.layout.wide and not layout.wide
+        """Whether the job gets one record for a row that has a column for each kind."""
+        self._columns = Columns(
+            unconverted(table.layout) if wanted.keeps_units else table.layout, layout, lookups
+        )
+        self._lookups = lookups
+        self._values = table.value_columns()
+        fields = layout.named if layout.wide else (*layout.fields, *layout.named)
+        self._named = [field for field in fields if field.name in (*wanted.columns, *wanted.words)]
+        parsed_fields = fields if self._by_row else self._named
+        self._parsers = {field: value_parser(layout, field) for field in parsed_fields}
+        self._aggregated = {field.at for field in self._named if field.name in wanted.aggregated}
+        self._inspected = {field.at for field in self._named if field.name in wanted.inspected}
+        value_positions = {field.at for field in self._values.values()}
+        self._named_values = {field.at for field in self._named if field.at in value_positions}
+
+    def records(
+        self,
+        row: TableRow,
+        observations: dict[Exported, Observation],
+        takes: Callable[[Record], bool],
+        watch: Watch,
+    ) -> Iterator[Record]:
+        """The selected records of a row. Each supplies the row's other cells on request."""
+
+        def cell(field: Field) -> Any:
+            self._check_times([field])
+            for exported in row.readings:
+                if self._values[exported.kind].at == field.at and not field.text:
+                    if row.is_uncertain:
+                        raise BadFile(row.uncertainty())
+                    reading = self._in_file_unit(observations[exported], row)
+                    value = reading.value
+                    if "value" in self._wanted.attributes and takes(reading):
+                        planned = self._reading(observations[exported], row)
+                        if unit_of(planned.fields) != unit_of(reading.fields):
+                            self._lookups.contradict(field.name, "the unit of the values")
+                    reading.add_field(field.name, value)
+                    list(watch([reading]))
+                    return value
+            return self._columns.parser(field)(row.cells[field.at])
+
+        for record in self._with_named_cells(row, observations, takes, watch):
+            yield self._columns.attached(record, cell)
+
+    def _with_named_cells(
+        self,
+        row: TableRow,
+        observations: dict[Exported, Observation],
+        takes: Callable[[Record], bool],
+        watch: Watch,
+    ) -> Iterator[Record]:
+        row_observations = [observations[reading] for reading in row.readings]
+        needs_row_record = self._by_row and not self._stored.needs_columns
+        if not self._named and not needs_row_record:  # the stored readings are enough
+            for observation in row_observations:
+                record = self._reading(observation, row)
+                if takes(record) and not self._stored.is_foreign(record):
+                    yield self._stored.with_columns(record)
+            return
+        readings = {self._values[record.kind].at: self._reading(record, row) for record in row_observations}
+        records = list(readings.values())
+        if self._by_row:
+            records = [self._row_record(readings, observations[row.first])]
+        records = list(filter(takes, records))
+        if not records:
+            return
+        self._check(row, [at for at, reading in readings.items() if reading in records])
+        cells = {field.name: self._cell(field, row, readings) for field in self._parsers}
+        if self._layout.gaps:  # markers are gap records, and not part of a rebuilt row
+            cells[EMPTY_CELLS] = [name for name, cell in cells.items() if cell is None]
+        # These readings reach the job only as cells, but their units must be noted too.
+        operands = [
+            record for at, record in readings.items() if at in self._named_values and record not in records
+        ]
+        for record in (*records, *operands):
+            if "value" in self._wanted.attributes:
+                _ = record.value  # cache the value before other numeric fields are added
+            for name, cell in cells.items():
+                record.add_field(name, cell)
+        for _ in watch(operands):  # it is lazy, and notes each unit as it advances
+            pass
+        yield from records
+
+    def labels(self, row: TableRow) -> dict[str, Any]:
+        """The cells by which a job may group or filter the gap records of a row."""
+        if not self._layout.gaps:
+            return {}
+        fields = [field for field in self._named if field.at not in self._aggregated]
+        return {field.name: self._parsers[field](row.cells[field.at]) for field in fields}
+
+    def _reading(self, observation: Observation, row: TableRow) -> Record:
+        """Return a reading as a record, in the file's unit if the job inspects its column.
+
+        A filter such as `fields["Air"] < 32` needs the file's unit, although the store has °C.
+        """
+        if self._values[observation.kind].at not in self._inspected and not self._wanted.keeps_units:
+            record = self._stored.record(observation)
+            if self._values[observation.kind].at in self._table.is_whole:
+                unit, target = self._file_unit(observation, row), unit_of(copy(record).fields)
+                if unit and base_unit(unit) == base_unit(target):
+                    record.conversion = unit, target
+            return record
+        return self._in_file_unit(observation, row)
+
+    def _file_unit(self, observation: Observation, row: TableRow) -> str:
+        column = self._values[observation.kind]
+        unit_at = self._layout.unit
+        stated_unit = row.cells[unit_at] if unit_at >= 0 else ""
+        return unit_name(stated_unit or column.unit)
+
+    def _in_file_unit(self, observation: Observation, row: TableRow) -> Record:
+        unit = self._file_unit(observation, row)
+        record = self._stored.record(observation, unit)
+        if self._wanted.keeps_units and unit:  # undo the import's conversion
+            return Converter(((record.kind, unit),))(record)
+        return record
+
+    def _row_record(self, readings: dict[int, Record], example: Observation) -> Record:
+        """Return one record for a whole row.
+
+        If the job aggregates one column, it is that column's reading.
+        """
+        if len(self._aggregated) == 1:
+            aggregated_at = min(self._aggregated)  # its only element
+            if aggregated_at in readings:
+                return readings[aggregated_at]
+        record = Record.of(example)
+        record.kind = kind_name(self._layout.kind_name)
+        record.fields = {"value": None}
+        if "value" in self._wanted.attributes:
+            first_reading = readings.get(self._layout.fields[0].at)
+            if first_reading:
+                record.fields["value"] = first_reading.value
+        return record
+
+    def _check(self, row: TableRow, selected: list[int]) -> None:
+        """Raise BadFile if the job combines readings of an uncertain row, or needs the text of a time."""
+        if row.is_uncertain and self._named_values and len(self._named_values.union(selected)) > 1:
+            raise BadFile(row.uncertainty())
+        self._check_times(self._named)
+
+    def _check_times(self, fields: list[Field]) -> None:
+        table = self._table
+        is_as_written = table.time_type == "date" and table.layout.time_format == "iso"
+        if table.time_type in ("instant", "date") and not is_as_written:
+            for field in fields:
+                if field.at in table.layout.time:
+                    problem = f"the store has the times of the column {field.name!r}, but not their text"
+                    raise BadFile(problem, hint="use t_event or a window")
+
+    def _cell(self, field: Field, row: TableRow, readings: dict[int, Record]) -> Any:
+        """Return a cell of the row. Values and units come from the readings, so that conversions apply."""
+        if field.at == self._layout.unit and len(readings) == 1:
+            (only,) = readings.values()
+            unit = unit_of(only.fields)
+            if unit:
+                return unit
+        reading = readings.get(field.at)
+        if reading is None or field.text or field not in self._named:
+            return self._parsers[field](row.cells[field.at])
+        return reading.value

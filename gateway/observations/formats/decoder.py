@@ -1,0 +1,502 @@
+"""Turns a message into observations, by its topic or its media type. The gateway node validates them.
+
+A *source* is a spec's rule for the messages under one topic filter (`source`). A *series* is the readings of
+one device and kind. A reading without its own time becomes `Unidentified`: each arrival counts as new.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Any
+
+from msgspec.structs import replace
+
+from edge.mqtt.messages import topic_matches
+from edge.observation import Observation, ObservationId
+from edge.star import FILTER, topic_mismatch
+from gateway.messages import Repeatable, Unidentified
+from gateway.observations.formats.documents import (
+    Malformed,
+    check_length,
+    from_documents,
+    from_json,
+    from_msgpack,
+    parse_json,
+)
+from gateway.observations.formats.exif import exif_time
+from gateway.observations.formats.filters import disjoint
+from gateway.observations.formats.reading import Reading, check_series, device_name, kind_name
+from gateway.observations.formats.senml import ABSOLUTE_S_MIN, SenmlRecord, parse_cbor, read_pack
+from gateway.observations.formats.source import Source, is_json, parse_message, repeats_setting
+from gateway.observations.formats.units import stated_unit
+from gateway.observations.formats.values import own_time, scalar, stated_time, unit_field
+from gateway.observations.readings import JPEG_START, json_value
+from gateway.observations.times import SKEW_S_MAX, UNIX_S_MIN, gateway_time
+from gateway.observations.validation import UNNUMBERED, Limits
+from underlay.data.meaning import (
+    QUANTITIES,
+    is_one_of,
+    key_of,
+    looks_like_a_time,
+    plain_names,
+    temperature_unit,
+    unit_name,
+    value_fields,
+)
+from underlay.data.tables.parsing.cells import GAP_FIELDS, is_marker
+from underlay.data.times import zone_of
+from underlay.support.bounded import BoundedMap
+
+JSON = "application/json"
+MSGPACK = "application/msgpack"
+SENML_JSON = "application/senml+json"
+SENML_CBOR = "application/senml+cbor"
+MEDIA_TYPES = (JSON, MSGPACK, SENML_JSON, SENML_CBOR)
+MALFORMED_TOPICS = ("birdhouse", "birdhouse/+", "birdhouse/+/+/+/#")
+"""Topics under `birdhouse` with the wrong number of levels. `birdhouse/#` would overlap `FILTER`."""
+CAPTURED_AT = "captured_at"
+"""The parameter of a request that has a photograph's time."""
+
+EMPTY_BODY = "the body is empty: send a reading or a photograph"
+"""Refuses a request. Only in MQTT does an empty message have a meaning: it deletes a retained one."""
+
+_EXIF_AGE_S_MAX = 30 * 86_400
+"""An older EXIF time is assumed to come from a clock that has restarted at its factory date."""
+_AHEAD_S_MAX = Limits().future_s_max
+"""A picture's time is ignored if it is further ahead, because the picture would become a dead letter.
+
+For example, a failed NTP request gives the year 2036.
+"""
+_TEXT_BYTES_MAX = 64
+_FAILED_NUMBERS = ("inf", "infinity", "ovf", "null")
+_CBOR_PACK = re.compile(rb"(?:[\x81-\x97\x9f]|\x98.|\x99..)[\xa1-\xb7\xbf]", re.DOTALL)
+"""An array of maps. An observation in msgpack starts differently, with an array of arrays."""
+_MSGPACK_ARRAY = re.compile(rb"[\x91-\x9f\xdc]")
+_SERIES_MAX = 10_000
+_CLOCK_STEP_S_MIN = 1.0
+_LABELS_MAX = 8
+_LABEL_LETTERS_MAX = 128
+_VARIES = object()
+_ABSENT = "(absent)"
+_WRAPPERS = "values fields data readings measurements"
+
+
+def subscriptions(sources: Sequence[Source], extra: Sequence[str] = ()) -> tuple[str, ...]:
+    """A gateway's topic filters. `FILTER` is last, so that all are active once a birdhouse is heard."""
+    return disjoint([*(source.filter for source in sources), *extra, FILTER])
+
+
+class Decoder:
+    """The decoder of one endpoint. In all methods, `now` is the gateway's clock.
+
+    `own_topics` is a regular expression for the topics of the gateways' output, which are not malformed.
+    """
+
+    def __init__(self, sources: Sequence[Source] = (), own_topics: str = "") -> None:
+        self._own_topics = re.compile(own_topics)
+        self._sources = sources
+        self._has_distinct = any(source.repeats == "distinct" for source in sources)
+        self._arrival_ms = BoundedMap[tuple[str, str], int](_SERIES_MAX)
+        """The last time given to a reading of each device and kind."""
+        self._last_arrival_s = 0.0
+        self._labels = BoundedMap[tuple[str, str], dict[str, Any]](_SERIES_MAX)
+        """The first value of each label of a series, or `_VARIES`."""
+        self._repeated_s = BoundedMap[tuple[str, str], float](_SERIES_MAX)
+        """The time of each series' last reading in an hour that a clock change repeats."""
+
+    def topic_problem(self, topic: str) -> str:
+        """Why messages under this topic are not read, or an empty string."""
+        filters = [FILTER, *(source.filter for source in self._sources)]
+        if any(topic_matches(filter_, topic) for filter_ in filters):
+            return ""
+        return f"no source matches this topic: use {', '.join(filters)}, or add a [[gateway.source]]"
+
+    def reads(self, topic: str) -> bool:
+        """Whether messages under this topic can have readings. A source may ignore its status topics."""
+        if topic_matches(FILTER, topic):
+            return True
+        return not self.topic_problem(topic) and not self._source_of(topic).ignores(topic)
+
+    def by_media_type(self, media_type: str, body: bytes, now: float, unix_now: float) -> list[Observation]:
+        """Decode a body of one of the `MEDIA_TYPES`. Raises Malformed."""
+        if media_type == MSGPACK:
+            return from_msgpack(body)
+        if media_type == JSON:
+            try:
+                return from_json(body, now, unix_now)
+            except Malformed:
+                # SenML may also be sent as plain JSON. If so, it is read below.
+                if not _is_senml(parse_json(body)):
+                    raise
+        pack = parse_cbor(body) if media_type == SENML_CBOR else parse_json(body)
+        return self._observations(read_pack(pack, unix_now), now, unix_now)
+
+    def by_topic(self, topic: str, body: bytes, now: float, unix_now: float) -> list[Observation]:
+        """Decode a message with the first source that matches its topic.
+
+        Unrelated topics give no readings.
+
+        Raises Malformed, also for a topic under our prefix that has too few or too many levels.
+        """
+        observations = self._decode(topic, body, now, unix_now)
+        if self._has_distinct and repeats_setting(self._sources, topic) == "distinct":
+            return [self._repeatable(observation, unix_now) for observation in observations]
+        return observations
+
+    def captured_at(
+        self, time: str, topic: str, body: bytes, now: float, unix_now: float
+    ) -> list[Observation]:
+        """Like `by_topic`, for a photograph whose request states its time."""
+        if not topic_matches(FILTER, topic) or not body.startswith(JPEG_START):
+            raise Malformed("only a JPEG under birdhouse/DEVICE/KIND can have this parameter", CAPTURED_AT)
+        try:
+            unix_s = stated_time(time)
+        except ValueError as error:
+            raise Malformed(str(error), CAPTURED_AT) from None
+        if unix_s is None or unix_s > unix_now + _AHEAD_S_MAX:
+            return self.by_topic(topic, body, now, unix_now)
+        _, device, kind = topic.split("/")
+        return self._observations([Reading(device, kind, body, unix_s=unix_s)], now, unix_now)
+
+    def _repeatable(self, event: Observation, unix_now: float) -> Observation:
+        """Mark an event as `Repeatable`, so that equal events with the same time are all stored.
+
+        An event with a sequence number, or dated by its arrival, is already distinct. Equal files count as
+        one.
+        """
+        is_file = isinstance(json_value(event.payload), str)
+        if type(event) is not Observation or event.id.sequence != UNNUMBERED or is_file:
+            return event
+        # The microseconds distinguish events that reach two endpoints in the same millisecond.
+        arrival_s = self._arrival_s((event.id.device, event.kind), unix_now) + unix_now % 0.001
+        return Repeatable(event.id, event.kind, event.t_event, arrival_s, event.payload)
+
+    def _decode(self, topic: str, body: bytes, now: float, unix_now: float) -> list[Observation]:
+        if topic_matches(FILTER, topic):
+            return self._by_content(topic, body, now, unix_now)
+        for source in self._sources:
+            if topic_matches(source.filter, topic):
+                return self._observations(source.read(topic, body, unix_now), now, unix_now)
+        if self._own_topics.fullmatch(topic):
+            return []
+        if body and any(topic_matches(filter_, topic) for filter_ in MALFORMED_TOPICS):
+            raise Malformed("the topic must be birdhouse/DEVICE/KIND, or match a [[gateway.source]]")
+        return []
+
+    def retained(self, topic: str, body: bytes, now: float, unix_now: float) -> list[Observation]:
+        """Like `by_topic`, for a message that the broker has retained. It may be of any age.
+
+        Only what has its own time or number is kept, because the gateway recognises it if it is a repeat.
+        """
+        observations = self._decode(topic, body, now, unix_now)
+        if all(observation.id.sequence != UNNUMBERED for observation in observations):
+            return observations
+        # Decode again as if the message arrived at time 0, which reveals the readings without their own time.
+        at_zero = Decoder(self._sources)._decode(topic, body, now, 0.0)
+        return [observation for observation in at_zero if observation.t_event >= ABSOLUTE_S_MIN]
+
+    def _by_content(self, topic: str, body: bytes, now: float, unix_now: float) -> list[Observation]:
+        """Detect a message's format and decode it. `birdhouse/<device>/<kind>` allows any format."""
+        _, device, kind = topic.split("/")
+        if not body:  # deletes a retained message
+            return []
+        if _CBOR_PACK.match(body):
+            return self._observations(read_pack(parse_cbor(body), unix_now, device, kind), now, unix_now)
+        if _MSGPACK_ARRAY.match(body):
+            return _under_topic(from_msgpack(body), topic)
+        if body.startswith(JPEG_START):
+            (picture,) = self._observations([Reading(device, kind, body)], now, unix_now)
+            return [self._with_exif_time(picture, topic, unix_now)]
+        value = _value(body, kind)
+        if _is_senml(value):
+            return self._observations(read_pack(value, unix_now, device, kind), now, unix_now)
+        first = value  # the message, or its first item if it is a list
+        if isinstance(value, list) and value:
+            first = value[0]
+        if isinstance(first, dict):
+            is_birdhouse_document = "payload" in first or first.keys() >= {"device", "sequence", "kind"}
+            if is_birdhouse_document:  # the topic supplies a missing device or kind
+                observations = from_documents(value, {"device": device, "kind": kind}, now, unix_now)
+                return _under_topic(observations, topic)
+            # A list of objects that all have their own time is a batch of readings.
+            if isinstance(value, list) and all(map(_is_timed, value)):
+                return self._observations([_of_object(device, kind, item) for item in value], now, unix_now)
+        if isinstance(value, dict) and value != GAP_FIELDS:
+            reading = _of_object(device, kind, value)
+        else:
+            reading = Reading(device, kind, value)
+        return self._observations([reading], now, unix_now)
+
+    def _with_exif_time(self, picture: Observation, topic: str, unix_now: float) -> Observation:
+        """Date a picture by its EXIF time instead of its arrival, if that is plausible and its zone known.
+
+        A retry may be judged differently, because it comes later. So the picture stays `Unidentified`, and
+        `gateway.delivery.undated` gives the retry the time of the first attempt.
+        """
+        source = self._source_of(topic)
+        moment = exif_time(picture.payload)
+        if moment is None or source.time == "arrival":
+            return picture
+        if not moment.tzinfo and not source.timezone:
+            return picture
+        moment = moment.replace(tzinfo=moment.tzinfo or zone_of(source.timezone))
+        time_s = moment.timestamp()
+        again_s = moment.replace(fold=1).timestamp()
+        # If the clocks go back, the local time occurs twice.
+        if again_s > time_s:
+            time_s = self._choose_occurrence_s((picture.id.device, picture.kind), time_s, again_s, unix_now)
+        if not UNIX_S_MIN <= time_s <= unix_now + SKEW_S_MAX:
+            return picture
+        if unix_now - time_s > _EXIF_AGE_S_MAX and source.time != "exif":
+            return picture
+        return replace(picture, t_event=time_s)
+
+    def _source_of(self, topic: str) -> Source:
+        """The first source that matches the topic, or else one with default settings."""
+        for source in self._sources:
+            if topic_matches(source.filter, topic):
+                return source
+        return Source()
+
+    def _observations(self, readings: list[Reading], now: float, unix_now: float) -> list[Observation]:
+        check_length(len(readings))
+        check_series(readings)
+        now = gateway_time(now, unix_now)
+        observations = []
+        for reading in readings:
+            device = device_name(reading.device)
+            kind = kind_name(reading.kind)
+            if reading.unix_s is None:
+                t_event = self._arrival_s((device, kind), unix_now)
+                t_gen = now
+            elif reading.again_s is not None:
+                t_event = t_gen = self._choose_occurrence_s(
+                    (device, kind), reading.unix_s, reading.again_s, unix_now
+                )
+            else:
+                t_event = reading.unix_s
+                t_gen = reading.unix_s if reading.unix_s >= UNIX_S_MIN else now
+            payload = reading.payload(self._varying((device, kind), reading))
+            observation_type = Unidentified if reading.unix_s is None else Observation
+            observations.append(
+                observation_type(ObservationId(device, UNNUMBERED), kind, t_event, t_gen, payload)
+            )
+        return observations
+
+    def _varying(self, series: tuple[str, str], reading: Reading) -> dict[str, Any]:
+        """Return the reading's labels, such as `channel`, whose value has varied within its series.
+
+        A source stores each field of a message as a series of its own. If two sensors write to the same
+        series, only these labels let a job notice that. Constant labels are not stored.
+        """
+        if not reading.labels:
+            return {}
+        known = self._labels.get(series) or {}
+        labels = {
+            name: label[:_LABEL_LETTERS_MAX] if isinstance(label, str) else label
+            for name, label in reading.labels[:_LABELS_MAX]
+        }
+        labels.pop(reading.kind, None)
+        # A label that disappears has varied too.
+        for name in list(known)[:_LABELS_MAX]:
+            if name not in labels:
+                labels[name] = _ABSENT
+        # The first message sets the expected values. Once a label differs, it stays `_VARIES`.
+        expected: dict[str, Any] = {}
+        varying: dict[str, Any] = {}
+        for name, label in labels.items():
+            if not known or known.get(name) == label:
+                expected[name] = label
+            else:
+                expected[name] = _VARIES
+                varying[name] = label
+        self._labels.put(series, expected)
+        return varying
+
+    def _choose_occurrence_s(
+        self, series: tuple[str, str], first_s: float, again_s: float, unix_now: float
+    ) -> float:
+        """Choose between the two meanings of a local time that occurs twice when the clocks go back.
+
+        Take the instant that is close to the arrival. If neither is, take the first instant, unless the
+        series' previous reading already lies between the two.
+        """
+        time_s = min(first_s, again_s, key=lambda candidate_s: abs(candidate_s - unix_now))
+        if 2 * abs(time_s - unix_now) > again_s - first_s:
+            # Even the nearer instant is further from the arrival than half of the clock change.
+            if first_s < self._repeated_s.get(series, 0.0) <= again_s:
+                time_s = again_s
+            else:
+                time_s = first_s
+        self._repeated_s.put(series, time_s)
+        return time_s
+
+    def _arrival_s(self, series: tuple[str, str], unix_now: float) -> float:
+        """Return the arrival time, at least a millisecond after that of the series' previous reading.
+
+        A burst then keeps its order, and its equal values are not mistaken for duplicates.
+        """
+        if unix_now < self._last_arrival_s - _CLOCK_STEP_S_MIN:
+            # The clock was set back. Counting on from its wrong times would date readings in the future.
+            self._arrival_ms = BoundedMap(_SERIES_MAX)
+        self._last_arrival_s = unix_now
+        arrival_ms = max(round(unix_now * 1000), self._arrival_ms.get(series, -1) + 1)
+        self._arrival_ms.put(series, arrival_ms)
+        return arrival_ms / 1000
+
+
+def _under_topic(observations: list[Observation], topic: str) -> list[Observation]:
+    for observation in observations:
+        problem = topic_mismatch(observation, topic)
+        if problem:
+            raise Malformed(problem)
+    return observations
+
+
+def _is_timed(item: Any) -> bool:
+    if not isinstance(item, dict):
+        return False
+    _, unix_s = own_time(item)
+    return unix_s is not None
+
+
+def _of_object(device: str, kind: str, fields: dict[str, Any]) -> Reading:
+    """Read a JSON object. It is stored whole, with its own time and with its value in the kind's unit."""
+    fields = _unwrapped(kind, fields)
+    numbers = [name for name, value in fields.items() if isinstance(scalar(value, name), int | float)]
+    candidates = _value_candidates(kind, fields, numbers)
+    in_both_scales = kind == "temperature" and sorted(map(temperature_unit, candidates)) == ["°C", "°F"]
+    if in_both_scales:
+        candidates = [name for name in candidates if temperature_unit(name) == "°C"]
+    if len(candidates) != 1 and numbers and is_one_of(kind, QUANTITIES):
+        raise Malformed(f"no field is clearly the {kind}: name it {kind!r}; got {', '.join(numbers)[:200]}")
+    all_fields = _with_nested_fields(fields)
+    _, unix_s = own_time(all_fields)
+    if len(candidates) != 1:
+        return Reading(device, kind, fields, unix_s=unix_s)
+
+    name = candidates[0]
+    reading, unit_key = _value_with_unit(device, kind, name, fields, all_fields)
+    if name in numbers:
+        fields = fields | {name: reading.value}
+    converted = {}
+    has_unit = unit_key is not None or in_both_scales
+    if has_unit and type(reading.value) in (int, float):
+        converted = reading.with_unit()
+    if "celsius" in converted:
+        # The temperature in Celsius replaces the original value and its unit.
+        replaced = [name, "value"]
+        if unit_key:
+            replaced.append(unit_key)
+        fields = converted | {key: value for key, value in fields.items() if key not in replaced}
+    elif name != "value" and ("value" in fields or name not in numbers):
+        # Copy the value to `value` if that field holds something else, or if the value is not a number.
+        fields = fields | {"value": reading.value}
+    return Reading(device, kind, fields, unix_s=unix_s)
+
+
+def _value_candidates(kind: str, fields: dict[str, Any], numbers: list[str]) -> list[str]:
+    """The fields that may hold an object's value. One that is named like the kind wins."""
+    for name in fields:
+        if key_of(name) == key_of(kind):
+            return [name]
+    # A failed reading is null, and no other field may take its place.
+    possible = [name for name in fields if name in numbers or name == "value" or scalar(fields[name]) is None]
+    if kind != "energy":  # only an energy meter's value grows as large as a Unix time
+        possible = [name for name in possible if name == "value" or not looks_like_a_time(fields[name])]
+    return value_fields(kind, possible)
+
+
+def _with_nested_fields(fields: dict[str, Any]) -> dict[str, Any]:
+    """Add the fields of inner objects, under names such as `meta.time`."""
+    all_fields = dict(fields)
+    for name, inner in fields.items():
+        if isinstance(inner, dict):
+            all_fields |= {f"{name}.{key}": value for key, value in inner.items()}
+    return all_fields
+
+
+def _value_with_unit(
+    device: str, kind: str, name: str, fields: dict[str, Any], all_fields: dict[str, Any]
+) -> tuple[Reading, str | None]:
+    """Return the reading in the field `name`, and the name of the field that states its unit.
+
+    The second result is "" if °F or K is stated in another way, as in `temp_f`. It is None if there is no
+    unit to apply.
+    """
+    unit_key = unit_field(fields)
+    unit_in_name = temperature_unit(name) if kind == "temperature" else ""
+    value = scalar(fields[name], kind if name == "value" else name)
+    unit = fields[unit_key] if unit_key else unit_in_name
+    reading = Reading(device, kind, value, unit)
+    if not reading.unit:
+        stated = stated_unit(reading, name, all_fields)
+        if unit_name(stated) in ("°F", "K"):
+            reading = reading._replace(unit=stated)
+            for key, text in fields.items():
+                if text == stated:
+                    return reading, key
+            return reading, ""
+    if unit_key or unit_in_name in ("°F", "K"):
+        return reading, unit_key
+    return reading, None
+
+
+def _unwrapped(kind: str, fields: dict[str, Any]) -> dict[str, Any]:
+    """Move the fields of a wrapper object to the top level, as in `{"values": {"temperature": 21}}`.
+
+    A wrapper is named like the kind or like one of `_WRAPPERS`. Other inner objects may be separate sensors.
+    """
+    nested = [name for name, value in fields.items() if isinstance(value, dict)]
+    wrappers = [name for name in nested if key_of(name) == key_of(kind)]
+    if not wrappers:
+        top_level_numbers = (name for name in fields if _is_number(fields[name]))
+        if not value_fields(kind, top_level_numbers):
+            wrappers = [name for name in nested if is_one_of(name, _WRAPPERS)]
+    if len(wrappers) != 1:
+        return fields
+    wrapper = wrappers[0]
+    inner_fields: dict[str, Any] = fields[wrapper]
+    # Unwrap only if one of the inner fields is named like the kind's value.
+    if plain_names(kind).isdisjoint(map(key_of, inner_fields)):
+        return fields
+    outer_fields = {name: value for name, value in fields.items() if name != wrapper}
+    return outer_fields | inner_fields
+
+
+def _is_number(value: Any) -> bool:
+    return isinstance(scalar(value), int | float) and not looks_like_a_time(scalar(value))
+
+
+def _value(body: bytes, kind: str) -> Any:
+    if is_json(body):
+        return parse_message(body)
+    written = body.decode("utf-8-sig", errors="replace").rstrip("\0")
+    value = scalar(written)
+    if isinstance(value, int | float):
+        return value
+    if value and len(body) <= _TEXT_BYTES_MAX:
+        text = value.strip()
+        if _is_text(text) and not is_one_of(kind, QUANTITIES):
+            return text
+    if is_marker(written.strip()):
+        return GAP_FIELDS
+    raise Malformed("expected a number such as 21.5, JSON, SenML, a JPEG or an observation in msgpack")
+
+
+def _is_text(text: str) -> bool:
+    """Whether a bare message is really text, and not a badly written number.
+
+    A mistake such as `21,5` or `level=3` must be reported, because jobs would not see its number.
+    """
+    if "=" in text or "\N{REPLACEMENT CHARACTER}" in text or text.lower() in _FAILED_NUMBERS:
+        return False
+    return text[0].isalpha() and text.isprintable()
+
+
+def _is_senml(value: Any) -> bool:
+    match value:
+        case [dict(first), *_]:
+            return "payload" not in first and not first.keys().isdisjoint(SenmlRecord.__struct_fields__)
+    return False

@@ -1,0 +1,395 @@
+"""The conventions of plain JSON and of the platforms that devices use: which field is which reading.
+
+Sources: "JSON Status Responses" in Tasmota's manual, "MQTT Topics and Messages" in Zigbee2MQTT's, and "MQTT
+Statestream" in Home Assistant's.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Any
+
+import msgspec
+
+from gateway.observations.formats.documents import Malformed
+from gateway.observations.formats.reading import Reading
+from gateway.observations.formats.values import own_time
+from underlay.data.meaning import (
+    CHIRPSTACK,
+    THE_THINGS_NETWORK,
+    Platform,
+    names_a_source,
+    names_a_unit,
+)
+from underlay.data.tables.parsing.cells import GAP_FIELDS
+
+Path = tuple[str, ...]
+Fields = dict[Path, Any]
+"""The scalar values of a message by their path: `{"a": [7]}` has the path `("a", "0")`."""
+_BARE_VALUE: Path = ()
+"""The path of a message that is only a value, such as `21.5`."""
+
+
+class Dialect:
+    """Plain JSON, in which every field is a reading. The other dialects override what differs."""
+
+    topic = ""
+    """The topic filter of a sender with default settings."""
+    time = ""
+    """The field with the time of the readings."""
+    local_time = False
+    """Whether a time without a zone is the sender's local time instead of UTC."""
+    device_wildcard = 0
+    """The index of the topic's wildcard that names the device."""
+
+    def repaired(self, body: bytes) -> bytes:
+        """Correct a sender's known mistakes in JSON."""
+        return body
+
+    def is_text(self, kind: str) -> bool:
+        """Whether a kind's text stays text, even if it looks like a number or a state."""
+        return False
+
+    def ignores(self, topic: str) -> bool:
+        """Whether the topic carries commands or status instead of readings."""
+        return False
+
+    def unit(self, path: Path, fields: Fields) -> str:
+        """A field's unit, if it is known."""
+        return ""
+
+    def readings(self, device: str, topic: str, fields: Fields) -> Iterator[Reading]:
+        """Yield a message's readings. The value None means that the sensor has none. Raises Malformed."""
+        objects = _objects(fields)
+        times = _own_times(objects)
+        items = {place: _item_labels(place, values) for place, values in objects.items()}
+        for path, value in fields.items():
+            timed_object = _innermost_with_time(path, times)
+            unix_s = None
+            if timed_object is not None:
+                time_field, unix_s = times[timed_object]
+                if path == (*timed_object, time_field):
+                    continue
+            labels = items.get(path[:-1])
+            if labels:
+                # A list item's labels and unit describe its other fields, and are not readings themselves.
+                field = path[-1]
+                if field not in labels and field != "unit":
+                    unit = str(fields.get((*path[:-1], "unit")) or "")
+                    yield Reading(device, _labelled_kind(labels, field), value, unit, unix_s)
+                continue
+            kind_path = path
+            # A list's items with their own times are one series, so the kind leaves out the item's position.
+            if timed_object and timed_object[-1].isdecimal():
+                path_of_list = timed_object[:-1]
+                path_in_item = path[len(timed_object) :]
+                kind_path = path_of_list + path_in_item
+            kind = ".".join(kind_path) or topic.rpartition("/")[2]
+            yield Reading(device, kind, value, self.unit(path, fields), unix_s)
+
+    def labels(self, fields: Fields) -> dict[str, Any]:
+        """The fields that may say which sensor has measured, or in which unit."""
+        labels: dict[str, Any] = {}
+        for path, value in fields.items():
+            if path == _BARE_VALUE:
+                continue
+            name = path[-1]
+            label = _label(name, value)
+            if label is None:
+                continue
+            is_in_list = any(map(str.isdecimal, path))
+            if is_in_list:
+                continue
+            if names_a_source(name) or any(map(names_a_unit, path)):
+                labels["_".join(path)] = label
+        return labels
+
+
+class Tasmota(Dialect):
+    """`{"Time": ..., "AM2301": {"Temperature": 21.5, "Humidity": 40}, "TempUnit": "C"}`."""
+
+    topic = "tele/+/SENSOR"
+    time = "Time"
+    local_time = True
+
+    def unit(self, path: Path, fields: Fields) -> str:
+        quantity = _tasmota_quantity(path)
+        if quantity in ("Temperature", "DewPoint", "HeatIndex", "OBJTMP", "AMBTMP"):
+            if _forwarded(path, fields) and path[0] != "LwReceived":
+                return "°C"
+            scale = fields.get(("TempUnit",))
+            return f"°{scale}" if scale else ""
+        if quantity in ("Pressure", "SeaPressure"):
+            return str(fields.get((*path[:-1], "PressureUnit")) or fields.get(("PressureUnit",)) or "")
+        if path[:1] == ("ENERGY",):
+            return _ENERGY_UNITS.get(quantity, "")
+        return _TASMOTA_UNITS.get(quantity, "")
+
+    def readings(self, device: str, topic: str, fields: Fields) -> Iterator[Reading]:
+        _require_object(fields, "Tasmota")
+        for path, value in fields.items():
+            is_text = isinstance(value, str) and value not in ("ON", "OFF")
+            is_tag = path[-1] == "UID" and path[0] != "IBEACON"
+            # Text is not a reading, except for ON, OFF and the UID of a scanned tag.
+            if path[-1] not in _TASMOTA_LABELS and (is_tag or not is_text):
+                owner, kind = self._series(device, path, fields)
+                yield Reading(owner, kind, value, self.unit(path, fields))
+
+    def labels(self, fields: Fields) -> dict[str, Any]:
+        return {}  # Tasmota's labels are already part of the device's name
+
+    def _series(self, device: str, path: Path, fields: Fields) -> tuple[str, str]:
+        """The device and kind of a field.
+
+        Each sensor is a device of its own, so that no name depends on the other sensors in a message.
+        """
+        node = _forwarded(path, fields)
+        if node:
+            node_key = node[-1]
+            address = str(fields.get((*node, "Device")) or node_key)
+            name = fields.get((*node, "Name"))
+            if not name:
+                # The key is a name or only the address. Before an address, put the bridge's name.
+                name = f"{device}.{address}" if node_key == address else node_key
+            kind = ".".join(path[len(node) :])
+            endpoint = fields.get((*node, "Endpoint"), 1)
+            if endpoint != 1:
+                kind += f".{endpoint}"
+            return str(name), kind
+        if len(path) == 1:
+            return device, path[0]
+        if path[0] == "ENERGY":
+            return device, ".".join(path[1:])
+        sensor = path[0]
+        serial = fields.get((sensor, "Id")) or fields.get((sensor, "MAC"))
+        if serial:
+            sensor = re.sub(r"[-_]\d+$", "", sensor) + f"-{serial}"  # probes are renumbered if one fails
+        return f"{device}.{sensor}", ".".join(path[1:])
+
+
+class Zigbee2Mqtt(Dialect):
+    """`{"temperature": 21.5, "occupancy": true}` under a friendly name, which may contain slashes."""
+
+    topic = "zigbee2mqtt/#"
+    time = "last_seen"
+
+    def ignores(self, topic: str) -> bool:
+        return bool(_ZIGBEE2MQTT_IGNORED.search(topic))
+
+    def is_text(self, kind: str) -> bool:
+        return kind == "action" or kind.endswith("_mode")
+
+    def unit(self, path: Path, fields: Fields) -> str:
+        return _ZIGBEE2MQTT_UNITS.get(".".join(path), "")
+
+    def readings(self, device: str, topic: str, fields: Fields) -> Iterator[Reading]:
+        # Such a message repeats the field `action` for Home Assistant.
+        if topic.endswith("/action") and _BARE_VALUE in fields:
+            return
+        _require_object(fields, "Zigbee2MQTT")
+        measured = {path: value for path, value in fields.items() if path[0] not in ("device", "update")}
+        yield from super().readings(device, topic, measured)
+
+
+class HomeAssistant(Dialect):
+    """A bare state or a JSON object under `<base>/<domain>/<entity>/state`."""
+
+    topic = "homeassistant/+/+/state"
+    device_wildcard = -1
+
+    def repaired(self, body: bytes) -> bytes:
+        try:
+            if body.startswith((b"[", b'"')):
+                msgspec.json.decode(body)
+        except (ValueError, msgspec.DecodeError, RecursionError):
+            return msgspec.json.encode(body.decode(errors="replace"))  # a state such as `[Live] at the park`
+        return body
+
+    def readings(self, device: str, topic: str, fields: Fields) -> Iterator[Reading]:
+        last_levels = topic.split("/")[-3:]  # domain, entity and `state`
+        domain = last_levels[0]
+        prefix = "binary_" if domain == "binary_sensor" else ""  # both domains can have an entity `x_battery`
+        if _BARE_VALUE not in fields:
+            for reading in super().readings(device, topic, fields):
+                yield reading._replace(kind=prefix + reading.kind)
+            return
+        state = fields[_BARE_VALUE]
+        if state in ("unknown", "unavailable"):
+            state = GAP_FIELDS
+        # An entity such as `attic_temperature` is split into a device and a kind.
+        if domain == "binary_sensor":
+            entity = _BINARY_CLASS.fullmatch(device)
+            if entity:
+                yield Reading(entity["device"], entity["kind"], state)
+                return
+        if domain.endswith("sensor"):
+            entity = _DEVICE_CLASS.fullmatch(device)
+            if entity:
+                yield Reading(entity["device"], prefix + entity["kind"], state)
+                return
+        yield Reading(device, domain, state)
+
+
+class LoRaWan(Dialect):
+    """An uplink from a network server. The readings are what its payload formatter has decoded."""
+
+    device_wildcard = -1
+
+    def __init__(self, topic: str, platform: Platform) -> None:
+        self.topic = topic
+        self.time = platform.time
+        self._inside = tuple(platform.readings.rstrip(".").split("."))
+
+    def readings(self, device: str, topic: str, fields: Fields) -> Iterator[Reading]:
+        decoded = self._decoded(fields)
+        payload = fields.get(("data",)) or fields.get(("uplink_message", "frm_payload"))
+        if payload and not decoded and self._port(fields) != 0:  # port 0 carries only MAC commands
+            raise Malformed(
+                f"the uplink has no {'.'.join(self._inside)}: give the device a payload formatter"
+            )
+        yield from super().readings(device, topic, {path: value for path, value in decoded.items() if path})
+
+    def labels(self, fields: Fields) -> dict[str, Any]:
+        return super().labels({("port",): self._port(fields)} | self._decoded(fields))
+
+    def _port(self, fields: Fields) -> Any:
+        return fields.get(("uplink_message", "f_port"), fields.get(("fPort",)))
+
+    def _decoded(self, fields: Fields) -> Fields:
+        """The fields of the decoded payload, with whole numbers as integers.
+
+        A formatter's numbers are all doubles. The Things Network writes 2 where ChirpStack writes 2.0.
+        """
+        depth = len(self._inside)
+        return {path[depth:]: _whole(value) for path, value in fields.items() if path[:depth] == self._inside}
+
+
+DIALECTS = {
+    "tasmota": Tasmota(),
+    "zigbee2mqtt": Zigbee2Mqtt(),
+    "home-assistant": HomeAssistant(),
+    "the-things-network": LoRaWan("v3/+/devices/+/up", THE_THINGS_NETWORK),
+    "chirpstack": LoRaWan("application/+/device/+/event/up", CHIRPSTACK),
+}
+
+
+def _innermost_with_time(path: Path, times: dict[Path, tuple[str, float | None]]) -> Path | None:
+    """The path of the innermost object around a value that has a time, if any."""
+    for depth in reversed(range(len(path))):
+        if path[:depth] in times:
+            return path[:depth]
+    return None
+
+
+def _tasmota_quantity(path: Path) -> str:
+    """The last key that is not a list index, without a number as in `Temperature2`."""
+    for key in reversed(path):
+        if not key.isdecimal():
+            return key.rstrip("0123456789")
+    return ""
+
+
+def _forwarded(path: Path, fields: Fields) -> Path:
+    """The object of the Zigbee or LoRaWAN device for which a Tasmota bridge forwards a field, if any."""
+    if len(path) > 2 and path[0] in ("ZbReceived", "ZbInfo", "LwReceived"):
+        return path[:2]
+    if len(path) > 1 and (path[0], "Device") in fields:
+        return path[:1]
+    return ()
+
+
+def _objects(fields: Fields) -> dict[Path, dict[str, Any]]:
+    """The scalar values of each object in a message."""
+    objects: dict[Path, dict[str, Any]] = {}
+    for path, value in fields.items():
+        if path:
+            siblings = objects.setdefault(path[:-1], {})
+            siblings[path[-1]] = value
+    return objects
+
+
+def _item_labels(place: Path, values: dict[str, Any]) -> dict[str, str]:
+    """Return the fields that identify an item of a nested list, whose position may vary between messages."""
+    if len(place) < 2 or not place[-1].isdecimal():
+        return {}
+    labels: dict[str, str] = {}
+    for name in sorted(values):
+        label = _label(name, values[name])
+        if label is not None and names_a_source(name):
+            labels[name] = str(label)
+    if "measurementId" in values:  # SenseCAP's older decoders give only a number, and the newer also a name
+        is_named = "type" in labels and not labels["type"].startswith(("report_", "upload_"))
+        labels["measurementId"] = "" if is_named else str(_whole(values["measurementId"]))
+    return labels
+
+
+def _labelled_kind(labels: dict[str, str], field: str) -> str:
+    """Build the kind of a list item's field from the item's labels and the field's name."""
+    parts = list(labels.values())
+    if field not in ("value", "measurementValue"):
+        parts.append(field)
+    return ".".join(filter(None, parts))
+
+
+def _own_times(objects: dict[Path, dict[str, Any]]) -> dict[Path, tuple[str, float | None]]:
+    """The time field and the Unix time of each object that has such a field."""
+    times = {}
+    for place, values in objects.items():
+        field, unix_s = own_time(values)
+        if field:
+            times[place] = (field, unix_s)
+    return times
+
+
+def _label(name: str, value: Any) -> str | int | None:
+    """The value if it can identify a sensor. Channel 2.0 is channel 2, but depth 2.0 is a reading."""
+    if isinstance(value, float) and _IDENTIFIER.search(name):
+        value = _whole(value)
+    return value if type(value) in (str, int) else None
+
+
+def _whole(value: Any) -> Any:
+    """Convert a float to an integer if it stands for exactly one."""
+    if isinstance(value, float) and value.is_integer() and abs(value) <= 2**53:
+        return int(value)
+    return value
+
+
+def _require_object(fields: Fields, sender: str) -> None:
+    if _BARE_VALUE in fields:
+        raise Malformed(f"expected a JSON object from {sender}, got a single value")
+
+
+_IDENTIFIER = re.compile(r"(id|idx|no|number|ch|channel|port|pin|addr|address|serial)$", re.IGNORECASE)
+_TASMOTA_LABELS = ("Id", "Endpoint", "Device", "Node", "Epoch")
+_ZIGBEE2MQTT_IGNORED = re.compile(
+    r"^[^/]+/bridge/|/(set|get)(/|$)|/availability$|/bridge/(state|info|devices|groups|definitions|converters"
+    r"|extensions|logging|log|config|event|health|request|response)(/|$)"
+)
+"""The base topic may have several levels, and a friendly name may contain `bridge`."""
+_TASMOTA_UNITS = {"Humidity": "%RH", "Illuminance": "lx", "CarbonDioxide": "ppm", "BatteryPercentage": "%"}
+_ENERGY_UNITS = {
+    **dict.fromkeys(("Total", "Yesterday", "Today", "TotalTariff", "ExportActive"), "kWh"),
+    "Power": "W",
+    "ApparentPower": "VA",
+    "ReactivePower": "var",
+    "Voltage": "V",
+    "Current": "A",
+    "Frequency": "Hz",
+}
+_ZIGBEE2MQTT_UNITS = {
+    **dict.fromkeys(("temperature", "local_temperature", "device_temperature"), "Cel"),
+    **dict.fromkeys(("humidity", "battery", "soil_moisture"), "%"),
+    "pressure": "hPa",
+    "co2": "ppm",
+    "power": "W",
+    "current": "A",
+    "energy": "kWh",
+}
+"""`voltage` is left out: it is in V or mV, depending on the device."""
+_DEVICE_CLASS = re.compile(
+    r"(?P<device>.+)_"
+    r"(?P<kind>temperature|humidity|pressure|illuminance|moisture|co2|battery|power|energy|voltage|current)"
+)
+_BINARY_CLASS = re.compile(r"(?P<device>.+)_(?P<kind>motion|occupancy|contact)")

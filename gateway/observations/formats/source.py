@@ -1,0 +1,334 @@
+"""A spec's `[[gateway.source]]`, which maps the messages under an MQTT topic to readings."""
+
+from __future__ import annotations
+
+import re
+from codecs import BOM_UTF8
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from typing import Any, Literal
+
+import msgspec
+
+from edge.mqtt.messages import topic_matches
+from gateway.observations.formats.dialects import DIALECTS, Dialect, Fields, Path
+from gateway.observations.formats.documents import BATCH_MAX, Malformed, parse_json
+from gateway.observations.formats.filters import is_filter, wildcard_values
+from gateway.observations.formats.reading import Reading, kind_name
+from gateway.observations.formats.senml import parse_cbor, read_pack
+from gateway.observations.formats.units import with_stated_units
+from gateway.observations.formats.values import own_time, scalar, times_in, unix_s_of
+from gateway.observations.times import UNIX_S_MIN
+from gateway.observations.validation import KIND
+from underlay.data.meaning import key_of
+from underlay.data.tables.parsing.cells import GAP_FIELDS, is_marker
+from underlay.data.times import parse_iso, zone_of
+from underlay.errors import InputError
+
+MESSAGE_BYTES_MAX = 64 * 1024
+_DEPTH_MAX = 16
+_ESPHOME_SENSOR = re.compile(r"/sensor/[^/]+/state\Z")
+"""Here, `None` is a failed reading (ESPHome's `publish_nan_as_none`). Under other topics it is text."""
+_PLACEHOLDER = re.compile(r"\{([^{}]+)\}")
+
+
+class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """How to read the messages that your own devices publish."""
+
+    topic: str = ""
+    """An MQTT topic filter, such as `tele/+/SENSOR`. Default: the usual one of `format`."""
+    format: (
+        Literal[
+            "json", "senml", "tasmota", "zigbee2mqtt", "home-assistant", "the-things-network", "chirpstack"
+        ]
+        | None
+    ) = None
+    """Default: the format whose usual topic this is, or else `json`, which includes bare values."""
+    device: str = ""
+    """The device's name. `{1}` is the topic's first wildcard (the default), and `{a.b}` is a field."""
+    kind: str = ""
+    """The kind of a bare value or of the field `value`, with the same placeholders. Default: the topic's
+    last level."""
+    fields: dict[str, str] = {}
+    """The field of each kind, such as `temperature = "AM2301.Temperature"`. Default: all fields."""
+    units: dict[str, str] = {}
+    """The unit of each kind, such as `Cel`, `°F`, `%` or `hPa`."""
+    time: str = ""
+    """The field with the time: ISO 8601, or Unix time in s, ms, µs or ns. Default: a field such as
+    `timestamp` that has such a time, or else the time of arrival. For photographs under
+    `birdhouse/DEVICE/KIND`: `exif` or `arrival`. Default: EXIF, if it is at most 30 days old."""
+    timezone: str = ""
+    """The zone of times that have none, such as `Europe/Berlin` or `+01:00`."""
+    repeats: Literal["keep", "drop", "distinct"] | None = None
+    """What `birdhouse serve` does with an MQTT message that equals the last one of its topic. Default: keep
+    it, unless a bridge replays it when it connects. Equal messages with one time of their own are one
+    event, unless this is `distinct`."""
+
+    @property
+    def filter(self) -> str:
+        """The effective topic filter."""
+        return self.topic or self._dialect.topic
+
+    @property
+    def device_template(self) -> str:
+        """The effective `device`."""
+        count = len(wildcard_values(self.filter, self.filter))
+        if self.device or not count:
+            return self.device
+        index = self._dialect.device_wildcard % count  # -1 becomes the last wildcard
+        return "{" + str(index + 1) + "}"  # placeholders count from 1
+
+    @property
+    def _dialect(self) -> Dialect:
+        if self.format:
+            return DIALECTS.get(self.format) or Dialect()
+        for dialect in DIALECTS.values():
+            if dialect.topic == self.topic:
+                return dialect
+        return Dialect()
+
+    def check(self, key: str) -> None:
+        """Raise InputError for invalid settings. `key` is this table's path in the spec."""
+        if not is_filter(self.filter):
+            problem = f"invalid topic filter {self.topic!r}" if self.topic else "a topic is required"
+            raise InputError(
+                problem,
+                key=f"{key}.topic",
+                hint='such as "garden/+/air": + is one whole level, and a final # is all further levels',
+            )
+        if re.fullmatch(r"birdhouse/[^/]*/[^/#]*", self.topic):
+            self._check_own_topic(key)
+        else:
+            self._check_templates(key)
+        for table in ("fields", "units"):
+            for kind in getattr(self, table):
+                if not KIND.match(kind):
+                    hint = f"the keys of this table are kinds, such as {kind_name(kind)!r}"
+                    raise InputError(f"invalid kind {kind!r}", key=f"{key}.{table}", hint=hint)
+        if self.format == "senml":
+            for name in ("fields", "time", "timezone"):
+                if getattr(self, name):
+                    raise InputError("has no effect on SenML", key=f"{key}.{name}", hint="remove it")
+        try:
+            zone_of(self.timezone)
+        except ValueError as error:
+            raise InputError(str(error), key=f"{key}.timezone") from None
+
+    def _check_own_topic(self, key: str) -> None:
+        allowed = Source(self.topic, time=self.time, timezone=self.timezone, repeats=self.repeats)
+        sets_other_keys = self != allowed
+        sets_only_topic = self == Source(self.topic)
+        if sets_other_keys or sets_only_topic:
+            problem = "topics of the form birdhouse/DEVICE/KIND cannot be mapped"
+            raise InputError(problem, key=f"{key}.topic", hint="publish under another first level")
+        if self.time not in ("", "exif", "arrival"):
+            problem = "applies only to photographs under birdhouse/DEVICE/KIND"
+            raise InputError(problem, key=f"{key}.time", hint='use "exif" or "arrival"')
+
+    def _check_templates(self, key: str) -> None:
+        count = len(wildcard_values(self.filter, self.filter))
+        if not count and not self.device and self.format != "senml":
+            hint = 'use a name, or a field such as "{id}"'
+            raise InputError("is required if the topic has no wildcard", key=f"{key}.device", hint=hint)
+        for name in ("device", "kind"):
+            for placeholder in _PLACEHOLDER.findall(getattr(self, name)):
+                if placeholder.isdecimal() and not 1 <= int(placeholder) <= count:
+                    hint = f"{self.filter!r} has {count}, counted from 1"
+                    raise InputError(f"there is no wildcard {placeholder}", key=f"{key}.{name}", hint=hint)
+
+    def ignores(self, topic: str) -> bool:
+        """Whether a matching topic carries commands or status instead of readings."""
+        return self._dialect.ignores(topic)
+
+    def read(self, topic: str, body: bytes, unix_now: float) -> list[Reading]:
+        """The readings in a message under a matching topic. Raises Malformed."""
+        if not body or self.ignores(topic):  # an empty message deletes a retained one
+            return []
+        if len(body) > MESSAGE_BYTES_MAX:
+            raise Malformed(f"the message has {len(body)} bytes and the limit is {MESSAGE_BYTES_MAX}")
+        if self.format == "senml":
+            pack = parse_json(body) if is_json(body) else parse_cbor(body)
+            device, kind = self._names(topic, values={})
+            readings = [self._with_own_unit(reading) for reading in read_pack(pack, unix_now, device, kind)]
+        else:
+            body = self._dialect.repaired(body)
+            if body == b"None" and _ESPHOME_SENSOR.search(topic):
+                body = b"nan"
+            message: Any = parse_message(body) if is_json(body) else _text(body)
+            fields = dict(islice(_flatten(message), BATCH_MAX + 1))
+            if len(fields) > BATCH_MAX:
+                raise Malformed(f"the message has more than {BATCH_MAX} fields")
+            is_batch = isinstance(message, list) and all(isinstance(item, dict) for item in message)
+            if is_batch:
+                readings = []
+                for item in message:
+                    readings += self._read_fields(topic, dict(_flatten(item)))
+            else:
+                readings = self._read_fields(topic, fields)
+        return [reading for reading in readings if reading.value is not None]
+
+    def _with_own_unit(self, reading: Reading) -> Reading:
+        return reading._replace(unit=self.units.get(kind_name(reading.kind), reading.unit))
+
+    def _read_fields(self, topic: str, fields: Fields) -> list[Reading]:
+        """Read the fields that the source chooses, or else all that are neither a time nor the device."""
+        dialect = self._dialect
+        paths = {".".join(path): path for path in fields}
+        values = {name: fields[path] for name, path in paths.items()}
+        device, kind = self._names(topic, values)
+        time_field, detected_s = own_time(values)
+        chosen = self._chosen_fields(kind, fields, values)
+        if chosen:
+            readings = [
+                Reading(device, field_kind, values[name], dialect.unit(paths[name], fields))
+                for field_kind, name in chosen.items()
+                if name in values
+            ]
+            if not readings:
+                raise _missing(" or ".join(chosen.values()), values)
+        else:
+            # Fields that give the time or the device's name are not readings.
+            device_fields = _PLACEHOLDER.findall(self.device)
+            used = {self.time or dialect.time, *times_in(values), *device_fields}
+            used.discard("")  # an unset `time` must not exclude a bare value, whose name is empty
+            rest = {path: values[name] for name, path in paths.items() if name not in used}
+            readings = list(dialect.readings(device, topic, rest))
+        readings = with_stated_units(readings, values, chosen, self._with_own_unit)
+
+        unix_s = self._time(values)
+        labels = (("topic", topic), *dialect.labels(fields).items())
+        again_s = self._second_occurrence_s(values, unix_s)
+        if not self.time and (unix_s is None or time_field == "Epoch"):  # Tasmota's `Epoch` needs no zone
+            unix_s = detected_s
+            again_s = None
+        completed = []
+        for reading in readings:
+            value = reading.value
+            stays_text = value and dialect.is_text(reading.kind)
+            if not stays_text:
+                value = scalar(value, reading.kind)
+            if value is None and is_marker(reading.value):  # `nan`, unlike null, says that the sensor failed
+                value = GAP_FIELDS
+            if reading.unix_s and not self.time:  # its own time wins over the message's
+                completed.append(reading._replace(value=value, labels=labels, again_s=None))
+            else:
+                completed.append(reading._replace(value=value, labels=labels, unix_s=unix_s, again_s=again_s))
+        return completed
+
+    def _chosen_fields(self, kind: str, fields: Fields, values: dict[str, Any]) -> dict[str, str]:
+        """The field of each kind. It is empty if the source names neither fields nor a kind."""
+        if self.fields:
+            return self.fields
+        if not kind:
+            return {}
+        if () in fields:  # the message is a bare value
+            return {kind: ""}
+        for name in values:
+            if key_of(name) == key_of(kind):
+                return {kind: name}
+        return {kind: "value"}
+
+    def _second_occurrence_s(self, values: dict[str, Any], first_s: float | None) -> float | None:
+        """The later meaning of the message's local time, if the clocks go back and it occurs twice."""
+        if not self.timezone:
+            return None
+        second_s = self._time(values, fold=1)
+        if first_s is None or second_s is None or second_s <= first_s:
+            return None
+        return second_s
+
+    def _names(self, topic: str, values: dict[str, Any]) -> tuple[str, str]:
+        """The device and the kind, with their placeholders filled in."""
+        wildcards = wildcard_values(self.filter, topic)
+
+        def fill(placeholder: re.Match[str]) -> str:
+            name = placeholder[1]
+            if name.isdecimal():
+                return wildcards[int(name) - 1]
+            if values.get(name) is None:
+                raise _missing(name, values)
+            return str(values[name])
+
+        default = wildcards[self._dialect.device_wildcard] if wildcards else ""
+        device = _PLACEHOLDER.sub(fill, self.device) or default
+        kind = _PLACEHOLDER.sub(fill, self.kind)
+        return device, kind
+
+    def _time(self, values: dict[str, Any], fold: int = 0) -> float | None:
+        """The message's Unix time. None if it has none, its zone is unknown, or the clock was never set."""
+        name = self.time or self._dialect.time
+        if self.time and name not in values:
+            raise _missing(name, values)
+        value = scalar(values.get(name)) if name else None
+        if isinstance(value, str):
+            try:
+                # Old versions of Tasmota write the date with dots.
+                moment = parse_iso(re.sub(r"^(\d{4})\.(\d\d)\.", r"\1-\2-", value))
+            except ValueError as error:
+                raise Malformed(str(error), f".{name}") from None
+            if not moment.tzinfo and not self.timezone and self._dialect.local_time:
+                return None
+            zone = moment.tzinfo or zone_of(self.timezone)
+            value = moment.replace(tzinfo=zone, fold=fold).timestamp()
+        if value is None or value < UNIX_S_MIN:
+            return None
+        unix_s = unix_s_of(value)
+        if unix_s is None:
+            raise Malformed("the time is out of range (2001 to 2286)", f".{name}")
+        return unix_s
+
+
+READY_MADE = tuple(Source(dialect.topic) for dialect in DIALECTS.values())
+ESPHOME = (
+    Source("+/sensor/+/state", kind="{2}"),
+    Source("+/binary_sensor/+/state", kind="binary_{2}"),
+    Source("+/switch/+/state", kind="switch_{2}"),
+)
+"""Built in only on a service's own ports. These filters start with a wildcard, so they overlap the others,
+and a subscription to all of them could bring a broker's whole traffic."""
+
+
+def repeats_setting(sources: Sequence[Source], topic: str) -> str | None:
+    """`repeats` of the first source that matches."""
+    for source in sources:
+        if topic_matches(source.filter, topic):
+            return source.repeats
+    return None
+
+
+def parse_message(body: bytes) -> Any:
+    """Like `parse_json`, but read a bare `nan` as null. Firmware prints it after a failed reading."""
+    try:
+        return parse_json(body)
+    except Malformed:
+        return parse_json(re.sub(rb'(?<=":)\s*-?(?i:nan)(?=\s*[,}])', b"null", body))
+
+
+def is_json(body: bytes) -> bool:
+    """Whether a message starts like a JSON object, array or string."""
+    return body.removeprefix(BOM_UTF8).lstrip().startswith((b"{", b"[", b'"'))
+
+
+def _text(body: bytes) -> str | None:
+    try:
+        text = body.decode("utf-8-sig").rstrip("\0").strip()
+    except UnicodeDecodeError:
+        raise Malformed("expected JSON or a bare value in UTF-8") from None
+    return None if text == "null" else text
+
+
+def _flatten(value: Any, path: Path = ()) -> Iterator[tuple[Path, Any]]:
+    if len(path) > _DEPTH_MAX:
+        raise Malformed(f"the message is nested more than {_DEPTH_MAX} levels deep")
+    if isinstance(value, dict):
+        for key, inner in value.items():
+            yield from _flatten(inner, (*path, str(key)))
+    elif isinstance(value, list):
+        for index, inner in enumerate(value):
+            yield from _flatten(inner, (*path, str(index)))
+    else:
+        yield path, value
+
+
+def _missing(name: str, values: dict[str, Any]) -> Malformed:
+    return Malformed(f"the message has no field {name}: it has {', '.join(values)[:200] or 'none'}")

@@ -1,0 +1,15 @@
+"""The fixture `store`."""
+
+import pytest
+
+from gateway.mapreduce.api import job_sql
+from tests.gateway.imports.client.list_store import Store
+
+
+@pytest.fixture
+def store(tmp_path, monkeypatch):
+    store = Store()
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(job_sql, "run", store.run)
+    monkeypatch.setattr(job_sql, "_imported_tables", lambda at: store.tables)
+    return store

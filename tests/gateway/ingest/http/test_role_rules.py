@@ -1,0 +1,110 @@
+"""Which role an HTTP request gets. `test_access` checks which role each route needs."""
+
+import asyncio
+from unittest.mock import Mock
+
+import httpx
+import pytest
+from fastapi import FastAPI
+
+from gateway.ingest.http.auth import Peer, add_auth
+from underlay.kernel.users import GUEST_IP
+from underlay.security.credentials import Credentials, Role
+
+SERVICE = Credentials({Role.READ: "r", Role.ADMIN: "secret"})
+OWN_DEVICE, FAR = "10.0.0.1", "10.0.0.9"
+
+
+def role_or_status(ip, headers=None, *, path="/api/v1/access", token="secret", credentials=None, peer=None):
+    """The application is called directly, and only told where its client is."""
+    app = FastAPI(openapi_url=None)
+    add_auth(app, token, frozenset({OWN_DEVICE, GUEST_IP}), credentials)
+
+    async def behind_listener(scope, receive, send):
+        await app(scope | {"state": {"peer": peer} if peer else {}}, receive, send)
+
+    async def ask():
+        transport = httpx.ASGITransport(behind_listener, client=(ip, 1) if ip else None)
+        async with httpx.AsyncClient(transport=transport, base_url="http://127.0.0.1") as client:
+            response = await client.get(path, headers=headers)
+        return response.json().get("role", response.status_code)
+
+    return asyncio.run(ask())
+
+
+@pytest.mark.parametrize(
+    ("ip", "expected"),
+    [("127.0.0.1", "admin"), (OWN_DEVICE, "admin"), (FAR, 401), (GUEST_IP, 401), (None, 401)],
+)
+@pytest.mark.parametrize("token", ["secret", ""])
+def test_only_the_owner_of_a_network_needs_no_token(ip, token, expected):
+    assert role_or_status(ip, token=token) == expected
+
+
+@pytest.mark.parametrize(
+    ("header", "token", "expected"),
+    [
+        ("Bearer secret", "secret", "admin"),
+        ("bearer secret", "secret", "admin"),
+        ("Basic secret", "secret", 401),
+        ("Bearer secre", "secret", 401),
+        ("Bearer secrets", "secret", 401),
+        ("Bearer SECRET", "secret", 401),
+        ("Bearer secret", "", 401),
+        ("Bearer ", "", 401),
+    ],
+)
+def test_only_the_exact_bearer_token_proves_a_role(header, token, expected):
+    assert role_or_status(FAR, {"Authorization": header}, token=token) == expected
+
+
+@pytest.mark.parametrize(
+    ("is_owner", "token", "expected"),
+    [(True, "", "admin"), (True, "r", "read"), (True, "wrong", 401), (False, "", 401), (False, "r", "read")],
+)
+def test_a_service_trusts_its_listener_and_a_token_overrides_that(is_owner, token, expected):
+    peer, headers = Peer(is_owner, on_authenticated=Mock()), {"Authorization": f"Bearer {token}"}
+    assert role_or_status("127.0.0.1", headers, credentials=SERVICE, peer=peer) == expected
+    assert peer.on_authenticated.called == (expected != 401)
+
+
+def test_a_service_trusts_no_address():
+    assert role_or_status("127.0.0.1", credentials=SERVICE) == 401
+
+
+@pytest.mark.parametrize(
+    ("headers", "expected"),
+    [
+        ({"Host": "localhost:8080"}, "admin"),
+        ({"Host": "sink.birdhouse.test"}, "admin"),
+        ({"Host": "127.0.0.1:8080", "Origin": "http://127.0.0.1:8080"}, "admin"),
+        ({"Host": "127.0.0.1:8080", "Origin": "http://127.0.0.1:9"}, 403),
+        ({"Origin": "https://site.example"}, 403),
+        ({"Origin": "null"}, 403),
+        ({"Origin": "http://["}, 403),
+        ({"Host": ""}, "admin"),
+        ({"Host": "[::1"}, 403),
+        ({"Host": "localhost.test.example"}, 403),
+        ({"Host": "site.contest"}, 403),
+        ({"Host": "site.example:8080", "Origin": "http://site.example:8080"}, 403),
+        ({"Host": "site.example:8080", "Authorization": "Bearer secret"}, "admin"),
+        ({"Host": "site.example:8080", "Authorization": "Bearer guess"}, 401),
+    ],
+    ids=str,
+)
+def test_foreign_hosts_and_origins_need_the_token(headers, expected):
+    assert role_or_status("127.0.0.1", headers) == expected
+
+
+@pytest.mark.parametrize(
+    ("path", "is_open"),
+    [
+        ("/", True),
+        ("/dashboard", True),
+        ("/dashboard/a", True),
+        ("/dashboards", False),
+        ("/a/dashboard/", False),
+    ],
+)
+def test_only_the_dashboards_pages_are_open_to_all(path, is_open):
+    assert role_or_status(FAR, path=path) == (404 if is_open else 401)

@@ -1,0 +1,217 @@
+"""Works out each source's expected rates, and the calculated cost of its observations."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import lru_cache
+from itertools import pairwise
+from math import ceil
+from random import Random
+from statistics import fmean
+from typing import NamedTuple
+
+from edge.sensors.datasets import photographs
+from edge.sensors.sensor import SensorConfig
+from edge.sleeping.cycle import SleepConfig
+from edge.uplinks.codec import FIXED_HEADER_BYTES
+from edge.uplinks.unconfirmed import OBSERVATION_BYTES_MAX
+from topologies.planning.airtime import (
+    HEADER_BYTES,
+    PACKET_BYTES,
+    airtime_s,
+    observation_bytes,
+    typical_bytes,
+    typical_payload_bytes,
+)
+from topologies.planning.architectures.unconfirmed import fixed_header_sources
+from topologies.planning.experiment import Experiment
+from topologies.planning.load.periods import is_random
+from topologies.workload import Rate, SensorWork, Transfer, Workload
+from underlay.paths.hops import Hop, hops_of
+from underlay.paths.routes import Router
+from underlay.power.sun import DAY_S
+from underlay.radio.access_rules import lorawan_factor
+
+_HANDSHAKES = {"unconfirmed": (0, 0), "star": (4, 780)}
+"""The round trips and IP bytes of a simulated connection. The star has TCP, CONNECT, PUBACK and the close."""
+_ONE_ANSWER = (1, 2 * HEADER_BYTES)
+_SAMPLE_EVENTS = 10_000
+_SAMPLE_DAYS_MIN = 20
+
+
+def workloads(experiment: Experiment) -> dict[str, Workload]:
+    """Work out the expected workload of each source."""
+    topology = experiment.topology
+    architecture = experiment.architecture
+    hops = hops_of(topology.network)
+    router = Router(topology.network)
+    flooded = experiment.spec.subscribers == "all" or architecture not in ("star", "caching", "unconfirmed")
+    round_trips, handshakes_bytes = _HANDSHAKES.get(architecture, _ONE_ANSWER)
+    fixed_headers = set(fixed_header_sources(experiment))
+    by_source = {}
+    for device, sensors in experiment.sources.items():
+        route = {pair: hops[pair] for pair in pairwise(router.path(device, topology.sink) or ())}
+        sleep = experiment.sleep.get(device)
+        work = tuple(
+            _sensor_work(
+                sensor, route, architecture, sleeps=bool(sleep), fixed_header=device in fixed_headers
+            )
+            for sensor in sensors
+        )
+        if sleep is None:
+            by_source[device] = Workload(sensors=work, flooded=flooded)
+            continue
+        triggers = tuple(_Trigger.of(sensor, sleep) for sensor in sensors if _fits(sensor, architecture))
+        by_source[device] = Workload(
+            sensors=work,
+            flooded=flooded,
+            connections=_connections(triggers, sleep.batch, sleep.interval_s),
+            handshakes_s=round_trips * sleep.linger_s,
+            handshakes_bytes=handshakes_bytes,
+            backoff_max_s=sleep.backoff_max_s,
+        )
+    return by_source
+
+
+def _sensor_work(
+    sensor: SensorConfig,
+    route: dict[tuple[str, str], Hop],
+    architecture: str,
+    *,
+    sleeps: bool,
+    fixed_header: bool,
+) -> SensorWork:
+    size_bytes = observation_bytes(sensor)
+    payload_bytes = sensor.payload_bytes
+    varies = is_random(sensor) or sensor.daylight is not None
+    if sensor.kind == "photograph" and sensor.payload_bytes is None:
+        payload_bytes = round(fmean(len(picture.data) for picture in photographs(sensor.pictures)))
+        size_bytes = typical_bytes(sensor.kind, payload_bytes=payload_bytes)
+        varies = varies or sleeps
+    sent_bytes = size_bytes
+    if fixed_header:
+        sent_bytes = FIXED_HEADER_BYTES + (payload_bytes or typical_payload_bytes(sensor.kind))
+    if not _fits(sensor, architecture):
+        route = {}
+    day_per_s = 1 / sensor.period_s
+    night_per_s = 0.0 if sensor.daylight else day_per_s
+    return SensorWork(
+        kind=sensor.kind,
+        rate=Rate(day_per_s, night_per_s),
+        size_bytes=size_bytes,
+        varies=varies,
+        route=tuple(_transfer(*pair, hop, sent_bytes) for pair, hop in route.items()),
+    )
+
+
+def _fits(sensor: SensorConfig, architecture: str) -> bool:
+    return architecture != "unconfirmed" or observation_bytes(sensor) <= OBSERVATION_BYTES_MAX
+
+
+def _transfer(sender: str, receiver: str, hop: Hop, size_bytes: int) -> Transfer:
+    ip_bytes = size_bytes + HEADER_BYTES * ceil(size_bytes / PACKET_BYTES)
+    factor = lorawan_factor(hop.medium.profile)
+    wait_s = listen_s = 0.0
+    if factor:
+        frames = hop.spec.fragments(ip_bytes)
+        windows = hop.medium.windows.after(factor)
+        wait_s = frames * windows.rx2.closed_s
+        listen_s = frames * windows.listen_s
+    return Transfer(
+        sender=sender,
+        receiver=receiver,
+        medium=hop.medium.name,
+        ip_bytes=hop.spec.compressed_bytes(ip_bytes),
+        airtime_s=airtime_s(hop.spec, size_bytes),
+        wait_s=wait_s,
+        listen_s=listen_s,
+    )
+
+
+class _Trigger(NamedTuple):
+    """The properties of a sensor that determine when a sleeper connects."""
+
+    period_s: float
+    random: bool
+    daylight_only: bool
+    urgent: bool
+
+    @staticmethod
+    def of(sensor: SensorConfig, sleep: SleepConfig) -> _Trigger:
+        return _Trigger(
+            period_s=sensor.period_s,
+            random=is_random(sensor),
+            daylight_only=sensor.daylight is not None,
+            urgent=sleep.batch == 1 or sensor.kind in sleep.wake_on,
+        )
+
+
+@lru_cache(maxsize=64)
+def _connections(triggers: tuple[_Trigger, ...], batch: float, interval_s: float | None) -> Rate:
+    """How often a sleeper connects.
+
+    Observations that are queued by day may be sent at night: a daily upload happens once, however short the
+    day is. So batches are counted for 8 and for 16 hours of daylight. Linear extrapolation to 24 and 0 hours
+    then gives the rates by day and by night.
+    """
+    urgent = [trigger for trigger in triggers if trigger.urgent]
+    day_per_s = sum(1 / trigger.period_s for trigger in urgent)
+    night_per_s = sum(1 / trigger.period_s for trigger in urgent if not trigger.daylight_only)
+    if len(urgent) < len(triggers):
+        winter = _batches_per_s(triggers, batch, interval_s, daylight_ratio=8 / 24)
+        summer = _batches_per_s(triggers, batch, interval_s, daylight_ratio=16 / 24)
+        day_per_s += 2 * summer - winter
+        night_per_s += 2 * winter - summer
+    return Rate(max(0.0, day_per_s), max(0.0, night_per_s))
+
+
+def _batches_per_s(
+    triggers: tuple[_Trigger, ...], batch: float, interval_s: float | None, daylight_ratio: float
+) -> float:
+    """Estimate the rate of batches by counting them in a long sample of observations.
+
+    There is no simple formula, because every connection starts a new batch.
+    """
+    length_s = _SAMPLE_EVENTS / sum(1 / trigger.period_s for trigger in triggers)
+    batches = 0.0
+    queued = 0
+    scheduled_s = 0.0
+    for at_s, urgent in sorted(_sample(triggers, length_s, daylight_ratio)):
+        # A scheduled connection has passed, and sent whatever was queued.
+        if interval_s and at_s > scheduled_s:
+            if queued:
+                batches += 1
+                queued = 0
+            scheduled_s = interval_s * ceil(at_s / interval_s)
+        queued += 1
+        if urgent:
+            # Its connection empties the queue too. The caller counts urgent connections separately.
+            queued = 0
+        elif queued >= batch:
+            batches += 1
+            queued = 0
+    if queued:  # an unfinished last batch counts as a fraction
+        waited_ratio = 0.0
+        if interval_s:
+            waited_ratio = 1 - (scheduled_s - length_s) / interval_s
+        batches += min(1.0, max(queued / batch, waited_ratio))
+    return batches / length_s
+
+
+def _sample(
+    triggers: tuple[_Trigger, ...], length_s: float, daylight_ratio: float
+) -> Iterator[tuple[float, bool]]:
+    """The time of each observation, and whether it is urgent."""
+    rng = Random(0)
+    # With one day too many, sunrise drifts through every phase of the sensors and of the schedule.
+    days = max(round(length_s / DAY_S) + 1, _SAMPLE_DAYS_MIN)
+    for trigger in triggers:
+        phase = rng.random()
+        for number in range(round(length_s / trigger.period_s)):
+            if trigger.random:
+                at_s = length_s * rng.random()
+            else:
+                at_s = (number + phase) * trigger.period_s
+            time_of_day = (days * at_s / length_s) % 1  # Each day begins with its daylight.
+            if not trigger.daylight_only or time_of_day < daylight_ratio:
+                yield at_s, trigger.urgent

@@ -1,0 +1,4 @@
+"""Gives each device its sensors.
+
+Start with `sensors`. Those that replay a file are in `replays`, and their units in `sensor_units`.
+"""

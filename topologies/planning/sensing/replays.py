@@ -1,0 +1,186 @@
+"""Checks the file of a `[[sensor]]`, and decides which device replays which of its series."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import cycle
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import msgspec
+from anyascii import anyascii
+from msgspec.structs import replace
+
+from edge.sensors.datasets import SENSOR_UNITS
+from edge.sensors.recordings import RecordedSeries, Recording
+from gateway.observations.validation import EVENT_S_MAX
+from topologies.rules.workloads import SENSOR_UNITS_DIFFER
+from topologies.spec.model import SensorSettings
+from underlay.data.rules import DATA_SKIPPED
+from underlay.data.tables.options import TableOptions, as_spec_keys
+from underlay.diagnostics import Diagnostic
+from underlay.errors import InputError, unknown
+from underlay.wording import counted
+
+if TYPE_CHECKING:
+    from underlay.data.tables.survey import Series, Survey
+
+_KIND_LENGTH_MAX = 32
+
+
+class Replay(msgspec.Struct, frozen=True):
+    """The series that one `[[sensor]]` replays."""
+
+    series: dict[str, list[RecordedSeries]]
+    """By the kind that the observations get."""
+    diagnostics: tuple[Diagnostic, ...]
+    units: dict[str, str] = {}
+    """The unit of each kind, or "" if the file does not state it."""
+    readings: tuple[int, int] = (0, 0)
+    """The lengths of the shortest and the longest series."""
+
+    def assigned(self, devices: Sequence[str]) -> Iterator[tuple[str, str, RecordedSeries]]:
+        """Assign the file's series to the devices, and yield (device, kind, series).
+
+        A device replays the series that has its name. The other devices take the remaining series in turn.
+        """
+        recorded_name_of = self._recorded_names(devices)
+        for kind, kind_series in self.series.items():
+            by_name = {series.device: series for series in kind_series}
+            for device, name in recorded_name_of.items():
+                if name in by_name:
+                    yield device, kind, by_name[name]
+
+    def _recorded_names(self, devices: Sequence[str]) -> dict[str, str]:
+        """For each device of the network, choose the device in the file that it replays."""
+        file_devices: dict[str, None] = {}
+        for kind_series in self.series.values():
+            for series in kind_series:
+                file_devices[series.device] = None
+        by_plain_name = {_plain(name): name for name in file_devices}
+        matches = {
+            device: by_plain_name[_plain(device)] for device in devices if _plain(device) in by_plain_name
+        }
+        matched_names = set(matches.values())
+        unmatched_names = [name for name in file_devices if name not in matched_names]
+        # If every name in the file is matched, the other devices reuse all of them.
+        spare_names = cycle(unmatched_names or file_devices)
+        recorded_name_of: dict[str, str] = {}
+        for device in devices:
+            if device in matches:
+                recorded_name_of[device] = matches[device]
+            else:
+                recorded_name_of[device] = next(spare_names)
+        return recorded_name_of
+
+
+def load_replay(sensor: SensorSettings, key: str, folder: Path) -> Replay:
+    """Read a sensor's file, whose name is relative to `folder`. Raises InputError for `key`."""
+    from underlay.data.tables.schema import embedded
+
+    path = (folder / Path(sensor.file or "").expanduser()).absolute()
+    options = (sensor.table or TableOptions()).updated(TableOptions(columns=sensor.columns or ""))
+    try:
+        options = embedded(options, folder)
+    except InputError as error:
+        raise InputError(str(error), key=f"{key}.table.schema") from error
+    try:
+        return _replay(Recording(str(path), options, sensor.kind), sensor.file or "")
+    except InputError as error:
+        parts = (sensor.file, as_spec_keys(error.key or ""))
+        where = ": ".join(part for part in parts if part)
+        raise InputError(
+            f"{where}: {error.problem}", key=f"{key}.file", hint=as_spec_keys(error.hint or "")
+        ) from error
+
+
+def unit_diagnostics(
+    sensors: Sequence[SensorSettings], replays: Mapping[int, Replay]
+) -> Iterator[Diagnostic]:
+    """Name the sensors whose units cannot be converted, or are not stated."""
+    senders: dict[str, dict[str, int]] = {}
+    for n, sensor in enumerate(sensors):
+        if n in replays:
+            sensor_units = replays[n].units
+        elif sensor.payload_bytes:
+            continue
+        else:
+            sensor_units = {sensor.kind: SENSOR_UNITS.get(sensor.kind, "")}
+        for kind, unit in sensor_units.items():
+            first_sensor_by_unit = senders.setdefault(kind, {})
+            first_sensor_by_unit.setdefault(unit, n)
+    for kind, units in senders.items():
+        if len(units) > 1:
+            phrases = (f"in {unit or 'an unstated unit'} by sensor[{n}]" for unit, n in units.items())
+            yield SENSOR_UNITS_DIFFER(f"{kind} is sent {' and '.join(phrases)}", "Convert them to one unit.")
+
+
+def _replay(recording: Recording, file: str) -> Replay:
+    from underlay.data.tables.checking.units import units_in
+    from underlay.data.tables.opening.blocks import blocks
+    from underlay.data.tables.selection import recorded_layout  # imports numpy
+    from underlay.data.tables.survey import survey
+
+    path = Path(recording.path)
+    wanted = recording.wanted_kind
+    layout = recorded_layout(path, recording.options, wanted)
+    has_payloads = layout.native or layout.payload >= 0
+    has_value_column = layout.value and layout.value.name == "value"
+    if has_payloads and not has_value_column:
+        raise InputError("has encoded payloads, not values", hint="name the column of values with --columns")
+    contents = survey(layout, blocks(path, layout))
+    if not contents.series:
+        raise InputError("has no numbers to replay", hint="`birdhouse data look` shows how it is read")
+    series: dict[str, list[RecordedSeries]] = {}
+    lengths = []
+    for kind, one_series in _selected(contents, wanted):
+        if one_series.first_s < 0 or one_series.last_s > EVENT_S_MAX:
+            raise InputError("has times outside the years 1970 to 2286, which a gateway rejects")
+        lengths.append(one_series.readings)
+        series.setdefault(kind, []).append(RecordedSeries(recording, one_series.kind, one_series.device))
+        other = series[kind][0].kind
+        if other != one_series.kind:
+            problem = f"the kinds {other!r} and {one_series.kind!r} would both be {kind!r}"
+            raise InputError(problem, hint="rename one")
+    problems = [*layout.diagnostics, *contents.diagnostics, *contents.duplicates()]
+    if contents.left_out:
+        problems.append(
+            DATA_SKIPPED(f"{counted(contents.left_out, 'row')} skipped, such as {contents.examples[0]}")
+        )
+    stated_units: dict[str, set[str]] = {}
+    for _, name, unit in units_in(path, layout):
+        if unit:
+            final_unit = layout.units.get(name, {}).get(unit, unit)
+            stated_units.setdefault(name, set()).add(final_unit)
+    units = {kind: _only_unit(stated_units, of_kind[0].kind) for kind, of_kind in series.items()}
+    diagnostics = tuple(
+        replace(problem, file=file, message=as_spec_keys(problem.message), hint=as_spec_keys(problem.hint))
+        for problem in problems
+    )
+    return Replay(series, diagnostics, units, (min(lengths), max(lengths)))
+
+
+def _only_unit(stated_units: Mapping[str, set[str]], kind: str) -> str:
+    """The unit that a file states for a kind, or else for all kinds. Empty unless there is exactly one."""
+    units = stated_units.get(kind) or stated_units.get("", set())
+    return min(units) if len(units) == 1 else ""
+
+
+def _selected(contents: Survey, wanted: str) -> list[tuple[str, Series]]:
+    """The series of the wanted kind, or all, each with its shortened kind. An exact match takes priority."""
+    named = [(_plain(series.kind)[:_KIND_LENGTH_MAX] or "value", series) for series in contents.series]
+    if not wanted:
+        return named
+    wanted_kind = _plain(wanted)
+    matches = [(kind, series) for kind, series in named if _plain(series.kind) == wanted_kind]
+    if not matches:
+        matches = [(kind, series) for kind, series in named if kind == wanted_kind[:_KIND_LENGTH_MAX]]
+    if matches:
+        return matches
+    raise unknown("kind", wanted, (series.kind for series in contents.series), None)
+
+
+def _plain(name: str) -> str:
+    """A name in the characters that topics and keys allow."""
+    return re.sub(r"[^a-z0-9._-]+", "-", anyascii(name).lower()).strip("._-")

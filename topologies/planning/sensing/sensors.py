@@ -1,0 +1,113 @@
+"""Places the spec's sensors on devices, each with its phase."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from math import inf
+
+import msgspec
+
+from edge.sensors.sensor import SensorConfig
+from topologies.network.roles import Roles
+from topologies.planning.sensing.replays import Replay
+from topologies.spec.model import Globs, Spec
+from topologies.spec.order import sensor_order
+from topologies.spec.sun import sun_of
+from topologies.spec.validation.sensor_rules import check_sensor_keys
+from underlay.errors import InputError
+from underlay.network import seeded
+from underlay.power.sun import Sun
+
+
+def sensors_of(
+    spec: Spec,
+    names: Roles,
+    replays: Mapping[int, Replay],
+    offsets_s: Mapping[str, float],
+    unending: bool = False,
+    sun: Sun | None = None,
+) -> dict[str, tuple[SensorConfig, ...]]:
+    """The sensors of every device that has any, in the network's order. Raises InputError.
+
+    A sensor's schedule is on its device's clock, so it is shifted by that clock's offset. Otherwise a camera
+    whose clock is an hour ahead would think that the run is over.
+    """
+    by_device: dict[str, list[SensorConfig]] = {}
+    index = {device: n for n, device in enumerate(names.roles)}
+    on_s = switched_on_s(spec, names)
+    ranks = {n: rank for rank, n in enumerate(sensor_order(spec))}
+
+    def config_of(device: str, n: int) -> SensorConfig:
+        offset_s = offsets_s.get(device, 0.0)
+        config = _sensor(spec, device, n, ranks[n], index[device], offset_s, unending)
+        if spec.sensor[n].daylight_only:
+            daylight = _sun_on_clock(sun or sun_of(spec), offset_s)
+            config = msgspec.structs.replace(config, daylight=daylight)
+        # A [[change]] delays the start. Sensors normally begin halfway through the warm-up.
+        later_s = max(0.0, on_s.get(device, 0.0) - spec.warmup_s / 2)
+        return msgspec.structs.replace(config, start_s=config.start_s + later_s)
+
+    for n in ranks:
+        devices = _observers(names, spec.sensor[n].devices, f"sensor[{n}].devices")
+        if n in replays:
+            for device, kind, series in replays[n].assigned(devices):
+                config = msgspec.structs.replace(config_of(device, n), kind=kind, series=series)
+                by_device.setdefault(device, []).append(config)
+        else:
+            for device in devices:
+                by_device.setdefault(device, []).append(config_of(device, n))
+    return {device: tuple(by_device[device]) for device in index if device in by_device}
+
+
+def switched_on_s(spec: Spec, names: Roles) -> dict[str, float]:
+    """When a `[[change]]` starts the sensors and clients of each device that it names. Raises InputError."""
+    starts_s: dict[str, float] = {}
+    for n, change in enumerate(spec.change):
+        for device in names.devices(change.devices or (), f"change[{n}].devices"):
+            if device in starts_s:
+                raise InputError(f"{device} is switched on twice", key=f"change[{n}].devices")
+            starts_s[device] = change.at_s
+    return starts_s
+
+
+def _observers(names: Roles, patterns: Globs, key: str) -> tuple[str, ...]:
+    if patterns in ("*", ("*",)):
+        return tuple(name for name, role in names.roles.items() if role not in ("sink", "storage"))
+    # The default has to suit networks from files too, where it would match nothing or only "cambridge".
+    if patterns == "cam*" and not any(re.match(r"cam(era)?(?![a-z])", name) for name in names.roles):
+        return names.birdhouses
+    return names.devices(patterns, key)
+
+
+def _sensor(
+    spec: Spec, device: str, n: int, rank: int, index: int, offset_s: float, unending: bool
+) -> SensorConfig:
+    sensor = spec.sensor[n]
+    check_sensor_keys(sensor, f"sensor[{n}]")
+    stop_s = inf
+    if not unending:
+        _, stop_s = spec.counted_s
+    on_motion = sensor.trigger == "motion"
+    phase_s = 0.0
+    if not on_motion:
+        # A random phase keeps the sensors from sampling in step.
+        phase_s = sensor.period_s * seeded(spec.seed, "phase", device, rank).random()
+    start_s = round(spec.warmup_s / 2 + phase_s, 3)
+    return SensorConfig(
+        kind=sensor.kind,
+        period_s=sensor.period_s,
+        start_s=start_s + offset_s,
+        stop_s=stop_s + offset_s,
+        index=index,
+        seed=spec.seed,
+        replay_speed=spec.replay_speed,
+        pictures=sensor.pictures,
+        jitter_s=sensor.jitter_s,
+        payload_bytes=sensor.payload_bytes,
+        on_motion=on_motion,
+    )
+
+
+def _sun_on_clock(sun: Sun, offset_s: float) -> Sun:
+    return msgspec.structs.replace(sun, start_hour=sun.start_hour - offset_s / 3600)

@@ -1,0 +1,7 @@
+"""Fits the timers of an experiment to its network.
+
+- Which timeouts follow the network? `pace` and `storage_timing`. How long are idle timers? `idle`.
+- When does a sleeper wake, give up and retry? `sleep`. Does it switch its modem off? `modems`.
+- Whose timers drift? `crystals`.
+- How much may Mininet slow the time? `dilation_factors`.
+"""

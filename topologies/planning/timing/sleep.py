@@ -1,0 +1,98 @@
+"""Resolves the sleep settings of each device from its sensors and its route."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from itertools import pairwise
+from math import inf
+
+from edge.sensors.sensor import SensorConfig
+from edge.sleeping.cycle import SleepConfig
+from topologies.network.topology import Topology
+from topologies.planning.airtime import HEADER_BYTES, observation_bytes
+from topologies.planning.timing.pace import PACKET_BYTES, Pace, paces
+from underlay.errors import unknown
+from underlay.links.link import LinkSpec
+from underlay.network import Device
+from underlay.paths.hops import hops_of
+from underlay.paths.routes import Router
+
+TIMEOUT_S = 10.0
+"""The shortest default timeout (an assumption). It allows three retries of TCP's SYN, or two of CoAP."""
+_TIMEOUT_ROUND_TRIPS = 8
+_TIMEOUT_PACKETS = 3
+_PACKET_BYTES_MAX = 1100
+_BACKOFF_INTERVALS = 4
+_BACKOFF_TIMEOUTS = 10
+
+
+def sleep_configs(
+    topology: Topology, sources: Mapping[str, Sequence[SensorConfig]]
+) -> dict[str, SleepConfig]:
+    """The settings of each sleeping device, with a `linger_s` of one round trip. Raises InputError."""
+    sleepers = {device.name: device for device in topology.network.devices if device.sleep}
+    if not sleepers:
+        return {}
+    kinds = sorted({sensor.kind for sensors in sources.values() for sensor in sensors})
+    pace = paces(topology.network, sleepers, topology.sinks)
+    media = defaultdict[str, list[LinkSpec]](list)
+    hops = hops_of(topology.network)
+    router = Router(topology.network)
+    for (sender, _), hop in hops.items():
+        media[sender].append(hop.spec)
+    configs: dict[str, SleepConfig] = {}
+    for name, device in sleepers.items():
+        path = router.path(name, topology.sink) or []
+        after_first_hop = [hops[pair].spec for pair in pairwise(path[1:])]
+        configs[name] = _config(device, sources.get(name, ()), pace[name], media[name], after_first_hop)
+    for config in configs.values():
+        for kind in config.wake_on:
+            if kind not in kinds:
+                raise unknown("sensor kind", kind, kinds, "device.sleep.wake_on")
+    return configs
+
+
+def _config(
+    device: Device,
+    sensors: Sequence[SensorConfig],
+    pace: Pace,
+    media: Sequence[LinkSpec],
+    onward: Sequence[LinkSpec],
+) -> SleepConfig:
+    sleep = device.sleep
+    assert sleep is not None
+    observations_per_s = sum(1 / sensor.period_s for sensor in sensors)
+    period_s = 1 / observations_per_s if sensors else inf
+    batch = sleep.batch_size
+    usual_s = min(batch * period_s, sleep.interval_s or inf)
+    timeout_s = sleep.timeout_s or _default_timeout_s(sensors, pace, media, onward)
+    return SleepConfig(
+        batch=batch,
+        interval_s=sleep.interval_s,
+        wake_on=sleep.wake_on,
+        timeout_s=timeout_s,
+        backoff_max_s=sleep.backoff_max_s or max(_BACKOFF_INTERVALS * usual_s, _BACKOFF_TIMEOUTS * timeout_s),
+        byte_s=pace.turn_s / PACKET_BYTES,
+        connect_s=device.connect_s,
+        linger_s=pace.round_trip_s,
+        period_s=period_s,
+        stop_s=max((sensor.stop_s for sensor in sensors), default=inf),
+    )
+
+
+def _default_timeout_s(
+    sensors: Sequence[SensorConfig], pace: Pace, media: Sequence[LinkSpec], onward: Sequence[LinkSpec]
+) -> float:
+    """A timeout that is long enough for a few attempts at the first packet.
+
+    No peer can answer before it has a whole packet. A duty cycle puts minutes of silence between the
+    frames of a large one, so a device that only allowed for round trips would give up in every wake-up.
+    The same silence follows a packet that a peer forwards over the `onward` hops, and delays its answer.
+    """
+    largest_bytes = max(map(observation_bytes, sensors), default=0)
+    size_bytes = min(HEADER_BYTES + largest_bytes, _PACKET_BYTES_MAX)
+    pausing = [spec for spec in media if spec.fragments(size_bytes) > 1]
+    pausing += [spec for spec in onward if spec.pacing_ratio < 1]
+    packet_s = max((spec.airtime_s(size_bytes) / spec.pacing_ratio for spec in pausing), default=0.0)
+    return max(TIMEOUT_S, _TIMEOUT_ROUND_TRIPS * pace.round_trip_s, _TIMEOUT_PACKETS * packet_s)

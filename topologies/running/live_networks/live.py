@@ -1,0 +1,221 @@
+"""Starts and controls live networks, and cleans up after killed ones."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+
+from topologies.planning.commands import command_diagnostics
+from topologies.planning.experiment import Experiment
+from topologies.planning.resumption import resume, resumed_plan
+from topologies.planning.timing.dilation_factors import allowed_factors
+from topologies.running.fabrics import choose_fabric, enforcer_of
+from topologies.running.live_networks.live_records import TRACE_BYTES_MAX, StoredDeadLetter
+from topologies.running.runner import OnMessage
+from topologies.spec.reader import errors_in_file
+from underlay.diagnostics import report, visible
+from underlay.errors import InputError, unknown
+from underlay.faults.requests import parse_request
+from underlay.kernel.system import LINUX, require_linux
+
+if TYPE_CHECKING:
+    from topologies.planning.endpoint import Endpoint
+    from underlay.emulation.run.control import Injected
+    from underlay.emulation.run.link_emulators import EnforcerName
+
+_UP = (
+    "up; Ctrl-C takes it down; `birdhouse exec` and `birdhouse logs` inspect a device,\n"
+    "  `birdhouse fault restart DEVICE` restarts a device's dead processes"
+)
+_NO_GATEWAY = (
+    "there is no HTTP API and no dashboard, because the spec has no storage tier;\n"
+    "  add [storage] to it, or --set storage.kind=paxos"
+)
+_ADDRESSES_PER_LINE = 4
+
+
+def keep_up(
+    experiment: Experiment,
+    enforcer: EnforcerName,
+    *,
+    cli: bool = False,
+    say: OnMessage,
+    ports: Mapping[str, int] | None = None,
+    token: str = "",
+    ready: Callable[[list[Endpoint]], None] = lambda _: None,
+    keep: Path | None = None,
+    file: str = "",
+    scratch: Path | None = None,
+) -> None:
+    """Run the experiment until interrupted. The arguments are as in `topologies.up`.
+
+    A caller that gives `scratch` is a program: it gets free ports and no instructions for the terminal,
+    and starts the spec's programs with `control.start_deferred`.
+    Without `keep` the data goes into that folder, which the caller removes.
+    """
+    from topologies.planning import deployment  # imports FastAPI
+    from topologies.running.live_networks.data_folder import kept_folder, temporary_folder
+    from underlay.emulation.run.fabric import Emulation
+    from underlay.emulation.run.forwarding import bind_ports
+    from underlay.emulation.run.network_builder import addresses
+
+    if keep is not None and experiment.spec.fabric.dilation not in ("auto", 1):
+        problem = "a dilated clock falls behind real time, so it would jump forward at the next start"
+        raise InputError(problem, key="--keep", hint="omit it, or use --dilation 1")
+    path = keep or scratch
+    unattended = scratch is not None
+    if path:
+        folder_context = kept_folder(path, advise=not unattended)
+    else:
+        folder_context = temporary_folder(f"{experiment.spec.name}-up")
+    with folder_context as folder:
+        experiment = deployment.unending(experiment)
+        with errors_in_file(folder.path):
+            experiment, start = resume(experiment, folder.last, time.time())
+        plan = resumed_plan(deployment.live_plan(experiment, token, file), start)
+        factor = allowed_factors(experiment.spec, plan)[0]
+        wanted_ports = deployment.ports_to_forward(experiment, plan, ports or {})
+        if unattended:
+            plan = deployment.with_deferred_programs(plan, experiment)
+            # Port 0 lets the system choose a free one.
+            chosen_ports = {endpoint.name: 0 for endpoint in wanted_ports}
+            chosen_ports.update(ports or {})
+            wanted_ports = deployment.ports_to_forward(experiment, plan, chosen_ports)
+        forwarded = bind_ports(wanted_ports)
+        plan = deployment.with_redis_listeners(plan, forwarded, token)
+        plan = msgspec.structs.replace(plan, trace_bytes_max=TRACE_BYTES_MAX)
+
+        def introduce() -> None:
+            say("\n  ".join(_address_lines(addresses(plan.network))))
+            if not experiment.gateways and not experiment.spec.is_plain:
+                say(_NO_GATEWAY)
+            say(f"data is kept in {keep}" if keep else "data is deleted at the end; --keep FOLDER keeps it")
+            if factor > 1:
+                say(f"dilation {factor:g}: a second in the network takes {factor:g} real seconds")
+            say(_UP)
+
+        def on_start() -> None:
+            folder.on_start()
+            if not unattended:
+                introduce()
+            ready(deployment.describe_endpoints(experiment, forwarded))
+
+        try:
+            folder.begin(start)
+            commands = command_diagnostics(experiment.spec, experiment.options, experiment.folder)
+            report(visible((*experiment.topology.diagnostics, *commands), experiment.spec.ignore))
+            if not unattended:
+                say("coming up" if folder.last is None else f"coming up with the data in {folder.path}")
+            Emulation().run(
+                plan,
+                folder.path.absolute(),
+                verify=False,
+                pcap=experiment.spec.pcap,
+                cli=cli,
+                enforcer=enforcer,
+                ways=forwarded,
+                on_start=on_start,
+                on_notice=say,
+                persistent=True,
+                dilation=factor,
+            )
+        finally:
+            for port in forwarded:
+                port.close()
+
+
+def live_enforcer(experiment: Experiment) -> EnforcerName:
+    """The link emulator for `keep_up`. Raises Unavailable if this machine cannot run the network."""
+    chosen = choose_fabric(experiment.spec, "mininet", len(experiment.topology.roles), [experiment.name])
+    return enforcer_of(chosen)
+
+
+def _address_lines(addresses: Mapping[str, str]) -> list[str]:
+    """List the devices with their emulated addresses."""
+    entries = [f"{device} {ip}" for device, ip in addresses.items()]
+    lines = ["these devices are reachable from each other:"]
+    for start in range(0, len(entries), _ADDRESSES_PER_LINE):
+        line_entries = entries[start : start + _ADDRESSES_PER_LINE]
+        lines.append(", ".join(line_entries))
+    return lines
+
+
+def execute(node: str, command: Sequence[str], run: str | None = None) -> int:
+    """Run a command inside a device, attached to this terminal, and return its exit status."""
+    require_linux("a live network")
+    from underlay.emulation.run import control
+
+    return control.execute(node, command, choose_run(run))
+
+
+def log_files(node: str, run: str | None = None) -> list[Path]:
+    """Files with the output of a device's processes."""
+    require_linux("a live network")
+    from underlay.emulation.run import control
+
+    return control.logs(node, choose_run(run))
+
+
+def sink_dead_letters(node: str, run: str | None = None) -> list[StoredDeadLetter]:
+    """The dead letters on the disk of a sink that has no gateway."""
+    require_linux("a live network")
+    from topologies.running.live_networks.live_observations import letters_from_disk
+    from underlay.emulation.run import control
+
+    status = control.status(choose_run(run))
+    if status["plain"]:
+        raise InputError("a plain network has no sink, so it has no dead letters")
+    if node not in status["devices"]:
+        raise unknown("device", node, status["devices"])
+    return letters_from_disk(Path(status["folder"]) / "devices" / node / "store")
+
+
+def inject(keys: Mapping[str, Any], run: str | None = None) -> Injected:
+    """Apply a fault now; `keys` are those of a spec's `[[fault]]` without `at_s`."""
+    request = parse_request(keys)
+    require_linux("a live network")
+    from underlay.emulation.run import control
+
+    return control.inject(request, choose_run(run))
+
+
+def choose_run(wanted: str | None) -> str:
+    """The id of the network that is up. Among several, `wanted` is the id or the folder of one."""
+    from underlay.emulation.run import cleanup, control
+
+    folders = {run: cleanup.location(run) for run in control.runs()}
+    if not folders:
+        if os.geteuid() == 0:
+            hint = "birdhouse up SPEC"
+        else:
+            hint = "use sudo if it was started with sudo"
+        raise InputError("no network is up", hint=hint)
+
+    def is_wanted(run: str) -> bool:
+        if not wanted or wanted == run:
+            return True
+        folder = folders[run]
+        if not folder:
+            return False
+        return Path(folder).resolve() == Path(wanted).resolve()
+
+    matching = [run for run in folders if is_wanted(run)]
+    if len(matching) == 1:
+        return matching[0]
+    problem = f"no run {wanted!r} is up" if wanted else "several networks are up"
+    choices = "".join(f"\n  --run {run}   {folder}" for run, folder in folders.items())
+    raise InputError(f"{problem}; choose one by its id or its folder:{choices}")
+
+
+def clean() -> list[str]:
+    """Remove the leftovers of killed runs and list them."""
+    if not LINUX:
+        return []
+    from underlay.emulation.run.cleanup import clean as clean_up
+
+    return clean_up()

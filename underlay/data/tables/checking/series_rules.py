@@ -1,0 +1,438 @@
+"""Detects, in a sample of rows, that several series share the same device and kind.
+
+These rules never rename a device, because another sample of the same source would then get other names. They
+leave a question, and `compatibility` answers a clear one as release 0.3.0 did.
+
+1. If a column with the name of an identifier varies within a series, it may name devices.
+2. So may the columns that separate two values of a series at one instant.
+3. If values jump back and forth with a column, or its names take turns, it may name series. A valve's state
+   can do the same to a flow, so this is only a warning.
+
+`keys` are columns that would be added to the device's name. A *conflict* is an instant at which a series has
+two different values.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from itertools import chain, combinations, islice, pairwise
+from pathlib import Path
+
+import numpy as np
+from msgspec.structs import replace
+
+from underlay.data import rules
+from underlay.data.meaning import QUANTITIES, is_one_of
+from underlay.data.tables.ambiguity import Choice, Question, column_argument
+from underlay.data.tables.checking.profile import Coded, Hashes, hashed, shared_instants
+from underlay.data.tables.columns.devices import may_be_a_code, may_name_devices, with_device_columns
+from underlay.data.tables.columns.headings import ROW_COUNTER, heading_of, listed, platform_of
+from underlay.data.tables.columns.roles import is_standard
+from underlay.data.tables.detecting.distinct import distinct_rows
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.parsing.cells import QUANTITY, number_of
+from underlay.data.tables.parsing.rows import time_cell
+from underlay.data.tables.parsing.times import time_parser
+from underlay.diagnostics import Diagnostic
+
+Rows = Sequence[list[str]]
+_AFFIXES = re.compile(r"(?i)^(mean|avg|min|max)_|_(dbm?|pct|m?v|k?wh?|hpa|ppm|lux)$")
+"""What may surround the name of a quantity, as in `mean_rssi` and `snr_db`."""
+_STATE = re.compile(r"(?i)(\b|_)(state|status|running)$")
+_STATE_CELL = re.compile(r"(?i)\d*|true|false|on|off")
+"""Matches the cells of a device's state, which is expected to affect its values.
+
+A `state` column with other cells may name a place.
+"""
+AS_EVENTS = Choice("the rows are events, which may share an instant", TableOptions(shape="events"))
+_SENDERS = "src source from sender"
+_RECEIVERS = "dst dest destination target to receiver"
+_CANDIDATES_MAX = 12
+"""How many columns are tried as keys."""
+_KEYS_MAX = 3
+"""How many of them may be combined."""
+_ROWS_MAX = 1000
+"""How many rows are examined to recognise a row counter."""
+_COUNTER_MIN = 20
+"""A row counter has more distinct values than this.
+
+Fewer consecutive numbers may be sensors that report in turn.
+"""
+_COMBINATIONS_MAX = 200_000
+# Rule 3 examines this many rows and columns of values, and needs this many steps from one row to the next.
+_ORDERED_ROWS_MAX = 400
+_VALUES_MAX = 4
+_STEPS_MIN = 4
+_SMOOTHER = 3
+"""Rule 3 applies if splitting a series makes the steps between its values this many times smaller."""
+
+
+def check_series(files: Sequence[tuple[Path, Layout]], rows: Rows, *, whole: bool, stated: bool) -> Layout:
+    """Check files that share a header. Return the first file's layout with any question or warning added.
+
+    Args:
+        rows: a sample of the first file. `whole` says that the files have no other rows.
+        stated: whether the user has said what the device is. Then rule 1 is only a warning.
+    """
+    _, layout = files[0]
+    sample = _Sample(layout, rows)
+    keys: list[int] = []
+    question = None
+    platform = platform_of(layout.names)
+    if platform:  # the other columns describe the radio
+        applications = [at for at, name in enumerate(layout.names) if name == platform.application]
+        keys = [at for at in applications if not stated and sample.varies(at)]
+    else:
+        if not stated and not is_standard(layout.names):
+            full_sample = sample if whole else _with_rare_identifiers(sample, files)
+            keys = _varying_identifiers(full_sample)
+        question = _about_conflicts(sample, keys, stated=stated)
+    if keys and not question:
+        question = _about_identifiers(sample, keys)
+    if not question:
+        return _with_warning(layout, sample, rows, stated=stated)
+    if question.is_clear:  # its answer may leave series mixed
+        answered = with_device_columns(layout, sorted(question.likely))
+        layout = layout.noting(*islice(_alternating(answered, rows), 1))
+    return replace(layout, questions=(*layout.questions, question))
+
+
+def _with_warning(layout: Layout, sample: _Sample, rows: Rows, *, stated: bool) -> Layout:
+    """Add one warning about all columns, or else one for each column (its `key`) that seems mixed."""
+    by_key: dict[str, Diagnostic] = {}
+    for warning in _alternating(layout, rows):
+        by_key.setdefault(warning.key, warning)
+    if stated and "" not in by_key:
+        unused = _varying_identifiers(sample)[:1]
+        if unused:
+            hint = f"To separate them, use --columns '{device_option(layout, unused)}'."
+            by_key[""] = rules.MIXED_SERIES(
+                f"a device has several values of {layout.names[unused[0]]!r}", hint
+            )
+    if not by_key:
+        return layout
+    warnings = [by_key[""]] if "" in by_key else by_key.values()
+    return layout.noting(*warnings, replacing=rules.SINGLE_DEVICE)
+
+
+def device_option(layout: Layout, keys: Sequence[int]) -> str:
+    """The argument of `--columns` that adds columns to the device. A link is named by both its ends."""
+    if any(is_one_of(layout.names[at], _RECEIVERS) for at in keys):
+        senders = [at for at, name in enumerate(layout.names) if is_one_of(name, _SENDERS)]
+        keys = sorted([*keys, *senders])
+    places = dict.fromkeys(at for at in (layout.device, *layout.tags, *keys) if at >= 0)
+    return f"device={column_argument(layout.names, places)}"
+
+
+def names_nothing(heading: str) -> bool:
+    """Whether a column counts rows or holds a measurement, and so differs between any two rows."""
+    kind, _ = heading_of(heading)
+    quantity = _AFFIXES.sub("", kind)
+    return bool(ROW_COUNTER.fullmatch(heading)) or is_one_of(quantity, QUANTITIES)
+
+
+class _Sample:
+    """Sample rows, with access by column.
+
+    The `known` columns identify a series so far. The `free` columns could be added to them.
+    """
+
+    def __init__(self, layout: Layout, rows: Rows) -> None:
+        self.layout = layout
+        self.rows = rows
+        self.known = [at for at in (layout.device, *layout.tags, layout.kind) if at >= 0]
+        taken = {*self.known, *layout.time, layout.unit, layout.sequence, layout.t_gen, *layout.bookkeeping}
+        if layout.value and not layout.wide:
+            self.values = [layout.value.at]
+            taken.add(layout.value.at)
+        else:
+            self.values = [field.at for field in layout.fields if field.numeric]
+        self.free = [at for at in range(len(layout.names)) if at not in taken]
+        self._columns: dict[int, Coded] = {}
+
+    def column(self, at: int) -> Coded:
+        if at not in self._columns:
+            self._columns[at] = Coded.of([row[at] for row in self.rows])
+        return self._columns[at]
+
+    def hashes(self, *places: int) -> Hashes:
+        """For each row, a hash of its cells in these columns."""
+        codes = (self.column(at).codes.astype(np.uint64) for at in places)
+        return hashed([np.zeros(len(self.rows), np.uint64), *codes])
+
+    def distinct(self, *places: int) -> int:
+        """Count the different combinations of cells in these columns."""
+        return len(set(self.hashes(*places).tolist()))
+
+    def rows_with_values(self) -> int:
+        """Count the rows that could be in conflict."""
+        return sum(any(row[at].strip() for at in self.values) for row in self.rows)
+
+    def varies(self, at: int, keys: Sequence[int] = ()) -> bool:
+        """Whether a column varies within a series."""
+        return self.distinct(*self.known, *keys, at) > self.distinct(*self.known, *keys)
+
+    def conflicts(self, keys: Sequence[int]) -> Rows:
+        """The rows at instants where a series has two values."""
+        instants = self.hashes(*self.known, *keys, *self.layout.time)
+        if len(set(instants.tolist())) == len(instants):
+            return []  # no instant occurs twice
+        conflicting: set[int] = set()
+        for at in self.values:
+            cells, codes = self.column(at)
+            filled = np.array([bool(cell.strip()) for cell in cells])[codes]
+            _, conflicts = shared_instants(instants[filled], self.hashes(at)[filled])
+            conflicting.update(conflicts.tolist())
+        return [
+            row for row, instant in zip(self.rows, instants.tolist(), strict=True) if instant in conflicting
+        ]
+
+    def successive(self, *keys: int) -> list[tuple[int, list[str], list[str]]]:
+        """Each pair of consecutive rows within a series, as (hash of the series, earlier row, later row)."""
+        by_series: dict[int, list[list[str]]] = {}
+        for series, row in zip(self.hashes(*self.known, *keys).tolist(), self.rows, strict=True):
+            by_series.setdefault(series, []).append(row)
+        pairs = []
+        for series in sorted(by_series):
+            pairs += [(series, before, after) for before, after in pairwise(by_series[series])]
+        return pairs
+
+    def is_identifier(self, at: int) -> bool:
+        if not may_name_devices(self.layout, at):
+            return False
+        return self.has_text(at) or not self.has_fractions(at)
+
+    def has_text(self, at: int) -> bool:
+        return not all(QUANTITY.fullmatch(cell.strip()) for cell in self.column(at).values if cell.strip())
+
+    def has_fractions(self, at: int) -> bool:
+        pattern = re.compile(re.escape(self.layout.decimal) + r"0*[1-9]")
+        return any(map(pattern.search, self.column(at).values))
+
+    def is_label(self, at: int) -> bool:
+        """Whether a column can name series: its cells vary and recur, unlike those of a row counter."""
+        layout = self.layout
+        is_only_value = layout.wide and [field.at for field in layout.fields] == [at]
+        if is_only_value or names_nothing(layout.names[at]):
+            return False
+        count = self.distinct(at)
+        if count < 2:
+            return False
+        if count > _COUNTER_MIN and self._counts_rows(at):
+            return False
+        # Some label must recur at another time, unless all rows have the same time.
+        return self.distinct(at, *layout.time) > count or self.distinct(*layout.time) == 1
+
+    def _counts_rows(self, at: int) -> bool:
+        """Whether a column mostly goes up by one while the time changes too."""
+        rows = self.rows[:_ROWS_MAX]
+        increments = 0
+        for before, after in pairwise(rows):
+            if not before[at].isdecimal():
+                continue
+            successor = str(int(before[at][:18]) + 1)
+            if after[at] == successor and time_cell(before, self.layout) != time_cell(after, self.layout):
+                increments += 1
+        return increments > len(rows) / 2
+
+
+def _varying_identifiers(sample: _Sample) -> list[int]:
+    """Find identifiers that vary within a series (rule 1), even if they never report at the same instant."""
+    keys: list[int] = []
+    for at in filter(sample.is_identifier, sample.free):
+        if sample.is_label(at) and sample.varies(at, keys):
+            keys.append(at)
+    return keys
+
+
+def _with_rare_identifiers(sample: _Sample, files: Sequence[tuple[Path, Layout]]) -> _Sample:
+    """Extend the sample with rows in which an identifier has other values.
+
+    A column such as `channel` may be constant in the sample but vary elsewhere in the files.
+    """
+    candidates = [at for at in sample.free if sample.is_identifier(at)]
+    constant_columns = [at for at in candidates if not sample.varies(at)]
+    if not constant_columns:
+        return sample
+    identifiers = [at for at in candidates if at in constant_columns or sample.is_label(at)]
+    for path, layout in files:
+        distinct = distinct_rows(path, layout, sample.known + identifiers, layout.time[0], _COMBINATIONS_MAX)
+        distinct = [row for row in distinct if len(row) == len(layout.names)]
+        if any(map(_Sample(layout, distinct).varies, constant_columns)):
+            sample = _Sample(sample.layout, [*sample.rows, *distinct])
+            sample.free = identifiers  # the other cells of the added rows may be blank
+            constant_columns = [at for at in constant_columns if not sample.varies(at)]
+    return sample
+
+
+def _about_identifiers(sample: _Sample, keys: list[int]) -> Question:
+    layout = sample.layout
+    # Choose the alternative to offer. If the keys resolve conflicts, the rows cannot be one series.
+    if len(sample.conflicts([])) > len(sample.conflicts(keys)):
+        alternative = AS_EVENTS
+    elif layout.device < 0:
+        alternative = Choice("all rows are from one device", TableOptions(device=layout.device_name))
+    else:
+        alternative = as_device(layout, [])
+    problem = f"{listed([layout.names[at] for at in keys])} may tell devices apart"
+    is_clear = alternative == AS_EVENTS or not any(_may_be_a_state(sample, at) for at in keys)
+    choices = (as_device(layout, keys), alternative)
+    return Question("device", problem, choices, likely=tuple(keys), is_clear=is_clear)
+
+
+def _may_be_a_state(sample: _Sample, at: int) -> bool:
+    """Whether a column has tags or numeric codes that each last for a while. Devices would report in turn."""
+    has_names = sample.has_text(at) and at not in sample.layout.series_tags
+    if has_names or not may_be_a_code(sample.layout.names[at]):
+        return False
+    cells = [row[at] for _, row in sorted(_timed(sample.layout, sample.rows))]
+    change_count = sum(before != after for before, after in pairwise(cells))
+    return change_count < len(cells) / 3
+
+
+def as_device(layout: Layout, keys: Sequence[int]) -> Choice:
+    """The choice that adds columns to the device."""
+    headings = (repr(layout.names[at]) for at in (layout.device, *layout.tags, *keys) if at >= 0)
+    return Choice(
+        f"one device for each {' and '.join(headings)}", TableOptions(columns=device_option(layout, keys))
+    )
+
+
+def _about_conflicts(sample: _Sample, keys: list[int], *, stated: bool) -> Question | None:
+    """Ask which columns name the device, if a series has several values at one instant (rule 2).
+
+    The answer is clear if at least half of the rows conflict, and all columns of names that resolve the
+    conflicts divide the rows in the same way.
+    """
+    layout = sample.layout
+    free = [at for at in sample.free if at not in keys]
+    if not free:
+        return None
+    rows = [row for _, row in _timed(layout, sample.conflicts(keys))]
+    if not rows:
+        return None
+    clashing = _Sample(layout, rows)
+    are_conflicts_common = 2 * clashing.rows_with_values() >= sample.rows_with_values()
+    labels = list(islice(filter(sample.is_label, free), _CANDIDATES_MAX))
+    names = [at for at in labels if sample.is_identifier(at) or sample.has_text(at)]
+    # Keep a numeric column only if its values recur often, as a probe's depth does. A measurement recurs only
+    # by chance.
+    labels = [at for at in labels if at in names or 2 * sample.distinct(at) <= len(sample.rows)]
+    choices = _resolving(clashing, keys, names)
+    likely = tuple(keys)
+    is_clear = are_conflicts_common and not stated and _are_equivalent(sample, keys, choices)
+    if is_clear:
+        likely += choices[0]
+    if are_conflicts_common and not choices:
+        # Names that resolve nearly all conflicts are better than numbers that happen to resolve the rest.
+        choices = _resolving(clashing, keys, names, left_max=len(rows) // 5)
+        if not choices:
+            choices = _resolving(clashing, keys, labels)
+    if not choices:
+        return None
+    problem = f"a series has several values at {time_cell(clashing.rows[0], layout)}"
+    devices = [as_device(layout, [*keys, *choice]) for choice in choices[:4]]
+    return Question("device", problem, (*devices, AS_EVENTS), likely=likely, is_clear=is_clear)
+
+
+def _are_equivalent(sample: _Sample, keys: list[int], choices: list[tuple[int, ...]]) -> bool:
+    """Whether there are choices, and none of their columns divides the first choice's series further."""
+    if not choices:
+        return False
+    first_keys = [*keys, *choices[0]]
+    return not any(sample.varies(at, first_keys) for at in chain.from_iterable(choices))
+
+
+def _resolving(
+    sample: _Sample, keys: list[int], among: list[int], left_max: int = 0
+) -> list[tuple[int, ...]]:
+    """The smallest sets of columns that leave at most `left_max` rows in conflict."""
+    for size in range(1, _KEYS_MAX + 1):
+        choices = combinations(among, size)
+        resolving = [choice for choice in choices if len(sample.conflicts([*keys, *choice])) <= left_max]
+        if resolving:
+            return resolving
+    return []
+
+
+def _alternating(layout: Layout, rows: Rows) -> Iterator[Diagnostic]:
+    """Warn of columns whose labels take turns within a series, or make its values jump (rule 3)."""
+    unordered = _Sample(layout, rows[: 10 * _ORDERED_ROWS_MAX])
+    values = [field.at for field in layout.fields if field.numeric and field.at in unordered.values]
+    if not unordered.free or not values:
+        return
+    rows = [row for _, row in sorted(_timed(layout, unordered.rows))[:_ORDERED_ROWS_MAX]]
+    sample = _Sample(layout, rows)
+    without_fractions = (at for at in sample.free if not _has_fractions(rows, at, layout.decimal))
+    for at in islice(filter(sample.is_label, without_fractions), _CANDIDATES_MAX):
+        if _STATE.search(layout.names[at]) and all(map(_STATE_CELL.fullmatch, sample.column(at).values)):
+            continue
+        if at in values:
+            change_count = sum(before[at] != after[at] for _, before, after in sample.successive())
+            if change_count < _STEPS_MIN:
+                continue  # a state that lasts, such as occupancy
+        others = [other for other in values if other != at][:_VALUES_MAX]
+        jumping = [other for other in others if _smooths(sample, at, other)]
+        column = layout.names[at]
+        hint = f"If it identifies devices, use --columns '{device_option(layout, [at])}'."
+        # A measurement that moves some others, as occupancy does the light, says nothing about the rest.
+        moves_all = len(jumping) == len(others) > 1
+        is_local = at in values and not moves_all
+        for other in jumping:
+            problem = f"the values of {layout.names[other]!r} jump back and forth with the column {column!r}"
+            yield rules.MIXED_SERIES(problem, hint, key=layout.names[other] if is_local else "")
+        if not jumping and at not in values and sample.has_text(at) and _takes_turns(sample, at):
+            problem = f"the rows of a series cycle through the names in the column {column!r}"
+            yield rules.MIXED_SERIES(problem, hint)
+
+
+def _has_fractions(rows: Rows, at: int, decimal: str) -> bool:
+    cells = (row[at] for row in rows)
+    return any(decimal in cell and cell[-1].isdigit() for cell in cells)
+
+
+def _smooths(sample: _Sample, at: int, value: int) -> bool:
+    """Whether the steps between successive values shrink when a column divides the series."""
+    numbers: dict[str, float] = {}
+    for cell in sample.column(value).values:
+        with suppress(ValueError):
+            number = number_of(cell, sample.layout.decimal)
+            if abs(number) < 1e100:
+                numbers[cell] = number
+    numeric = _Sample(sample.layout, [row for row in sample.rows if row[value] in numbers])
+
+    def step_sizes(*keys: int) -> list[float]:
+        pairs = numeric.successive(*keys)
+        return [abs(numbers[after[value]] - numbers[before[value]]) for _, before, after in pairs]
+
+    mixed_steps = step_sizes()
+    divided_steps = step_sizes(at)
+    steps_needed = max(_STEPS_MIN, len(mixed_steps) / 2)
+    if len(divided_steps) < steps_needed or not any(divided_steps):
+        return False
+    mixed_mean = sum(mixed_steps) / len(mixed_steps)
+    return _SMOOTHER * sum(divided_steps) / len(divided_steps) < mixed_mean
+
+
+def _takes_turns(sample: _Sample, at: int) -> bool:
+    """Whether a few names follow each other in a fixed order, as when a logger polls its channels."""
+    pairs = Counter((series, before[at], after[at]) for series, before, after in sample.successive())
+    names = {(series, before) for series, before, _ in pairs}
+    has_about_one_successor = len(pairs) <= 1.5 * len(names)
+    recurring_changes = 0
+    for (_, name, next_name), count in pairs.items():
+        if name != next_name and count > 2:
+            recurring_changes += count
+    return has_about_one_successor and recurring_changes > 0.8 * pairs.total()
+
+
+def _timed(layout: Layout, rows: Rows) -> Iterator[tuple[float, list[str]]]:
+    """Yield each row with its time. Skip rows whose time is invalid or in the hour that occurs twice."""
+    parse = time_parser(layout.time_format, layout.timezone)
+    for row in rows:
+        with suppress(ValueError):
+            yield parse(time_cell(row, layout)), row

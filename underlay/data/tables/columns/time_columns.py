@@ -1,0 +1,178 @@
+"""Finds the columns that hold a table's times. `times` parses their cells.
+
+A column is *free* if `roles` has given it no meaning yet. `at` is a column's index from 0.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+from underlay.data.meaning import is_one_of
+from underlay.data.tables.columns.headings import by_spelling, heading_key, listed
+from underlay.data.tables.parsing.times import is_date
+from underlay.errors import InputError, nearest
+
+_TIME_OF_DAY = re.compile(r"\d\d?(:\d|\.\d\d\.\d\d$)")
+_HALF_DAY = re.compile(r"[ap]\.?m\.?", re.IGNORECASE)
+_HOUR = re.compile(r"(?<![\d:])(?P<hour>\d\d?):\d\d?(:\d\d?)?\s*$")
+_OF_HANDLING = re.compile(
+    r"receiv|insert|upload|ingest|updat|stored|export|scrape|fetch|download|retriev", re.IGNORECASE
+)
+"""Such a column says when a reading was handled, not when it was taken."""
+_UNIX_TIME = re.compile(r"time|epoch|unix|^ts?_", re.IGNORECASE)
+_TIME_PARTS = (
+    "year yr yy yyyy",
+    "month mon mo mm",
+    "day dy dd",
+    "hour hr hh",
+    "minute min mn mm",
+    "second sec ss",
+)
+_DATE_PARTS = 3
+"""Year, month and day."""
+_EXAMINED_CELLS = 9
+
+Columns = Sequence[Sequence[str]]
+
+
+class NoTimeColumn(InputError):
+    """Neither the header nor the options identify a column of times."""
+
+
+def time_columns(names: Sequence[str], sample: Columns, free: Sequence[int]) -> tuple[int, ...]:
+    """Find the columns that together hold a row's time, among the `free` ones. Raises NoTimeColumn.
+
+    A usual heading wins over the first column of dates. A date and a time of day are joined.
+    """
+    cells = {at: _filled_cells(sample[at])[:_EXAMINED_CELLS] for at in free}
+    clocks = [at for at in free if _has_times_of_day(cells[at])]
+    dates = [at for at in free if _has_mostly_dates(cells[at])]
+    dates.sort(key=lambda at: bool(_OF_HANDLING.search(names[at])))
+    compact = [at for at in free if _has_compact_dates(cells[at])]
+    unix = [at for at in free if _UNIX_TIME.search(names[at]) and _has_unix_times(cells[at])]
+
+    best = by_spelling("t_event", names, [at for at in free if at not in clocks])
+    if best < 0:
+        candidates = dates + compact + unix + clocks
+        if not candidates:
+            return _required_time_parts(names, free)
+        best = candidates[0]
+    # Only a time of day was found. The date may be in columns of year, month and day.
+    if best in clocks:
+        parts = _time_parts(names, free)
+        if parts:
+            return (*parts[:_DATE_PARTS], best)
+    if not _lacks_time_of_day(cells[best]):
+        return (best,)
+    return _complete_date(best, names, cells, dates, clocks)
+
+
+def with_half_day(time: tuple[int, ...], sample: Columns, free: Sequence[int]) -> tuple[int, ...]:
+    """Add a column of AM and PM."""
+    for at in free:
+        cells = _filled_cells(sample[at])
+        if at not in time and cells and all(map(_HALF_DAY.fullmatch, cells)):
+            clocks = [_HOUR.search(cell) for cell in sample[time[-1]] if cell.strip()]
+            is_12_hour_clock = all(clock and int(clock["hour"]) <= 12 for clock in clocks)
+            if not is_12_hour_clock:
+                return time
+            return (*time, at)
+    return time
+
+
+def has_dates(cells: Sequence[str]) -> bool:
+    """Whether the first cells are all dates or times of day."""
+    first_cells = map(str.strip, cells[:_EXAMINED_CELLS])
+    return all(is_date(cell) or _TIME_OF_DAY.match(cell) for cell in first_cells)
+
+
+def _filled_cells(cells: Sequence[str]) -> list[str]:
+    return [cell.strip() for cell in cells if cell.strip()]
+
+
+def _complete_date(
+    date: int, names: Sequence[str], cells: dict[int, list[str]], dates: list[int], clocks: list[int]
+) -> tuple[int, ...]:
+    """Find the time of day for a column that has only dates. `cells` has a sample of each free column."""
+    # Prefer a column of full timestamps if the date column only repeats their dates, as a partition does.
+    date_repeats = len(set(cells[date])) < len(cells[date])
+    for stamp in dates:
+        if stamp == date or stamp in clocks:
+            continue
+        if date_repeats and _refines(cells[stamp], cells[date]):
+            return (stamp,)
+    for clock in clocks:
+        if clock != date:
+            return (date, clock)
+    hours = [at for at in cells if is_one_of(heading_key(names[at]), "hour hr hh stunde")]
+    minutes = [at for at in cells if is_one_of(heading_key(names[at]), "minute")]
+    if hours:
+        return (date, hours[0], *minutes[:1])
+    return (date,)
+
+
+def _required_time_parts(names: Sequence[str], free: Sequence[int]) -> tuple[int, ...]:
+    parts = _time_parts(names, free)
+    if not parts:
+        close = nearest("t_event", names) or nearest("time", names) or "NAME"
+        hint = f"use --columns t_event={close}"
+        raise NoTimeColumn(f"found no column of times among {listed(names)}", hint=hint)
+    return parts
+
+
+def _has_times_of_day(cells: Sequence[str]) -> bool:
+    if all(re.fullmatch(r"\d+:[1-9]", cell) for cell in cells):
+        return False  # ratios, such as 2:1
+    for cell in filter(_TIME_OF_DAY.match, cells):
+        includes_date = len(cell) >= len("12:00 01.05.2024") and is_date(cell)
+        if not includes_date:
+            return True
+    return False
+
+
+def _lacks_time_of_day(cells: Sequence[str]) -> bool:
+    """Whether the second and third cells are bare dates. The first counts only if it is alone."""
+    examined_cells = cells[1:3] or cells
+    return all(is_date(cell) and ":" not in cell for cell in examined_cells)
+
+
+def _has_mostly_dates(cells: Sequence[str]) -> bool:
+    dates = [cell for cell in cells if is_date(cell) and not cell.isdecimal()]
+    return len(dates) > len(cells) / 2
+
+
+def _has_compact_dates(cells: Sequence[str]) -> bool:
+    """Whether all cells are dates without separators, such as 20240501."""
+    return bool(cells) and all(cell.isdecimal() and is_date(cell) for cell in cells)
+
+
+def _has_unix_times(cells: Sequence[str]) -> bool:
+    """Whether the cells count seconds, or a finer unit, from 1970 and not from a logger's start."""
+    return bool(cells) and all(re.fullmatch(r"[1-3]\d{9}(\d{3}){0,3}([.,]\d*)?", cell) for cell in cells)
+
+
+def _time_parts(names: Sequence[str], free: Sequence[int]) -> tuple[int, ...]:
+    """The columns of year, month, day and any finer parts. Of two called `mm`, the first is the month."""
+    keys = {at: heading_key(names[at]) for at in free}
+    # Next to a column `max`, `min` is a minimum and not the minute.
+    if "max" in keys.values():
+        keys = {at: key for at, key in keys.items() if key != "min"}
+    parts: list[int] = []
+    for words in _TIME_PARTS:
+        named = [at for at in keys if at not in parts and is_one_of(keys[at], words)]
+        if not named:
+            break
+        # Unless they directly follow the hour's column, `min` means a minimum and `mm` means rainfall.
+        has_hour = len(parts) > _DATE_PARTS
+        if has_hour and named[0] != parts[-1] + 1:
+            break
+        parts.append(named[0])
+    return tuple(parts) if len(parts) >= _DATE_PARTS else ()
+
+
+def _refines(stamps: Sequence[str], dates: Sequence[str]) -> bool:
+    """Whether most timestamps begin with the date in the same row. Timestamps of a later update do not."""
+    pairs = zip(stamps, dates, strict=False)
+    agreeing_stamps = [stamp for stamp, date in pairs if ":" in stamp and stamp.startswith(date)]
+    return len(agreeing_stamps) > len(dates) / 2

@@ -1,0 +1,344 @@
+"""Adapts a table's layout to what one job reads. No file is opened here.
+
+A table with several columns of numbers can be read in two ways: one record for each number, whose column is
+its kind, or one record for each row. The job shows which it needs. One that selects a kind wants numbers, and
+one that groups by `species` wants rows. The table's shape decides only if the job could mean either.
+
+In a *wide* table, each column of numbers is a kind of reading. In a *long* one, each row is one reading (see
+`roles`). A column's *place*, or `at`, is its index from 0; -1 means no column.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from fnmatch import fnmatchcase
+
+import msgspec
+from msgspec.structs import replace
+
+from underlay.data import rules
+from underlay.data.meaning import key_of, plain_names
+from underlay.data.tables.ambiguity import Choice, Question, column_argument
+from underlay.data.tables.columns.event_logs import EVENT_KIND
+from underlay.data.tables.columns.headings import (
+    former_kinds,
+    heading_of,
+    kind_and_unit,
+    places_of,
+    plain_letters,
+)
+from underlay.data.tables.layout import Field, Layout, Shape
+from underlay.data.tables.options import TableOptions
+from underlay.errors import InputError
+
+_DIGITS = re.compile(r"\d+")
+
+
+class Wanted(msgspec.Struct, frozen=True):
+    """What a job reads. The default leaves a layout as it is."""
+
+    kinds: tuple[str, ...] = ()
+    """The patterns by which it selects kinds."""
+    has_default_kind: bool = False
+    """Whether the user could have chosen the kind, and has not."""
+    columns: tuple[str, ...] = ()
+    """The fields that it names."""
+    numbers: tuple[str, ...] = ()
+    """Those of `columns` that it computes with."""
+    words: tuple[str, ...] = ()
+    """Strings that it may use as names of fields. They count only if they are headings."""
+    strings: tuple[str, ...] = ()
+    """All of its string constants. A kind is spelled as its heading if that is among them."""
+    devices: tuple[str, ...] = ()
+    """The patterns and names by which it may select devices."""
+    time: bool = True
+    """Whether it depends on the times."""
+    dates: bool = False
+    """Whether it is known to need whole dates, as windows and bounds do."""
+    order: bool = False
+    """Whether its aggregates depend on the order of the times."""
+    attributes: tuple[str, ...] = ("device", "kind", "value")
+    """Which of `device`, `kind` and `value` the job depends on."""
+    aggregated: tuple[str, ...] = ()
+    """The fields that it aggregates."""
+    separable: tuple[str, ...] = ()
+    """The fields that only its aggregates read, if each aggregate takes a field."""
+    inspected: tuple[str, ...] = ()
+    """The fields that its keys or its own code may read."""
+    rows: bool = False
+    """Whether it needs one record for each row in any case."""
+    counts: bool = False
+    """Whether the job only counts rows. It then treats them as events, whatever shape was detected."""
+    compared_kinds: tuple[str, ...] = ()
+    """The strings to which a query compares the kind."""
+    gaps: bool = False
+    """Whether the job holds values over time, and so must see where a sensor has none."""
+    keeps_units: bool = False
+    """Whether it needs each value in the unit in which the table has it."""
+    holds_until_next: bool = False
+    """Whether it assumes that each value lasts from its time to the next reading."""
+
+
+def with_spellings(layout: Layout, wanted: Wanted) -> Layout:
+    """Rename the layout's kinds to the job's spelling, because a job may select a kind by its heading."""
+    strings = []
+    if "kind" in wanted.attributes and not wanted.kinds:
+        field_names = (*wanted.columns, *wanted.words)
+        strings = [string for string in wanted.strings if key_of(string) and string not in field_names]
+    if layout.wide:
+        spellings = [spelling_in(strings, field.name, layout.names[field.at]) for field in layout.fields]
+        used_spellings = [spelling for spelling in spellings if spelling in strings]
+        for pattern in (*wanted.kinds, *used_spellings):
+            layout = _with_kind(layout, pattern)
+    elif layout.value:
+        heading = layout.names[layout.value.at]
+        heading_kind, _ = heading_of(heading)
+        if layout.kind_name == heading_kind:
+            layout = replace(layout, kind_name=spelling_in(strings, layout.kind_name, heading))
+    return layout
+
+
+def view(layout: Layout, wanted: Wanted) -> Layout:
+    """The layout whose records have the fields that a job names. Raises InputError."""
+    if wanted.gaps and (layout.wide or layout.has_payloads):
+        layout = replace(layout, gaps=True)
+    if layout.has_payloads:
+        return layout
+    if wanted.keeps_units:
+        layout = unconverted(layout)
+    headings = [word for word in wanted.words if word in layout.names]
+    named: dict[str, Field] = {}
+    for name in (*wanted.columns, *headings):
+        column = column_called(layout, name)
+        if column:
+            named[name] = column
+    if layout.wide and needs_rows(layout.shape, wanted, names_columns=bool(named)):
+        layout = _by_row(layout, wanted, named)
+    if wanted.counts:
+        layout = replace(layout, shape="events")
+    if (named or wanted.counts) and "device" not in wanted.attributes:
+        layout = layout.noting(replacing=rules.SINGLE_DEVICE)
+
+    def typed(field: Field) -> Field:
+        """Make a field numeric if the job computes with it. Otherwise digits such as `045` stay text."""
+        if field.name not in wanted.numbers:
+            return field
+        return replace(field, numeric=True, text=False)
+
+    if layout.wide:
+        fields = layout.fields
+    else:
+        # A named column replaces the field of that name, and leaves `named` so that it is not read twice.
+        fields = tuple(named.pop(field.name, field) for field in layout.fields)
+    return replace(layout, fields=tuple(map(typed, fields)), named=tuple(map(typed, named.values())))
+
+
+def unconverted(layout: Layout) -> Layout:
+    """The layout without its conversions of units."""
+    row_units = set(layout.row_units)
+    for device, kind, target in layout.row_units:
+        conversions = layout.units.get(kind) or layout.units.get("", {})
+        row_units.update((device, kind, unit) for unit in conversions if conversions[unit] == target)
+    return replace(layout, units={}, row_units=tuple(sorted(row_units)))
+
+
+def as_rows(layout: Layout) -> Layout:
+    """The layout with one record for each row. An event has all columns as fields, after its value."""
+    is_log = layout.shape == "events"
+    if layout.wide:
+        columns = [layout.columns[field.at] for field in layout.fields]
+        columns.sort(key=lambda column: not column.numeric)  # numbers first
+        kind = EVENT_KIND if is_log else "row"
+        layout = replace(layout, wide=False, kind_name=kind, fields=tuple(columns), units={})
+    if not is_log:
+        return layout
+    field_names = {field.name for field in layout.fields}
+    others = [column for column in layout.columns if column.name and column.name not in field_names]
+    return replace(layout, fields=(*layout.fields, *others))
+
+
+def with_kind_names(layout: Layout, names: dict[str, str]) -> Layout:
+    """Rename kinds of a wide table, before its units are compared with those of other files."""
+    fields = tuple(replace(field, name=names.get(field.name, field.name)) for field in layout.fields)
+    return replace(layout, fields=fields)
+
+
+def possible_values(layout: Layout, wanted: Wanted) -> list[Field]:
+    """The columns that `value` could mean, if a job reads a wide table by row and uses it."""
+    if not layout.wide or wanted.rows or "value" not in wanted.attributes:
+        return []
+    if not needs_rows(layout.shape, wanted, names_columns=False):
+        return []
+    return [field for field in layout.fields if layout.columns[field.at].numeric]
+
+
+def value_question(layout: Layout, fields: Sequence[Field]) -> Question:
+    """Ask which of some columns is the value."""
+    choices = []
+    for field in fields:
+        options = TableOptions(columns=f"value={column_argument(layout.names, [field.at])}")
+        choices.append(Choice(f"the value is {layout.names[field.at]!r}", options))
+    return Question("value", "several columns could be the value", tuple(choices))
+
+
+def is_short_for(name: str, kind: str) -> bool:
+    """Whether a name is a kind or its usual abbreviation.
+
+    >>> [is_short_for(name, "temperature") for name in ("Temp", "temp_c", "cpu_temp", "value")]
+    [True, True, False, False]
+    """
+    if _DIGITS.findall(name) != _DIGITS.findall(kind):  # `pm1.0` is not `pm10`
+        return False
+    key = key_of(name)
+    begins_alike = key[:3] == key_of(kind)[:3]
+    return begins_alike and key in plain_names(kind)
+
+
+def spelling_in(strings: Sequence[str], kind: str, heading: str) -> str:
+    """How code or SQL with these string constants spells the kind of a column.
+
+    >>> [spelling_in(strings, "p2", "P2") for strings in (["P2"], ["P2", "p2"], ["P2%"])]
+    ['P2', 'p2', 'p2']
+    """
+    if kind in strings:
+        return kind
+    for string in strings:
+        if kinds_called(string, {kind: heading}):
+            return string
+    return kind
+
+
+def _by_row(layout: Layout, wanted: Wanted, named: dict[str, Field]) -> Layout:
+    """Adapt a wide table to give one record for each row.
+
+    If the job uses kinds and aggregates exactly one column, the readings get that column's kind, as in the
+    store.
+    """
+    rows = as_rows(layout)
+    if "value" in wanted.attributes or "kind" not in wanted.attributes or layout.shape == "events":
+        return rows
+    aggregated_places = {named[name].at for name in wanted.aggregated if name in named}
+    for field in layout.fields:
+        if aggregated_places == {field.at}:
+            value = replace(layout.columns[field.at], unit=field.unit)
+            others = [other for other in rows.fields if other.at != field.at]
+            return replace(rows, kind_name=field.name, fields=(value, *others))
+    return rows
+
+
+def needs_rows(shape: Shape, wanted: Wanted, *, names_columns: bool) -> bool:
+    """Whether a job reads a wide table by row."""
+    if wanted.rows:
+        return True
+    if wanted.kinds:
+        return shape == "events" and wanted.kinds == (EVENT_KIND,)
+    if "kind" in wanted.attributes:
+        return bool(wanted.aggregated) and "value" not in wanted.attributes
+    if shape == "events":
+        return True
+    return names_columns and "value" not in wanted.attributes
+
+
+def column_called(layout: Layout, name: str) -> Field | None:
+    """The column that a job means by a name, as a field of that name. Raises InputError."""
+    existing_field = next((field for field in layout.fields if field.name == name), None)
+    if existing_field and not layout.wide:
+        return existing_field
+    headings = [column.name for column in layout.columns]
+    if existing_field and name not in headings:
+        places = [existing_field.at]
+    else:
+        places = columns_called(name, headings)
+    if not places and layout.wide and name != "value":
+        kinds = kinds_called(name, _headings_by_kind(layout))
+        places = [field.at for field in layout.fields if field.name in kinds]
+    if len(places) != 1:
+        return None
+    _check_needs_no_conversion(layout, name, places[0])
+    return replace(layout.columns[places[0]], name=name)
+
+
+def _check_needs_no_conversion(layout: Layout, name: str, at: int) -> None:
+    """Raise InputError if a column's values need a conversion of units, which a named field does not get."""
+    if not layout.units:
+        return
+    problem = f"the column {name!r} has several units"
+    if layout.wide:
+        for field in layout.fields:
+            is_converted = "" in layout.units or field.name in layout.units  # "" stands for all kinds
+            if field.at == at and is_converted:
+                raise InputError(problem, hint=f"to convert them, select the kind {field.name!r}")
+    elif layout.value and layout.value.at == at:
+        raise InputError(problem, hint="to convert them, call it 'value'")
+
+
+def kinds_called(name: str, headings: Mapping[str, str]) -> list[str]:
+    """The kinds that a name may mean, given the heading of each. Every route looks names up with this.
+
+    An exact kind comes first, then a heading as in `columns_called`, and then an abbreviated kind.
+
+    >>> [kinds_called(name, {"co₂": "CO₂(ppm)", "temp": "Temp"}) for name in ("CO2", "temperature", "CO")]
+    [['co₂'], ['temp'], []]
+    """
+    if name in headings:
+        return [name]
+    kinds = list(headings)
+    is_pattern = re.search(r"[*?]|%(?![^(\[]*[)\]])", name)  # SQL's wildcard, unless it is a bracketed unit
+    if is_pattern:
+        return [kind for kind in kinds if headings[kind] == name]
+    places = columns_called(name, list(headings.values()))
+    return [kinds[at] for at in places] or [kind for kind in kinds if is_short_for(kind, name)]
+
+
+def _headings_by_kind(layout: Layout) -> dict[str, str]:
+    return {field.name: layout.names[field.at] for field in layout.fields}
+
+
+def columns_called(name: str, headings: list[str]) -> list[int]:
+    """The columns with a heading. `Temp` may mean `Temp (°F)`, but `Temp (°C)` may not.
+
+    Punctuation within a number counts: `PM10` is not `PM1.0`.
+    """
+    if "," in name:
+        former_names = former_kinds(headings)
+        if name in former_names:
+            return [former_names.index(name)]
+    candidates = places_of(name, headings)
+    # The stem alone may leave out a label such as `(inside)`.
+    by_stem = [at for at in candidates if _fits(heading_of(name), heading_of(headings[at]))]
+    if by_stem:
+        return by_stem
+    kind, unit = kind_and_unit(name)
+    key = key_of(plain_letters(kind))
+    return [
+        at
+        for at, column in enumerate(map(kind_and_unit, headings))
+        if key and key == key_of(plain_letters(column[0])) and _fits((kind, unit), column)
+    ]
+
+
+def _fits(name: tuple[str, str], column: tuple[str, str]) -> bool:
+    """Whether a kind and a unit have the digits of a column's kind, and its unit or none."""
+    kind, unit = map(plain_letters, name)
+    column_kind, column_unit = map(plain_letters, column)
+    unit_fits = not unit or unit.casefold() == column_unit.casefold()
+    return unit_fits and _DIGITS.findall(kind) == _DIGITS.findall(column_kind)
+
+
+def _with_kind(layout: Layout, pattern: str) -> Layout:
+    """Spell kinds as the job does, if it selects them by their headings."""
+    if any(fnmatchcase(field.name, pattern) for field in layout.fields):
+        return layout
+    headings = [layout.names[field.at] for field in layout.fields]
+    new_names = {
+        n: heading
+        for n, heading in enumerate(headings)
+        if heading == pattern or fnmatchcase(heading, pattern)
+    }
+    if not new_names:
+        kinds = kinds_called(pattern, _headings_by_kind(layout))
+        new_names = {n: pattern for n, field in enumerate(layout.fields) if field.name in kinds}
+    if len(set(new_names.values())) < len(new_names):
+        return layout  # two columns must not become one kind
+    return with_kind_names(layout, {layout.fields[n].name: name for n, name in new_names.items()})

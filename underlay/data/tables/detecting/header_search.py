@@ -1,0 +1,317 @@
+"""Finds the separator and the header of delimited text, and the header of a workbook's sheet.
+
+The header need not be the first line. Loggers write titles, settings and comments above it:
+
+    Station 7
+    interval;10 min
+    time;temperature;humidity
+    2024-05-01 10:00;12,5;81
+
+So each candidate is rated, and headings that we know, such as `time`, count most. After that, the best
+separator gives the most rows the same number of cells, and the best header has the most cells. Here the
+result is `;` and line 3. The columns of a table without a header are named 1, 2 and so on.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator
+from itertools import islice
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from underlay.data import rules
+from underlay.data.meaning import UNIT_NAMES, is_one_of
+from underlay.data.tables.columns.headings import is_known
+from underlay.data.tables.columns.time_columns import NoTimeColumn
+from underlay.data.tables.detecting.header_rows import below_rule, loses_stated, stacked, with_second_row
+from underlay.data.tables.detecting.headers import filled_rows, has_data, is_unit
+from underlay.data.tables.detecting.known_formats import known_formats
+from underlay.data.tables.detecting.partial_schemas import fits
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.opening.blocks import text_blocks
+from underlay.data.tables.opening.row_repairs import COMMA_IN_TIME
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.parsing import times
+from underlay.data.tables.parsing.cells import QUANTITY, name_of
+from underlay.data.tables.parsing.rows import cells_of
+from underlay.diagnostics import Diagnostic
+from underlay.errors import InputError
+
+_SEPARATORS = ("\t", ";", ",", "|", " ")
+_NON_COMMA_BONUS_ROWS = 5
+"""Added to the count of regular rows for every other separator, so that the comma loses a near tie."""
+_ABOUT_UNITS = re.compile(r"\bunits?\b|°\s?[CF]\b|celsius|fahrenheit|kelvin", re.IGNORECASE)
+
+Rows = list[tuple[int, list[str]]]
+
+
+def with_header(path: Path, layout: Layout, options: TableOptions) -> Layout:
+    """Fill in the separator, the headings and the first line of data. Raises InputError."""
+    if layout.container == "text":
+        layout = replace(layout, separator=options.separator or _separator(path, layout))
+    rows = list(islice(filled_rows(path, layout), 200 + max(0, options.header_line or 0)))
+    if not rows:
+        return layout
+    if options.header_line is None:
+        line = _below_group_labels(_header_line(rows, options), dict(rows))
+    else:
+        line = options.header_line
+    if line == 0:
+        return _with_numbered_columns(layout, rows, options)
+    header = dict(rows).get(line)
+    if header is None:
+        raise InputError(f"line {line} has no column names", key="--header-line")
+    body = [cells for at, cells in rows if at > line]
+    if _has_row_names(header, body):
+        header = ["", *header]
+    elif layout.separator == "," and _has_comma_in_time(header, body):
+        layout = replace(layout, comma_in_time=True)
+    breaks_in_headings = "".join(header).count("\n")
+    layout = replace(layout, names=tuple(map(name_of, header)), first_line=line + 1 + breaks_in_headings)
+    if options.schema:  # which states the header and the units
+        return below_rule(layout, dict(rows))
+    joined_layout = with_second_row(layout, dict(rows), options)
+    stacked_layout = stacked(path, layout, line - 1)
+    if stacked_layout and not options.header_line and not loses_stated(layout, stacked_layout, options):
+        joined_layout = stacked_layout
+    layout = below_rule(joined_layout, dict(rows))
+    if layout.header_rows > 1:
+        return layout
+    return layout.noting(*_about_lines_above(rows, line, layout.separator, options))
+
+
+def _with_numbered_columns(layout: Layout, rows: Rows, options: TableOptions) -> Layout:
+    """Name the columns of a table without a header 1, 2 and so on. Raises InputError if it shows no times."""
+    _, first_cells = rows[0]
+    last_line, last_cells = rows[-1]
+    is_time_stated = bool(options.schema) or "t_event" in options.column_map()
+    if not is_time_stated and not any(map(times.is_date, last_cells)):
+        raise no_header_error(layout, first_cells)
+    # A logger may write its name above the rows.
+    first_line = last_line + 1
+    for line, cells in rows:
+        is_title = len(cells) == 1 and cells[0][0].isalpha()
+        if not is_title:
+            first_line = line
+            break
+    width, _ = _usual_width(rows)
+    return replace(layout, names=tuple(str(at + 1) for at in range(width)), first_line=first_line)
+
+
+def _has_row_names(header: list[str], rows: list[list[str]]) -> bool:
+    """Whether each row begins with a name that has no heading, as R's `write.table` writes it.
+
+    A decimal comma can also add a cell to each row. So the times must be one column right of their heading.
+    """
+    if {len(row) for row in rows} != {len(header) + 1} or not all(row[-1].strip() for row in rows):
+        return False
+    time_headings = [at for at, name in enumerate(header) if re.search("(?i)date|datum|time|t_event", name)]
+    time_cells = [at for at, cell in enumerate(rows[0]) if _is_time(cell)]
+    if not time_headings or not time_cells:
+        return False
+    row_names = {row[0] for row in rows}
+    return time_cells[0] == time_headings[0] + 1 and len(row_names) == len(rows)
+
+
+def _has_comma_in_time(header: list[str], rows: list[list[str]]) -> bool:
+    """Whether most rows have a cell too many, because one heading covers a date and a time of day."""
+    width = max(at + 1 for at, name in enumerate(header) if name.strip())
+    longer_rows = [row for row in rows if len(row) > width and row[width].strip()]
+    for at in range(width):
+        if re.search("(?i)time|zeit|hour|heure|hora", "".join(header[at + 1 : at + 2])):
+            continue  # the time of day has its own heading
+        split_rows = [
+            row
+            for row in longer_rows
+            if COMMA_IN_TIME.search(f"{row[at]},{row[at + 1]}".encode(errors="replace"))
+        ]
+        if len(split_rows) > len(rows) / 2:
+            return True
+    return False
+
+
+def _is_time(cell: str) -> bool:
+    return times.is_date(cell) or bool(re.fullmatch(r"\d{9}[\d.]*", cell))
+
+
+def _about_lines_above(rows: Rows, line: int, separator: str, options: TableOptions) -> Iterator[Diagnostic]:
+    """Warn if the lines above the header seem to hold more than a title."""
+    above = {at: cells for at, cells in rows if at < line}
+    timed_rows = [cells for cells in above.values() if len(cells) > 1 and times.is_date(cells[0])]
+    if len(timed_rows) > 1 and options.header_line is None:
+        problem = f"{len(timed_rows)} rows with a time above the header in line {line} are not used"
+        yield rules.DATA_SKIPPED(problem, "Choose another header with --header-line.")
+    header = dict(rows)[line]
+    upper = above.get(line - 1, [])
+    if _is_upper_heading(upper, header):
+        hint = "If it is part of the header, name the columns with --columns KIND=NUMBER."
+        yield rules.DATA_SKIPPED(f"line {line - 1}, {separator.join(upper)!r:.60}, is not used", hint)
+    if any(is_one_of(name, UNIT_NAMES) for name in header):
+        return
+    for at, cells in above.items():
+        text = separator.join(filter(None, cells))
+        if _ABOUT_UNITS.search(text):
+            hint = "Put units in the column names, as in 'temperature (°F)'."
+            yield rules.DATA_SKIPPED(f"line {at}, {text!r:.60}, is not used", hint)
+            return
+
+
+def no_header_error(layout: Layout, row: list[str]) -> InputError:
+    cells = dict(enumerate(map(str.strip, row), start=1))
+    times_at = [at for at, cell in cells.items() if times.is_date(cell) or re.match(r"1\d{9}", cell)]
+    time_at = min(times_at, default=1)
+    time = str(time_at)
+    if re.match(r"\d\d?:\d\d", cells.get(time_at + 1, "")):
+        time += f"+{time_at + 1}"
+    numbers = [at for at, cell in cells.items() if at != time_at and re.fullmatch(r"-?\d+([.,]\d+)?", cell)]
+    # A whole number is more often a counter or a code.
+    value_at = min(numbers, key=lambda at: (cells[at].isdigit(), at < time_at), default=time_at + 1)
+    return NoTimeColumn(
+        f"found no header above {layout.separator.join(row)!r:.60}",
+        hint=f"use column numbers, such as --columns t_event={time},value={value_at}, or use --header-line",
+    )
+
+
+def _is_upper_heading(cells: list[str], header: list[str]) -> bool:
+    """Whether a line has words above the header's columns, and none above the first, unlike a title."""
+    filled = [cell for cell in map(str.strip, cells) if cell]
+    if len(filled) < 2 or cells[0].strip():
+        return False
+    if len(filled) == len(header) - 1 and len(set(filled)) == 1 and not is_unit(filled[0]):
+        return False  # one label for all columns is a title
+    are_words = not any(QUANTITY.fullmatch(cell) or times.is_date(cell) for cell in filled)
+    return are_words and len(cells) > len(header) / 2
+
+
+def _separator(path: Path, layout: Layout) -> str:
+    """The sign that gives the most rows the same number of cells. A comma loses a near tie."""
+    block = next(text_blocks(path, layout), (1, b"\n"))
+    ratings: dict[str, tuple[bool, int]] = {}
+    for sign in _SEPARATORS:
+        if sign == " " and ratings:
+            continue  # a blank is considered only if no other sign splits a row
+        split_rows = [(line, cells) for line, cells in islice(cells_of(block, sign), 200) if len(cells) > 1]
+        if not split_rows:
+            continue
+        has_known_header = _begins_with_known_header(split_rows)
+        rows = [(line, cells) for line, cells in split_rows if not cells[0].startswith("#")]
+        if not rows:
+            if not has_known_header:
+                continue
+            rows = split_rows
+        _, score = _usual_width(rows)
+        if sign != "," and len(rows) > _NON_COMMA_BONUS_ROWS:
+            score += _NON_COMMA_BONUS_ROWS
+        ratings[sign] = (has_known_header, score)  # known headings count first
+    return max(ratings, key=lambda sign: ratings[sign], default=",")
+
+
+def _begins_with_known_header(rows: Rows) -> bool:
+    for _, cells in rows[:3]:
+        known_count = sum(map(is_known, cells))
+        if known_count > 1:
+            return True
+    _, first_cells = rows[0]
+    return first_cells[0] == "#" and _has_known_format(first_cells)
+
+
+def _usual_width(rows: Rows) -> tuple[int, int]:
+    """The most common number of cells, and how many rows have it. Later rows win a tie."""
+    return Counter(len(cells) for _, cells in reversed(rows)).most_common(1)[0]
+
+
+def _header_line(rows: Rows, options: TableOptions) -> int:
+    """Find the line of the header, or 0 if there is none.
+
+    Loggers write titles and settings above the header. So each row of text is rated, first by its known
+    headings and then by its cells. The search ends at a footer, a second table, or a long run of data.
+    """
+    stated = {name.casefold() for name in options.column_map().values() if not name.isdecimal()}
+    width, _ = _usual_width([(line, list(filter(str.strip, cells))) for line, cells in rows])
+    headings_min = min(width, max(2, width / 2))
+    last_line, _ = rows[-1]
+    # These describe the best candidate so far.
+    header: list[str] = []
+    best_line = 0
+    best_known_count = 0
+    has_data_below = False
+
+    full_rows = 0  # consecutive data rows of full width
+    for line, cells in _without_comments(rows):
+        filled = [cell for cell in map(name_of, cells) if cell]
+        known_count = sum(is_known(cell) or cell.casefold() in stated for cell in filled)
+        has_time = any(map(_is_time, filled))
+        is_row_of_numbers = known_count == 0 and any(map(QUANTITY.fullmatch, filled))
+        if has_time or is_row_of_numbers:
+            full_rows += 1
+            if len(filled) < width:
+                full_rows = 0
+            fits_header = len(header) > 1 and len(filled) > len(header) / 2
+            if best_known_count > 0 and has_time and fits_header:
+                has_data_below = True
+            if full_rows > 20:
+                break
+        elif len(filled) >= headings_min:
+            is_last = line == last_line and len(rows) > 1
+            if is_last and not _has_known_format(filled):
+                break  # a footer, and not the header of an export without rows
+            shared_headings = set(header) & set(filled)
+            if has_data_below and len(shared_headings) >= len(header) / 2:
+                break  # a second table, which must not hide the first
+            rating = (known_count, len(filled))
+            best_rating = (best_known_count, len(header))
+            # In a table of two columns, a setting looks like a header, so the later line wins a tie.
+            wins_tie = rating == best_rating and known_count == 0 and width == 2
+            if rating > best_rating or wins_tie:
+                header = filled
+                best_line = line
+                best_known_count = known_count
+                has_data_below = False
+    return best_line
+
+
+def _below_group_labels(line: int, rows: dict[int, list[str]]) -> int:
+    """Move the header past lines that label groups of columns, such as a device's model and serial number.
+
+    One such line alone is the upper level of the header. See `header_rows`.
+    """
+    width = len(rows.get(line, []))
+    at = line
+    while at in rows and len(rows[at]) == width and not rows[at][0].strip():
+        labels = [cell for cell in map(name_of, rows[at]) if cell]
+        if len(set(labels)) > len(labels) / 2:
+            are_headings = not has_data(labels) and not all(map(is_unit, labels))
+            return at if are_headings and at > line + 1 else line
+        at += 1
+    return line
+
+
+def _has_known_format(header: list[str]) -> bool:
+    return any(fits(schema, header) for schema in known_formats())
+
+
+def _without_comments(rows: Rows) -> Rows:
+    """Drop lines of JSON, and `#` lines beside a plain header. A header may begin with `#` too."""
+    rows = [(line, cells) for line, cells in rows if not cells[0].startswith('{"')]
+    plain_rows = [(line, cells) for line, cells in rows if not cells[0].startswith("#")]
+    if not plain_rows:
+        return rows
+    # Keep all `#` lines unless the first plain line looks like a header.
+    first_line, first = plain_rows[0]
+    width, _ = _usual_width(plain_rows)
+    has_gaps = not all(first[1:-1])
+    if has_data(first) or has_gaps or len(first) != width:
+        return rows
+
+    def may_be_header(line: int, cells: list[str]) -> bool:
+        """Whether a `#` line may be the header. The line `first` would then be its title or its units."""
+        if line > first_line and (any(map(is_known, cells)) or _has_known_format(cells)):
+            return True
+        is_prose = len(cells) != len(first) or len(cells[0].split()) > 3
+        return not is_prose and not any(map(is_known, first))
+
+    plain_lines = {line for line, _ in plain_rows}
+    return [(line, cells) for line, cells in rows if line in plain_lines or may_be_header(line, cells)]

@@ -1,0 +1,342 @@
+"""The steps that find a table's format, header and roles. `styles` and `detection` run them.
+
+A job reads the parts of a file in parallel, and readers that guessed for themselves would disagree. So every
+question is decided before. After that, the meaning of a row depends only on the row, its line number and the
+layout.
+
+The steps build on each other: packing, container and encoding; separator and header (`header_search`); the
+columns' `roles`; the `notations`. An option that the user gives replaces its step. A likely guess is noted in
+`Layout.diagnostics`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from functools import partial
+from itertools import islice
+from pathlib import Path
+
+import msgspec
+from msgspec.structs import replace
+
+from underlay.data import rules
+from underlay.data.tables.ambiguity import Ambiguous
+from underlay.data.tables.columns import roles
+from underlay.data.tables.columns.event_logs import EVENT_KIND
+from underlay.data.tables.detecting.distinct import later_values
+from underlay.data.tables.detecting.header_search import (
+    no_header_error,
+    with_header,
+)
+from underlay.data.tables.detecting.headers import SAMPLE_ROWS, first_rows, header_line_of
+from underlay.data.tables.detecting.notations import evidence_in
+from underlay.data.tables.layout import Container, Layout
+from underlay.data.tables.opening import containers
+from underlay.data.tables.opening.blocks import BLOCK_BYTES, json_objects, json_value, text_blocks
+from underlay.data.tables.opening.encodings import encoding_of, foreign_cells, unicode_form
+from underlay.data.tables.opening.json_lines import objects_with_new_keys
+from underlay.data.tables.option_checks import checked
+from underlay.data.tables.options import TableOptions, mismatch
+from underlay.data.tables.parsing.cells import name_of
+from underlay.data.tables.schema import Column
+from underlay.errors import InputError
+
+ENCODING_BYTES = 64 << 20
+"""How many bytes of a text file that is not a table are searched for a character outside ASCII."""
+SUFFIXES = re.compile(
+    r"(\.(csv|tsv|tab|json|jsonl|ndjson|parquet|xls[xmb]?|ods|gz|bz2|xz|zip))+$", re.IGNORECASE
+)
+
+
+def outline(path: Path, options: TableOptions) -> Layout:
+    """The format and the headings of a table, or of a workbook's first sheet. Raises InputError."""
+    if options.schema:
+        raise InputError("applies only to tables of readings or events", key="--schema")
+    options = checked(options)
+    layout = container_of(path, *head_of(path), options)
+    if layout.container == "text":
+        layout, _, _ = search(path, layout, options)
+    if layout.container == "workbook" and not layout.sheet:
+        layout = replace(layout, sheet=next(iter(containers.sheet_names(path, layout.packing)), ""))
+    return with_names(path, layout, options)
+
+
+@contextmanager
+def blaming(path: Path) -> Iterator[None]:
+    """Name the file in errors."""
+    try:
+        yield
+    except Ambiguous as error:
+        raise type(error)(error.problem, error.choices, file=error.file or path) from error
+    except InputError as error:
+        raise type(error)(error.problem, file=error.file or path, key=error.key, hint=error.hint) from error
+    except UnicodeError as error:
+        raise InputError(f"cannot be decoded: {error}", file=path, key="--encoding") from error
+
+
+# -- the file format
+
+
+def head_of(path: Path) -> tuple[str, bytes]:
+    """A file's compression and first lines.
+
+    If these are shorter than `BLOCK_BYTES`, they are the whole file.
+    """
+    if not path.is_file() and path.exists():
+        raise InputError("is not a regular file")
+    packing = containers.packing_of(path)
+    with containers.unpacked(path, packing) as file:
+        return packing, file.read(BLOCK_BYTES) + file.readline(BLOCK_BYTES)
+
+
+def with_encoding(layout: Layout, data: bytes, options: TableOptions, marked: str = "") -> Layout:
+    """Take the encoding from the options, a byte order mark or some lines.
+
+    An encoding that a schema states is checked against the data.
+    """
+    cells: list[bytes] = []
+    if not marked and not data.isascii():
+        cells = foreign_cells(data)
+    detected = marked or encoding_of(b"\n".join(cells))
+    has_evidence = bool(marked or cells)
+    if options.schema and has_evidence:
+        family = _encoding_family(detected)
+        if family != _encoding_family(options.encoding):
+            raise mismatch(f"the encoding is {family}, not {options.encoding}")
+    if not options.encoding and not detected.startswith("utf"):
+        hint = f"If {cells[0].decode(detected)[:30]!r} looks wrong, use --encoding."
+        layout = layout.noting(rules.ENCODING_GUESSED(f"the text is read as {detected}", hint))
+    return replace(layout, encoding=options.encoding or detected)
+
+
+def _encoding_family(encoding: str) -> str:
+    """`utf-8`, `utf-16` or `utf-32`, whatever the byte order. All code pages are one family."""
+    if "utf" not in encoding:
+        return "a code page"
+    return encoding.removesuffix("-sig")[: len("utf-16")]
+
+
+def search(path: Path, layout: Layout, options: TableOptions, word: bytes = b"") -> tuple[Layout, bool, bool]:
+    """Scan the file's raw bytes for what its first lines cannot show. Parsing rows would be much slower.
+
+    Returns the layout, whether `word` may occur twice, and whether there may be quotes. The layout's encoding
+    is updated if the first character outside ASCII comes after the first block.
+    """
+    if layout.container in ("workbook", "parquet") or layout.encoding.startswith(("utf-16", "utf-32")):
+        return layout, True, True
+    word_count = 0
+    has_quotes = False
+    is_ascii_so_far = True
+    with containers.unpacked(path, layout.packing) as file:
+        chunks = iter(lambda: file.read(BLOCK_BYTES) + file.readline(BLOCK_BYTES), b"")
+        for n, chunk in enumerate(chunks):
+            if is_ascii_so_far and not chunk.isascii():
+                is_ascii_so_far = False
+                if n > 0:  # the encoding was already guessed from the first chunk
+                    layout = with_encoding(layout, chunk, options)
+            has_quotes = has_quotes or b'"' in chunk
+            # A search for one byte is faster still, and the rows rarely have all letters of the word.
+            if word and word_count < 2 and all(byte in chunk for byte in word):
+                word_count += chunk.count(word)
+    may_recur = word_count != 1 or layout.line_end == "\r"
+    return layout, may_recur, has_quotes
+
+
+def container_of(path: Path, packing: str, head: bytes, options: TableOptions) -> Layout:
+    """The format that a file's first lines show. Raises InputError."""
+    layout = Layout(packing=packing)
+    if head.startswith(b"PAR1"):
+        return replace(layout, container="parquet")
+    # These begin a zip archive (xlsx, ods) and an old Excel file.
+    if head.startswith((b"PK\x03\x04", b"\xd0\xcf\x11\xe0")):
+        return replace(layout, container="workbook", sheet=options.sheet)
+    layout = with_encoding(layout, head, options, unicode_form(head[:1024]))
+    text = head.decode(layout.encoding, "replace").lstrip("\ufeff \t\r\n")
+    is_binary = re.search("[\x01-\x08]|^\0|\x1a\n\0", text[:200])
+    is_markup_or_pdf = re.match(r"<[?!]|<html|<table|%PDF", text, re.IGNORECASE)
+    if is_binary or is_markup_or_pdf:
+        raise InputError("is not CSV, TSV, JSON, JSON lines, Parquet or a workbook")
+    if re.match(r'(//|```).*\s+(\[\s*)?\{\s*"', text):
+        raise InputError("JSON cannot have comments or code fences", hint="remove them")
+    line_end = _line_end(text)
+    layout = replace(layout, line_end=line_end, container=_text_container(path, text, line_end))
+    if layout.container != "text" and len(head) >= BLOCK_BYTES:
+        layout, _, _ = search(path, layout, options)
+    return layout
+
+
+def _line_end(text: str) -> str:
+    """Lines end in a bare carriage return only if those far outnumber the line feeds."""
+    if "\r" not in text:
+        return "\n"
+    line_feeds = text.count("\n")
+    if line_feeds == 0 or text.count("\r") > 2 * line_feeds + 1:
+        return "\r"
+    return "\n"
+
+
+def _text_container(path: Path, text: str, line_end: str) -> Container:
+    """Tell delimited text, JSON and JSON lines apart, from the start of a file."""
+    if not re.match(r"\{|\[\s*[][{]", text):
+        return "text"
+    first_line, _, rest = text.partition(line_end)
+    has_jsonl_suffix = path.suffix.lower() in (".jsonl", ".ndjson")
+    if has_jsonl_suffix and first_line.startswith("{") and first_line.strip() != "{":
+        return "jsonl"
+    has_balanced_braces = first_line.count("{") == first_line.count("}")
+    is_whole_object = has_balanced_braces and re.fullmatch(r"\{.*\}\s*", first_line)
+    if is_whole_object and re.match(r'\s*["\w]', rest):
+        return "text"  # a line of metadata above a table, as in a K7 trace
+    if first_line.rstrip().endswith("}") and rest.lstrip().startswith("{"):
+        return "jsonl"
+    return "json"
+
+
+def with_sheet(path: Path, layout: Layout, options: TableOptions) -> Layout:
+    """Choose a workbook's first sheet with times and numbers, or else with times. Raises InputError."""
+    if layout.container != "workbook" or layout.sheet:
+        return layout
+    sheets = containers.sheet_names(path, layout.packing)
+    if len(sheets) == 1:
+        return replace(layout, sheet=sheets[0])
+    problems = []
+    chosen = ""
+    for sheet in sheets:
+        try:
+            named = with_names(path, replace(layout, sheet=sheet), options)
+            rows = first_rows(path, named)
+            table = with_roles(path, named, rows, options, [(path, named)])
+            evidence_in(path, table, rows, options)
+        except InputError as error:
+            problems.append(InputError(error.problem, key=f"sheet {sheet!r}", hint=error.hint))
+            continue
+        if table.kind_name != EVENT_KIND:
+            chosen = sheet
+            break
+        chosen = chosen or sheet
+    if not chosen:
+        raise InputError("; ".join(map(str, problems)) or "has no visible sheet")
+    problem = f"only the sheet {chosen!r} of {', '.join(map(repr, sheets))} is read"
+    return replace(layout, sheet=chosen).noting(rules.DATA_SKIPPED(problem, "Choose one with --sheet."))
+
+
+# -- the columns
+
+
+def with_names(path: Path, layout: Layout, options: TableOptions) -> Layout:
+    """Find the headings. Raises InputError."""
+    if layout.container == "parquet":
+        layout = replace(layout, names=tuple(containers.parquet_types(path, layout.packing)))
+    elif layout.container in ("json", "jsonl"):
+        layout = _json_header(path, layout, options)
+    else:
+        layout = with_header(path, layout, options)
+    if not layout.names:
+        raise InputError("is empty")
+    return layout
+
+
+def with_roles(
+    path: Path,
+    layout: Layout,
+    rows: list[list[str]],
+    options: TableOptions,
+    longer: Sequence[tuple[Path, Layout]],
+    *,
+    known: Mapping[int, Column] | None = None,
+    timed: bool = True,
+) -> Layout:
+    """Give the columns their roles and types. Raises InputError.
+
+    `longer` lists the files that may have more rows than the sample `rows`.
+    """
+    options = replace(options, **partition_roles(path, layout, options))
+    sample = [[row[at] for row in rows] for at in range(len(layout.names))]
+    types = {}
+    if layout.container == "parquet":
+        types = containers.parquet_types(path, layout.packing)
+    strings = [name for name in types if types[name] == "VARCHAR"]
+    if types or layout.native:
+        longer = ()
+    later = partial(later_values, longer, options.missing)
+    layout = roles.assign(
+        layout, sample, options, device_of_file(path, layout), strings, later, known=known or {}, timed=timed
+    )
+    lacks_header = layout.container in ("text", "workbook") and not header_line_of(layout)
+    needs_header = layout.shape != "events" and "t_event" not in options.column_map()
+    if lacks_header and needs_header and rows:
+        raise no_header_error(layout, rows[0])  # nothing says what the numbers are
+    if layout.has_payloads:
+        layout = replace(layout, diagnostics=())
+        if options.missing:
+            layout = layout.noting(rules.OPTION_IGNORED("--missing does not apply to payloads"))
+    return layout
+
+
+def partition_roles(path: Path, layout: Layout, options: TableOptions) -> dict[str, str]:
+    """The device and kind from Hive partitions, as the gateway writes them."""
+    if layout.container != "parquet":
+        return {}
+    open_roles = [
+        role for role in ("device", "kind") if role not in layout.names and not getattr(options, role)
+    ]
+    by_role: dict[str, str] = {}
+    for folder in path.absolute().parents:
+        role, _, name = folder.name.partition("=")
+        if name and role in open_roles:
+            by_role.setdefault(role, name)
+    return by_role
+
+
+def device_of_file(path: Path, layout: Layout) -> str:
+    """The device of a table that names none."""
+    if layout.container == "parquet":
+        device = containers.parquet_device(path)
+        if device:
+            return device
+    if SUFFIXES.search(path.name):
+        return name_of(SUFFIXES.sub("", path.name))
+    return name_of(path.stem)
+
+
+# -- the keys of JSON
+
+
+class _Exported(msgspec.Struct):
+    device: str
+    sequence: int
+    kind: str
+    t_event: float
+    value: object = None
+    payload: object = msgspec.UNSET
+
+
+def _json_header(path: Path, layout: Layout, options: TableOptions) -> Layout:
+    objects = json_objects(path, layout)
+    if layout.container == "jsonl":
+        objects = objects_with_new_keys(text_blocks(path, layout), partial(json_value, path))
+    exported = []
+    if layout.container == "jsonl" and not options.columns and options.time_format in ("", "s"):
+        _, head = next(text_blocks(path, layout))
+        with suppress(msgspec.DecodeError, UnicodeError):
+            exported = msgspec.json.Decoder(_Exported).decode_lines(head)
+            # The gateway's own export has payloads, and times in seconds.
+            if exported and exported[0].t_event < 1e11 and any(map(_has_payload, exported)):
+                layout = replace(layout, native=True)
+                objects = islice(json_objects(path, layout), SAMPLE_ROWS)
+    names: dict[str, object] = {}
+    for row in objects:  # a key may first appear in the last object
+        names |= row
+        if len(names) > SAMPLE_ROWS and not layout.native:
+            raise InputError(
+                f"has more than {SAMPLE_ROWS} different keys", hint="write one object per reading"
+            )
+    if exported and "payload" in names:
+        layout = replace(layout, native=True)
+    return replace(layout, names=tuple(names))
+
+
+def _has_payload(line: _Exported) -> bool:
+    return line.payload is not msgspec.UNSET or isinstance(line.value, dict)

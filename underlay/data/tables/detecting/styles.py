@@ -1,0 +1,280 @@
+"""Sorts files by header and style, so that one file can be examined for many.
+
+Examining a file takes tens of milliseconds, and a logger writes thousands that are alike. But a header alone
+does not show that they are: after an update, the same columns may have decimal commas or milliseconds. A
+`Style` holds what such a change would alter, and is found without a Python step for each row.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Hashable, Iterator, Sequence
+from functools import lru_cache
+from pathlib import Path
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from underlay.data import rules
+from underlay.data.tables.detecting.headers import UNIT_LINES_MAX, has_data, header_line_of
+from underlay.data.tables.detecting.sniffing import (
+    blaming,
+    container_of,
+    head_of,
+    with_encoding,
+    with_names,
+    with_sheet,
+)
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.opening.blocks import BLOCK_BYTES, json_value
+from underlay.data.tables.opening.containers import flattened
+from underlay.data.tables.opening.encodings import disputed, foreign_cells
+from underlay.data.tables.opening.row_repairs import COMMA_IN_TIME
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.parsing.cells import QUANTITY
+from underlay.data.tables.parsing.repeated_hours import all_lines_have
+from underlay.data.tables.parsing.rows import cells_of
+from underlay.data.tables.parsing.short_years import SHORT_DATE
+from underlay.data.tables.parsing.times import NUMERIC_DATE, day_order
+
+_LAST_ROWS = 20
+"""A file's last cell may be truncated if it is shorter than all others in this many final rows."""
+
+
+class Style(NamedTuple):
+    """How a small file writes its cells."""
+
+    signs: frozenset[tuple[int, str]]
+    """Which columns have points and commas, in any row."""
+    forms: Hashable
+    """The lines of units, the forms of the first and last cells, and the order of day and month."""
+
+
+class Alike(NamedTuple):
+    """Files that share a layout. Only the first file is examined."""
+
+    paths: list[Path]
+    layout: Layout
+    signs: frozenset[tuple[int, str]] = frozenset()
+
+
+def grouped(paths: Sequence[Path], options: TableOptions) -> list[list[Alike]]:
+    """Group the files by header, and then by style. Raises InputError.
+
+    The layouts have only formats and headings so far.
+    """
+    outlines = _Outlines(options, has_several=len(paths) > 1)
+    by_path = {path: outlines.of(path) for path in paths}
+    code_pages = {
+        path: layout.encoding
+        for path, (layout, _) in by_path.items()
+        if not layout.encoding.startswith("utf")
+    }
+    if len(set(code_pages.values())) > 1:
+        by_path |= _with_pooled_encoding(outlines, code_pages)
+    groups: dict[Hashable, dict[Hashable, Alike]] = {}
+    for path, (layout, style) in by_path.items():
+        group = groups.setdefault((layout.container, layout.native, layout.separator, layout.names), {})
+        # A file without a style is keyed by its path, so that it is examined itself.
+        key = (style or path, layout.packing, layout.encoding, layout.first_line, repr(layout.diagnostics))
+        if key not in group:
+            signs = style.signs if style else frozenset()
+            group[key] = Alike(paths=[], layout=layout, signs=signs)
+        group[key].paths.append(path)
+    return [list(group.values()) for group in groups.values()]
+
+
+def _with_pooled_encoding(
+    outlines: _Outlines, code_pages: dict[Path, str]
+) -> dict[Path, tuple[Layout, Style | None]]:
+    """Guess the encoding again, from their pooled cells, for files that decode the same bytes differently."""
+    paths = list(code_pages)
+    cells = {}
+    for path in paths:
+        _, head = head_of(path)
+        cells[path] = foreign_cells(head)
+    indexes = disputed([(code_pages[path], cells[path]) for path in paths])
+    disputed_paths = [paths[n] for n in indexes]
+    distinct_cells = dict.fromkeys(cell for path in disputed_paths for cell in cells[path])
+    pooled = b"\n".join(distinct_cells)
+    return {path: outlines.of(path, pooled) for path in disputed_paths}
+
+
+class _Outlines:
+    """Finds the formats, headings and styles of files, and recognises the headers that it has seen."""
+
+    def __init__(self, options: TableOptions, *, has_several: bool) -> None:
+        self._options = options
+        self._has_several = has_several
+        self._known: dict[int, dict[Hashable, Layout]] = {}
+        """The layouts seen so far, by `first_line` and then by the text above that line."""
+
+    def of(self, path: Path, pooled: bytes = b"") -> tuple[Layout, Style | None]:
+        """Find a file's format, headings and style.
+
+        If `pooled` is given, the encoding is guessed from those cells instead of the file's own.
+        """
+        with blaming(path):
+            packing, head = head_of(path)
+            layout = container_of(path, packing, head, self._options)
+            if pooled:
+                layout = with_encoding(layout.noting(replacing=rules.ENCODING_GUESSED), pooled, self._options)
+            has_plain_lines = layout.container in ("text", "jsonl") and layout.line_end == "\n"
+            if not self._has_several or not has_plain_lines:
+                layout = with_sheet(path, layout, self._options)
+                return with_names(path, layout, self._options), None
+            is_whole = len(head) < BLOCK_BYTES
+            head = head.decode(layout.encoding, "replace").removeprefix("\ufeff").encode()
+            if layout.container == "jsonl":
+                layout = with_names(path, layout, self._options)
+                style = _json_style(path, head) if is_whole else None
+            else:
+                layout, rows = self._with_names(path, layout, head)
+                style = _text_style(rows, layout.separator) if is_whole else None
+            return layout, style
+
+    def _with_names(self, path: Path, layout: Layout, head: bytes) -> tuple[Layout, bytes]:
+        """Find the headings, reusing those of an equal header. Also return the text below the header."""
+        for first_line, headers in self._known.items():
+            above, rows = _divided(head, first_line)
+            known = headers.get(above)
+            if not known:
+                continue
+            # Only the width of a row shows whether it begins with a name that has no heading.
+            first_row, _, _ = rows.partition(b"\n")
+            width = first_row.count(known.separator.encode()) + 1
+            if width > len(known.names) and COMMA_IN_TIME.search(first_row):
+                continue
+            if known.names[0] or width == len(known.names):
+                layout = replace(layout, separator=known.separator, names=known.names, first_line=first_line)
+                return layout, rows
+        named = with_names(path, layout, self._options)
+        above, rows = _divided(head, named.first_line)
+        # Remember only a header of one line that has rows below it and caused no diagnostic.
+        header_line = header_line_of(named)
+        is_one_line = header_line > 0 and header_line == named.first_line - 1
+        if is_one_line and rows.strip() and named.diagnostics == layout.diagnostics:
+            self._known.setdefault(named.first_line, {})[above] = named
+        return named, rows
+
+
+def _divided(head: bytes, first_line: int) -> tuple[Hashable, bytes]:
+    """Split the start of a file into the lines above the rows, and the rows.
+
+    Digits are removed from titles, because they give the date of the export.
+    """
+    *above, rows = head.split(b"\n", first_line - 1)
+    if not above:
+        return (), rows
+    *titles, header = above
+    titles = [title.translate(None, b"0123456789") for title in titles]
+    return (*titles, header), rows
+
+
+def _text_style(data: bytes, separator: str) -> Style | None:
+    """The style of some rows. None if they are irregular, so that the file must be examined itself."""
+    unit_lines = []
+    for _ in range(UNIT_LINES_MAX):
+        line, _, rest = data.partition(b"\n")
+        if not any(map(has_data, _split_rows(line, separator))):
+            unit_lines.append(line)
+            data = rest
+    has_line_end = data.endswith(b"\n")
+    data = data.strip(b"\r\n")
+    if not data:
+        return Style(frozenset(), tuple(unit_lines))
+
+    # Reduced to their punctuation, most lines are equal, so few need to be parsed.
+    skeletons = dict.fromkeys(data.translate(None, _no_punctuation(separator)).split(b"\n"))
+    widths = set()
+    signs: set[tuple[int, str]] = set()
+    for skeleton in skeletons:
+        width, row_signs = _punctuation(skeleton, separator)
+        widths.add(width)
+        signs |= row_signs
+    last_lines = data.rsplit(b"\n", _LAST_ROWS)[-_LAST_ROWS:]
+    first_line, _, _ = data.partition(b"\n")
+    first = next(_split_rows(first_line, separator), [])
+    last = next(_split_rows(last_lines[-1], separator), [])
+    widths |= {len(first), len(last)}
+    if len(widths) > 1 or not first:
+        return None
+    rows_above = (row for line in last_lines[:-1] for row in _split_rows(line, separator))
+    if not has_line_end and all(len(last[-1]) < len(row[-1]) for row in rows_above):
+        return None  # the last cell may be cut off
+    dates = _date_styles(data, separator, first, last)
+    return Style(frozenset(signs), forms=(*unit_lines, *dates, *map(_form_of, first + last)))
+
+
+def _date_styles(data: bytes, separator: str, first: list[str], last: list[str]) -> Iterator[Hashable]:
+    """Yield what each column of dates shows about the order of day, month and year."""
+    for at, cell in enumerate(first):
+        date = NUMERIC_DATE.search(cell)
+        if not date:
+            continue
+        order, unclear = day_order([cell, last[at]])
+        if not order and not all_lines_have(date[0], data + b"\n"):
+            order, unclear = day_order(row[at] for row in _split_rows(data, separator) if at < len(row))
+        # Either end of a short date may be the year, and perhaps only other files show which.
+        ends: tuple[str, ...] = ()
+        if SHORT_DATE.match(date[0]):
+            first_part, date_separator = date.group(1, 2)
+            last_part = date[0][-2:]
+            ends = (first_part, date_separator, last_part)
+        yield order, bool(unclear), ends
+
+
+def _split_rows(lines: bytes, separator: str) -> Iterator[list[str]]:
+    return (cells for _, cells in cells_of((1, lines), separator))
+
+
+def _json_style(path: Path, data: bytes) -> Style | None:
+    """The style of some JSON lines.
+
+    None if strings may hold decimal commas, or dates whose order must be found.
+    """
+    first_line, _, _ = data.strip().partition(b"\n")
+    _, _, last_line = data.strip().rpartition(b"\n")
+    cells = []
+    for line in (first_line, last_line):
+        row = flattened(json_value(path, line, 1))
+        cells += [str(cell) for cell in row.values()]
+    if re.search(rb',\d[^]"]*"', data) or any(map(NUMERIC_DATE.search, cells)):
+        return None
+    return Style(frozenset(), tuple(map(_form_of, cells)))
+
+
+@lru_cache
+def _no_punctuation(separator: str) -> bytes:
+    return bytes(range(256)).translate(None, f'.,"\n{separator}'.encode())
+
+
+@lru_cache(maxsize=4096)
+def _punctuation(skeleton: bytes, separator: str) -> tuple[int, frozenset[tuple[int, str]]]:
+    """The width of a row, or 0 if a quote stays open, and the columns of its points and commas."""
+    line = skeleton.replace(b" ", b"|")  # blanks would run together
+    _, cells = next(cells_of((1, line), separator.replace(" ", "|")), (1, []))
+    points = [(at, ".") for at, cell in enumerate(cells) if "." in cell]
+    commas = [(at, ",") for at, cell in enumerate(cells) if "," in cell]
+    return len(cells), frozenset(points + commas)
+
+
+def _form_of(cell: str) -> Hashable:
+    """What detection sees in a cell: a number's unit, the scale of a Unix time, or the pattern of a date."""
+    cell = cell.strip()
+    number = QUANTITY.fullmatch(cell)
+    if number:
+        unit = number[2]
+        has_exponent = "E+" in cell
+        long_number = re.match(r"(?P<century>19|20)?\d{6,}", cell)
+        if not long_number:
+            return unit, has_exponent, None
+        digit_count = len(long_number.group())
+        may_begin_with_year = bool(long_number["century"])
+        return unit, has_exponent, (digit_count, may_begin_with_year)
+    # Reduce a date or time to its punctuation, without fractions of a second. A hexadecimal identifier is not
+    # a date.
+    if re.search(r"\d[-:/.]\w", cell) and not re.search(r"[a-f]\d|\d[a-f]", cell, re.IGNORECASE):
+        without_fraction = re.sub(r"(?<=:\d\d)[.,]\d+", "", cell)
+        return re.sub(r"\d\d?|[^\W\d]+", "0", without_fraction)
+    return bool(cell), "%" in cell  # only the unit `%RH` shows that an iButton logged humidity

@@ -1,0 +1,71 @@
+"""Gives a table without times its layout. Its rows are events, for jobs that do not use the time."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from underlay.data.tables.detecting.header_rows import with_second_row
+from underlay.data.tables.detecting.headers import below_units, first_rows, has_data
+from underlay.data.tables.detecting.known_formats import known_formats
+from underlay.data.tables.detecting.notations import shown_decimal
+from underlay.data.tables.detecting.partial_schemas import fits, matched, skip_rules_of
+from underlay.data.tables.detecting.skipped_rows import with_skipped_rows
+from underlay.data.tables.detecting.sniffing import blaming, outline, with_roles
+from underlay.data.tables.detecting.totals import with_total
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.opening.blocks import blocks
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.parsing.cells import QUANTITY, decimal_sign
+from underlay.data.tables.parsing.rows import aligned_cells
+from underlay.data.tables.parsing.times import is_date
+
+
+def untimed_layout(path: Path, options: TableOptions) -> Layout:
+    """The layout of a file that has no column of times. Raises InputError."""
+    with blaming(path):
+        layout = below_units(path, untimed_outline(path, options))
+        rows = first_rows(path, layout)
+        layout = with_roles(path, layout, rows, replace(options, shape="events"), longer=(), timed=False)
+        decimal, number = shown_decimal(path, layout, rows)
+        decimal = options.decimal or decimal or decimal_sign([number], layout.separator)
+        for schema in known_formats():  # such as BirdNET's table of a recording without a time in its name
+            if fits(schema, layout.names, rows):
+                skip_rules = skip_rules_of(matched(schema, layout.names, rows))
+                layout = with_skipped_rows(path, replace(layout, skip_rules=skip_rules))
+                break
+        return with_total(path, replace(layout, decimal=decimal, missing=tuple(map(str, options.missing))))
+
+
+def untimed_outline(path: Path, options: TableOptions) -> Layout:
+    """Find the header of a table without times.
+
+    Without times, any row of words looks like a header. So the first row of full width is taken.
+    """
+    if options.header_line:
+        return outline(path, options)
+    # Pretend that there is no header and that column 1 is the time. That finds the format and the width.
+    numbered = outline(path, replace(options, columns="t_event=1", header_line=0))
+    if numbered.container not in ("text", "workbook") or options.header_line == 0:
+        return numbered
+    if numbered.separator == " " and not options.separator and ".csv" in path.suffixes:
+        return untimed_outline(path, replace(options, separator=","))  # one column, such as of species
+    width = len(numbered.names)
+    rows = dict(aligned_cells(next(blocks(path, numbered)), numbered))
+    for line, cells in rows.items():
+        filled = list(filter(str.strip, cells))
+        if not filled or filled[0].startswith("# "):
+            continue
+        is_full = len(filled) > width / 2 or len(cells) == width == 2
+        if not is_full:
+            continue
+        is_data = any(map(is_date, filled)) or all(map(QUANTITY.fullmatch, filled))
+        if is_data:
+            return replace(numbered, first_line=line)
+        layout = outline(path, replace(options, header_line=line))
+        joined_layout = with_second_row(layout, rows, options)
+        if joined_layout.header_rows > 1 and has_data(rows.get(joined_layout.first_line, [])):
+            return replace(joined_layout, diagnostics=numbered.diagnostics)
+        return layout
+    return numbered

@@ -1,0 +1,6 @@
+"""Finds files, and turns each format into delimited UTF-8 text. Start with `blocks`.
+
+- Which files are meant? `locations` and `s3`.
+- How are they opened? `containers`, `encodings` and `json_lines`.
+- Who removes the rows that are not records, for all readers? `row_repairs`.
+"""

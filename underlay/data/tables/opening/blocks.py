@@ -1,0 +1,259 @@
+"""Reads any table as blocks of delimited UTF-8 text. A block holds whole rows and ends with a line feed."""
+
+from __future__ import annotations
+
+import codecs
+import csv
+import json
+import re
+import sys
+from collections.abc import Iterable, Iterator
+from functools import partial
+from io import StringIO
+from itertools import islice, pairwise
+from pathlib import Path
+from typing import IO, Any
+
+import msgspec
+
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.opening import containers
+from underlay.data.tables.opening.json_lines import plain_text
+from underlay.data.tables.opening.row_repairs import repaired
+from underlay.errors import InputError
+
+Block = tuple[int, bytes]
+"""The number of the first line, and the text."""
+
+BLOCK_BYTES = 1 << 18
+ROW_BYTES_MAX = 1 << 20
+"""The longest row. If a quote stays open for more bytes, the line that opened it is malformed."""
+END = sys.maxsize
+_PARQUET_ROW_BYTES = 32
+"""A row of Parquet is as much work as this much text, however well it is compressed."""
+_TYPICAL_ROW_BYTES = 48
+
+
+def blocks(
+    path: Path, layout: Layout, start: int = 0, end: int = END, line: int = 1, size_bytes: int = BLOCK_BYTES
+) -> Iterator[Block]:
+    """Yield the rows below the header, of a whole file or one of its `parts`. Raises InputError."""
+    raw_blocks: Iterable[Block]
+    match layout.container:
+        case "text":
+            raw_blocks = text_blocks(path, layout, start, end, line, size_bytes)
+        case "workbook":
+            raw_blocks = _delimited(containers.sheet_rows(path, layout.packing, layout.sheet), 1, size_bytes)
+        case "parquet":
+            raw_blocks = _parquet_part(path, layout, start, end, size_bytes)
+        case "jsonl":
+            lines = text_blocks(path, layout, start, end, line, size_bytes)
+            raw_blocks = (_of_json_lines(path, layout, block) for block in lines)
+        case _:
+            rows = (map(row.get, layout.names) for row in json_objects(path, layout))
+            raw_blocks = _numbered_by_row(_delimited(rows, line, size_bytes), line)
+    for first, data in raw_blocks:
+        # Cut off the header and any lines above it.
+        lines_above = layout.first_line - first
+        if lines_above > 0:
+            pieces = data.split(b"\n", lines_above)
+            if len(pieces) <= lines_above:  # The whole block lies above the first row.
+                continue
+            first = layout.first_line
+            data = pieces[-1]
+        if data:
+            yield first, repaired(first, data, layout)
+
+
+def parts(path: Path, layout: Layout, part_bytes: int) -> list[tuple[int, int, int]]:
+    """Divide a table into parts that can be read independently: start, end and first line of each."""
+    size_bytes = path.stat().st_size
+    count = max(1, round(size_bytes / part_bytes))
+    if layout.container == "parquet" and not layout.packing:
+        if size_bytes > BLOCK_BYTES:
+            with containers.parquet_rows(path, "") as rows:
+                work_bytes = len(rows.span) * _PARQUET_ROW_BYTES
+                count = max(count, round(work_bytes / part_bytes))
+                count = min(count, size_bytes)
+        bounds = [size_bytes * n // count for n in range(count + 1)]
+        return [(start, end, 1) for start, end in pairwise(bounds)]
+    starts = [(0, 1)]  # the offset and the first line of each part
+    offset = 0
+    if layout.in_place and count > 1:
+        with containers.unpacked(path, "") as file:
+            chunks = _chunks(file, layout, END, min(BLOCK_BYTES, part_bytes // 8 + 1))
+            for line, data in _whole_rows(chunks, _quoting(layout), 1):
+                part_is_full = offset * count >= size_bytes * len(starts)
+                is_below_header = line > layout.first_line
+                if part_is_full and is_below_header:
+                    starts.append((offset, line))
+                    if len(starts) == count:
+                        break
+                offset += len(data)
+    ends = [start for start, _ in starts[1:]] + [size_bytes]
+    return [(start, end, line) for (start, line), end in zip(starts, ends, strict=True)]
+
+
+def parquet_blocks(rows: containers.ParquetRows, size_bytes: int) -> Iterator[Block]:
+    """Yield rows of Parquet as text, for the row reader."""
+    for first, file in containers.parquet_text(rows):
+        chunks = iter(partial(file.read, size_bytes), b"")
+        raw_blocks = _whole_rows(chunks, separator=",", line=first)
+        yield from _numbered_by_row(raw_blocks, first)
+
+
+def text_blocks(
+    path: Path, layout: Layout, start: int = 0, end: int = END, line: int = 1, size_bytes: int = BLOCK_BYTES
+) -> Iterator[Block]:
+    """Yield the lines of a text file, unpacked and converted to UTF-8."""
+    with containers.unpacked(path, layout.packing) as file:
+        file.seek(start)
+        limit_bytes = end - start if layout.in_place else END
+        chunks = _chunks(file, layout, limit_bytes, size_bytes)
+        for first, data in _whole_rows(chunks, _quoting(layout), line):
+            if not layout.encoding.startswith("utf-") and not data.isascii():
+                data = data.decode(layout.encoding, "surrogateescape").encode(errors="surrogateescape")
+            if first == 1:
+                data = data.removeprefix(codecs.BOM_UTF8)
+            yield first, data
+
+
+def json_objects(path: Path, layout: Layout) -> Iterator[dict[str, Any]]:
+    """Yield the flattened objects of JSON or JSON lines. A blank line gives an empty one."""
+    return _objects(path, layout, text_blocks(path, layout), 1)
+
+
+def _objects(path: Path, layout: Layout, raw_blocks: Iterable[Block], line: int) -> Iterator[dict[str, Any]]:
+    rows: Iterable[Any]
+    if layout.container == "json":
+        try:
+            rows = containers.json_rows(json_value(path, b"".join(data for _, data in raw_blocks), 1))
+        except ValueError as error:
+            raise InputError(str(error), file=path) from error
+    else:
+        rows = _json_line_values(path, raw_blocks)
+    for number, row in enumerate(rows, line):
+        if not isinstance(row, dict):
+            raise InputError(f"entry {number} is not a JSON object: {row!r:.40}", file=path)
+        yield containers.flattened(row)
+
+
+def _json_line_values(path: Path, raw_blocks: Iterable[Block]) -> Iterator[Any]:
+    for first, data in raw_blocks:
+        lines = data[:-1].split(b"\n")
+        for number, text in enumerate(lines, first):
+            if text.strip():
+                yield json_value(path, text, number)
+            else:
+                yield {}
+
+
+def count_lines(data: bytes) -> int:
+    """Count line feeds. For large blocks, numpy is several times faster than `bytes.count`."""
+    import numpy as np  # devices without a file do not need it
+
+    return int(np.count_nonzero(np.frombuffer(data, np.uint8) == ord("\n")))
+
+
+def _parquet_part(path: Path, layout: Layout, start: int, end: int, size_bytes: int) -> Iterator[Block]:
+    with containers.parquet_rows(path, layout.packing, start, end) as rows:
+        yield from parquet_blocks(rows, size_bytes)
+
+
+def _of_json_lines(path: Path, layout: Layout, block: Block) -> Block:
+    first, data = block
+    text = plain_text(data, layout)
+    if text:
+        return first, text
+    return first, _as_csv(map(row.get, layout.names) for row in _objects(path, layout, [block], first))
+
+
+def _numbered_by_row(raw_blocks: Iterable[Block], line: int) -> Iterator[Block]:
+    """Number blocks of generated CSV by row. A line feed inside a cell does not count as a line."""
+    for _, data in raw_blocks:
+        yield line, data
+        # After a split at the quotes, every second piece lies outside them.
+        line += count_lines(b"".join(data.split(b'"')[::2]))
+
+
+def json_value(path: Path, data: bytes, line: int) -> Any:
+    try:
+        try:
+            return msgspec.json.decode(data)
+        except msgspec.DecodeError:
+            return json.loads(data)  # accepts NaN, and names the line of an error
+    except (ValueError, RecursionError) as error:
+        line += getattr(error, "lineno", 1) - 1
+        raise InputError(
+            f"line {line} is not valid JSON: {getattr(error, 'msg', error)}", file=path
+        ) from error
+
+
+def _chunks(file: IO[bytes], layout: Layout, left_bytes: int, size_bytes: int) -> Iterator[bytes]:
+    """Read pieces in which ASCII characters are single bytes and lines end with a line feed."""
+    wide = layout.encoding.startswith(("utf-16", "utf-32"))
+    decoder = codecs.getincrementaldecoder(layout.encoding)("replace")
+    while chunk := file.read(min(size_bytes, left_bytes)):
+        left_bytes -= len(chunk)
+        if wide:
+            chunk = decoder.decode(chunk).encode()
+        if layout.line_end == "\r":
+            chunk = chunk.replace(b"\r", b"\n")
+        yield chunk
+
+
+def _quoting(layout: Layout) -> str:
+    """The separator between cells that may be quoted. Empty if the format has no such cells."""
+    return layout.separator if layout.container == "text" else ""
+
+
+def _whole_rows(chunks: Iterable[bytes], separator: str, line: int) -> Iterator[Block]:
+    """Regroup chunks into blocks of whole rows. With a separator, line ends in quoted cells do not count."""
+    pending: list[bytes] = []
+    for chunk in chunks:
+        cut = chunk.rfind(b"\n") + 1
+        if not cut:
+            pending.append(chunk)
+            continue
+        data = b"".join([*pending, memoryview(chunk)[:cut]])
+        complete_bytes = len(data)
+        if separator and b'"' in data:
+            complete_bytes = _closed_bytes(data, separator)
+        pending = [data[complete_bytes:], chunk[cut:]]
+        data = data[:complete_bytes]
+        if data:
+            yield line, data
+            line += count_lines(data)
+    rest = b"".join(pending)
+    if rest:
+        yield line, rest.removesuffix(b"\n") + b"\n"
+
+
+def _closed_bytes(data: bytes, separator: str) -> int:
+    """The length of the complete rows, up to the first row whose quoted cell is still open."""
+    last_quote = data.rfind(b'"')
+    # An opening quote follows a separator, blank, line end or byte order mark. After another quote, it may be
+    # inside a cell.
+    if last_quote and data[last_quote - 1] not in b' "\r\n\xbf' + separator.encode():
+        return len(data)  # the last quote cannot open a cell
+    # A cell is either quoted and closed, or does not begin with a quote.
+    cell = rb'(?: *+"(?:[^"]++|"")*+"|(?! *"))[^%b\n]*+' % re.escape(separator.encode())
+    row = re.compile(rb"%b(?:%b%b)*+\n" % (cell, re.escape(separator.encode()), cell))
+    at = 0
+    while match := row.match(data, at):
+        at = match.end()
+    return at if len(data) - at <= ROW_BYTES_MAX else len(data)
+
+
+def _delimited(rows: Iterator[Iterable[Any]], line: int, size_bytes: int) -> Iterator[Block]:
+    rows_per_block = size_bytes // _TYPICAL_ROW_BYTES + 1
+    while batch := list(islice(rows, rows_per_block)):
+        data = _as_csv(batch)
+        yield line, data
+        line += count_lines(data)
+
+
+def _as_csv(rows: Iterable[Iterable[Any]]) -> bytes:
+    text = StringIO()
+    csv.writer(text).writerows(rows)
+    return text.getvalue().encode(errors="replace")

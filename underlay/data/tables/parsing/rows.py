@@ -1,0 +1,370 @@
+"""Turns blocks of delimited text into readings. A row's result does not depend on the rows around it.
+
+In a *wide* table, each column of numbers is a kind of reading. In a *long* one, each row is one reading (see
+`roles`). A column's *place*, or `at`, is its index from 0; -1 means no column.
+"""
+
+from __future__ import annotations
+
+import csv
+import re
+from bisect import bisect_right
+from collections.abc import Callable, Container, Iterable, Iterator
+from functools import lru_cache
+from itertools import chain, islice
+from math import inf
+from typing import Any, NamedTuple, TypeVar
+
+from underlay.data.meaning import convert, unit_name
+from underlay.data.tables.layout import Field, Layout
+from underlay.data.tables.opening.blocks import Block
+from underlay.data.tables.parsing.cells import EMPTY_CELLS, GAP_FIELDS, name_of, number_of, value_parser
+from underlay.data.tables.parsing.times import FORMATS, RepeatedTime, time_parser
+
+T = TypeVar("T")
+OnBadRow = Callable[[int, str], None]
+"""Called with the line and the reason for each row that is left out."""
+DASHES = "-–— "
+_UNDECODED = re.compile("[\udc80-\udcff]")
+
+# A gateway's export has whole photographs in cells, and the default limit is 128 KiB.
+csv.field_size_limit(max(csv.field_size_limit(), 1 << 27))
+
+
+class Reading(NamedTuple):
+    """One reading of a table. Without a column for it, `sequence` is the line number minus one."""
+
+    device: str
+    sequence: int
+    kind: str
+    t_event: float
+    t_gen: float
+    fields: dict[str, Any]
+
+    @property
+    def value(self) -> Any:
+        """The field `value`, or else the first one."""
+        return self.fields.get("value", next(iter(self.fields.values()), None))
+
+
+def cells_of(
+    block: Block, separator: str, on_bad: OnBadRow = lambda *_: None
+) -> Iterator[tuple[int, list[str]]]:
+    """Split a block into rows of unquoted cells, with their line numbers."""
+    first, data = block
+    text = data.decode(errors="surrogateescape")
+    if "\r" in text:
+        text = text.replace("\r\n", "\n")
+    lines = text.removesuffix("\n").split("\n")
+    if '"' in text:
+        return _quoted(lines, first, separator, on_bad)
+    sign = None if separator == " " else separator
+    return enumerate((line.split(sign) for line in lines), first)
+
+
+def aligned_cells(
+    block: Block, layout: Layout, on_bad: OnBadRow = lambda *_: None
+) -> Iterator[tuple[int, list[str]]]:
+    """Like `cells_of`, but rows below a later header get the columns of the first."""
+    rows = cells_of(block, layout.separator, on_bad)
+    if layout.container in ("json", "jsonl", "parquet"):  # a line feed in a cell is no line of the file
+        first_line, _ = block
+        rows = enumerate((cells for _, cells in rows), first_line)
+    return _aligned(rows, layout, on_bad) if layout.sections else rows
+
+
+def readings(
+    layout: Layout,
+    found: Iterable[Block],
+    make: Callable[[str, int, str, float, float, dict[str, Any]], T],
+    on_bad: OnBadRow,
+    skipped: Container[int] = (),
+    after_row: Callable[[list[str], str, int, float], Iterable[T]] | None = None,
+    before_row: Callable[[int], None] | None = None,
+    complete: Callable[[T, list[str]], T] | None = None,
+) -> Iterator[T]:
+    """Yield `make(...)` for each reading. It takes the fields of `Reading` and may raise ValueError.
+
+    The lines in `skipped` are passed over. `after_row` takes a good row's cells, device, sequence and time.
+    What it returns follows the row's readings. `before_row` takes the line of each row that is not skipped.
+    `complete` takes each reading with the cells of its row, and its result is yielded instead.
+    """
+    # The loop runs for every row, so its steps are inline, and it reads the layout from local variables.
+    width = len(layout.names)
+    wide = layout.wide
+    device_at = layout.device
+    kind_at = layout.kind
+    sequence_at = layout.sequence
+    t_gen_at = layout.t_gen
+    time_at = min(layout.time, default=0)
+    has_one_time_column = len(layout.time) == 1
+    time_of = _time_parser_of(layout)
+    parsers = _value_parsers_of(layout)
+    named_parsers = _parsers_of(layout.named, layout)
+    device = layout.device_name
+    kind = layout.kind_name
+    device_has_parts = bool(layout.tags or layout.device_prefix)
+    units = layout.units
+    copies = layout.copies
+    gaps = layout.gaps and not layout.has_payloads
+    cell_fields = layout.named if wide else (*layout.fields, *layout.named)
+    by_place = {field.at: field for field in layout.fields}
+    first_s, last_s = layout.time_range_s or (-inf, inf)
+    for line, cells in _rows_of(found, layout, on_bad):
+        if line in skipped:
+            continue
+        if before_row:
+            before_row(line)
+        try:
+            if len(cells) != width:
+                cells = fitted(cells, layout)
+            if not layout.time and (line in layout.total_lines or is_filler(cells, layout)):
+                continue  # in a table with times, such lines are left out because they have no time
+
+            # Find what the row's readings share: times, device, sequence and named fields.
+            time_text = cells[time_at] if has_one_time_column else time_cell(cells, layout)
+            try:
+                t_event = time_of(time_text)
+            except RepeatedTime as repeated:
+                t_event = _choose_pass(repeated, line, layout)
+            if not first_s <= t_event <= last_s:
+                raise _implausible_time(cells, layout)
+            if device_has_parts:
+                device = checked_name(device_of(cells, layout))
+            elif device_at >= 0:
+                device = checked_name(cells[device_at])
+            sequence = line - 1
+            if sequence_at >= 0:
+                sequence = sequence_of(cells[sequence_at], layout)
+            t_gen = t_event
+            if t_gen_at >= 0 and cells[t_gen_at]:
+                t_gen = float(number_of(cells[t_gen_at], layout.decimal))
+            named: dict[str, Any] = {}
+            if named_parsers:
+                named = {field: parse(cells[at]) for field, at, parse in named_parsers}
+            if gaps:
+                empty = [field.name for field in cell_fields if not cells[field.at].strip()]
+                if empty:
+                    named[EMPTY_CELLS] = empty
+
+            if wide:
+                # Each cell with a value is a reading, and its column is the kind.
+                for field, at, parse in parsers:
+                    if copies and copies.has(line, at):
+                        continue
+                    value = parse(cells[at])
+                    if value is None:
+                        if gaps and cells[at].strip():
+                            reading = make(device, sequence, field, t_event, t_gen, GAP_FIELDS | named)
+                            yield complete(reading, cells) if complete else reading
+                        continue
+                    if units:
+                        value = _converted(value, field, by_place[at], cells, layout)
+                    reading = make(device, sequence, field, t_event, t_gen, {"value": value, **named})
+                    yield complete(reading, cells) if complete else reading
+            else:
+                # The whole row is one reading.
+                if kind_at >= 0:
+                    kind = checked_name(cells[kind_at])
+                fields = {}
+                for field, at, parse in parsers:
+                    fields[field] = parse(cells[at])
+                fields |= named
+                if units:
+                    _convert_fields(fields, kind, by_place.get(layout.unit), cells, layout)
+                reading = make(device, sequence, kind, t_event, t_gen, fields)
+                yield complete(reading, cells) if complete else reading
+            if after_row:
+                yield from after_row(cells, device, sequence, t_event)
+        except ValueError as error:
+            _report_unless_filler(line, cells, error, layout, on_bad)
+
+
+def _rows_of(blocks: Iterable[Block], layout: Layout, on_bad: OnBadRow) -> Iterator[tuple[int, list[str]]]:
+    """The rows of all blocks, without copies. A wide table's copies are left out later, cell by cell."""
+    rows = chain.from_iterable(aligned_cells(block, layout, on_bad) for block in blocks)
+    copies = layout.copies
+    if not copies or layout.wide:
+        return rows
+    return ((line, cells) for line, cells in rows if not copies.has(line))
+
+
+def _report_unless_filler(
+    line: int, cells: list[str], error: ValueError, layout: Layout, on_bad: OnBadRow
+) -> None:
+    if not is_filler(cells, layout):
+        on_bad(line, str(error))
+
+
+def time_cell(cells: list[str], layout: Layout) -> str:
+    """The text of a row's time."""
+    return " ".join([cells[at].strip() for at in layout.time])
+
+
+def device_of(cells: list[str], layout: Layout) -> str:
+    """The name of a row's device."""
+    if layout.device < 0:
+        return layout.device_name
+    return layout.device_prefix + "/".join([name_of(cells[at]) for at in (layout.device, *layout.tags)])
+
+
+def fitted(cells: list[str], layout: Layout) -> list[str]:
+    """Add or remove empty cells at the end of a row. Raises ValueError if readings would be affected."""
+    width = len(layout.names)
+    if layout.strict_width:
+        last_needed_at = width - 1
+    else:
+        value = layout.value
+        value_at = value.at if value else 0
+        last_needed_at = max(layout.device, layout.kind, value_at, layout.payload, *layout.time, *layout.tags)
+    if len(cells) <= last_needed_at or "".join(cells[width:]).strip():
+        raise ValueError(f"{len(cells)} columns, but the header has {width}")
+    return cells[:width] + [""] * (width - len(cells))
+
+
+def _aligned(
+    rows: Iterable[tuple[int, list[str]]], layout: Layout, on_bad: OnBadRow
+) -> Iterator[tuple[int, list[str]]]:
+    starts = [start for start, _, _ in layout.sections]
+    for line, cells in rows:
+        # Count the later headers up to this line. With none, the row is still below the first header.
+        header_count = bisect_right(starts, line)
+        if not header_count:
+            yield line, cells
+            continue
+        start, width, places = layout.sections[header_count - 1]
+        if line == start or is_filler(cells, layout):
+            continue
+        if len(cells) < width or "".join(cells[width:]).strip():
+            on_bad(line, f"{len(cells)} columns, but the header in line {start} has {width}")
+        else:
+            yield line, [cells[at] if at >= 0 else "" for at in places]
+
+
+def units_of(kind: str, field: Field, cells: list[str], layout: Layout) -> tuple[str, str]:
+    """A value's unit, and the unit of its series."""
+    # A column of units does not apply if the row has several readings.
+    unit = field.unit
+    if layout.unit >= 0:
+        has_several_readings = layout.wide and len(layout.fields) > 1
+        if not has_several_readings:
+            unit = cells[layout.unit] or unit
+    unit = unit_name(unit)
+    conversions = layout.units.get(kind) or layout.units.get("", {})
+    return unit, conversions.get(unit, unit)
+
+
+def _converted(value: Any, kind: str, field: Field, cells: list[str], layout: Layout) -> Any:
+    if not isinstance(value, int | float):
+        return value
+    return convert(value, *units_of(kind, field, cells, layout))
+
+
+def _convert_fields(
+    fields: dict[str, Any], kind: str, unit_field: Field | None, cells: list[str], layout: Layout
+) -> None:
+    """Convert a long row's value to the unit of its series, and correct the field that names the unit."""
+    value_field = layout.value
+    if not value_field:
+        return
+    unit, series_unit = units_of(kind, value_field, cells, layout)
+    value = fields[value_field.name]
+    if isinstance(value, int | float):
+        fields[value_field.name] = convert(value, unit, series_unit)
+    if layout.unit >= 0 and unit_field:
+        fields[unit_field.name] = series_unit
+
+
+def _parsers_of(fields: Iterable[Field], layout: Layout) -> list[tuple[str, int, Callable[[str], Any]]]:
+    """The name, column and cell parser of each field."""
+    return [(field.name, field.at, value_parser(layout, field)) for field in fields]
+
+
+def _value_parsers_of(layout: Layout) -> list[tuple[str, int, Callable[[str], Any]]]:
+    """The parsers of the fields, and of the payload, which stays text."""
+    parsers = _parsers_of(layout.fields, layout)
+    if layout.payload >= 0:
+        parsers.append(("payload", layout.payload, str))
+    return parsers
+
+
+def _time_parser_of(layout: Layout) -> Callable[[str], float]:
+    if not layout.time:
+        return lambda _: 0.0
+    return time_parser(layout.time_format, layout.timezone)
+
+
+def _implausible_time(cells: list[str], layout: Layout) -> ValueError:
+    cell = time_cell(cells, layout)
+    return ValueError(f"the time {cell!r:.40} is not in {FORMATS[layout.time_format]} like the others")
+
+
+def _quoted(
+    lines: list[str], first: int, separator: str, on_bad: OnBadRow
+) -> Iterator[tuple[int, list[str]]]:
+    # An extra empty line reveals a quote that is never closed. Only the line with that quote is left out.
+    ended = [line.rstrip("\r") + "\n" for line in lines] + ["\n"]
+    at = 0
+    while at < len(lines):
+        start = at
+        reader = csv.reader(islice(ended, at, None), delimiter=separator, skipinitialspace=True)
+        try:
+            for cells in reader:
+                end = start + reader.line_num
+                if end > len(lines):
+                    break
+                if end > at + 1:  # an open quote must not swallow the rows up to the next quote
+                    next(csv.reader(ended[at:end], delimiter=separator, skipinitialspace=True, strict=True))
+                yield first + at, cells
+                at = end
+        except csv.Error:
+            pass
+        if at < len(lines):
+            on_bad(first + at, "a quote is not closed")
+            at += 1
+
+
+@lru_cache(maxsize=1 << 14)
+def checked_name(cell: str) -> str:
+    """The name of a device or kind. Raises ValueError."""
+    if _UNDECODED.search(cell):
+        raise ValueError("its device or kind is not in the encoding of the lines above; use --encoding")
+    return name_of(cell)
+
+
+def sequence_of(cell: str, layout: Layout) -> int:
+    """Parse a sequence number. Raises ValueError."""
+    if cell.isdecimal():
+        return int(cell)
+    try:
+        number = number_of(cell, layout.decimal)
+        if number % 1 == 0:
+            return int(number)
+    except ValueError:
+        pass
+    raise ValueError(f"the sequence {cell!r:.40} is not a whole number")
+
+
+def _choose_pass(repeated: RepeatedTime, line: int, layout: Layout) -> float:
+    """The moment that a line means by a local time that occurs twice. See `repeated_hours`."""
+    earlier_s, later_s = repeated.moments_s
+    if any(first <= line <= last for first, last in layout.second_pass):
+        return later_s
+    return earlier_s
+
+
+def is_filler(cells: list[str], layout: Layout) -> bool:
+    """Whether a row is empty, a comment, or the header again, as after a logger's restart."""
+    text = "".join(cells).strip().strip("\x1a\0")
+    if skips_dashes(layout) and not text.strip(DASHES):
+        return True
+    is_comment = text.startswith("#") and len(cells) != len(layout.names)
+    is_influx_annotation = text.startswith(("#group", "#datatype", "#default"))
+    if not text or is_comment or is_influx_annotation:
+        return True
+    return tuple(map(name_of, cells)) == layout.names
+
+
+def skips_dashes(layout: Layout) -> bool:
+    """Whether a line such as `,,-` is empty. In a single column, a dash is a missing value."""
+    return not layout.time and len(layout.names) > 1 and layout.container in ("text", "workbook")
