@@ -100,6 +100,8 @@ RENAMED = {
     "gateway.ingest.intake.dead_letters": "gateway.delivery.dead_letters",
     "gateway.intake": "gateway.ingest.intake",
     "gateway.large_observations": "gateway.storage.large_observations",
+    "gateway.mapreduce.compute.key_watch": "gateway.mapreduce.unit_trials.key_watch",
+    "gateway.mapreduce.compute.value_trials": "gateway.mapreduce.unit_trials.value_trials",
     "gateway.mapreduce.model.imported_columns": "gateway.mapreduce.model.stored.imported_columns",
     "gateway.mapreduce.model.imported_kinds": "gateway.mapreduce.model.stored.imported_kinds",
     "gateway.mapreduce.model.imported_rows": "gateway.mapreduce.model.stored.imported_rows",

@@ -13,6 +13,8 @@ from underlay.renamed import MOVED_NAMES, RENAMED
 
 MOVED = RENAMED | {  # and some modules below the packages that moved
     "gateway.api.app": "gateway.ingest.http.app",
+    "gateway.api.reads": "gateway.ingest.http.endpoints.reads",
+    "gateway.importing.losses": "gateway.imports.client.unit_clashes",
     "gateway.names.plan": "gateway.experiments.dns.plan",
     "topologies.build.experiment": "topologies.planning.experiment",
     "topologies.kv_service.service": "kv.service.service",
