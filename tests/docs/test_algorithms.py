@@ -23,7 +23,9 @@ def methods(path: str) -> set[str]:
     names = set()
     for owner in ast.parse(read(path)).body:
         if isinstance(owner, ast.ClassDef):
-            functions = (node for node in owner.body if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef))
+            functions = (
+                node for node in owner.body if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
+            )
             names.update(f"{owner.name}.{function.name}" for function in functions)
     return names
 

@@ -10,7 +10,7 @@ import typer
 import birdhouse
 from bench.__main__ import BENCHMARKS
 from birdhouse.cli.app import app
-from tests.docs.manual import PAGES, ROOT, Block, Command, blocks, code_spans, read
+from tests.docs.manual import CHAPTERS, PAGES, ROOT, Block, Command, blocks, code_spans, read
 from tests.docs.terminal import Terminal
 
 pytestmark = pytest.mark.timeout(600)
@@ -45,7 +45,7 @@ def injects_faults(page):
 
 
 def with_marks(page):
-    marks = [] if str(page) in ("README.md", "docs/tutorial.md") else [pytest.mark.slow]
+    marks = [] if str(page) in ("README.md", "docs/tutorial.md", *CHAPTERS) else [pytest.mark.slow]
     if any(line.startswith("redis-cli") for line in shown_commands(page)):
         marks.append(pytest.mark.needs("redis-cli"))
     if any(line.startswith("birdhouse serve") for line in shown_commands(page)):

@@ -2,6 +2,14 @@
 
 A leg is the route from a CoAP client to its server, such as from one cache to the next. It can have several
 hops. Timings are computed on demand, because a large network uses few of its possible legs.
+
+The ACK timeout follows the leg's round trip and queues (`Legs._tuning`). The times for a failover are
+multiples of it, each with a minimum (`Legs._timing`):
+
+- A parent that acknowledges nothing for `PROBE_ACK_TIMEOUTS` timeouts is avoided for as long.
+- An observation at a fallback returns to the first parent after a silence of twice the time of avoidance.
+  On a quiet workload it returns when Max-Age ends.
+- A request that makes no progress for `WAIT_ACK_TIMEOUTS` timeouts goes to the next parent.
 """
 
 from __future__ import annotations

@@ -5,7 +5,14 @@ Timers and windows that the spec omits follow each client's route to the brokers
 idle timers are longer.
 
 A client's *patience* is how long it waits for the broker. The keep-alive, the connect timeout and the backoff
-are derived from it.
+are derived from it:
+
+    patience = max(5 s, 4 * round trip + 10 * turn + 2 * backlog)
+
+The *turn* is the time that the busiest link, channel or duty cycle on the route needs to carry a small packet
+each way for all its clients. The *backlog* is the time that it needs for each client's largest observation.
+The constants below give the reason for each factor. Where a radio must pause after each frame, the patience
+also covers `HANDSHAKE_PAUSES` such pauses.
 """
 
 from __future__ import annotations
@@ -326,7 +333,12 @@ class _Clients:
         return HANDSHAKE_PAUSES * self._pauses_s[device]
 
     def _with_idle_timers(self, device: str, session: SessionConfig) -> SessionConfig:
-        """Lengthen the default timers as far as the workload allows."""
+        """Lengthen the default timers as far as the workload allows.
+
+        A publisher needs no pings between its readings, because a missing reply reveals a failure. A
+        subscriber loses messages until it notices that the broker restarted. So it keeps its short
+        keep-alive, unless the publishers repeat those messages.
+        """
         experiment = self._experiment
         options = self._options
         replace = msgspec.structs.replace
