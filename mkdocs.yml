@@ -28,6 +28,14 @@ nav:
       - Tutorial: tutorial.md
       - Use Python: python.md
       - Teach a course: course.md
+  - Learn the algorithms:
+      - Star: algorithms/star.md
+      - Caching: algorithms/caching.md
+      - Gossip: algorithms/gossip.md
+      - Primary/backup: algorithms/primary-backup.md
+      - Paxos: algorithms/paxos.md
+      - Sharding: algorithms/sharding.md
+      - MapReduce: algorithms/mapreduce.md
   - Compare topologies:
       - Run an experiment: experiments.md
       - Read a comparison: comparisons.md

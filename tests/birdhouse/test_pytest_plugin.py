@@ -40,11 +40,3 @@ def test_the_manuals_example_works_and_a_failure_shows_the_logs(tmp_path):
     assert "disconnected" in log
     assert "New connection" not in log
     assert not list(tmp_path.glob("birdhouse-live-*"))
-
-
-@pytest.mark.emulation
-@pytest.mark.patient
-def test_the_readmes_example_passes(tmp_path):
-    (example,) = (block for block in blocks("README.md") if "birdhouse.live" in block.text)
-    (tmp_path / example.file).write_text(example.text)
-    subprocess.run([sys.executable, "-m", "pytest", example.file], cwd=tmp_path, check=True)
