@@ -10,7 +10,7 @@ import msgspec
 from edge.observation import Observation, ObservationId
 from gateway.storage.import_records import catalogue
 from gateway.storage.large_observations import Manifest
-from gateway.storage.retention.claims import UNMARKED, Claim, ClaimKey, end_key, mark_of
+from gateway.storage.retention.claims import UNMARKED, ClaimKey, ImportClaim, end_key, mark_of
 from tests.gateway.scripted_tier import ScriptedTier
 from underlay.data.tables.schema import read_schema
 
@@ -56,7 +56,7 @@ def test_a_stored_claim_keeps_its_meaning():
         b"obs:{a}:level:", scale=2, first_s=60, last_s=120, import_id="0123abcd"
     )
     assert end_key(CLAIM_KEY) == b"provenance:end:{a}:0000000000120 91b72265b1f5"
-    claim = Claim.decode(CLAIM_KEY, CLAIM)
+    claim = ImportClaim.decode(CLAIM_KEY, CLAIM)
     observation = Observation(ObservationId("a", 7), "level", 60.5, 61.0, b"")
     assert claim.marks == {
         observation.key(): mark_of(b"value"),

@@ -26,7 +26,7 @@ from gateway.storage.import_records.catalogue import State, Status, read_descrip
 from gateway.storage.import_records.tables import REMAINDER_KIND
 from gateway.storage.large_observations import Manifest, stored_observation
 from gateway.storage.retention import claims
-from gateway.storage.retention.claims import UNMARKED, Claim, ClaimKey
+from gateway.storage.retention.claims import UNMARKED, ClaimKey, ImportClaim
 from gateway.storage.retention.pages import Row, kind_of
 from gateway.storage.retention.slot_access import chunk_owners
 from gateway.storage.script import ROUTE_BY_KEY, Script
@@ -152,14 +152,14 @@ def _block_step(import_id: str, device: str, start: bytes) -> Script[tuple[bytes
     return _NEXT_DEVICE, deleted
 
 
-def _withdraw(device: str, revision: int, claim: Claim, others: list[Claim]) -> Script[int]:
+def _withdraw(device: str, revision: int, claim: ImportClaim, others: list[ImportClaim]) -> Script[int]:
     """Try to delete a claim and its readings. Return the number of deleted readings.
 
     A reading that another claim also lists stays, and that claim (its *heir*) takes over the mark.
     """
     marked = [key for key, mark in claim.marks.items() if mark != UNMARKED]
     values = (yield (b"MGET", *marked), ROUTE_BY_KEY) if marked else []
-    heirs: dict[bytes, Claim] = {}
+    heirs: dict[bytes, ImportClaim] = {}
     readings: dict[bytes, bytes] = {}
     for key, value in zip(marked, values, strict=True):
         mark = claim.marks[key]
@@ -186,7 +186,7 @@ def _withdraw(device: str, revision: int, claim: Claim, others: list[Claim]) -> 
     return len(readings) - gaps if committed else 0
 
 
-def _find_heir(others: list[Claim], key: bytes, mark: int) -> Claim | None:
+def _find_heir(others: list[ImportClaim], key: bytes, mark: int) -> ImportClaim | None:
     """The first of the other claims that lists the same reading."""
     for claim in others:
         if claim.marks.get(key) in (UNMARKED, mark):

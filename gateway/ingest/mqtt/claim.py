@@ -42,7 +42,7 @@ class SessionRecord(msgspec.Struct, frozen=True):
     """The current and former subscriptions, oldest first."""
 
 
-class Claim:
+class SessionClaim:
     """One gateway's access to the record. Start an operation only when it is not `busy`."""
 
     def __init__(self, client: Client[Context], client_id: str) -> None:
@@ -100,3 +100,7 @@ class Claim:
         except (msgspec.DecodeError, UnicodeError):  # absent, or overwritten by a Redis client
             record = SessionRecord()
         then(ctx, record)
+
+
+Claim = SessionClaim
+"""The name in release 0.4.0."""

@@ -30,7 +30,7 @@ from edge.mqtt.messages import (
 from edge.mqtt.mosquitto import NEVER_EXPIRES
 from edge.sink import BrokerState, Busy, Kept, Unreadable
 from edge.star import SOURCES_CHANGED
-from gateway.ingest.mqtt.claim import CONNECTING, POLL_S, Claim, SessionRecord
+from gateway.ingest.mqtt.claim import CONNECTING, POLL_S, SessionClaim, SessionRecord
 from gateway.ingest.mqtt.deliveries import Deliveries
 from gateway.ingest.mqtt.intake import NAME, STORE_LANES, Contents, Intake, Origin, too_large
 from gateway.ingest.mqtt.subscriptions import Subscriptions
@@ -83,7 +83,7 @@ class RemoteIngest(Node):
         self._sources = sources
         self._subscriptions = Subscriptions(broker, sources)
         self._client = connect(STORE_LANES)
-        self._claim = Claim(self._client, client_id)
+        self._claim = SessionClaim(self._client, client_id)
         self._intake = Intake(sources, self._client)
         self._deliveries: Deliveries | None = None
         """The deliveries of the session that this gateway holds. None while it stands by."""

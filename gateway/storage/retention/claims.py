@@ -93,7 +93,7 @@ class _Columns(msgspec.Struct, array_like=True):
 
 
 @dataclass
-class Claim:
+class ImportClaim:
     """Some keys of one series that an import has brought."""
 
     key: bytes
@@ -117,7 +117,7 @@ class Claim:
         return zlib.compress(msgspec.msgpack.encode(columns))
 
     @staticmethod
-    def decode(key: bytes, value: bytes) -> Claim:
+    def decode(key: bytes, value: bytes) -> ImportClaim:
         """Decode a claim. It is empty if a client has overwritten the value."""
         try:
             columns = msgspec.msgpack.decode(zlib.decompress(value), type=_Columns)
@@ -134,7 +134,7 @@ class Claim:
             seconds, milliseconds = divmod(time_ms, 1000)
             reading_key = b"%b%013d.%03d:%010d%b" % (series, seconds, milliseconds, sequence, suffix)
             marks[reading_key] = mark
-        return Claim(key, marks, columns.upload)
+        return ImportClaim(key, marks, columns.upload)
 
     def values(self) -> dict[bytes, bytes]:
         """What to store for a new claim."""
@@ -168,23 +168,23 @@ def device_prefix(device: str) -> bytes:
     return PREFIX + f"obs:{{{device}}}:".encode()
 
 
-def new_claims(import_id: str, marks: Mapping[bytes, int], rng: Random) -> list[Claim]:
+def new_claims(import_id: str, marks: Mapping[bytes, int], rng: Random) -> list[ImportClaim]:
     """One claim for each series among these keys."""
-    claims: list[Claim] = []
+    claims: list[ImportClaim] = []
     for keys in by_series(marks).values():
         series_marks = {key: marks[key] for key in keys}
-        claims.append(Claim(_new_key(import_id, keys, rng), series_marks))
+        claims.append(ImportClaim(_new_key(import_id, keys, rng), series_marks))
     return claims
 
 
-def upload_claim(import_id: str, manifest: Manifest, rng: Random) -> Claim:
+def upload_claim(import_id: str, manifest: Manifest, rng: Random) -> ImportClaim:
     """The claim to write before the chunks of a large observation."""
-    return Claim(_new_key(import_id, [manifest.observation.key()], rng), marks={}, upload=manifest)
+    return ImportClaim(_new_key(import_id, [manifest.observation.key()], rng), marks={}, upload=manifest)
 
 
-def overlapping(series: bytes, first_s: int, last_s: int) -> Script[list[Claim]]:
+def overlapping(series: bytes, first_s: int, last_s: int) -> Script[list[ImportClaim]]:
     """The claims of all imports that may list keys between these seconds, inclusive."""
-    claims: list[Claim] = []
+    claims: list[ImportClaim] = []
     start = PREFIX + series
     end = end_of(start)
     while True:
@@ -202,11 +202,11 @@ def overlapping(series: bytes, first_s: int, last_s: int) -> Script[list[Claim]]
         for key, value in values.items():
             parsed = ClaimKey.parse(key)
             if parsed is not None and parsed.last_s >= first_s:
-                claims.append(Claim.decode(key, value))
+                claims.append(ImportClaim.decode(key, value))
         start = end_of(prefix)
 
 
-def without_marks(items: Iterable[tuple[bytes, bytes]]) -> Script[list[Claim]]:
+def without_marks(items: Iterable[tuple[bytes, bytes]]) -> Script[list[ImportClaim]]:
     """The claims that mark any of these keys and values, with those marks cleared. It writes nothing."""
     marks = [(key, mark_of(value)) for key, value in items]
     changed = []
@@ -329,3 +329,7 @@ def _new_key(import_id: str, keys: list[bytes], rng: Random) -> bytes:
 def _second_of(key: bytes) -> int:
     seconds, _, _ = key.removeprefix(series_of(key)).partition(b".")
     return int(seconds)
+
+
+Claim = ImportClaim
+"""The name in release 0.4.0."""

@@ -12,7 +12,7 @@ from itertools import chain
 from math import ceil
 
 from gateway.storage.large_observations import Manifest
-from gateway.storage.retention.claims import Claim
+from gateway.storage.retention.claims import ImportClaim
 from gateway.storage.retention.pages import PREFIX, Row, encode_pages, encode_rows
 from gateway.storage.script import ROUTE_BY_KEY, Script
 from gateway.storage.series.keys import UNDATED
@@ -30,7 +30,9 @@ class Recorder:
         """The time of storing to record for a write that begins now."""
         return ceil(ctx.unix_now) if self._enabled else UNDATED
 
-    def insertion(self, ctx: Context, values: Mapping[bytes, bytes], claims: Sequence[Claim] = ()) -> Command:
+    def insertion(
+        self, ctx: Context, values: Mapping[bytes, bytes], claims: Sequence[ImportClaim] = ()
+    ) -> Command:
         """The command that stores one device's observations or manifests if all their keys are free."""
         if self._enabled:
             rows = [Row.of(key, value, self.stored_s(ctx)) for key, value in values.items()]

@@ -5,8 +5,8 @@ An `Architecture` answers two questions. Between which processes does an observa
 full MQTT window? These are its *claims*.
 
 A *pair* is one observation and one subscriber. A `Case` is a pair that was generated and is not on time
-(`flows`). A `Claim` is the seconds of a wait that one cause accounts for, and its `Finding` names that cause
-(`causes`).
+(`flows`). A `DelayClaim` is the seconds of a wait that one cause accounts for, and its `Finding` names that
+cause (`causes`).
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from edge.mqtt.packets import BROKER
 from edge.mqtt.session import SessionConfig
 from edge.star import PublishConfig
 from topologies.metrics.ledger.blockages import blocks
-from topologies.metrics.ledger.causes import SPOOL_KEYS, UNKNOWN, Claim, Finding, by_fault, on_hop
+from topologies.metrics.ledger.causes import SPOOL_KEYS, UNKNOWN, DelayClaim, Finding, by_fault, on_hop
 from topologies.metrics.ledger.flows import Case
 from topologies.metrics.ledger.outage_index import stops
 from topologies.metrics.ledger.rate_limits import RateLimits
@@ -112,7 +112,7 @@ class Architecture:
         """The possible legs of the whole journey."""
         return self.ahead(case, case.source)
 
-    def claims(self, wait: Wait) -> Iterator[Claim]:
+    def claims(self, wait: Wait) -> Iterator[DelayClaim]:
         """Yield the delays that the protocol's own windows and timers account for."""
         yield from ()
 
@@ -172,8 +172,8 @@ class Unconfirmed(Architecture):
     patience_s = 0.0
     relayed = answered = False
 
-    def claims(self, wait: Wait) -> Iterator[Claim]:
-        yield Claim(self.options.get("spread_s", 0.0), Finding("spread", wait.case.source))
+    def claims(self, wait: Wait) -> Iterator[DelayClaim]:
+        yield DelayClaim(self.options.get("spread_s", 0.0), Finding("spread", wait.case.source))
 
 
 class Star(Architecture):
@@ -236,7 +236,7 @@ class Star(Architecture):
         to_broker = self.ahead(case, case.source)
         return (*to_broker, *(onward for leg in to_broker for onward in self._onward(leg.end, case)))
 
-    def claims(self, wait: Wait) -> Iterator[Claim]:
+    def claims(self, wait: Wait) -> Iterator[DelayClaim]:
         case, route, _ = wait
         client = case.source if case.source in route.hosts else case.receiver
         limits = self.trace.sightings.mqtt_limits.get(client, self._fallback_limits)
@@ -248,23 +248,23 @@ class Star(Architecture):
             if wait.count(self.trace.sightings.spool_full_s):
                 # A rate limit fills the spool, or refuses arrivals with the same record.
                 limited = self._rate_limits.cause(case.made_s, wait.until_s)
-                yield Claim(wait.seconds, limited or Finding("spool", client, keys=SPOOL_KEYS))
+                yield DelayClaim(wait.seconds, limited or Finding("spool", client, keys=SPOOL_KEYS))
         if any(resource.kind != "disk" for resource in route.limits):
             return  # A saturated resource is the bottleneck, so round trips are not.
         # By Little's law, the messages in flight are the rate times the time that each takes. QoS 1 takes one
         # round trip, and QoS 2 takes two.
         if self._per_s(count) * route.round_trip_s * self.options["qos"] >= _FULL_RATIO * window:
-            yield Claim(wait.seconds, Finding("window", client))
+            yield DelayClaim(wait.seconds, Finding("window", client))
         # Two round trips outlast a timeout, so a missing connection explains the whole wait.
         if 2 * route.round_trip_s >= min(limits.connect_timeout_s, limits.keepalive_s):
             clue = self.clue(wait)
             if clue:
-                yield Claim(wait.seconds, clue)
+                yield DelayClaim(wait.seconds, clue)
         window_bytes = self.trace.manifest.tcp_window_bytes.get(case.source)
         if window_bytes:
             finding = Finding("tcp-window", case.source, keys=("tcp.window_segments",))
-            yield Claim(case.size_bytes // window_bytes * route.round_trip_s, finding)
-        yield Claim(self._doublings(case) * route.round_trip_s, Finding("slow-start", case.source))
+            yield DelayClaim(case.size_bytes // window_bytes * route.round_trip_s, finding)
+        yield DelayClaim(self._doublings(case) * route.round_trip_s, Finding("slow-start", case.source))
 
     def round_trips(self, wait: Wait) -> int:
         case = wait.case
@@ -340,7 +340,7 @@ class Caching(Architecture):
         self.patience_s = max(self.patience_s, 45 * trace.sightings.coap_timeout_s)
         self._served_max_age_s = max((answer.max_age_s for answer in trace.answers), default=inf)
 
-    def claims(self, wait: Wait) -> Iterator[Claim]:
+    def claims(self, wait: Wait) -> Iterator[DelayClaim]:
         case, route, _ = wait
         sightings = self.trace.sightings
         round_trips_s = {hop: 2e-3 * link.delay_ms for hop, link in route.forward.items()}
@@ -349,13 +349,13 @@ class Caching(Architecture):
             timeout_s = self.options.get("ack_timeout_s") or 0.0
         for hop, round_trip_s in round_trips_s.items():
             if 0 < timeout_s < round_trip_s:
-                yield Claim(wait.seconds, on_hop("short-timeout", hop))
+                yield DelayClaim(wait.seconds, on_hop("short-timeout", hop))
         if not self.options.get("observe", True):
             max_age_s = self.options.get("max_age_s") or min(self._served_max_age_s, wait.seconds / 2)
-            yield Claim(max_age_s, Finding("polling", case.receiver))
+            yield DelayClaim(max_age_s, Finding("polling", case.receiver))
         yield from self._block_transfer_claims(wait)
 
-    def _block_transfer_claims(self, wait: Wait) -> Iterator[Claim]:
+    def _block_transfer_claims(self, wait: Wait) -> Iterator[DelayClaim]:
         """Claim the round trips of a block-wise transfer, if they take longer than the data's transit."""
         case, route, _ = wait
         window = self._window(case)
@@ -376,7 +376,7 @@ class Caching(Architecture):
                 finding = Finding("round-trips", case.source)
             else:
                 finding = Finding("windows", case.source)
-            yield Claim(route.round_trip_s + paced_s, finding)
+            yield DelayClaim(route.round_trip_s + paced_s, finding)
 
     def round_trips(self, wait: Wait) -> int:
         """The end-to-end round trips of a block-wise transfer. The second block always needs one."""
@@ -417,14 +417,14 @@ class Gossip(Architecture):
             sum(observation.size_bytes for observation in trace.counted.made.values())
         )
 
-    def claims(self, wait: Wait) -> Iterator[Claim]:
+    def claims(self, wait: Wait) -> Iterator[DelayClaim]:
         if wait.case.size_bytes > self._part_bytes:
             yield from self._window_claims(wait)
         for device in wait.route.hosts:
             if wait.count(self.trace.sightings.paced_s.get(device, ())):
-                yield Claim(wait.seconds / 4, Finding("paced", device))
+                yield DelayClaim(wait.seconds / 4, Finding("paced", device))
 
-    def _window_claims(self, wait: Wait) -> Iterator[Claim]:
+    def _window_claims(self, wait: Wait) -> Iterator[DelayClaim]:
         """One claim for each link on which the window limits the transfer of a large item."""
         case, route, _ = wait
         part_bytes = self._part_bytes
@@ -437,7 +437,7 @@ class Gossip(Architecture):
             if window * part_s < _FULL_RATIO * round_trip_s:
                 # Every observation crosses every edge of the tree, so all share the window.
                 size_bytes = max(case.size_bytes, self._bytes_per_s * wait.seconds)
-                yield Claim(
+                yield DelayClaim(
                     size_bytes / (window * part_bytes) * round_trip_s, Finding("windows", case.source)
                 )
 
@@ -491,7 +491,7 @@ class Protocol(Architecture):
             return tuple(leg._replace(answered=False) for leg in legs)
         return legs
 
-    def claims(self, wait: Wait) -> Iterator[Claim]:
+    def claims(self, wait: Wait) -> Iterator[DelayClaim]:
         """Claim the time for which the protocol held the observation before sending it on.
 
         Once a fault has happened, the claim is capped at the longest hold in a healthy network. Any longer
@@ -510,20 +510,20 @@ class Protocol(Architecture):
             return claim.finding
         return None
 
-    def _held(self, wait: Wait) -> Claim | None:
+    def _held(self, wait: Wait) -> DelayClaim | None:
         """The time between receiving the observation and first sending it on, summed over its path."""
         path = self._path(wait.case)
         if not path:
             return None
         track = self.trace.sightings.tracks[wait.case.id]
         if wait.case.arrived_s == inf and path[-1] in self.targets(wait.case.receiver):
-            return Claim(wait.seconds, Finding("not-delivered", path[-1]))
+            return DelayClaim(wait.seconds, Finding("not-delivered", path[-1]))
         held_s: dict[str, float] = {}
         for device in path:
             remaining_s = wait.until_s - track.reached_s[device]
             held_s[device] = max(0.0, min(track.held_s.get(device, inf), remaining_s))
         longest_holder = max(held_s, key=held_s.__getitem__)
-        return Claim(sum(held_s.values()), Finding("held", longest_holder))
+        return DelayClaim(sum(held_s.values()), Finding("held", longest_holder))
 
     def _path(self, case: Case) -> list[str]:
         """The path from the source to the device nearest to the subscriber that had the observation."""
@@ -567,15 +567,15 @@ class Program(Architecture):
     def legs(self, case: Case) -> tuple[Leg, ...]:
         return self._onward(Host(case.source, SOURCE), case)
 
-    def claims(self, wait: Wait) -> Iterator[Claim]:
+    def claims(self, wait: Wait) -> Iterator[DelayClaim]:
         case, _, until_s = wait
         ends = case.source, *self.targets(case.receiver)
         for outage in self.routes.outage_index.all.during(case.made_s, until_s):
             stops_an_end = outage.subject in ends and stops(outage, NODES)
             if outage.detail == RELAY or stops_an_end:
-                yield Claim(outage.until(until_s) - max(outage.start_s, case.made_s), by_fault(outage))
+                yield DelayClaim(outage.until(until_s) - max(outage.start_s, case.made_s), by_fault(outage))
         _, read_s = self.trace.programs.unread.get(case.id, (0.0, 0.0))
-        yield Claim(read_s - case.made_s, Finding("not-read", case.source))
+        yield DelayClaim(read_s - case.made_s, Finding("not-read", case.source))
 
     def unexplained(self, case: Case) -> Finding:
         cause = "in-program" if case.arrived_s < inf else "not-printed"

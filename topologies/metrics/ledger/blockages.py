@@ -14,7 +14,7 @@ from math import inf
 from typing import NamedTuple
 
 from topologies.metrics.failures.outages import Outage
-from topologies.metrics.ledger.causes import Claim, Finding, by_fault
+from topologies.metrics.ledger.causes import DelayClaim, Finding, by_fault
 from topologies.metrics.ledger.flows import Case
 from topologies.metrics.ledger.frame_loss import signal_keys
 from topologies.metrics.ledger.outage_index import CUTS, stops
@@ -48,7 +48,7 @@ class Blockages:
         self.aftermath_s = patience_s + self._lag_s
         self._can_avoid = cache(self._find_can_avoid)
 
-    def outage(self, case: Case, route: Route, until_s: float) -> Claim | None:
+    def outage(self, case: Case, route: Route, until_s: float) -> DelayClaim | None:
         """The outage on the route that blocked the pair longest."""
         during = route.outages(case.made_s - self.aftermath_s, until_s)
         blocked = {
@@ -60,7 +60,7 @@ class Blockages:
         # A source that was already missing its deadlines has another problem too.
         first_start_s = min(outage.start_s for outage in blocked)
         share = 1.0 if case.flow.was_healthy(first_start_s) else 0.5
-        return Claim(share * blocked[worst].seconds, self.blamed(worst, route, case.made_s))
+        return DelayClaim(share * blocked[worst].seconds, self.blamed(worst, route, case.made_s))
 
     def measure(self, outage: Outage, case: Case, route: Route, until_s: float) -> Blockage:
         """Measure how long an outage blocked a pair.

@@ -156,7 +156,7 @@ class Finding(NamedTuple):
 UNKNOWN = Finding("unknown")
 
 
-class Claim(NamedTuple):
+class DelayClaim(NamedTuple):
     """The seconds of a wait that one cause accounts for."""
 
     seconds: float
@@ -172,3 +172,7 @@ def by_fault(*faults: Outage, keys: tuple[str, ...] = (), cause: str = "fault") 
     if faults[0].cause == "disk-worn-out":
         keys = ("device.disk_endurance_bytes", "device.disk")
     return Finding(cause, faults[0].subject, faults, tuple(dict.fromkeys((*tables, *keys))))
+
+
+Claim = DelayClaim
+"""The name in release 0.4.0."""

@@ -22,7 +22,7 @@ from math import inf
 
 from topologies.metrics.ledger.architectures import Wait, architecture_of
 from topologies.metrics.ledger.blockages import blocks
-from topologies.metrics.ledger.causes import FRAME_LOSSES, UNKNOWN, Claim, Finding, by_fault, on_hop
+from topologies.metrics.ledger.causes import FRAME_LOSSES, UNKNOWN, DelayClaim, Finding, by_fault, on_hop
 from topologies.metrics.ledger.flows import Case
 from topologies.metrics.ledger.obstacles import Obstacles
 from topologies.metrics.ledger.reachability import mean_loss_ratio
@@ -108,12 +108,12 @@ class Journeys:
             loss = self.obstacles.frame_loss.charge_loss(case, adjacent_hops, until_s)
         return loss or self.architecture.unexplained(case)
 
-    def _largest_claim(self, wait: Wait) -> Claim:
-        claims = Claim(0.0, UNKNOWN), *filter(None, self._claims(wait))
+    def _largest_claim(self, wait: Wait) -> DelayClaim:
+        claims = DelayClaim(0.0, UNKNOWN), *filter(None, self._claims(wait))
         # Claims are capped at the wait and rounded, so that nearly equal ones tie and the first wins.
         return max(claims, key=lambda claim: round(min(claim.seconds, wait.seconds), 2))
 
-    def _behind_larger(self, wait: Wait) -> Claim | None:
+    def _behind_larger(self, wait: Wait) -> DelayClaim | None:
         """Head-of-line blocking: a reading waits for whatever slows the photograph in front of it.
 
         The photograph need not have a finding of its own. It may be on time, or from the warm-up.
@@ -185,7 +185,7 @@ class Journeys:
             return claim.finding
         return None
 
-    def _listen_windows(self, wait: Wait, repairs: int = 0) -> Claim | None:
+    def _listen_windows(self, wait: Wait, repairs: int = 0) -> DelayClaim | None:
         return self.obstacles.listen_windows(
             wait.route,
             wait.seconds,
@@ -194,7 +194,7 @@ class Journeys:
             idle_s=wait.case.flow.idle_s(wait.case.made_s),
         )
 
-    def _claims(self, wait: Wait) -> Iterator[Claim | None]:
+    def _claims(self, wait: Wait) -> Iterator[DelayClaim | None]:
         """List the claims on a wait.
 
         The first claim wins a tie, so causes that exist without any fault are listed first.
@@ -214,7 +214,7 @@ class Journeys:
         yield obstacles.limit(limits, case.made_s, until_s)
         yield self._listen_windows(wait)
 
-    def _route_claims(self, wait: Wait) -> Iterator[Claim]:
+    def _route_claims(self, wait: Wait) -> Iterator[DelayClaim]:
         """The claims of an idle route: class A receivers, lossy hops and transit time.
 
         A hop that loses 60 % of its frames claims 60 % of the wait.
@@ -226,19 +226,19 @@ class Journeys:
             if schedule.class_a.get(receiver) == medium.name and self.architecture.must_listen(receiver):
                 # If the flow was ever on time despite class A, claim only half, so that an outage can win.
                 seconds = wait.seconds / 2 if case.flow.ever_on_time else inf
-                yield Claim(seconds, self.obstacles.class_a(receiver))
+                yield DelayClaim(seconds, self.obstacles.class_a(receiver))
             ratio = mean_loss_ratio(medium)
             if ratio > SHARE_MIN:
                 loss = self.obstacles.frame_loss.loss([hop], 0.0, until_s)
                 if loss:
-                    yield Claim(ratio * wait.seconds, loss)
+                    yield DelayClaim(ratio * wait.seconds, loss)
         size_bytes = case.size_bytes
         if any(resource.kind in ("link", "channel") for resource in route.limits):
             size_bytes = 0  # A saturated link already claims the airtime, so count only the delay here.
         transit_s, slowest = route.transit(size_bytes)
         if slowest:
             table = self.routes.resources.table_of(route.hops[slowest])
-            yield Claim(transit_s, on_hop("delay", slowest, f"{table}.delay_ms", f"{table}.rate_kbps"))
+            yield DelayClaim(transit_s, on_hop("delay", slowest, f"{table}.delay_ms", f"{table}.rate_kbps"))
 
     def _fresh_clue(self, wait: Wait) -> Finding | None:
         """A drop on the route during the wait, preferably of the observation itself."""
@@ -279,12 +279,12 @@ class Journeys:
             elif blocks(outage, route):
                 yield by_fault(outage)
 
-    def _slow_clock(self, case: Case) -> Claim | None:
+    def _slow_clock(self, case: Case) -> DelayClaim | None:
         """A fault that slowed the source's timers, so that it generated the observation late."""
         observation = self.trace.made.get(case.id)
         if observation and observation.t_s > case.made_s:
             fault = self.routes.outage_index.slow_clock(case.source, case.made_s)
-            return Claim(observation.t_s - case.made_s, by_fault(fault)) if fault else None
+            return DelayClaim(observation.t_s - case.made_s, by_fault(fault)) if fault else None
         return None
 
     def _queued_behind(self, case: Case) -> tuple[Finding, float] | None:

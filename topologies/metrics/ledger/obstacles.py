@@ -4,7 +4,7 @@ This module covers saturated resources, full queues, faults that add delay, and 
 intervals. It leaves outages to `blockages`, and lost frames to `frame_loss`.
 
 A *pair* is one observation and one subscriber. A `Case` is a pair that was generated and is not on time
-(`flows`). Its *flow* is all observations from the same source to the same subscriber. A `Claim` is the
+(`flows`). Its *flow* is all observations from the same source to the same subscriber. A `DelayClaim` is the
 seconds of a wait that one cause accounts for, and its `Finding` names that cause (`causes`).
 """
 
@@ -17,7 +17,7 @@ from math import ceil, floor, inf
 
 from topologies.metrics.failures.outages import Outage
 from topologies.metrics.ledger.blockages import Blockages
-from topologies.metrics.ledger.causes import Claim, Finding, by_fault
+from topologies.metrics.ledger.causes import DelayClaim, Finding, by_fault
 from topologies.metrics.ledger.flows import Case
 from topologies.metrics.ledger.frame_loss import FrameLoss, channel_keys, takes_capacity
 from topologies.metrics.ledger.outage_index import CUTTING_FAULTS, Timeline
@@ -49,7 +49,7 @@ class Obstacles:
 
     def listen_windows(
         self, route: Route, wait_s: float, round_trips: int = 0, hop_round_trips: int = 0, idle_s: float = inf
-    ) -> Claim | None:
+    ) -> DelayClaim | None:
         """Claim the time that frames waited for radios that listen only at intervals.
 
         On average, a frame waits for half of its receiver's listen interval. The route back claims at most
@@ -86,7 +86,7 @@ class Obstacles:
             return None
         device = max(waits_s, key=waits_s.__getitem__)
         keys = "device.listen_ratio", "device.radio.listen_window_s", "deadline_s"
-        return Claim(sum(waits_s.values()), Finding("listen-window", device, keys=keys))
+        return DelayClaim(sum(waits_s.values()), Finding("listen-window", device, keys=keys))
 
     @cached_property
     def _listeners(self) -> dict[tuple[str, str], tuple[float, float]]:
@@ -103,7 +103,9 @@ class Obstacles:
                     listeners[device.name, medium] = interval_s, fitted.radio.tail_s
         return listeners
 
-    def limit(self, limits: Mapping[Resource, list[Period]], start_s: float, end_s: float) -> Claim | None:
+    def limit(
+        self, limits: Mapping[Resource, list[Period]], start_s: float, end_s: float
+    ) -> DelayClaim | None:
         """The resource that was saturated for the longest part of a period."""
         seconds = {resource: length(within(periods, start_s, end_s)) for resource, periods in limits.items()}
         if not any(seconds.values()):
@@ -120,18 +122,20 @@ class Obstacles:
             cause = "cross-traffic" if cause == "link" else "channel-traffic"
         elif cause == "channel" and not faults and self.frame_loss.is_jammed(resource, start_s, end_s):
             cause = "hidden-terminals"
-        return Claim(seconds[resource], Finding(cause, resource.name, faults, keys, devices=resource.devices))
+        return DelayClaim(
+            seconds[resource], Finding(cause, resource.name, faults, keys, devices=resource.devices)
+        )
 
-    def added_delay(self, route: Route, start_s: float, end_s: float) -> Claim | None:
+    def added_delay(self, route: Route, start_s: float, end_s: float) -> DelayClaim | None:
         """The fault that added most delay to a hop. Corruption claims its ratio of the time, as loss does."""
         claims = []
         for outage in route.outages(start_s, end_s):
             match self._routes.outage_index.verb(outage):
                 case ReorderFrames(delay_ms=delay_ms) | Degrade(changes={"delay_ms": float(delay_ms)}):
-                    claims.append(Claim(delay_ms / 1000, by_fault(outage)))
+                    claims.append(DelayClaim(delay_ms / 1000, by_fault(outage)))
                 case CorruptFrames(ratio=ratio):
                     in_force_s = min(outage.until(inf), end_s) - max(outage.start_s, start_s)
-                    claims.append(Claim(ratio * in_force_s, by_fault(outage)))
+                    claims.append(DelayClaim(ratio * in_force_s, by_fault(outage)))
         return max(claims, key=lambda claim: claim.seconds, default=None)
 
     def dropped(self, route: Route, start_s: float, end_s: float) -> Finding | None:

@@ -3,8 +3,8 @@
 A single server must run. Paxos needs a connected majority with a leader. Primary/backup needs both servers
 of its view, or else a view service and a server with the whole state. The caller must reach the leader.
 
-A `Claim` is the seconds of a wait that one cause accounts for, and its `Finding` names that cause (`causes`).
-A `Mechanism` is the rule of the protocol that was not met (`mechanisms`).
+A `DelayClaim` is the seconds of a wait that one cause accounts for, and its `Finding` names that cause
+(`causes`). A `Mechanism` is the rule of the protocol that was not met (`mechanisms`).
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from operator import attrgetter, itemgetter
 
 from kv.node_names import CONTROLLER, VIEWS
 from topologies.metrics.failures.outages import Outage
-from topologies.metrics.ledger.causes import Claim, Finding, by_fault
+from topologies.metrics.ledger.causes import DelayClaim, Finding, by_fault
 from topologies.metrics.ledger.mechanisms import Mechanism
 from topologies.metrics.ledger.outage_index import CUTS, stops
 from topologies.metrics.ledger.routes import Host, Leg, Routes
@@ -56,7 +56,7 @@ class Replication:
         self._changes_s = sorted(changes_s)
         """The times at which a store can become blocked or unblocked. Its state is constant in between."""
 
-    def claims(self, start_s: float, end_s: float, caller: str = "", group: str = "") -> Iterator[Claim]:
+    def claims(self, start_s: float, end_s: float, caller: str = "", group: str = "") -> Iterator[DelayClaim]:
         """What blocked each part of a period. By default, the gateways call all groups."""
         trace = self._trace
         changes_s = self._changes_s
@@ -70,11 +70,11 @@ class Replication:
                 for name in groups:
                     finding = self._blocked(name, running, t_s)
                     if finding:
-                        yield Claim(to_s - from_s, finding)
+                        yield DelayClaim(to_s - from_s, finding)
             else:
                 faults = [fault for host in callers for fault in self._stopped(host, t_s)]
                 mechanism = Mechanism("no-gateway") if trace.groups and not caller else None
-                yield Claim(to_s - from_s, _finding(mechanism, faults))
+                yield DelayClaim(to_s - from_s, _finding(mechanism, faults))
 
     def search(self, client: str, group: str, t_s: float, answered_s: float) -> Finding | None:
         """Blame a stall on a client's search for a live replica, while the group itself could serve.
