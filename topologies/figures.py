@@ -375,7 +375,7 @@ class Jobs(Section, title="The first job, or the one with `on_the_way`"):
     job_read_bytes = Figure("job.read_bytes", BYTES, "less")
     """The observations that it read: what fetching them from the store would move. Not in a campaign."""
     job_moved_bytes = Figure("job.moved_bytes", BYTES, "less")
-    """What it moved between hosts: input from other hosts, intermediate pairs, and its result."""
+    """What it moved between hosts: input from other hosts, map output, and its result."""
     raw_hop_bytes = Figure("job.on_the_way.raw_hop_bytes", BYTES, "less")
     """With `on_the_way`: its observations times their hops to the sink, without headers and retries."""
     combined_hop_bytes = Figure("job.on_the_way.hop_bytes", BYTES, "less")

@@ -11,13 +11,22 @@ from typing import Any
 import msgspec
 import typer
 
-from birdhouse.cli.options import EXIT_UNMET, log
+from birdhouse.cli.options import EXIT_UNMET, WARNINGS, log
 from underlay.diagnostics import Diagnostic, collecting
 from underlay.wording import counted
 
-_IGNORE = typer.Option(None, "--ignore", metavar="CODE", help="Hide diagnostics with this code; repeatable.")
+_IGNORE = typer.Option(
+    None,
+    "--ignore",
+    metavar="CODE",
+    help="Hide diagnostics with this code; repeatable.",
+    rich_help_panel=WARNINGS,
+)
 _STRICT = typer.Option(
-    False, "--strict", help="Exit with code 3 after any warning. Results are still written."
+    False,
+    "--strict",
+    help="Exit with code 3 after any warning. Results are still written.",
+    rich_help_panel=WARNINGS,
 )
 _FLAGS = (
     inspect.Parameter("ignore", inspect.Parameter.KEYWORD_ONLY, default=_IGNORE, annotation=list[str] | None),

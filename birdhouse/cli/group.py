@@ -1,4 +1,4 @@
-"""Error handling and help layout for all commands."""
+"""Error handling, former flags and help layout for all commands."""
 
 from __future__ import annotations
 
@@ -23,12 +23,20 @@ from underlay.support.packages import explaining_imports
 _EXIT_INTERRUPTED = 130
 _ARGUMENTS = "birdhouse.arguments"
 _PLACEHOLDERS = {"int": "N", "float": "NUMBER", "str": "TEXT"}
+_SHORT_LIST_MAX = 8
+"""A command with more options than this lists them under several headings."""
 _VERDICT_COMMANDS = ("run", "compare", "campaign", "lifetime", "question", "diff")
 """Commands whose exit code is a verdict. They run to the end even if their output pipe is closed."""
 
 
 class Commands(TyperGroup):
     """Turns a user's error into one line on stderr and an exit code, without a traceback."""
+
+    def __init__(self, **settings: Any) -> None:
+        super().__init__(**settings)
+        for command in self.commands.values():
+            if isinstance(command, TyperCommand):
+                _hide_former_flags(command)
 
     def get_command(self, ctx: Any, cmd_name: str) -> Any:
         command = super().get_command(ctx, cmd_name)
@@ -37,6 +45,7 @@ class Commands(TyperGroup):
             command.rich_markup_mode = None
             command.context_settings["max_content_width"] = shutil.get_terminal_size().columns
             _hide_types(command.params)
+            vars(command)["format_options"] = _format_options
         return command
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
@@ -92,6 +101,45 @@ def _message(error: BirdhouseError, ctx: Any) -> str:
     if isinstance(error, Ambiguous):
         return with_commands(error, ctx.meta[_ARGUMENTS])
     return str(error)
+
+
+def _hide_former_flags(command: TyperCommand) -> None:
+    """Keep only the first long name of each option, and make the parser translate the others to it.
+
+    To rename a flag, declare `typer.Option("--new", "--old")`. The old name still works, but the help, the
+    reference and the shell's completion do not show it.
+    """
+    current_names: dict[str, str] = {}
+    for parameter in command.params:
+        names = [flag.removeprefix("--") for flag in parameter.opts if flag.startswith("--")]
+        for former_name in names[1:]:
+            current_names[former_name] = names[0]
+            parameter.opts.remove(f"--{former_name}")
+    command.context_settings["token_normalize_func"] = lambda name: current_names.get(name, name)
+
+
+def _format_options(ctx: Any, formatter: Any) -> None:
+    """List the arguments, the everyday options, and then each `rich_help_panel`.
+
+    Typer shows panels only in Rich's layout.
+    """
+    arguments: list[tuple[str, str]] = []
+    panels: dict[str, list[tuple[str, str]]] = {"Options": []}
+    for parameter in ctx.command.get_params(ctx):
+        row = parameter.get_help_record(ctx)
+        if row is None:  # hidden
+            continue
+        if parameter.param_type_name == "argument":
+            arguments.append(row)
+        else:
+            panels.setdefault(parameter.rich_help_panel or "Options", []).append(row)
+    options = [row for rows in panels.values() for row in rows]
+    if len(options) <= _SHORT_LIST_MAX:
+        panels = {"Options": options}
+    for heading, rows in {"Arguments": arguments, **panels}.items():
+        if rows:
+            with formatter.section(heading):
+                formatter.write_dl(rows)
 
 
 def _hide_types(parameters: list[Any]) -> None:

@@ -20,6 +20,13 @@ from underlay.errors import InputError
 
 EXIT_UNMET = 3
 
+# Headings in `--help`. An option without one is an everyday option, and comes first.
+CONNECTION = "Connection"
+EXECUTION = "Execution"
+OUTPUT = "More output options"
+STUDIES = "Sweeps and crashes"
+WARNINGS = "Warnings"
+
 
 class FabricName(StrEnum):
     auto = "auto"
@@ -55,17 +62,25 @@ DilationOption = Annotated[
         metavar="K|auto",
         help="Run Mininet K times slower than real time, to emulate larger or faster networks. "
         "Default: the spec's fabric.dilation, or auto.",
+        rich_help_panel=EXECUTION,
     ),
 ]
 SeedOption = Annotated[int | None, typer.Option(metavar="N", min=0, help="Override the spec's seed.")]
 OutOption = Annotated[Path | None, typer.Option(help="New folder for the results. Default: runs/<name>-<n>.")]
 JsonOption = Annotated[bool, typer.Option("--json", help="Print the result as JSON.")]
 PcapOption = Annotated[
-    bool, typer.Option("--pcap", help="Capture every link's packets. Needs Mininet and root.")
+    bool,
+    typer.Option(
+        "--pcap", help="Capture every link's packets. Needs Mininet and root.", rich_help_panel=OUTPUT
+    ),
 ]
 MessagesOption = Annotated[
     bool,
-    typer.Option("--messages", help="Record every message for `birdhouse replay`. Only Mininet needs this."),
+    typer.Option(
+        "--messages",
+        help="Record every message for `birdhouse replay`. Only Mininet needs this.",
+        rich_help_panel=OUTPUT,
+    ),
 ]
 SetOption = Annotated[
     list[str] | None,
@@ -82,12 +97,16 @@ ArchitectureOption = Annotated[
         help="A name or a protocol's .py file. Default: the spec's first.",
     ),
 ]
-NodeArgument = Annotated[str, typer.Argument(metavar="NODE", help="A device of the running network.")]
+DeviceArgument = Annotated[str, typer.Argument(metavar="DEVICE", help="A device of the running network.")]
 TrustOption = Annotated[
     bool, typer.Option("--trust", help="Allow the run's protocol, jobs or Mininet script to be executed.")
 ]
-ReportOption = Annotated[bool, typer.Option("--report/--no-report", help="Write report.html.")]
-AllOption = Annotated[bool, typer.Option("--all", help="Print the full results instead of a summary.")]
+ReportOption = Annotated[
+    bool, typer.Option("--report/--no-report", help="Write report.html.", rich_help_panel=OUTPUT)
+]
+DetailsOption = Annotated[
+    bool, typer.Option("--details", "--all", help="Print the full results instead of a summary.")
+]
 ArchitecturesOption = Annotated[
     list[str] | None,
     typer.Option(
@@ -107,7 +126,13 @@ SweepOption = Annotated[
     ),
 ]
 WorkersOption = Annotated[
-    int | None, typer.Option(metavar="N", min=1, help="Simulations to run at once. Default: one per core.")
+    int | None,
+    typer.Option(
+        metavar="N",
+        min=1,
+        help="Simulations to run at once. Default: one per core.",
+        rich_help_panel=EXECUTION,
+    ),
 ]
 
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from birdhouse.cli.options import CONNECTION
 from underlay.diagnostics import report
 from underlay.errors import InputError
 from underlay.kernel.system import POSIX
@@ -40,6 +41,7 @@ AtOption = Annotated[
         help=f"The gateway. Default: those of --dir, or else {DEFAULT_URL}.",
         show_default=False,
         callback=_if_given,
+        rich_help_panel=CONNECTION,
     ),
 ]
 DirOption = Annotated[
@@ -54,7 +56,10 @@ DirOption = Annotated[
 CaOption = Annotated[
     Path | None,
     typer.Option(
-        "--ca", metavar="FILE", help="Verify the gateway with this CA certificate (a cluster's ca.pem)."
+        "--ca",
+        metavar="FILE",
+        help="Verify the gateway with this CA certificate (a cluster's ca.pem).",
+        rich_help_panel=CONNECTION,
     ),
 ]
 TokenOption = Annotated[
@@ -63,6 +68,7 @@ TokenOption = Annotated[
         "--token",
         envvar="BIRDHOUSE_TOKEN",
         help="Access token for HTTP and Redis; the network's owner needs none. Prefer --token-file.",
+        rich_help_panel=CONNECTION,
     ),
 ]
 TokenFileOption = Annotated[
@@ -72,6 +78,7 @@ TokenFileOption = Annotated[
         envvar="BIRDHOUSE_TOKEN_FILE",
         metavar="FILE",
         help="Read the token from this file, which keeps it out of the process list.",
+        rich_help_panel=CONNECTION,
     ),
 ]
 

@@ -55,7 +55,7 @@ class CombinedRows(Event, frozen=True, tag="combined-rows"):
 
 
 class JobEnded(Event, frozen=True, tag="job-ended"):
-    """A job has ended. Byte counts cover encoded observations and pairs, without protocol overhead."""
+    """A job has ended. Byte counts cover encoded observations and map output, without protocol overhead."""
 
     job: str
     """The job's id."""

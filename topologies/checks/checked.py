@@ -57,7 +57,7 @@ class Checked(Displayed, msgspec.Struct, frozen=True):
     triggers: tuple[str, ...] = ()
     """The faults whose times depend on the run."""
     motion: tuple[str, ...] = ()
-    """The range of channels and the tracks of devices. Hops count every pair that is ever in range."""
+    """The range of channels and the tracks of devices. Hops count every link that is ever in range."""
     assumed: tuple[str, ...] = ()
     """The texts of the assumptions in `diagnostics`."""
     code: tuple[Code, ...] = ()

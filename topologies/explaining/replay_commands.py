@@ -19,11 +19,11 @@ def during(start_s: float, end_s: float) -> tuple[str, ...]:
     """The options for a period, with a margin that shows what led to it.
 
     >>> during(7.995526, 8.750378)
-    ('--from', '7.8', '--to', '8.9')
+    ('--since', '7.8', '--until', '8.9')
     """
     from_s = max(0, floor(10 * start_s) - 1) / 10
     to_s = (ceil(10 * end_s) + 1) / 10
-    return "--from", f"{from_s:.10g}", "--to", f"{to_s:.10g}"
+    return "--since", f"{from_s:.10g}", "--until", f"{to_s:.10g}"
 
 
 def of_reason(reason: Reason) -> tuple[str, ...]:

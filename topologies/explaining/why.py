@@ -108,7 +108,7 @@ class Why(Displayed, msgspec.Struct, frozen=True, kw_only=True):
             yield f"  watch: {replay_command(self.run, *of_reason(reason), *flags)}"
         rest = reasons[most:]
         if rest:
-            yield f"and {sum(reason.count for reason in rest):,} for {len(rest)} more reasons (--all)"
+            yield f"and {sum(reason.count for reason in rest):,} for {len(rest)} more reasons (--details)"
 
     def _event_lines(self) -> Iterator[str]:
         for event, command in zip_longest(self.events, self.replays):

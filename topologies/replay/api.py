@@ -181,7 +181,7 @@ def _story(run: Run, selection: Selection, say: Callable[[str], None], *, trust:
     diagnostics = list(warnings)
     if shortened:
         covered = f"the replay covers {run_span(*window)} of a run of {run_time(manifest.duration_s)}"
-        diagnostics.append(rules.PARTIAL_REPLAY(covered, "To see another time, use --from and --to."))
+        diagnostics.append(rules.PARTIAL_REPLAY(covered, "To see another time, use --since and --until."))
     diagnostics += _truncated_files(run, history, is_log_complete=is_log_complete)
     diagnostics += _gaps(excerpt, landmarks, selection, manifest)
     return Story(
@@ -234,7 +234,7 @@ def _gaps(excerpt: Excerpt, steps: list[Step], selection: Selection, run: Manife
         yield rules.PARTIAL_REPLAY(
             f"{excerpt.offered - len(entries):,} of {excerpt.offered:,} messages and steps are left out; "
             f"the replay is complete from {periods}",
-            "To see others, use --from, --to, --observation, --key, --election or --device.",
+            "To see others, use --since, --until, --observation, --key, --election or --device.",
         )
     omitted = steps[bounds.ENTRIES_MAX :]
     if omitted:
@@ -251,12 +251,12 @@ def _gaps(excerpt: Excerpt, steps: list[Step], selection: Selection, run: Manife
 
 def _checked(selection: Selection, manifest: Manifest) -> Selection:
     """The selection with devices by their names in the trace."""
-    for flag, t_s in (("--from", selection.from_s), ("--to", selection.to_s)):
+    for flag, t_s in (("--since", selection.from_s), ("--until", selection.to_s)):
         if t_s is not None and not (isfinite(t_s) and t_s >= 0):
             raise InputError(f"{t_s:g} is not a time of the run", key=flag, hint="give seconds from 0 on")
     end_s = manifest.duration_s if selection.to_s is None else min(selection.to_s, manifest.duration_s)
     if (selection.from_s or 0.0) > end_s:
-        raise InputError(f"{selection.from_s:g} s is after the end, which is at {end_s:g} s", key="--from")
+        raise InputError(f"{selection.from_s:g} s is after the end, which is at {end_s:g} s", key="--since")
     if selection.key == "":
         raise InputError("is empty", key="--key", hint="give a key, or a pattern such as 'obs:{cam3}:*'")
     if selection.device is not None:

@@ -54,7 +54,7 @@ def mermaid(story: Story) -> str:
         if len(body) >= MERMAID_ARROWS_MAX or characters > MERMAID_CHARACTERS_MAX:
             rest = len(story.entries) - shown
             left_out = f"{rest:,} more entries from {entry.t_s:.6f} s on are left out."
-            notes.append(f"{left_out} Use --from and --to.")
+            notes.append(f"{left_out} Use --since and --until.")
             break
         lines = _mermaid_lines(entry, lane)
         body += lines

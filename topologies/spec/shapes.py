@@ -467,7 +467,7 @@ class Plain(Shape, frozen=True, tag="plain", kw_only=True):
     """Your own hosts for `live` and `up`, without sensors, hub or sink."""
 
     hosts: tuple[str, ...] = ()
-    """The host names. Every pair has a link, and no host forwards. Without this key, the network consists of
+    """The host names. Any two have a link, and no host forwards. Without this key, the network consists of
     the `[[link]]` tables, and hosts forward along fixed routes.
     """
 

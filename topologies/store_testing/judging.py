@@ -43,7 +43,7 @@ def judge_safety(stage: StageResult) -> None:
         message = f"the checker gave up on key {check.undecided_keys[0]}, because too many calls overlap"
         stage.verdict = "undecided"
         stage.problem = Problem(
-            "search-limit", message, "repeat the test with fewer --nodes or another --seed"
+            "search-limit", message, "repeat the test with fewer --hosts or another --seed"
         )
 
 

@@ -174,7 +174,7 @@ def _chosen_stages(settings: Settings) -> list[str]:
     if settings.node_count == 1:
         for name in ("lossy", "partitions"):
             if name in settings.stages:
-                raise InputError(f"{name} needs at least two nodes", key="--stage", hint="raise --nodes")
+                raise InputError(f"{name} needs at least two nodes", key="--stage", hint="raise --hosts")
             if name in names:
                 names.remove(name)
     if settings.duplicates and "lossy" not in names:
@@ -183,7 +183,7 @@ def _chosen_stages(settings: Settings) -> list[str]:
         )
     if settings.require_failover and settings.node_count < FAILOVER_NODES_MIN:
         raise InputError(
-            "failover needs at least three nodes", key="--require-failover", hint="raise --nodes"
+            "failover needs at least three nodes", key="--require-failover", hint="raise --hosts"
         )
     if settings.require_failover and "partitions" not in names:
         raise InputError(

@@ -13,7 +13,7 @@ from birdhouse.cli.analysis.data import with_table_options
 from birdhouse.cli.analysis.several_inputs import SeveralInputs
 from birdhouse.cli.diagnostics import with_diagnostics
 from birdhouse.cli.group import Commands
-from birdhouse.cli.options import JsonOption
+from birdhouse.cli.options import EXECUTION, OUTPUT, JsonOption
 from birdhouse.cli.startup import loading
 from birdhouse.cli.tokens import (
     DEFAULT_URL,
@@ -95,12 +95,21 @@ SinceOption = Annotated[
 UntilOption = Annotated[str | None, typer.Option(metavar="TIME", help="Read only before this time.")]
 FormatOption = Annotated[Format, typer.Option("--format", help="Format of the result.")]
 OutOption = Annotated[Path | None, typer.Option(help="Write the result to this file.")]
-RowsOption = Annotated[int, typer.Option(metavar="N", min=1, help="Maximum number of rows in a table.")]
-PlotOption = Annotated[Path | None, typer.Option(help="Also plot the result to this .svg or .png file.")]
-PlotColumnOption = Annotated[
-    list[str] | None, typer.Option(metavar="NAME", help="The column to plot; repeatable. Default: the mean.")
+RowsOption = Annotated[
+    int, typer.Option(metavar="N", min=1, help="Maximum number of rows in a table.", rich_help_panel=OUTPUT)
 ]
-PlotUnitOption = Annotated[str, typer.Option(metavar="UNIT", help="The plot's unit, if the input has none.")]
+PlotOption = Annotated[
+    Path | None, typer.Option(metavar="FILE", help="Also plot the result to this .svg or .png file.")
+]
+PlotColumnOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        metavar="NAME", help="The column to plot; repeatable. Default: the mean.", rich_help_panel=OUTPUT
+    ),
+]
+PlotUnitOption = Annotated[
+    str, typer.Option(metavar="UNIT", help="The plot's unit, if the input has none.", rich_help_panel=OUTPUT)
+]
 
 
 @app.command(cls=SeveralInputs, epilog=ROOT_NOTE)
@@ -111,7 +120,9 @@ def run(
     settings: SetOption = None,
     executor: Annotated[
         Executor | None,
-        typer.Option(help="Default: birdhouse (the running network), or local with --input."),
+        typer.Option(
+            help="Default: birdhouse (the running network), or local with --input.", rich_help_panel=EXECUTION
+        ),
     ] = None,
     inputs: InputOption = None,
     since: SinceOption = None,
@@ -122,9 +133,15 @@ def run(
     token_file: TokenFileOption = None,
     ca: CaOption = None,
     workers: Annotated[
-        int, typer.Option(metavar="N", min=1, help="Number of workers in a local Dask cluster.")
+        int,
+        typer.Option(
+            metavar="N", min=1, help="Number of workers in a local Dask cluster.", rich_help_panel=EXECUTION
+        ),
     ] = 2,
-    scheduler: Annotated[str, typer.Option(metavar="ADDRESS", help="Use this running Dask scheduler.")] = "",
+    scheduler: Annotated[
+        str,
+        typer.Option(metavar="ADDRESS", help="Use this running Dask scheduler.", rich_help_panel=EXECUTION),
+    ] = "",
     form: FormatOption = Format.table,
     out: OutOption = None,
     plot: PlotOption = None,

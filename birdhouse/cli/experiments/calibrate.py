@@ -14,7 +14,12 @@ from birdhouse.cli.options import JsonOption
 from birdhouse.cli.settings import parse_seconds
 
 ColumnOption = Annotated[
-    str | None, typer.Option(metavar="NAME", help="The column's heading, if it is not recognised.")
+    str | None,
+    typer.Option(
+        metavar="NAME",
+        help="The column's heading, if it is not recognised.",
+        rich_help_panel="Columns of a table",
+    ),
 ]
 
 
@@ -50,7 +55,13 @@ def calibrate(
     time_column: ColumnOption = None,
     gateway_column: ColumnOption = None,
     chart: Annotated[
-        Path | None, typer.Option(help="An SVG or PNG file for the charts. Default: <log>-calibration.svg.")
+        Path | None,
+        typer.Option(
+            "--plot",
+            "--chart",
+            metavar="FILE",
+            help="An SVG or PNG file for the charts. Default: <log>-calibration.svg.",
+        ),
     ] = None,
     as_json: JsonOption = False,
 ) -> None:

@@ -9,9 +9,11 @@ import typer
 
 from birdhouse.cli.diagnostics import print_json_result, print_notes, with_diagnostics
 from birdhouse.cli.options import (
+    EXECUTION,
     EXIT_UNMET,
-    AllOption,
+    STUDIES,
     ArchitecturesOption,
+    DetailsOption,
     DilationOption,
     FabricName,
     JsonOption,
@@ -30,7 +32,7 @@ if TYPE_CHECKING:
     from topologies.studies.campaigns.results import Campaign
 
 FAULTS_SHOWN = 3
-"""A schedule with more faults than this is printed only with `--all`."""
+"""A schedule with more faults than this is printed only with `--details`."""
 
 
 @with_diagnostics
@@ -61,11 +63,17 @@ def campaign(
     kill: Annotated[
         int | None,
         typer.Option(
-            metavar="K", min=1, help="Replace the spec's faults with 0, 1, ... K crashes, as in compare."
+            metavar="K",
+            min=1,
+            help="Replace the spec's faults with 0, 1, ... K crashes, as in compare.",
+            rich_help_panel=STUDIES,
         ),
     ] = None,
     shrink: Annotated[
-        int, typer.Option(metavar="N", min=0, help="Number of distinct failures to minimize.")
+        int,
+        typer.Option(
+            metavar="N", min=0, help="Number of distinct failures to minimize.", rich_help_panel=STUDIES
+        ),
     ] = 3,
     figure: Annotated[
         str | None,
@@ -74,11 +82,15 @@ def campaign(
             help="The metric in a sweep's charts: a column of summary.csv, "
             "scheduled, delivery, survivability, reachable, "
             "availability, storage_availability, safe or passed.",
+            rich_help_panel=STUDIES,
         ),
     ] = None,
     workers: WorkersOption = None,
     scheduler: Annotated[
-        str, typer.Option(metavar="ADDRESS", help="Run on this Dask scheduler's workers.")
+        str,
+        typer.Option(
+            metavar="ADDRESS", help="Run on this Dask scheduler's workers.", rich_help_panel=EXECUTION
+        ),
     ] = "",
     timeout: Annotated[
         float,
@@ -86,12 +98,13 @@ def campaign(
             metavar="SECONDS",
             parser=parse_seconds,
             help="Time limit per simulation; exceeding it is an error.",
+            rich_help_panel=EXECUTION,
         ),
     ] = 600,
     out: OutOption = None,
     as_json: JsonOption = False,
     with_report: ReportOption = True,
-    show_all: AllOption = False,
+    show_all: DetailsOption = False,
     dilation: DilationOption = None,
 ) -> None:
     """Run many seeds and fault schedules, and reduce failing runs to the fewest faults.

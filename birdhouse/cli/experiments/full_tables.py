@@ -1,4 +1,4 @@
-"""The tables that `compare --all` prints."""
+"""The tables that `compare --details` prints."""
 
 from __future__ import annotations
 

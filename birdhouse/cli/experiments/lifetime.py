@@ -6,8 +6,8 @@ import msgspec
 
 from birdhouse.cli.diagnostics import print_json_result, print_notes, with_diagnostics
 from birdhouse.cli.options import (
-    AllOption,
     ArchitecturesOption,
+    DetailsOption,
     JsonOption,
     OutOption,
     ReportOption,
@@ -30,7 +30,7 @@ def lifetime(
     out: OutOption = None,
     as_json: JsonOption = False,
     with_report: ReportOption = True,
-    show_all: AllOption = False,
+    show_all: DetailsOption = False,
 ) -> None:
     """Project a network over years, with batteries, sun, frost, wear and repairs."""
     from birdhouse.cli.experiments.one_screen import one_screen

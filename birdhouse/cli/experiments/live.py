@@ -14,9 +14,9 @@ import topologies
 from birdhouse.cli.diagnostics import print_json_result, with_diagnostics
 from birdhouse.cli.options import (
     ArchitectureOption,
+    DeviceArgument,
     DilationOption,
     JsonOption,
-    NodeArgument,
     OptionalSpec,
     SeedOption,
     SetOption,
@@ -52,7 +52,12 @@ def up(
     as_json: JsonOption = False,
     keep: Annotated[
         Path | None,
-        typer.Option(metavar="FOLDER", help="Keep the stored data in this folder, and resume from it."),
+        typer.Option(
+            "--dir",
+            "--keep",
+            metavar="FOLDER",
+            help="Keep the stored data in this folder, and resume from it.",
+        ),
     ] = None,
     dilation: DilationOption = None,
 ) -> None:
@@ -121,7 +126,10 @@ def _add_fault_options() -> None:
             name,
             inspect.Parameter.KEYWORD_ONLY,
             default=None,
-            annotation=Annotated[parameter.type | None, typer.Option(help=parameter.description)],
+            annotation=Annotated[
+                parameter.type | None,
+                typer.Option(help=parameter.description, rich_help_panel="For some kinds of fault"),
+            ],
         )
         for name, parameter in PARAMETERS.items()
         if name not in signature.parameters
@@ -133,7 +141,7 @@ _add_fault_options()
 
 
 def exec_(
-    node: NodeArgument,
+    node: DeviceArgument,
     command: Annotated[list[str], typer.Argument(metavar="COMMAND")],
     in_run: RunOption = None,
 ) -> None:
@@ -146,7 +154,7 @@ def exec_(
 
 
 def logs(
-    node: NodeArgument,
+    node: DeviceArgument,
     in_run: RunOption = None,
     dead_letters: Annotated[
         bool,

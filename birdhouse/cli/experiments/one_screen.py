@@ -11,7 +11,7 @@ from topologies.results import Row
 
 ANSWER_LINES_MAX = 16
 TABLE_LINES_MIN = 7
-MORE = "--all shows the rest."
+MORE = "--details shows the rest."
 _FIXED_LINES = 4
 """Two blank lines, `MORE` and the last line."""
 _TABLE_FRAME_LINES = 2

@@ -1,4 +1,4 @@
-"""Prints the outcome of `run` and `compare`: one screen, or with `--all` every table."""
+"""Prints the outcome of `run` and `compare`: one screen, or with `--details` every table."""
 
 from __future__ import annotations
 

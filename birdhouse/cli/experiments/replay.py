@@ -42,6 +42,7 @@ def replay(
     from_s: Annotated[
         float | None,
         typer.Option(
+            "--since",
             "--from",
             metavar="TIME",
             parser=parse_seconds,
@@ -50,7 +51,9 @@ def replay(
     ] = None,
     to_s: Annotated[
         float | None,
-        typer.Option("--to", metavar="TIME", parser=parse_seconds, help="Omit messages sent later."),
+        typer.Option(
+            "--until", "--to", metavar="TIME", parser=parse_seconds, help="Omit messages sent later."
+        ),
     ] = None,
     kind: Annotated[Format, typer.Option("--format", help="The output format.")] = Format.html,
     out: Annotated[

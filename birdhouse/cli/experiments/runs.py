@@ -10,9 +10,11 @@ import typer
 import topologies
 from birdhouse.cli.diagnostics import print_json_result, with_diagnostics
 from birdhouse.cli.options import (
-    AllOption,
+    EXECUTION,
+    STUDIES,
     ArchitectureOption,
     ArchitecturesOption,
+    DetailsOption,
     DilationOption,
     FabricOption,
     JsonOption,
@@ -47,7 +49,7 @@ def run(
     messages: MessagesOption = False,
     as_json: JsonOption = False,
     with_report: ReportOption = True,
-    show_all: AllOption = False,
+    show_all: DetailsOption = False,
     dilation: DilationOption = None,
 ) -> None:
     """Run one architecture of a spec."""
@@ -95,12 +97,15 @@ def compare(
             "the measurement window. Any device except sinks and storage hosts can crash. "
             "Each seed tests one set of devices: every set if --seeds allows, otherwise a weighted sample. "
             "With two or more seeds, the sample includes the hub.",
+            rich_help_panel=STUDIES,
         ),
     ] = None,
     targeted: Annotated[
         bool,
         typer.Option(
-            "--targeted", help="With --kill: crash the busiest devices, the same in every architecture."
+            "--targeted",
+            help="With --kill: crash the busiest devices, the same in every architecture.",
+            rich_help_panel=STUDIES,
         ),
     ] = False,
     pcap: PcapOption = False,
@@ -108,10 +113,13 @@ def compare(
     as_json: JsonOption = False,
     with_report: ReportOption = True,
     repeat_late: Annotated[
-        bool, typer.Option(help="Repeat a run that is invalid because this machine was too slow.")
+        bool,
+        typer.Option(
+            help="Repeat a run that is invalid because this machine was too slow.", rich_help_panel=EXECUTION
+        ),
     ] = True,
     workers: WorkersOption = None,
-    show_all: AllOption = False,
+    show_all: DetailsOption = False,
     dilation: DilationOption = None,
     robust: Annotated[
         bool,
@@ -119,14 +127,24 @@ def compare(
             "--robust",
             help="Test whether the winner depends on an assumption that you did not set, such as "
             "frame loss or route repair time. Simulates 5 seeds per case unless --seeds is 2 or more.",
+            rich_help_panel=STUDIES,
         ),
     ] = False,
     figure: Annotated[
         str | None,
-        typer.Option(metavar="NAME", help="The column of summary.csv that a sweep's curves show."),
+        typer.Option(
+            metavar="NAME",
+            help="The column of summary.csv that a sweep's curves show.",
+            rich_help_panel=STUDIES,
+        ),
     ] = None,
     plot: Annotated[
-        Path | None, typer.Option(metavar="FILE", help="Save a sweep's chart as an .svg, .png or .pdf file.")
+        Path | None,
+        typer.Option(
+            metavar="FILE",
+            help="Save a sweep's chart as an .svg, .png or .pdf file.",
+            rich_help_panel=STUDIES,
+        ),
     ] = None,
 ) -> None:
     """Run all architectures of a spec on the same network and compare them."""
@@ -176,7 +194,7 @@ def compare(
 def report(
     folders: Annotated[
         list[Path],
-        typer.Argument(metavar="DIR", help="Runs, comparisons, or one campaign or lifetime study."),
+        typer.Argument(metavar="FOLDER", help="Runs, comparisons, or one campaign or lifetime study."),
     ],
     out: Annotated[Path | None, typer.Option(help="Default: report.html in the first folder.")] = None,
 ) -> None:

@@ -43,7 +43,7 @@ def why(
         typer.Option("--test", help="Search for a fix, and simulate the run without each suspected fault."),
     ] = False,
     trust: TrustOption = False,
-    everything: Annotated[bool, typer.Option("--all", help="Show every reason.")] = False,
+    everything: Annotated[bool, typer.Option("--details", "--all", help="Show every reason.")] = False,
     as_json: JsonOption = False,
     budget: Annotated[
         float,
@@ -108,7 +108,7 @@ def _print_overview(answers: Sequence[Why]) -> None:
     for answer in answers:
         _print_wrapped(f"{Path(answer.run).name}: {answer.answer}")
     print_notes()
-    print(f"Name one run for its details, such as {answers[0].run}, or use --all.")
+    print(f"Name one run for its details, such as {answers[0].run}, or use --details.")
 
 
 def _with_headline(answer: Why, run: Run) -> Why:

@@ -26,15 +26,18 @@ app = typer.Typer(
     no_args_is_help=True,
 )
 
-DirOption = Annotated[Path, typer.Option("--dir", metavar="DIR", help="The administrator's folder.")]
-DeadlineOption = Annotated[
-    float, typer.Option("--deadline", metavar="S", min=0.1, max=86400.0, help="Seconds to wait.")
+DirOption = Annotated[Path, typer.Option("--dir", metavar="FOLDER", help="The administrator's folder.")]
+TimeoutOption = Annotated[
+    float,
+    typer.Option("--timeout", "--deadline", metavar="SECONDS", min=0.1, max=86400.0, help="Seconds to wait."),
 ]
 
 
 @app.command()
 def init(
-    folder: Annotated[Path, typer.Argument(metavar="DIR", help="The administrator's folder; new or empty.")],
+    folder: Annotated[
+        Path, typer.Argument(metavar="FOLDER", help="The administrator's folder; new or empty.")
+    ],
     hosts: Annotated[
         list[str],
         typer.Argument(
@@ -60,7 +63,7 @@ def init(
         Path | None,
         typer.Option(
             "--from",
-            metavar="DIR",
+            metavar="FOLDER",
             help="Keep the authority, tokens and settings of this service or cluster.",
         ),
     ] = None,
@@ -97,7 +100,7 @@ def init(
 @app.command()
 @with_diagnostics
 def check(
-    folder: Annotated[Path, typer.Option("--dir", metavar="DIR", help="A folder with a cluster.toml.")],
+    folder: Annotated[Path, typer.Option("--dir", metavar="FOLDER", help="A folder with a cluster.toml.")],
 ) -> None:
     """Check a cluster file and list its hosts. Changes nothing."""
     from gateway.cluster.config import FILE, load
@@ -178,7 +181,7 @@ def revoke(
     force: Annotated[
         bool, typer.Option("--force", help="Start anew, even if the store loses its majority.")
     ] = False,
-    deadline_s: DeadlineOption = 600.0,
+    deadline_s: TimeoutOption = 600.0,
 ) -> None:
     """Shut out a stolen machine's certificate and tokens, and confirm it on every host.
 
@@ -216,7 +219,7 @@ def replace(
     force: Annotated[
         bool, typer.Option("--force", help="Start anew, even if HOST runs or is being replaced.")
     ] = False,
-    deadline_s: DeadlineOption = 600.0,
+    deadline_s: TimeoutOption = 600.0,
 ) -> None:
     """Replace a machine and shut out its certificate. Repeat the command to resume."""
     from gateway.cluster.config import load

@@ -17,15 +17,17 @@ from underlay.errors import InputError
 
 _UNNAMED = ""
 """The name of a plain `--port N`, which is the first of the consecutive ports."""
+_BROKER = "Your own MQTT broker"
+_SECURITY = "Security"
 
 
-def _file(help_text: str) -> Any:
-    return typer.Option(metavar="FILE", help=help_text)
+def _file(help_text: str, panel: str) -> Any:
+    return typer.Option(metavar="FILE", help=help_text, rich_help_panel=panel)
 
 
 def serve(
     folder: Annotated[
-        Path, typer.Option("--dir", metavar="DIR", help="The folder for data, keys and settings.")
+        Path, typer.Option("--dir", metavar="FOLDER", help="The folder for data, keys and settings.")
     ] = DEFAULT_FOLDER,
     host: Annotated[
         str, typer.Option(metavar="NAME", help="Serve this machine of a cluster. Default: all on loopback.")
@@ -57,19 +59,27 @@ def serve(
     mqtt: Annotated[
         str,
         typer.Option(
-            metavar="URL", help="Subscribe to this broker instead of running one: mqtts://USER@HOST:PORT."
+            metavar="URL",
+            help="Subscribe to this broker instead of running one: mqtts://USER@HOST:PORT.",
+            rich_help_panel=_BROKER,
         ),
     ] = "",
-    mqtt_password_file: Annotated[Path | None, _file("Holds the password for that broker.")] = None,
-    mqtt_ca: Annotated[Path | None, _file("The CA certificate of that broker.")] = None,
-    mqtt_cert: Annotated[Path | None, _file("A client certificate for that broker.")] = None,
-    mqtt_key: Annotated[Path | None, _file("The key of --mqtt-cert.")] = None,
+    mqtt_password_file: Annotated[Path | None, _file("Holds the password for that broker.", _BROKER)] = None,
+    mqtt_ca: Annotated[Path | None, _file("The CA certificate of that broker.", _BROKER)] = None,
+    mqtt_cert: Annotated[Path | None, _file("A client certificate for that broker.", _BROKER)] = None,
+    mqtt_key: Annotated[Path | None, _file("The key of --mqtt-cert.", _BROKER)] = None,
     open_coap: Annotated[
         bool,
-        typer.Option("--open-coap", help="Accept CoAP from other machines, without TLS or authentication."),
+        typer.Option(
+            "--open-coap",
+            help="Accept CoAP from other machines, without TLS or authentication.",
+            rich_help_panel=_SECURITY,
+        ),
     ] = False,
-    tls_cert: Annotated[Path | None, _file("Your own certificate, for clients that use a DNS name.")] = None,
-    tls_key: Annotated[Path | None, _file("The key of --tls-cert.")] = None,
+    tls_cert: Annotated[
+        Path | None, _file("Your own certificate, for clients that use a DNS name.", _SECURITY)
+    ] = None,
+    tls_key: Annotated[Path | None, _file("The key of --tls-cert.", _SECURITY)] = None,
     as_json: Annotated[bool, typer.Option("--json", help="When ready, print the URLs as JSON.")] = False,
 ) -> None:
     """Serve the gateway, the store and the dashboard for real sensors, until Ctrl-C."""

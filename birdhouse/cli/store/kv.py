@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 app = typer.Typer(
     name="kv",
     cls=Commands,
-    help="Serve and use a replicated key-value store on this machine, without root.",
+    help="Serve and use a replicated key-value store, without root. `kv test` tests your own store.",
     no_args_is_help=True,
 )
 
@@ -56,7 +56,7 @@ DirOption = Annotated[
     Path,
     typer.Option(
         "--dir",
-        metavar="DIR",
+        metavar="FOLDER",
         help=f"The store's folder. {SERVICE_FOLDER} replaces the default if only that exists.",
         callback=_existing_store,
     ),
@@ -67,9 +67,16 @@ AtOption = Annotated[
         "--at", metavar="HOST=IP", help="A storage host of a running network, instead of --dir; repeatable."
     ),
 ]
-DeadlineOption = Annotated[
+TimeoutOption = Annotated[
     float,
-    typer.Option("--deadline", metavar="S", min=0.1, max=3600.0, help="Seconds to wait for completion."),
+    typer.Option(
+        "--timeout",
+        "--deadline",
+        metavar="SECONDS",
+        min=0.1,
+        max=3600.0,
+        help="Seconds to wait for completion.",
+    ),
 ]
 KeyArgument = Annotated[str, typer.Argument(metavar="KEY")]
 GroupArgument = Annotated[str, typer.Argument(metavar="GROUP", help="Such as g2.")]
@@ -90,7 +97,7 @@ def serve(
         typer.Option(metavar="N", min=1, help="Replicas per group. Default: 3, or 2 for primary-backup."),
     ] = None,
     folder: Annotated[
-        Path, typer.Option("--dir", metavar="DIR", help="The store's folder.")
+        Path, typer.Option("--dir", metavar="FOLDER", help="The store's folder.")
     ] = DEFAULT_FOLDER,
     port: Annotated[
         int | None, typer.Option(help="First of the hosts' consecutive Redis ports. Default: 7001.")
@@ -150,7 +157,7 @@ def check(
     folder: DirOption = DEFAULT_FOLDER,
     at: AtOption = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
-    deadline_s: DeadlineOption = 3600.0,
+    deadline_s: TimeoutOption = 3600.0,
 ) -> None:
     """Compare the replicas' data now. Exit code 1 unless all were compared and are equal.
 
@@ -169,7 +176,7 @@ def get(
     folder: DirOption = DEFAULT_FOLDER,
     at: AtOption = None,
     stale: Annotated[bool, typer.Option("--stale", help="Read from any replica; may be outdated.")] = False,
-    deadline_s: DeadlineOption = 10.0,
+    deadline_s: TimeoutOption = 10.0,
 ) -> None:
     """Print a value. Exit code 1 if the key does not exist."""
     from gateway.service import kv_commands
@@ -191,7 +198,7 @@ def put(
     value: Annotated[str, typer.Argument(metavar="VALUE|@FILE", help="@- is standard input.")],
     folder: DirOption = DEFAULT_FOLDER,
     at: AtOption = None,
-    deadline_s: DeadlineOption = 10.0,
+    deadline_s: TimeoutOption = 10.0,
 ) -> None:
     """Write a value and wait until it is replicated and durable."""
     from kv import service
@@ -205,7 +212,7 @@ def delete(
     keys: Annotated[list[str], typer.Argument(metavar="KEY")],
     folder: DirOption = DEFAULT_FOLDER,
     at: AtOption = None,
-    deadline_s: DeadlineOption = 10.0,
+    deadline_s: TimeoutOption = 10.0,
 ) -> None:
     """Delete keys and print how many existed."""
     from gateway.service import kv_commands
@@ -248,7 +255,7 @@ def move(
     group: GroupArgument,
     folder: DirOption = DEFAULT_FOLDER,
     at: AtOption = None,
-    deadline_s: DeadlineOption = 60.0,
+    deadline_s: TimeoutOption = 60.0,
 ) -> None:
     """Move slots to a group and wait until it serves them."""
     from kv import service
@@ -263,7 +270,7 @@ def join(
     hosts: Annotated[list[str], typer.Argument(metavar="HOST", help="Such as store6; created if new.")],
     folder: DirOption = DEFAULT_FOLDER,
     at: AtOption = None,
-    deadline_s: DeadlineOption = 60.0,
+    deadline_s: TimeoutOption = 60.0,
 ) -> None:
     """Add a group and wait until it serves its share of the slots."""
     from kv import service
@@ -278,7 +285,7 @@ def leave(
     group: GroupArgument,
     folder: DirOption = DEFAULT_FOLDER,
     at: AtOption = None,
-    deadline_s: DeadlineOption = 60.0,
+    deadline_s: TimeoutOption = 60.0,
 ) -> None:
     """Remove a group and wait until the other groups serve its slots."""
     from kv import service
@@ -293,7 +300,7 @@ def replace(
     old: Annotated[str, typer.Argument(metavar="HOST", help="The host to remove, running or not.")],
     new: Annotated[str | None, typer.Argument(metavar="NEW", show_default=False)] = None,
     folder: DirOption = DEFAULT_FOLDER,
-    deadline_s: DeadlineOption = 60.0,
+    deadline_s: TimeoutOption = 60.0,
 ) -> None:
     """Replace a host and wait until the new one has caught up and votes."""
     from kv import service
@@ -313,7 +320,12 @@ def backup(
     deadline_s: Annotated[
         float,
         typer.Option(
-            "--deadline", metavar="S", min=0.1, max=3600.0, help="Seconds to wait for hosts and leaders."
+            "--timeout",
+            "--deadline",
+            metavar="SECONDS",
+            min=0.1,
+            max=3600.0,
+            help="Seconds to wait for hosts and leaders.",
         ),
     ] = 30.0,
 ) -> None:
@@ -331,7 +343,7 @@ def restore(
     file: Annotated[Path, typer.Argument(metavar="FILE", help="A file from `birdhouse kv backup`.")],
     folder: Annotated[
         Path,
-        typer.Option("--dir", metavar="DIR", help="A new or empty folder, or that of `birdhouse serve`."),
+        typer.Option("--dir", metavar="FOLDER", help="A new or empty folder, or that of `birdhouse serve`."),
     ] = DEFAULT_FOLDER,
     kind: Annotated[KindName | None, typer.Option(help="Kind of the new store.")] = None,
     hosts: Annotated[int | None, typer.Option(metavar="N", min=1, help="Number of hosts.")] = None,

@@ -33,7 +33,17 @@ def check_store(
             help="calm, lossy, partitions, crashes, power-cut or all; repeatable. Default: the first three.",
         ),
     ] = None,
-    nodes: Annotated[int, typer.Option(metavar="N", min=1, max=31, help="Number of nodes.")] = 3,
+    nodes: Annotated[
+        int,
+        typer.Option(
+            "--hosts",
+            "--nodes",
+            metavar="N",
+            min=1,
+            max=31,
+            help="Number of hosts. Each runs one node of your store.",
+        ),
+    ] = 3,
     seed: Annotated[
         int,
         typer.Option(
@@ -49,7 +59,7 @@ def check_store(
     duration: Annotated[
         float,
         typer.Option(
-            metavar="S",
+            metavar="SECONDS",
             parser=_seconds_up_to(600),
             help="Scales all stages: the default ones take about 15 times as long. More explores more.",
         ),
@@ -57,7 +67,7 @@ def check_store(
     patience: Annotated[
         float,
         typer.Option(
-            metavar="S",
+            metavar="SECONDS",
             parser=_seconds_up_to(3600),
             help="Seconds that the store may take to start, or to recover.",
         ),

@@ -51,3 +51,54 @@ def test_a_senseless_columns_is_ignored(columns):
         CliRunner().invoke(app, ["list", "faults"], env={"COLUMNS": width}) for width in (columns, "160")
     ]
     assert listed[0].stdout == listed[1].stdout != ""
+
+
+def help_of(command):
+    return CliRunner().invoke(app, [*command.split(), "--help"], env={"COLUMNS": "200"}).stdout
+
+
+def parsed(path, arguments):
+    command = ROOT
+    for word in path.split():
+        command = command.commands[word]
+    return command.make_context(path, arguments.split()).params
+
+
+@pytest.mark.parametrize(
+    ("command", "arguments", "former", "current"),
+    [
+        ("calibrate", "ping.log {} fit.svg", "--chart", "--plot"),
+        ("up", "{}=data", "--keep", "--dir"),
+        ("compare", "{}", "--all", "--details"),
+        ("why", "run {}", "--all", "--details"),
+        ("replay", "run {} 2min", "--from", "--since"),
+        ("replay", "run {} 2min", "--to", "--until"),
+        ("kv test", "{} 5 -- store", "--nodes", "--hosts"),
+        ("kv get", "key {} 3", "--deadline", "--timeout"),
+        ("cluster revoke", "barn --dir farm {} 3", "--deadline", "--timeout"),
+    ],
+)
+def test_a_former_flag_works_but_is_not_shown(command, arguments, former, current):
+    assert parsed(command, arguments.format(former)) == parsed(command, arguments.format(current))
+    shown = re.findall(r"--[\w-]+", help_of(command))
+    assert current in shown
+    assert former not in shown
+
+
+def test_values_and_other_programs_flags_are_not_renamed():
+    values = parsed("kv test", "--link nodes store --nodes 5")
+    assert (values["link"], list(values["command"])) == ("nodes", ["store", "--nodes", "5"])
+
+
+def test_everyday_options_come_first():
+    rows = re.findall(r"(?m)^(?:[A-Z][\w ]+:$|  --[\w-]+)", help_of("job run"))
+    expected = ["Options:", "  --input", "  --plot", "Execution:", "  --executor", "Warnings:", "  --strict"]
+    assert [row for row in rows if row in expected] == expected
+
+
+def test_a_short_list_of_options_has_one_heading():
+    assert re.findall(r"(?m)^(\w+):$", help_of("diff")) == ["Arguments", "Options"]
+
+
+def test_the_first_help_mentions_kv_test():
+    assert "kv test" in help_of("")

@@ -169,7 +169,7 @@ def test_wrong_input_leaves_no_new_folder_and_deletes_no_old_one():
 
 @pytest.mark.parametrize("error", [RunFailed("ether"), InputError("no such program"), OSError("full")])
 def test_a_network_that_fails_keeps_its_data_and_says_where(error):
-    with pytest.raises(RunFailed, match=r"--keep runs/x-1\.failed"):
+    with pytest.raises(RunFailed, match=r"--dir runs/x-1\.failed"):
         store_and_raise(temporary_folder("x"), error)
     with kept_folder(Path("runs/x-1.failed")) as folder:
         assert (folder.path / "disk").read_text() == "acknowledged"

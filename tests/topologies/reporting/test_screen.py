@@ -98,12 +98,12 @@ def test_the_table_has_eight_rows_and_all_has_the_others(tmp_path, monkeypatch):
     assert rows[0].startswith("on-time rate")
     assert rows[-1].startswith("verdict")
     assert "scheduled" not in text
-    text = birdhouse("run --all --no-report --out all", SPEC + CRASH + JOB, tmp_path, monkeypatch)
+    text = birdhouse("run --details --no-report --out all", SPEC + CRASH + JOB, tmp_path, monkeypatch)
     assert row(text, "scheduled") == [str(topologies.load("out").table()[0]["scheduled"])]
 
 
 def test_all_prints_the_other_tables_and_still_opens_with_the_answer(tmp_path, monkeypatch):
-    text = birdhouse("run --all --no-report", SPEC + CRASH + JOB, tmp_path, monkeypatch)
+    text = birdhouse("run --details --no-report", SPEC + CRASH + JOB, tmp_path, monkeypatch)
     assert "While the hub was down" in text
     assert "job hourly, run on the stored data" in text
     assert text.startswith("Star delivered")

@@ -124,7 +124,7 @@ def test_an_impossible_factor_is_refused(tmp_path, text, words):
 
 def test_kept_data_cannot_be_dilated(tmp_path):
     experiment = build_experiment(parse_spec(SMALL + "fabric.dilation = 2"), "unconfirmed")
-    with pytest.raises(InputError, match="--keep"):
+    with pytest.raises(InputError, match="--dir"):
         keep_up(experiment, "ether", cli=False, say=print, keep=tmp_path / "kept")
     assert not (tmp_path / "kept").exists()
 

@@ -159,7 +159,7 @@ def test_work_is_kept_beside_a_folder_that_was_filled_meanwhile(tmp_path):
 def test_a_store_test_keeps_its_finished_stages_without_a_verdict(stop_at, tmp_path):
     store = Path(__file__).parents[1] / "store_testing" / "primary_store.py"
     stop_at("topologies.store_testing.runner._run_stage", 2)
-    options = ["--nodes=2", "--link=ideal", "--duration=0.1", "--patience=60", f"--out={tmp_path}"]
+    options = ["--hosts=2", "--link=ideal", "--duration=0.1", "--patience=60", f"--out={tmp_path}"]
     result = CliRunner().invoke(app, ["kv", "test", *options, "--", sys.executable, str(store)])
     assert result.exit_code == 130, result.output
     assert "(calm: passed); `--stage lossy,partitions`" in result.output

@@ -57,7 +57,7 @@ def test_only_the_owner_needs_no_token(tmp_path, monkeypatch):
     (tmp_path / "token").write_text(f"{TOKEN}\n")
     job, fault = json.dumps({"name": "devices"}), json.dumps({"kind": "pause", "device": "cam2"})
     requests = {("jobs", "-d", job): 201, ("faults", "--json", fault): 200, ("devices",): 200}
-    with up(tmp_path, "--token-file", "token", "--keep", "data", spec=SPEC) as system:
+    with up(tmp_path, "--token-file", "token", "--dir", "data", spec=SPEC) as system:
         assert users_of_a_job(system) == {CALLER}
         for request, success in requests.items():
             assert status(system, GUEST, *request) == 401

@@ -34,7 +34,7 @@ def get(http, path):
 @pytest.mark.parametrize("gateways", [1, 2])
 @pytest.mark.slow
 def test_acknowledged_readings_outlive_the_broker_and_the_network(tmp_path, gateways):
-    options = ("-a", "star", "--keep", "data", "--set", f"storage.gateways={gateways}")
+    options = ("-a", "star", "--dir", "data", "--set", f"storage.gateways={gateways}")
 
     def fault(kind, device):
         control.inject(parse_request({"kind": kind, "device": device}), system.run)

@@ -68,7 +68,7 @@ def test_sixty_birdhouses_lose_the_gateway_and_five_cameras_and_no_reading(tmp_p
 @pytest.mark.needs("redis-cli")
 @pytest.mark.slow
 def test_data_outlives_a_failure_a_kill_and_a_changed_spec(tmp_path):
-    spec, keep = PAXOS_SPEC.format(birdhouses=2, period_s=0.2), ("--keep", "runs/small-up-1.failed")
+    spec, keep = PAXOS_SPEC.format(birdhouses=2, period_s=0.2), ("--dir", "runs/small-up-1.failed")
     expiry = str(int(time.time()) + 86_400)
     with up(tmp_path, spec=spec) as system, system.http() as http, load(system) as first:
         await_(lambda: redis(system, "SET", "tomorrow", "v", "EXAT", expiry) == "OK")

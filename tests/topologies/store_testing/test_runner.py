@@ -171,7 +171,7 @@ def test_sigkill_leaves_no_daemon_behind(tmp_path):
     script = "(setsid sleep 600 & echo $! > new; mv new pid); sleep 600"
     birdhouse = Path(sys.executable).with_name("birdhouse")
     with subprocess.Popen(
-        [birdhouse, "kv", "test", "--nodes=1", "--", "sh", "-c", script], cwd=tmp_path
+        [birdhouse, "kv", "test", "--hosts=1", "--", "sh", "-c", script], cwd=tmp_path
     ) as run:
         until((tmp_path / "pid").exists)
         daemon = psutil.Process(int((tmp_path / "pid").read_text()))

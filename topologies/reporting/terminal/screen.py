@@ -1,6 +1,6 @@
 """What `run` and `compare` print by default: one screen that opens with the answer.
 
-The table has the most important figures, and `--all` shows the rest. If the screen is still too full, the
+The table has the most important figures, and `--details` shows the rest. If the screen is still too full, the
 least important rows and notes go first. INVALID runs, lost data and unmet expectations always stay.
 Warnings are printed elsewhere.
 
@@ -117,7 +117,7 @@ class _Content:
         notes += [line for note in self._notes for line in note.lines]
         if self._hidden_notes:
             noun = "note" if self._hidden_notes == 1 else "notes"
-            notes.append(Text(f"{self._hidden_notes} more {noun} with --all"))
+            notes.append(Text(f"{self._hidden_notes} more {noun} with --details"))
         parts = [
             [line for sentence in self._sentences for line in sentence],
             self._title,
@@ -162,7 +162,7 @@ def answer_lines(runs: Sequence[ShownRun]) -> list[Text]:
 def footer(runs: Sequence[ShownRun], folder: Path, *, folded: bool) -> list[Text]:
     """Where to read on. `why` is suggested for the run that missed the most."""
     worst = min(runs, key=lambda run: (run.row.invalid, run.row.row.get("scheduled_ratio") or 0.0))
-    lines = ["more figures: --all"] if folded else []
+    lines = ["more figures: --details"] if folded else []
     lines.append(f"reasons: birdhouse why {shlex.quote(str(worst.folder))}")
     one_line = "; ".join(lines)
     if only_traffic([run.summary for run in runs]):

@@ -1,6 +1,6 @@
 """The data folder of a network that is up: its lock, its checkpoints and its removal.
 
-A folder named by `--keep` stays. A temporary one is removed unless the network fails. Both hold the newest
+A folder named by `--dir` stays. A temporary one is removed unless the network fails. Both hold the newest
 checkpoint in `network.json`, so either can be resumed. `underlay.emulation.run.layout` places the disks in
 it.
 """
@@ -141,7 +141,7 @@ def temporary_folder(name: str) -> Iterator[DataFolder]:
 
 
 def _with_advice(error: Exception, path: Path) -> RunFailed:
-    return RunFailed(f"{error}\ndata and logs are kept; to continue, add --keep {shlex.quote(str(path))}")
+    return RunFailed(f"{error}\ndata and logs are kept; to continue, add --dir {shlex.quote(str(path))}")
 
 
 @contextmanager
@@ -225,7 +225,7 @@ def _last_checkpoint(path: Path) -> Checkpoint | None:
             raise InputError(
                 "is not empty and holds no data of `birdhouse up`",
                 file=path,
-                hint="name a new or empty folder, or one that --keep made",
+                hint="name a new or empty folder, or one that `up --dir` made",
             )
         return None
     last = record.checkpoint

@@ -66,7 +66,7 @@ def keep_up(
 
     if keep is not None and experiment.spec.fabric.dilation not in ("auto", 1):
         problem = "a dilated clock falls behind real time, so it would jump forward at the next start"
-        raise InputError(problem, key="--keep", hint="omit it, or use --dilation 1")
+        raise InputError(problem, key="--dir", hint="omit it, or use --dilation 1")
     path = keep or scratch
     unattended = scratch is not None
     if path:
@@ -94,7 +94,7 @@ def keep_up(
             say("\n  ".join(_address_lines(addresses(plan.network))))
             if not experiment.gateways and not experiment.spec.is_plain:
                 say(_NO_GATEWAY)
-            say(f"data is kept in {keep}" if keep else "data is deleted at the end; --keep FOLDER keeps it")
+            say(f"data is kept in {keep}" if keep else "data is deleted at the end; --dir FOLDER keeps it")
             if factor > 1:
                 say(f"dilation {factor:g}: a second in the network takes {factor:g} real seconds")
             say(_UP)

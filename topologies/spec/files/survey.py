@@ -34,7 +34,7 @@ class SurveySettings(Table, frozen=True, kw_only=True):
     """Where the run starts, counted from the channel's first measurement."""
     one_way: bool | None = None
     """Whether a direction without a row delivers nothing. Otherwise it is like its reverse.
-    Default: true for K7, and if most pairs have rows for both directions."""
+    Default: true for K7, and if most links have rows for both directions."""
     round_s: Seconds | None = None
     """A sender's rows within this time are one round, and a receiver without a row in it heard nothing.
     With 0, each value holds until its link's next row. Default: 60 for K7, else 0."""

@@ -76,7 +76,7 @@ else:
 
 
 class CommonLossSettings(LossKeys, frozen=True, kw_only=True):
-    """The loss of each sender that all its receivers share. It is a part of each pair's `loss_ratio`."""
+    """The loss of each sender that all its receivers share. It is a part of each direction's `loss_ratio`."""
 
 
 class PairLossSettings(LossKeys, frozen=True, kw_only=True):

@@ -71,7 +71,7 @@ class SignalSettings(Table, frozen=True, kw_only=True):
     exponent: Annotated[float, Meta(ge=1, le=10)] | None = None
     """The path loss exponent: 2 in free space, 3 to 4 with obstacles."""
     shadowing_db: Annotated[float, Meta(ge=0, le=30)] | None = None
-    """Standard deviation of the shadowing loss, drawn once for each pair of devices."""
+    """Standard deviation of the shadowing loss, drawn once for any two devices."""
     rates: tuple[tuple[Decibels, Annotated[float, Meta(ge=1e-4, le=1)]], ...] | None = None
     """Steps of the rate, as `[dB above the sensitivity, share of rate_kbps]`."""
     environment: Environment | None = None

@@ -33,7 +33,7 @@ _NO_FIX = {
 
 
 class Fix(msgspec.Struct, frozen=True):
-    """A confirmed change. Each pair holds the means over the fresh seeds, before and after the change."""
+    """A confirmed change. Each tuple holds the means over the fresh seeds, before and after the change."""
 
     settings: dict[str, Any]
     arguments: str

@@ -163,7 +163,7 @@ class _Search:
         command = ["birdhouse", "compare", self._run.folder / "spec.toml", "--fabric", "simulation"]
         command += ["--architecture", self._experiment.name, "--seed", self._fresh_seeds[0], "--seeds", SEEDS]
         if self._figure != "scheduled_ratio":  # The short table may leave out any other row.
-            command.append("--all")
+            command.append("--details")
         if self._confirming_s:
             command += ["--set", f"duration_s={self._confirming_s}"]
         return shlex.join(map(str, command))
