@@ -18,7 +18,7 @@ from itertools import combinations
 from random import Random
 from statistics import fmean, median
 
-from edge.gossip import GossipConfig, GossipPeer
+from edge.gossip import GossipConfig, Plumtree
 from edge.observation import Observation, ObservationId, Observed
 from underlay.faults import Crash
 from underlay.links.link import LinkSpec
@@ -48,7 +48,7 @@ def gossip_plan(links: Sequence[Link], seed: int, duration_s: float, **knobs: ob
         duration_s=duration_s,
         network=network,
         devices={
-            device: DevicePlan((NodePlan("gossip", partial(GossipPeer, GossipConfig(peers, **knobs)), 7000),))  # type: ignore[arg-type]
+            device: DevicePlan((NodePlan("gossip", partial(Plumtree, GossipConfig(peers, **knobs)), 7000),))  # type: ignore[arg-type]
             for device, peers in network.neighbours().items()
         },
         route_convergence_s=None,
@@ -98,9 +98,9 @@ def arrivals(records: Sequence[Record]) -> dict[str, dict[str, float]]:
     return arrivals_s
 
 
-def node_of(life: Incarnation) -> GossipPeer:
+def node_of(life: Incarnation) -> Plumtree:
     """The gossip node of a device that is up."""
-    assert isinstance(life.node, GossipPeer)
+    assert isinstance(life.node, Plumtree)
     return life.node
 
 

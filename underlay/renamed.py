@@ -53,6 +53,7 @@ RENAMED = {
     "edge.datasets": "edge.sensors.datasets",
     "edge.deduplication": "edge.queues.deduplication",
     "edge.delivery_queue": "edge.queues.delivery_queue",
+    "edge.gossip.peer": "edge.gossip.plumtree",
     "edge.recordings": "edge.sensors.recordings",
     "edge.sensor": "edge.sensors.sensor",
     "edge.sleep": "edge.sleeping.cycle",
@@ -350,7 +351,13 @@ RENAMED = {
 }
 
 MOVED_NAMES = {
+    "edge.gossip.anti_entropy": {
+        "edge.gossip.repair": ["REPAIR_SHARE_MAX"],
+        "edge.gossip.serving": ["SERVED_MAX", "TRANSFERS_MAX", "TRANSFER_IDLE_EXCHANGES"],
+    },
+    "edge.gossip.channel": {"edge.gossip.channel_digests": ["CONSISTENT_MAX"]},
     "edge.gossip.fetch": {"edge.gossip.source": ["QUEUEING_S"]},
+    "edge.gossip.overlay": {"edge.gossip.anti_entropy": ["ANNOUNCE"], "edge.gossip.repair": ["FETCH"]},
     "gateway.devices.recovery": {"gateway.storage.series.ends": ["PAGE_KEYS"]},
     "gateway.ingest.http.body_reader": {"underlay.hosting.uploads": ["SMALL_BYTES"]},
     "gateway.imports.server.writer": {"gateway.imports.server.planning": ["BATCH_READINGS_MAX"]},

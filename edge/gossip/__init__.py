@@ -4,18 +4,21 @@ An *item* is one observation, and a *stream* is the numbered items from one inca
 item fits in one datagram. A large item is announced with an *offer*, and fetched in chunks. A *digest* lists
 the items that a node has. A *leaf* is a device that does not forward other devices' items.
 
-Start at `peer`, with its `messages` and `config`. The node is built in layers. From the bottom, each with the
-modules that keep its state:
+Start at `plumtree`, which is the node, with its `messages` and `config`. `Plumtree.on_gossip` handles the
+main message. The node owns these helpers:
 
-- Plumtree's grafting and pruning: `overlay`, with `tree` and `speed_groups`
-- Broadcasts and relays on a shared channel: `channel`, with `relay`, `outbox` and `requests`
-- Announcements and repair: `anti_entropy`, with `fetch`, `agenda` and `source`
-- Noticing losses on a quiet network: `checking`
-- Offering pictures, and fetching them on demand: `offers`, `on_demand`
-- Publishing, forwarding and delivering: `peer`, with `item_store`
+- When is IHAVE sent, and what does it list? `anti_entropy`, with `digests` and `channel_digests`
+- When is GRAFT sent, and to whom? `repair`, with `fetch`, `agenda` and `source`
+- How is it answered? `serving`
+- How is a dead edge found and replaced? `overlay`, with `tree`
+- Who repeats a broadcast on a shared channel? `channel`, with `relay`, `outbox` and `requests`
+- How does a quiet network notice a loss? `checking`
+- What if a picture's offer is lost, and who fetches the picture? `offers`, `on_demand`
+- What does a node keep, and how does it reach the sink? `retention`, with `item_store`; `delivery`
+- Who takes the items of a sleeping device, which runs `sleeper` instead? `handovers`, with `custody`
 
-A sleeping device runs `sleeper` instead, and a neighbour keeps its data in `custody`. `frames` tells payload
-from control traffic in real packets.
+Each module states its own timers and limits, and `speed_groups` keeps separate timers for fast and slow
+links. `addresses` names the neighbours' nodes. `frames` tells payload from control traffic in real packets.
 """
 
 from importlib import import_module
@@ -24,13 +27,13 @@ from typing import TYPE_CHECKING
 from edge.gossip.config import GossipConfig
 
 if TYPE_CHECKING:
-    from edge.gossip.peer import GossipPeer
+    from edge.gossip.plumtree import GossipPeer, Plumtree
 else:
     # Every spec needs the settings, but few commands need the protocol.
     def __getattr__(name: str) -> object:
-        if name == "GossipPeer":
-            return import_module("edge.gossip.peer").GossipPeer
+        if name in ("GossipPeer", "Plumtree"):
+            return import_module("edge.gossip.plumtree").Plumtree
         raise AttributeError(f"module 'edge.gossip' has no attribute {name!r}")
 
 
-__all__ = ["GossipConfig", "GossipPeer"]
+__all__ = ["GossipConfig", "GossipPeer", "Plumtree"]

@@ -1,7 +1,7 @@
 """Decides when to request missing items, and from which neighbour. This state machine does no I/O.
 
-An *item* is one observation. The *tree* is the edges over which new items are pushed (`overlay`). For a large
-item, only an `Offer` is pushed, which gives its number of chunks (`messages`).
+An *item* is one observation. The *tree* is the edges over which new items are pushed (`plumtree`). For a
+large item, only an `Offer` is pushed, which gives its number of chunks (`messages`).
 
 A small item is requested once the tree is later than usual. A large item is requested in chunks, within a
 window per neighbour (`source`).

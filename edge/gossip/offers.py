@@ -1,11 +1,11 @@
-"""The fifth layer of the gossip node: repeats the offer of a large item to neighbours that do not react.
+"""Repeats the offer of a large item to neighbours that do not react.
 
 An *item* is one observation. An *offer* announces an item that must be fetched in chunks (`messages`). It is
-pushed to the *eager* neighbours, which form the broadcast tree (`overlay`).
+pushed to the *eager* neighbours, which form the broadcast tree (`plumtree`).
 
 Digests list only complete items. So a digest repairs a lost offer only after this device has fetched the
 whole item, and that delay can recur at each hop. An offer is much smaller than its item, so a few needless
-repetitions cost little.
+repetitions cost little. The first comes after about `graft_timeout_s`, and the wait then doubles.
 """
 
 from __future__ import annotations
@@ -14,10 +14,13 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from edge.gossip.checking import Checking
+from edge.gossip.addresses import address_of
+from edge.gossip.channel import OnChannel
 from edge.gossip.config import GossipConfig
 from edge.gossip.fetch import MISSING_MAX
+from edge.gossip.item_store import ItemStore
 from edge.gossip.messages import ItemId, Offer
+from edge.gossip.tree import Tree
 from underlay.node import Context
 from underlay.retry import RetryPolicy
 from underlay.support.bounded import BoundedMap
@@ -35,35 +38,40 @@ class _PendingOffer:
     repeats: int = 0
 
 
-class Offering(Checking):
+class Offering:
     """Tracks the offers that this node has pushed."""
 
-    def __init__(self, config: GossipConfig) -> None:
-        super().__init__(config)
+    def __init__(self, config: GossipConfig, item_store: ItemStore, tree: Tree, channel: OnChannel) -> None:
+        self._config = config
+        self._item_store = item_store
+        self._tree = tree
+        self._channel = channel
         self._offered = BoundedMap[ItemId, _PendingOffer](MISSING_MAX)
         self._offer_policy = RetryPolicy(floor_s=config.graft_timeout_s, ceiling_s=config.timeout_max_s)
 
-    def _on_offer_pushed(self, ctx: Context, offer: Offer, source: str | None) -> None:
+    def on_pushed(self, ctx: Context, offer: Offer, source: str | None) -> None:
+        """Schedule the first repetition of an offer."""
         # A repetition is not eager, because a duplicate would prune the edge.
         repetition = replace(offer, eager=False)
         self._offered.put(offer.item, _PendingOffer(repetition, source))
         if source is not None:
-            self._on_aware(source, offer.item)
+            self.on_aware(source, offer.item)
         ctx.set_timer((OFFER, offer.item), self._offer_policy.pause_s(0, ctx.rng))
 
-    def _on_aware(self, peer: str, key: ItemId) -> None:
+    def on_aware(self, peer: str, key: ItemId) -> None:
+        """Note that `peer` knows of the item, so that it needs no repetition."""
         if key in self._offered:
             self._offered[key].aware.add(peer)
 
-    def _repeat_offer(self, ctx: Context, key: ItemId) -> None:
+    def repeat(self, ctx: Context, key: ItemId) -> None:
         pending = self._offered.pop(key, None)
-        if pending is None or self.item_store.has_tombstone(key):
+        if pending is None or self._item_store.has_tombstone(key):
             return
-        for peer in self.tree.eager:
+        for peer in self._tree.eager:
             if peer not in pending.aware:
-                ctx.send(self._address_of(peer), pending.offer)
-        if not pending.aware.issuperset(self.config.on_channel):
-            self._relay(ctx, pending.offer, pending.source)
+                ctx.send(address_of(ctx, peer), pending.offer)
+        if not pending.aware.issuperset(self._config.on_channel):
+            self._channel.spread(ctx, pending.offer, pending.source)
         pending.repeats += 1
         if pending.repeats < REPEATS_MAX:
             self._offered.put(key, pending)

@@ -1,34 +1,24 @@
-"""The first layer of the gossip node: maintains the tree with GRAFT and PRUNE, and replaces dead edges.
+"""Keeps a gossip node attached to the tree: grafts and prunes edges, and replaces the dead ones.
 
-Flooding sends each item over every edge, although a tree would reach everybody. Plumtree lets the traffic
-find that tree. An edge is *eager* if new items are pushed over it, and *lazy* if it carries only digests and
-repairs. A node that is pushed the same item twice has found a cycle, so it sends PRUNE on the edge that
-delivered second, and both ends make that edge lazy. What remains are the edges that delivered first.
-
-For example, a, b and c are all eager with each other, and a publishes. b and c get the item from a, and push
-it to each other. Both copies are duplicates, so b-c becomes lazy, and the next item costs two messages
-instead of four. If a-c fails later, c hears from b's digests what it lacks, and sends GRAFT to make b-c eager
-again. A wrong prune therefore delays items but loses none.
-
-`channel` extends it with broadcasts, `anti_entropy` with repair, `checking` with failure detection for quiet
-networks, and `peer` with forwarding and delivery. Edge state is in `tree`.
+Plumtree expects a membership protocol to report failed neighbours. This module does that job. If an eager
+neighbour is silent for too long (`tree`), it is *probed* with a digest that demands a reply, and so are
+`PROBES` lazy neighbours. If it does not reply within `SpeedGroup.probe_timeout`, the lazy neighbour that has
+delivered most in the meantime takes its place.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection
 from math import inf
 
+from edge.gossip.addresses import address_of
 from edge.gossip.config import GossipConfig
-from edge.gossip.fetch import FetchScheduler
+from edge.gossip.digests import digest
 from edge.gossip.item_store import ItemStore
-from edge.gossip.messages import GOSSIP_PROTOCOL, STREAMS_MAX, Graft, IHave, Prune, StreamId
-from edge.gossip.speed_groups import SpeedGroup
+from edge.gossip.messages import STREAMS_MAX, Graft, Prune
+from edge.gossip.speed_groups import SpeedGroups
 from edge.gossip.tree import Tree
-from underlay.node import Address, Context, Node
+from underlay.node import Context
 
-ANNOUNCE = "announce"
-FETCH = "fetch"
 WATCH = "watch"
 PROBES = 3
 """Number of lazy neighbours to probe when an eager one is silent."""
@@ -36,49 +26,37 @@ _PROBES_AT_START = 2
 _WATCH_DELAY_MIN_S = 0.05
 
 
-class Overlay(Node):
-    """Manages the edges. It also holds the state that its subclasses share."""
+class Overlay:
+    """Sends the messages and runs the timer that maintain the edges in `tree`."""
 
-    protocol = GOSSIP_PROTOCOL
-
-    def __init__(self, config: GossipConfig) -> None:
-        self.config = config
-        self.item_store = ItemStore(config.memory_bytes)
-        self.fetch = FetchScheduler(config)
-        self.tree: Tree
-        self.groups = self.fetch.groups
-        self._stream = StreamId("", 0)
-        self._next_number = 0
+    def __init__(self, config: GossipConfig, item_store: ItemStore, groups: SpeedGroups, tree: Tree) -> None:
+        self._config = config
+        self._item_store = item_store
+        self._groups = groups
+        self.tree = tree
+        self.alert_until_s = inf
+        """From this time on the node is calm (`checking`): it announces rarely, and watches no edges."""
         self._replacements: dict[str, int] = {}
         """Lazy neighbour -> items that it delivered first while an eager neighbour was suspected."""
-        self._watch_s = self._fetch_s = inf
-        self._replies: dict[str, tuple[float, int]] = {}
-        """Neighbour -> earliest time of the next reply to a differing digest, and the replies so far."""
-        self._name = ""
-        self._alert_until_s = inf
-        """From this time on the node is calm (`checking`): it announces rarely, and watches no edges."""
+        self._watch_s = inf
 
-    def on_start(self, ctx: Context) -> None:
-        _, _, self._name = ctx.address.partition("/")
-        self._stream = StreamId(ctx.device, ctx.rng.getrandbits(32))
-        if self.config.quiet:
-            self._alert_until_s = ctx.now + self.config.quiet.alert_s
-        self.tree = Tree(self.config, ctx.now, ctx.rng)
+    def join(self, ctx: Context) -> None:
+        """Graft the first edges."""
+        if self._config.quiet:
+            self.stay_alert(ctx.now + self._config.quiet.alert_s)
         for index, peer in enumerate(self.tree.initial_eager(ctx.device)):
-            self._attach(ctx, peer, probe=index < _PROBES_AT_START)
-        for group in self.groups.all:
-            ctx.set_timer((ANNOUNCE, group.number), group.interval_s * ctx.rng.random())
+            self.graft(ctx, peer, probe=index < _PROBES_AT_START)
 
-    def _attach(self, ctx: Context, peer: str, *, probe: bool) -> None:
+    def graft(self, ctx: Context, peer: str, *, probe: bool) -> None:
         """Graft the edge to a neighbour. With `probe`, also probe the neighbour."""
         if not self.tree.attach(peer, ctx.now):
             return
-        ctx.send(self._address_of(peer), Graft((), eager=True))
+        ctx.send(address_of(ctx, peer), Graft((), eager=True))
         if probe:
-            self._probe(ctx, peer)
-        self._schedule_watch(ctx, self._next_check_s())
+            self.probe(ctx, peer)
+        self.watch_edges(ctx)
 
-    def _prune(self, ctx: Context, peer: str) -> None:
+    def prune(self, ctx: Context, peer: str) -> None:
         """Make the edge lazy at both ends.
 
         The Prune is repeated at most once per second, or once per `exchange_s` if that is longer.
@@ -87,15 +65,49 @@ class Overlay(Node):
         if edge.eager or ctx.now - edge.pruned_s > max(1.0, edge.exchange_s):
             edge.pruned_s = ctx.now
             self.tree.detach(peer)
-            ctx.send(self._address_of(peer), Prune())
+            ctx.send(address_of(ctx, peer), Prune())
 
-    def _on_prune(self, ctx: Context, peer: str) -> None:
-        if peer in self.tree.edges:
-            self.tree.detach(peer)
-            if not self.tree.eager:
-                self._schedule_watch(ctx, ctx.now + self._answer_s(peer))
+    def refuse_graft(self, ctx: Context, peer: str) -> None:
+        """Tell the neighbour that the edge stays lazy."""
+        self.tree.edges[peer].pruned_s = ctx.now
+        ctx.send(address_of(ctx, peer), Prune())
 
-    def _watch(self, ctx: Context) -> None:
+    def rejoin_soon(self, ctx: Context, pruned_by: str) -> None:
+        """Look for a new edge after a probe's timeout, because the last eager one was pruned."""
+        self._schedule_watch(ctx, ctx.now + self._answer_s(pruned_by))
+
+    def probe(self, ctx: Context, peer: str) -> None:
+        """Send a digest that demands a reply, to check liveness and get missing items."""
+        self.tree.on_probe_sent(peer, ctx.now)
+        newest = self._item_store.changed_since(-inf, STREAMS_MAX)
+        ctx.send(address_of(ctx, peer), digest(self._item_store, self._groups.of(peer), newest, answer=True))
+
+    def on_heard(self, peer: str, now: float) -> None:
+        """Record a message over an edge, and the response time if it answers a probe."""
+        answer_s = self.tree.on_heard(peer, now)
+        if answer_s is not None:
+            self._groups.of(peer).probe_timeout.on_answer(answer_s)
+
+    def on_item(self, ctx: Context, peer: str, now: float) -> None:
+        """Record an item or an offer from the peer, which ends the silence of an eager edge."""
+        if peer in self.tree.eager:
+            self._schedule_watch(ctx, self.tree.on_item(peer, now))
+
+    def note_candidate(self, peer: str, *, first_copies: int) -> None:
+        """Note that a lazy neighbour is alive or delivered first, so it could replace a suspected one."""
+        is_lazy = peer in self.tree.edges and peer not in self.tree.eager
+        if is_lazy and self.tree.any_suspected():
+            self._replacements[peer] = self._replacements.get(peer, 0) + first_copies
+
+    def stay_alert(self, until_s: float) -> None:
+        """Use the timers of a busy network until this time."""
+        self.alert_until_s = until_s
+
+    def watch_edges(self, ctx: Context) -> None:
+        """Set the timer for the next silence or probe that can time out."""
+        self._schedule_watch(ctx, self.tree.next_check_s(self._answer_s))
+
+    def watch(self, ctx: Context) -> None:
         """Probe silent neighbours, and replace those that have not replied."""
         now = ctx.now
         tree = self.tree
@@ -104,8 +116,8 @@ class Overlay(Node):
         suspects = tree.suspects(now)
         for peer in suspects:
             # Graft again, because a restarted neighbour has forgotten the edge.
-            ctx.send(self._address_of(peer), Graft((), eager=True))
-            self._probe(ctx, peer)
+            ctx.send(address_of(ctx, peer), Graft((), eager=True))
+            self.probe(ctx, peer)
         if suspects or dead_peers:
             # Unless an edge is dead, probe only over links at least as fast as the slowest suspect's. An idle
             # fast edge is suspected so often that the probes would fill a slower link.
@@ -114,60 +126,36 @@ class Overlay(Node):
                 now, PROBES, lazy_only=True, among=lambda peer: self._exchange_s(peer) <= slowest_s
             )
             for peer in lazy_peers:
-                self._probe(ctx, peer)
+                self.probe(ctx, peer)
         if dead_peers:
             for _ in dead_peers:
-                self._replace(ctx)
+                self.replace_edge(ctx)
         elif not tree.eager:
-            self._replace(ctx)
+            self.replace_edge(ctx)
         if not tree.any_suspected():
             self._replacements.clear()
-        self._schedule_watch(ctx, self._next_check_s())
+        self.watch_edges(ctx)
 
-    def _replace(self, ctx: Context) -> None:
+    def replace_edge(self, ctx: Context) -> None:
         """Replace a dead edge, preferring the neighbour that delivered most during the silence."""
         while self._replacements:
             peer = max(self._replacements, key=lambda peer: self._replacements[peer])
             del self._replacements[peer]
             if peer not in self.tree.eager:
-                self._attach(ctx, peer, probe=True)
+                self.graft(ctx, peer, probe=True)
                 return
         if not self.tree.eager:
             for peer in self.tree.next_turn(ctx.now, 1, lazy_only=True):
-                self._attach(ctx, peer, probe=True)
+                self.graft(ctx, peer, probe=True)
 
     def _schedule_watch(self, ctx: Context, due_s: float) -> None:
-        """Call `_watch` at `due_s` at the latest, unless the node is calm."""
-        if due_s < self._watch_s and ctx.now < self._alert_until_s:
+        """Call `watch` at `due_s` at the latest, unless the node is calm."""
+        if due_s < self._watch_s and ctx.now < self.alert_until_s:
             self._watch_s = max(due_s, ctx.now + _WATCH_DELAY_MIN_S)
             ctx.set_timer(WATCH, self._watch_s - ctx.now)
 
-    def _next_check_s(self) -> float:
-        return self.tree.next_check_s(self._answer_s)
-
     def _exchange_s(self, peer: str) -> float:
-        return self.groups.of(peer).config.exchange_s
+        return self._groups.of(peer).config.exchange_s
 
     def _answer_s(self, peer: str) -> float:
-        return self.groups.of(peer).probe_timeout.timeout_s
-
-    def _heard(self, peer: str, now: float) -> None:
-        """Record a message from the peer, and the response time if it answers a probe."""
-        if peer not in self.tree.edges:
-            return
-        answer_s = self.tree.on_heard(peer, now)
-        if answer_s is not None:
-            self.groups.of(peer).probe_timeout.on_answer(answer_s)
-
-    def _probe(self, ctx: Context, peer: str) -> None:
-        """Send a digest that demands a reply, to check liveness and get missing items."""
-        self.tree.on_probe_sent(peer, ctx.now)
-        newest = self.item_store.changed_since(-inf, STREAMS_MAX)
-        ctx.send(self._address_of(peer), self._digest(self.groups.of(peer), newest, answer=True))
-
-    def _digest(self, group: SpeedGroup, listed: Collection[StreamId], *, answer: bool = False) -> IHave:
-        late_ms = round(1e3 * group.lateness.timeout_s)
-        return IHave(self.item_store.digest(listed), self.item_store.rest(listed), late_ms, answer)
-
-    def _address_of(self, peer: str) -> Address:
-        return f"{peer}/{self._name}"
+        return self._groups.of(peer).probe_timeout.timeout_s

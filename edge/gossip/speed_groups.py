@@ -3,6 +3,10 @@
 A hub with one neighbour on LoRa may send it a digest every few minutes. If that interval held for its Wi-Fi
 neighbours too, a lost frame there would go unnoticed for as long. So the neighbours are in *groups* of
 similar speed. Each group has its own announcements and measures its own delays. Most devices have one group.
+
+Both timeouts of a group start at `graft_timeout_s`, and then follow the measured delays (`underlay.retry`).
+They are at least `TIMEOUT_S_MIN` and `exchange_s`, and at most `timeout_max_s`, unless the link needs more.
+`topologies.planning.architectures.gossip` forms the groups, and derives their settings from the links.
 """
 
 from __future__ import annotations

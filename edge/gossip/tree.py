@@ -1,7 +1,7 @@
 """One node's eager and lazy edges on point-to-point links. It sends no messages.
 
 New observations (*items*) are pushed over *eager* edges. *Lazy* edges carry only digests and repairs
-(`overlay`).
+(`plumtree`).
 
 Plumtree (SRDS 2007) leaves the initial tree and failure detection to a membership protocol. Here the
 neighbours are the devices in range, and these rules apply:
@@ -11,6 +11,9 @@ neighbours are the devices in range, and these rules apply:
   `eager_max` allows. Other networks get a forest, which announcements then join.
 - A silent edge is suspected after `SUSPECT_AFTER_GAPS` mean gaps. For Poisson arrivals, that is a false alarm
   once in e^6 = 400 gaps. The edge is dead if a probe also gets no reply.
+- The tolerated silence is at least `SILENCE_MIN_S` and two exchanges. It doubles with each answered probe, up
+  to `timeout_max_s`. The mean gap needs a few seconds of traffic to adapt.
+- A dead neighbour is tried again after `RETRY_MIN_S`. That pause doubles up to `retry_max_s`.
 """
 
 from __future__ import annotations

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from functools import partial
 from itertools import pairwise
 
-from edge.gossip import GossipConfig, GossipPeer
+from edge.gossip import GossipConfig, Plumtree
 from edge.observation import Observation, ObservationId, Observed
 from underlay.faults import AnyFault
 from underlay.links.link import LinkSpec
@@ -54,7 +54,7 @@ class GossipNetwork:
             duration_s=1e9,
             network=bare.network,
             devices={
-                device: DevicePlan((NodePlan("gossip", partial(GossipPeer, config), 7000),))
+                device: DevicePlan((NodePlan("gossip", partial(Plumtree, config), 7000),))
                 for device, config in configs(bare.network, **knobs).items()
             },
             faults=bare.faults,
@@ -78,10 +78,10 @@ class GossipNetwork:
         """Let time pass."""
         self.world.run_until(self.world.now + seconds)
 
-    def peer(self, device: str) -> GossipPeer:
+    def peer(self, device: str) -> Plumtree:
         """The node of a device that is up."""
         node = self.world.node(f"{device}/gossip")
-        assert isinstance(node, GossipPeer)
+        assert isinstance(node, Plumtree)
         return node
 
     def hashes(self) -> set[int]:

@@ -7,10 +7,10 @@ from hypothesis import strategies as st
 
 from edge.gossip import GossipConfig
 from edge.gossip.agenda import Agenda
-from edge.gossip.anti_entropy import _bits
 from edge.gossip.fetch import FetchScheduler
 from edge.gossip.item_store import ItemStore
 from edge.gossip.messages import ItemId, StreamId
+from edge.gossip.serving import _bits
 from edge.gossip.tree import Tree
 from tests.steps import steps
 

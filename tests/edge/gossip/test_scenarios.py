@@ -8,7 +8,7 @@ from itertools import combinations
 
 import pytest
 
-from edge.gossip import GossipConfig, GossipPeer
+from edge.gossip import GossipConfig, Plumtree
 from edge.observation import Observation, ObservationId, Observed
 from tests.edge.busy_sink import BusySink
 from tests.edge.gossip.networks import RADIO, WIFI_EDGE, WIRE, GossipNetwork, line
@@ -215,10 +215,10 @@ def test_memory_is_bounded_and_what_was_evicted_is_not_asked_for() -> None:
 def test_items_wait_in_the_item_store_while_the_sink_is_busy(memory_bytes: int, kept: int) -> None:
     """They are all stored afterwards, except those that were evicted, which are traced as gone."""
     devices: dict[str, dict[str, Callable[[], Node]]] = {
-        name: {"gossip": partial(GossipPeer, GossipConfig(("hub",)))} for name in ("cam1", "cam2")
+        name: {"gossip": partial(Plumtree, GossipConfig(("hub",)))} for name in ("cam1", "cam2")
     }
     hub = GossipConfig(("cam1", "cam2"), deliver_to="sink", memory_bytes=memory_bytes)
-    devices["hub"] = {"gossip": partial(GossipPeer, hub), "sink": partial(BusySink, (0.0, 100.0))}
+    devices["hub"] = {"gossip": partial(Plumtree, hub), "sink": partial(BusySink, (0.0, 100.0))}
     world = World(plan_of(devices, [("cam1", "hub"), ("cam2", "hub")], duration_s=200.0))
     for n in range(180):
         device = f"cam{1 + n % 2}"

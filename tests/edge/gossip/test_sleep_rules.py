@@ -6,9 +6,10 @@ import pytest
 from msgspec.structs import replace
 
 from edge.events import Discarded, Evicted
+from edge.gossip.config import GossipConfig
 from edge.gossip.custody import Custody
 from edge.gossip.messages import ITEMS_MAX, Handover, Receipt
-from edge.gossip.peer import GossipConfig, GossipPeer
+from edge.gossip.plumtree import Plumtree
 from edge.gossip.sleeper import (
     RESEND,
     RETURN_WAKES,
@@ -32,7 +33,7 @@ PHOTOGRAPH = reading(9, 2500)
 class Neighbour(ScriptedContext):
     def __init__(self, store=None, deliver_to="sink", **settings):
         config = GossipConfig((), deliver_to=deliver_to, sleepers=frozenset({"cam"}), **settings)
-        super().__init__(GossipPeer(config), "a/gossip", store=store)
+        super().__init__(Plumtree(config), "a/gossip", store=store)
 
     def receive(self, messages):
         self.tell(*messages, sender="cam/gossip")

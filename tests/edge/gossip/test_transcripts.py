@@ -12,7 +12,7 @@ from random import Random
 
 import pytest
 
-from edge.gossip import GossipConfig, GossipPeer
+from edge.gossip import GossipConfig, Plumtree
 from edge.gossip.messages import Gossip, Graft, IHave, ItemId, Offer, Prune, Want
 from edge.observation import Observation, ObservationId, Observed
 from tests.edge.gossip.networks import WIRE, GossipNetwork, line
@@ -157,7 +157,7 @@ def test_unknown_senders_and_malformed_observations_are_ignored() -> None:
     gossip = Log(line("a", "b"))
     gossip.run(0.2)
     peer = gossip.peer("b")
-    stream = gossip.peer("a")._stream
+    stream = gossip.peer("a").stream
     gossip.world.inject(
         "b/gossip", Gossip(ItemId(stream, 0), 0, 1, 1, True, b"junk"), sender="mallory/gossip"
     )
@@ -187,7 +187,7 @@ def test_items_from_before_and_after_a_restart_are_distinct() -> None:
 def test_config_is_public() -> None:
     """What builders of experiments use."""
     observation = Observation(ObservationId("a", 0), "motion", 0.0, 0.0, b"")
-    assert GossipPeer(GossipConfig(("b",))).protocol.types
+    assert Plumtree(GossipConfig(("b",))).protocol.types
     assert Observed(observation).transport == "local"
 
 

@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from birdhouse.cli.experiments.catalogue import examples
-from edge.gossip.peer import GossipConfig
+from edge.gossip.config import GossipConfig
 from tests.topologies.planning.plans import SMALL, changed, simulated
 from topologies.network.topology import build_topology
 from topologies.planning.architectures.gossip import channel_turn_s, deploy, intervals, part_sizes

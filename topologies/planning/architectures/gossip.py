@@ -22,11 +22,12 @@ from edge.gossip.config import (
     CONTROL_BYTES,
     WINDOW_PARTS_MAX,
     WINDOW_PARTS_MIN,
+    GossipConfig,
     Speed,
     window_parts_for,
 )
 from edge.gossip.frames import carries_payload
-from edge.gossip.peer import GossipConfig, GossipPeer
+from edge.gossip.plumtree import Plumtree
 from edge.gossip.sleeper import GossipSleeper, SleeperConfig, Uplink
 from edge.gossip.speed_groups import TIMEOUT_S_MIN
 from edge.viewers.gossip import GossipViewers
@@ -75,7 +76,7 @@ def deploy(experiment: Experiment) -> Deployment:
         if device in overlay.uplinks:
             node = experiment.sleeping_node(device, partial(GossipSleeper, overlay.sleeper_config(device)))
         else:
-            node = experiment.node(partial(GossipPeer, overlay.peer_config(device)))
+            node = experiment.node(partial(Plumtree, overlay.peer_config(device)))
         devices[device] = DevicePlan(nodes=(node, *overlay.viewers_nodes(device)))
     return Deployment(devices, partial(carries_payload, port=PORTS[experiment.architecture]))
 
