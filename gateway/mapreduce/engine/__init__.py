@@ -1,6 +1,7 @@
 """The distributed engine: a coordinator on the gateway and a worker on each storage host.
 
 Start with `messages`, then read `coordinator` and `worker`. `deployment` places them on devices.
+docs/algorithms/mapreduce.md explains the algorithm.
 
 - Which gateway has a job? `rpc` finds it, and `replies` combines the coordinators' answers.
 - How is a job accepted, and how does it survive a crash? `submission`; `job_log`.
@@ -8,6 +9,7 @@ Start with `messages`, then read `coordinator` and `worker`. `deployment` places
 - Must a finished map task run again? `map_review`.
 - Which task runs next, and where? `schedule`, from `job_state` and `workers`.
 - What does a worker do? `attempts`. Its input comes from `split_reader` and `series_scan`, or `shuffle`.
+- What does a map task need besides its records? `split_metadata`.
 - What if a replica of the input has wrong data? `replica_watch`.
 - How are the status and the result read? `queries` and `chunks`.
 - When are results deleted? `query_copies` for those of SQL, and `leftovers` for what failures leave.

@@ -17,10 +17,6 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 
-import msgspec
-from msgspec.structs import replace
-
-from edge.sensors.datasets import SENSOR_UNITS
 from gateway.mapreduce.compute.scratch import NO_RECORD, Scratch, read_progress
 from gateway.mapreduce.compute.tasks import (
     SAMPLES_MAX,
@@ -32,7 +28,7 @@ from gateway.mapreduce.compute.tasks import (
     map_task,
     reduce_task,
 )
-from gateway.mapreduce.engine.map_review import targets_of
+from gateway.mapreduce.engine.map_review import amended_request, experiment_facts
 from gateway.mapreduce.engine.messages import (
     DoMap,
     DoReduce,
@@ -47,19 +43,14 @@ from gateway.mapreduce.engine.messages import (
 )
 from gateway.mapreduce.engine.query_copies import EXPIRY_S, is_query
 from gateway.mapreduce.engine.shuffle import Fetcher
+from gateway.mapreduce.engine.split_metadata import SplitMetadata
 from gateway.mapreduce.engine.split_reader import SplitReader
-from gateway.mapreduce.model.facts import Facts
-from gateway.mapreduce.model.inputs import TABLES, FileSplit, RangeSplit, StoreSplit
+from gateway.mapreduce.model.inputs import FileSplit, StoreSplit
 from gateway.mapreduce.model.job import JobSource
-from gateway.storage.import_records.catalogue import read_catalogue, tables_of
-from gateway.storage.import_records.tables import ImportedTable
 from gateway.storage.reader import problem_of
-from gateway.storage.script import Script, run_script
 from kv.client import Client, Reply
 from kv.operations import Command
-from kv.slots import slot_of
 from underlay.node import Address, Context, Work, device_of
-from underlay.support.bounded import BoundedMap
 
 CHUNK_BYTES = 24 * 1024
 """Size of a result chunk, which is one value in the store."""
@@ -89,8 +80,7 @@ class Resources:
     record_cost_s: float
     ended: Callable[[Context, Report], None]
     """Called once per attempt, unless the attempt is stopped first."""
-    catalogues: BoundedMap[str, tuple[ImportedTable, ...]] = field(default_factory=lambda: BoundedMap(2))
-    """The imported tables, cached by job, so that a job's tasks read the catalogue only once."""
+    metadata: SplitMetadata = field(default_factory=SplitMetadata)
 
 
 class MapAttempt:
@@ -128,35 +118,18 @@ class MapAttempt:
         self._reader = SplitReader(
             resources.client, split, nearest, job.pattern, resources.scratch, name, on_read
         )
-        if isinstance(split, RangeSplit) and split.ranges and split.ranges.whole_rows:
-            run_script(ctx, resources.client, self._imported_tables(split), self._on_tables)
-        else:
-            self._reader.start(ctx)
+        resources.metadata.fetch(ctx, resources.client, self.id.job, split, self._on_metadata)
 
-    def _imported_tables(self, split: RangeSplit) -> Script[list[ImportedTable]]:
-        """The tables. Event logs, and tables without a device in the split, list no devices."""
-        catalogues = self._resources.catalogues
-        if self.id.job not in catalogues:
-            entries = yield from read_catalogue()
-            catalogues.put(self.id.job, tables_of(entries))
-        slots = [bounds for part in split.parts for bounds in part.slots]
-        tables = []
-        for table in catalogues[self.id.job]:
-            device_slots = (slot_of(device.encode()) for device in table.devices)
-            is_in_split = any(first <= slot <= last for slot in device_slots for first, last in slots)
-            has_rows = is_in_split and table.layout.shape == "readings"
-            tables.append(table if has_rows else msgspec.structs.replace(table, devices={}))
-        return tables
-
-    def _on_tables(self, ctx: Context, tables: list[ImportedTable] | None) -> None:
+    def _on_metadata(self, ctx: Context, files: Mapping[str, bytes], problem: str) -> None:
         assert self._reader is not None
         if self._reader.stopped:
             return
-        if tables is None:
-            self._resources.ended(ctx, Failed(self.id, "the store did not send its list of imports"))
-        else:
-            self._resources.scratch.append(f"{self.id}.split{TABLES}", msgspec.msgpack.encode(tables))
-            self._reader.start(ctx)
+        if problem:
+            self._resources.ended(ctx, Failed(self.id, problem))
+            return
+        for suffix, content in files.items():
+            self._resources.scratch.append(f"{self.id}.split{suffix}", content)
+        self._reader.start(ctx)
 
     def on_mapped(self, ctx: Context, mapped: Mapped) -> None:
         """Report the outcome of the task's process."""
@@ -168,7 +141,7 @@ class MapAttempt:
             self._resources.ended(ctx, Failed(self.id, reason, fatal=mapped.fatal, bad=bad))
             return
         reader, split = self._reader, self._order.split
-        facts = _without_sensor_units(mapped.facts) if self._is_experiment else mapped.facts
+        facts = experiment_facts(mapped.facts) if self._is_experiment else mapped.facts
         done = MapDone(
             attempt=self.id,
             sizes=mapped.sizes,
@@ -208,8 +181,8 @@ class MapAttempt:
             skip=frozenset(order.skip),
             budget_bytes=resources.budget_bytes,
             checks=order.checks,
-            units=targets_of(order),
         )
+        request = amended_request(request, order)
         cost_s = order.split.size * resources.record_cost_s
         ctx.run(str(self.id), Work(partial(map_task, request, resources.scratch), (), cost_s, Mapped))
 
@@ -336,19 +309,6 @@ class ReduceAttempt:
 
 def _chunk_count(size_bytes: int) -> int:
     return (size_bytes + CHUNK_BYTES - 1) // CHUNK_BYTES
-
-
-def _without_sensor_units(facts: Facts | None) -> Facts | None:
-    """Remove the unit report if it has only the known units of an experiment's built-in sensors.
-
-    Stored runs would not replay with the report.
-    """
-    if facts is None or facts.units is None or facts.units.converted:
-        return facts
-    for kind in facts.units.kinds:
-        if facts.units.stated_units_of(kind) not in ([], [SENSOR_UNITS.get(kind)]):
-            return facts
-    return replace(facts, units=None).or_none()
 
 
 def _samples(bad: tuple[BadRecord, ...]) -> tuple[BadRecord, ...]:

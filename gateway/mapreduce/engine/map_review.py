@@ -1,14 +1,17 @@
 """Tells the coordinator whether map outputs are final, or their tasks must run again with another order.
 
-The coordinator does not know the reason. It is a choice that depends on the whole input (`model.units`).
+Neither it nor the worker knows the reason, which is a choice that depends on the whole input (`model.units`).
+The coordinator uses `MapReview`, and the worker uses the functions below it.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
+from edge.sensors.datasets import SENSOR_UNITS
+from gateway.mapreduce.compute.tasks import MapRequest
 from gateway.mapreduce.engine.messages import DoConvertingMap, DoMap
 from gateway.mapreduce.model.facts import Facts, must_repeat, unit_targets
 from gateway.mapreduce.model.units import Targets
@@ -35,6 +38,21 @@ class MapReview:
         return DoConvertingMap(**asdict(order), units=self.targets)
 
 
-def targets_of(order: DoMap) -> Targets:
-    """What `MapReview.amended` has added to an order."""
-    return order.units if isinstance(order, DoConvertingMap) else ()
+def amended_request(request: MapRequest, order: DoMap) -> MapRequest:
+    """Pass on to the task's process what `MapReview.amended` has added to its order."""
+    if isinstance(order, DoConvertingMap):
+        return replace(request, units=order.units)
+    return request
+
+
+def experiment_facts(facts: Facts | None) -> Facts | None:
+    """Remove the unit report if it has only the known units of an experiment's built-in sensors.
+
+    Stored runs would not replay with the report.
+    """
+    if facts is None or facts.units is None or facts.units.converted:
+        return facts
+    for kind in facts.units.kinds:
+        if facts.units.stated_units_of(kind) not in ([], [SENSOR_UNITS.get(kind)]):
+            return facts
+    return replace(facts, units=None).or_none()

@@ -124,7 +124,7 @@ class DoMap(Message, frozen=True, array_like=True, tag=304):
 
 
 class DoConvertingMap(DoMap, frozen=True, array_like=True, tag=318):
-    """Run a map task in the units that the coordinator has chosen."""
+    """Run a map task in the units that `map_review` has chosen."""
 
     units: Targets = ()
 
