@@ -1,4 +1,4 @@
-"""Primary/backup replication with a view service that assigns the roles (docs/storage-internals.md).
+"""Primary/backup replication with a view service that assigns the roles (docs/algorithms/primary-backup.md).
 
 Start at `replica`, which switches between the roles.
 

@@ -1,4 +1,4 @@
-"""Sharding: a controller assigns slots to groups, which migrate them (docs/storage-internals.md).
+"""Sharding: a controller assigns slots to groups, which migrate them (docs/algorithms/sharding.md).
 
 Start at `config`, which defines an assignment. `server` has the nodes.
 

@@ -9,4 +9,16 @@ runs their code on trial values. No other package invents values. `model.units` 
 - What does an SQL query do? `queries`.
 - Does code expect the conversion that a table or an import has made? `expectation`, `table_watch`.
 - What follows from the trials? `model.unit_evidence`.
+
+A conversion is recognized in a single value, and in a sum, difference or ratio of two devices. If the units
+differ by a factor of 10 or more, it may include a calibration of up to 25%. For up to eight devices, it is
+recognized in a sum with small whole weights, a ratio of sums, and a plain product.
+
+Code stops if it may expect the units in which a table was written. For W and kW, that is the case if its
+factors or thresholds for two devices differ by about 10 times or more, or if it multiplies only the kW
+readings by 1000. With mixed units, it also stops if only converted readings meet a threshold, and the
+conversion moves one across it, as with 2 kW in `device = 'b' and value > 5`.
+
+For stored and exported readings, a job's trials cover 20,000 keys of a task. Otherwise, they cover `value`
+for every device that the code can tell apart.
 """
