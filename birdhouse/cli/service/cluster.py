@@ -27,9 +27,9 @@ app = typer.Typer(
 )
 
 DirOption = Annotated[Path, typer.Option("--dir", metavar="FOLDER", help="The administrator's folder.")]
-TimeoutOption = Annotated[
+DeadlineOption = Annotated[
     float,
-    typer.Option("--timeout", "--deadline", metavar="SECONDS", min=0.1, max=86400.0, help="Seconds to wait."),
+    typer.Option("--deadline", metavar="SECONDS", min=0.1, max=86400.0, help="Seconds to wait."),
 ]
 
 
@@ -181,7 +181,7 @@ def revoke(
     force: Annotated[
         bool, typer.Option("--force", help="Start anew, even if the store loses its majority.")
     ] = False,
-    deadline_s: TimeoutOption = 600.0,
+    deadline_s: DeadlineOption = 600.0,
 ) -> None:
     """Shut out a stolen machine's certificate and tokens, and confirm it on every host.
 
@@ -219,7 +219,7 @@ def replace(
     force: Annotated[
         bool, typer.Option("--force", help="Start anew, even if HOST runs or is being replaced.")
     ] = False,
-    deadline_s: TimeoutOption = 600.0,
+    deadline_s: DeadlineOption = 600.0,
 ) -> None:
     """Replace a machine and shut out its certificate. Repeat the command to resume."""
     from gateway.cluster.config import load

@@ -67,10 +67,9 @@ AtOption = Annotated[
         "--at", metavar="HOST=IP", help="A storage host of a running network, instead of --dir; repeatable."
     ),
 ]
-TimeoutOption = Annotated[
+DeadlineOption = Annotated[
     float,
     typer.Option(
-        "--timeout",
         "--deadline",
         metavar="SECONDS",
         min=0.1,
@@ -157,7 +156,7 @@ def check(
     folder: DirOption = DEFAULT_FOLDER,
     at: AtOption = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
-    deadline_s: TimeoutOption = 3600.0,
+    deadline_s: DeadlineOption = 3600.0,
 ) -> None:
     """Compare the replicas' data now. Exit code 1 unless all were compared and are equal.
 
@@ -176,7 +175,7 @@ def get(
     folder: DirOption = DEFAULT_FOLDER,
     at: AtOption = None,
     stale: Annotated[bool, typer.Option("--stale", help="Read from any replica; may be outdated.")] = False,
-    deadline_s: TimeoutOption = 10.0,
+    deadline_s: DeadlineOption = 10.0,
 ) -> None:
     """Print a value. Exit code 1 if the key does not exist."""
     from gateway.service import kv_commands
@@ -198,7 +197,7 @@ def put(
     value: Annotated[str, typer.Argument(metavar="VALUE|@FILE", help="@- is standard input.")],
     folder: DirOption = DEFAULT_FOLDER,
     at: AtOption = None,
-    deadline_s: TimeoutOption = 10.0,
+    deadline_s: DeadlineOption = 10.0,
 ) -> None:
     """Write a value and wait until it is replicated and durable."""
     from kv import service
@@ -212,7 +211,7 @@ def delete(
     keys: Annotated[list[str], typer.Argument(metavar="KEY")],
     folder: DirOption = DEFAULT_FOLDER,
     at: AtOption = None,
-    deadline_s: TimeoutOption = 10.0,
+    deadline_s: DeadlineOption = 10.0,
 ) -> None:
     """Delete keys and print how many existed."""
     from gateway.service import kv_commands
@@ -255,7 +254,7 @@ def move(
     group: GroupArgument,
     folder: DirOption = DEFAULT_FOLDER,
     at: AtOption = None,
-    deadline_s: TimeoutOption = 60.0,
+    deadline_s: DeadlineOption = 60.0,
 ) -> None:
     """Move slots to a group and wait until it serves them."""
     from kv import service
@@ -270,7 +269,7 @@ def join(
     hosts: Annotated[list[str], typer.Argument(metavar="HOST", help="Such as store6; created if new.")],
     folder: DirOption = DEFAULT_FOLDER,
     at: AtOption = None,
-    deadline_s: TimeoutOption = 60.0,
+    deadline_s: DeadlineOption = 60.0,
 ) -> None:
     """Add a group and wait until it serves its share of the slots."""
     from kv import service
@@ -285,7 +284,7 @@ def leave(
     group: GroupArgument,
     folder: DirOption = DEFAULT_FOLDER,
     at: AtOption = None,
-    deadline_s: TimeoutOption = 60.0,
+    deadline_s: DeadlineOption = 60.0,
 ) -> None:
     """Remove a group and wait until the other groups serve its slots."""
     from kv import service
@@ -300,7 +299,7 @@ def replace(
     old: Annotated[str, typer.Argument(metavar="HOST", help="The host to remove, running or not.")],
     new: Annotated[str | None, typer.Argument(metavar="NEW", show_default=False)] = None,
     folder: DirOption = DEFAULT_FOLDER,
-    deadline_s: TimeoutOption = 60.0,
+    deadline_s: DeadlineOption = 60.0,
 ) -> None:
     """Replace a host and wait until the new one has caught up and votes."""
     from kv import service
@@ -320,7 +319,6 @@ def backup(
     deadline_s: Annotated[
         float,
         typer.Option(
-            "--timeout",
             "--deadline",
             metavar="SECONDS",
             min=0.1,

@@ -74,8 +74,6 @@ def parsed(path, arguments):
         ("replay", "run {} 2min", "--from", "--since"),
         ("replay", "run {} 2min", "--to", "--until"),
         ("kv test", "{} 5 -- store", "--nodes", "--hosts"),
-        ("kv get", "key {} 3", "--deadline", "--timeout"),
-        ("cluster revoke", "barn --dir farm {} 3", "--deadline", "--timeout"),
     ],
 )
 def test_a_former_flag_works_but_is_not_shown(command, arguments, former, current):

@@ -47,7 +47,7 @@ def test_the_founder_is_replaced_at_a_new_address_while_its_old_machine_runs(adm
         for host in "abc":
             machines.enter_context(Served(copy(host, host), "--host", host))
         until(lambda: all_vote(store_of(admin)))
-        birdhouse("kv", "put", "key", "kept", "--dir", admin, "--timeout", PATIENCE_S)
+        birdhouse("kv", "put", "key", "kept", "--dir", admin, "--deadline", PATIENCE_S)
         with pytest.raises(InputError, match="a is running"):
             begin(admin, "a")
         address = load(admin).hosts["a"].address + "0"
@@ -67,7 +67,7 @@ def test_the_founder_is_replaced_at_a_new_address_while_its_old_machine_runs(adm
         copy("c", "c")
         until(lambda: "c has rejected its settings" in obstacle(), 0.2)
         save_text(tmp_path / "c", read_text(admin))
-        assert "Continuing" in birdhouse("cluster", "replace", "a", "--dir", admin, "--timeout", PATIENCE_S)
+        assert "Continuing" in birdhouse("cluster", "replace", "a", "--dir", admin, "--deadline", PATIENCE_S)
         until(lambda: [replica.keys for replica in service.status(store_of(admin)).replicas[3:]] == [1, 1, 1])
         assert birdhouse("kv", "get", "key", "--dir", tmp_path / "new") == "kept"
         seen_by_old = service.status(store_of(tmp_path / "a")).replicas

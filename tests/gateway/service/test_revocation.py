@@ -38,7 +38,7 @@ def status(admin, *options):
 
 
 def revoke_unconfirmed(admin, *arguments):
-    output = birdhouse("cluster", "revoke", *arguments, "--dir", admin, "--timeout", 0.1, exit_code=1)
+    output = birdhouse("cluster", "revoke", *arguments, "--dir", admin, "--deadline", 0.1, exit_code=1)
     assert "Revoked" not in output
     return output
 
@@ -77,7 +77,7 @@ def test_a_running_stolen_machine_is_shut_out_despite_an_invalid_cluster_file(ad
 
         (tmp_path / "b" / FILE).write_text("[oops")
         deliver(admin, "b", FILE)
-        output = birdhouse("cluster", "revoke", "c", "--dir", admin, "--timeout", PATIENCE_S)
+        output = birdhouse("cluster", "revoke", "c", "--dir", admin, "--deadline", PATIENCE_S)
         assert "refused by a, b" in output
 
         assert read_to_end(redis) == b""
