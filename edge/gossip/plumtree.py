@@ -143,9 +143,8 @@ class Plumtree(Node, Holder):
                 if self.config.passes_on(peer, peer_digest.stream):
                     self.fetch.on_announced(self.item_store.lacking(peer_digest), peer, now, hold_s)
             self._anti_entropy.reconcile(ctx, peer, difference, at_once=ihave.answer)
-        if (
-            self.fetch.blocked and difference.streams
-        ):  # Requests are waiting, and this neighbour may have room.
+        if self.fetch.blocked and difference.streams:
+            # Requests are waiting, and this neighbour may have room.
             self._repair.schedule(ctx, now)
         else:
             self._repair.schedule(ctx, self.fetch.next_due_s())

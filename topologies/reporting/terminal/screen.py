@@ -316,7 +316,8 @@ def _jobs(runs: Sequence[ShownRun]) -> Iterable[str]:
         amount = str(min(row_counts))
         if max(row_counts) > min(row_counts):
             amount += f" to {max(row_counts)}"
-        yield f"job {name}: {amount} rows, saved in the run's folder"
+        noun = "row" if amount == "1" else "rows"
+        yield f"job {name}: {amount} {noun}, saved in the run's folder"
 
 
 def _by_delivery(contenders: Sequence[Contender]) -> list[int]:
