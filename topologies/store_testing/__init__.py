@@ -7,6 +7,6 @@ Start at `runner`, which takes `settings` and returns `results`.
 - Which faults are injected? `stages`. Which calls are made? `clients`.
 - How are random cuts chosen? `nemesis` watches the `traffic`, and sets the `switch`.
 - How many clusters run side by side? `machine`. Who stops them? `fleet`.
-- Does the store answer? `progress`. Are its answers right? `judging`.
+- Does the store answer? `progress`. Are its answers right? `judging`. Did it start empty? `leftovers`.
 - How is a violation shown? `evidence`.
 """

@@ -23,7 +23,7 @@ from topologies.store_testing.clients import Client, Workload
 from topologies.store_testing.fleet import Fleet
 from topologies.store_testing.process import Log, Process
 from topologies.store_testing.protocol import LINE_BYTES_MAX, NODE, Line, Lines, describe
-from topologies.store_testing.results import Failover, FaultSpan
+from topologies.store_testing.results import ClusterLimit, Failover, FaultSpan
 from topologies.store_testing.servers import Forward, Printed, Server
 from topologies.store_testing.settings import Settings
 from topologies.store_testing.switch import Switch
@@ -84,6 +84,7 @@ class Cluster:
         self.switch = Switch(Random(f"switch {settings.seed}"))
         self.traffic = Traffic(settings.nodes)
         self.failovers: list[Failover] = []
+        self.cluster_limit: ClusterLimit | None = None
         self._watched_s = 0.0
         self.settings = settings
         self.workload = Workload(settings.nodes)

@@ -3,6 +3,9 @@
 Two clusters have the same node ids and working directory. They would clash over a port, or a file such as
 `n1.json`. So a store gets more clusters only if it holds no socket and no writable file outside its data
 folders, and if its output and the growth of those folders account for every byte that it wrote.
+
+Linux's count of written bytes includes the eventfd wake-ups of runtimes such as Ruby and Node.js. It does not
+tell them from a short write to a file that was closed again, so such a store may get only one cluster too.
 """
 
 from __future__ import annotations
@@ -70,10 +73,8 @@ def is_self_contained(before: Usage, after: Usage) -> bool:
     return after.unexplained_bytes[0] <= before.unexplained_bytes[1]
 
 
-def spare_clusters(before: Usage | None, after: Usage | None, node_count: int) -> int:
+def spare_clusters(before: Usage, after: Usage, node_count: int) -> int:
     """How many clusters fit beside the one that was measured."""
-    if before is None or after is None or not is_self_contained(before, after):
-        return 0
     real_s = after.real_s - before.real_s
     own_s = after.own_cpu_s - before.own_cpu_s
     cost_s = own_s + after.nodes_cpu_s - before.nodes_cpu_s

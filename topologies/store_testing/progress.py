@@ -100,8 +100,11 @@ def await_failover(cluster: Cluster, absent: str) -> None:
     cluster.failovers.append(failover)
     if settings.require_failover and not accepted:
         message = f"the majority accepted no write within {limit_s:g} s while {absent} was cut off"
-        hint = "the other nodes must take over; if the store is just slow, raise --patience"
-        raise StageFailed(Problem("no-failover", message, hint), "no-progress")
+        hint = (
+            "the other nodes must take over, and a node must catch up after an earlier cut; "
+            "if the store is just slow, raise --patience"
+        )
+        raise StageFailed(Problem("no-failover", message, hint, absent), "no-progress")
 
 
 def _await_one_key(cluster: Cluster) -> None:

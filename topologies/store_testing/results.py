@@ -22,6 +22,9 @@ EXIT_CODES: dict[Verdict, int] = {
 FAILOVER_NODES_MIN = 3
 """With fewer nodes, no majority is left when one is away."""
 
+ClusterLimit = Literal["duration", "clash", "machine"]
+"""Why no more clusters ran: a short stage, a clash that could not be ruled out, or the machine's capacity."""
+
 CallKind = Literal["read", "write", "cas"]
 CallResult = Literal["ok", "missing", "mismatch", "refused", "unknown"]
 
@@ -85,6 +88,7 @@ class ClusterCounts(msgspec.Struct, kw_only=True):
     """What was tried on a cluster whose files are not kept."""
 
     calls: int
+    answered: int
     faults: int
 
 
@@ -120,6 +124,8 @@ class StageResult(msgspec.Struct, kw_only=True):
     failovers: list[Failover] = []
     other_clusters: list[ClusterCounts] = []
     """The clusters that ran beside the one that `calls` and `faults` describe."""
+    cluster_limit: ClusterLimit | None = None
+    """None if the stage did not get to random cuts."""
     proof: list[StoreCall] = []
     """For a violation, a few calls on one key that no order explains."""
     culprit: int | None = None
@@ -154,8 +160,8 @@ class StoreResult(msgspec.Struct, kw_only=True):
         answers = [failover.accepted for failover in self.failovers]
         if len(self.nodes) < FAILOVER_NODES_MIN:
             return "no-majority"
-        if not answers:
-            return "not-tested"
         if False in answers:
             return "no"
-        return "yes" if answers.count(True) == len(self.nodes) else "unknown"
+        if None in answers:
+            return "unknown"
+        return "yes" if len(answers) == len(self.nodes) else "not-tested"

@@ -16,8 +16,10 @@ import msgspec
 
 from topologies.spec.profiles import link_profile
 from topologies.store_testing.cluster import Cluster
+from topologies.store_testing.evidence.words import outcome_counts
 from topologies.store_testing.fleet import Dismissed, Fleet
 from topologies.store_testing.judging import judge_safety
+from topologies.store_testing.leftovers import find_leftover
 from topologies.store_testing.progress import await_audit, await_progress
 from topologies.store_testing.results import (
     FAILOVER_NODES_MIN,
@@ -111,9 +113,27 @@ def _run_stage(
         if shown is not first:
             shutil.rmtree(folder)
             shown.folder.rename(folder)
+        if shown.stage.verdict == "violation":
+            leftover = find_leftover(settings, Path(scratch, "empty"), shown.stage.proof[0].key)
+            if leftover is not None:
+                unchecked = StageResult(
+                    name=name,
+                    verdict="program-error",
+                    problem=leftover,
+                    duration_s=shown.stage.duration_s,
+                    calls=shown.stage.calls,
+                    faults=shown.stage.faults,
+                )
+                shown = shown._replace(stage=unchecked)
+    shown.stage.cluster_limit = first.stage.cluster_limit
     shown.stage.failovers = first.stage.failovers
     shown.stage.other_clusters = [
-        ClusterCounts(calls=len(other.stage.calls), faults=len(other.stage.faults)) for other in others
+        ClusterCounts(
+            calls=len(other.stage.calls),
+            answered=outcome_counts(other.stage)["answered"],
+            faults=len(other.stage.faults),
+        )
+        for other in others
     ]
     return shown.stage, shown.plan
 
@@ -156,6 +176,7 @@ def _run_cluster(
         calls=calls,
         faults=cluster.faults,
         failovers=cluster.failovers,
+        cluster_limit=cluster.cluster_limit,
     )
     judge_safety(stage)
     if failure is not None and stage.verdict != "violation":

@@ -59,11 +59,19 @@ def partitions(cluster: Cluster, start_cluster: Callable[[Stage], None] = lambda
             # A deposed leader's reads are stale from now on.
             cluster.run_for(min(1.0, settings.duration_s / 2))
         _recover(cluster)
+        if 0 < len(cluster.failovers) < settings.node_count and cluster.failovers[-1].accepted:
+            end_s += _let_catch_up(cluster)
     waits_s = [failover.waited_s for failover in cluster.failovers if failover.accepted]
     election_s = min(settings.duration_s, max([min(1.0, settings.duration_s / 2), *waits_s]))
     length_s = max(end_s - cluster.now, _PARTITIONS_DURATIONS * settings.duration_s / 2)
-    if length_s >= _SIDE_BY_SIDE_S_MIN:
-        for _ in range(machine.spare_clusters(usage, machine.measure(cluster), settings.node_count)):
+    usage_now = machine.measure(cluster)
+    if length_s < _SIDE_BY_SIDE_S_MIN:
+        cluster.cluster_limit = "duration"
+    elif usage is None or usage_now is None or not machine.is_self_contained(usage, usage_now):
+        cluster.cluster_limit = "clash"
+    else:
+        cluster.cluster_limit = "machine"
+        for _ in range(machine.spare_clusters(usage, usage_now, settings.node_count)):
             start_cluster(lambda other: _cut_at_random(other, election_s, length_s))
     _cut_at_random(cluster, election_s, cluster.now + length_s)
 
@@ -104,6 +112,18 @@ DEFAULT_STAGES = ("calm", "lossy", "partitions")
 def _recover(cluster: Cluster) -> None:
     await_progress(cluster)
     stop_at_violation(cluster.workload.calls.values())
+
+
+def _let_catch_up(cluster: Cluster) -> float:
+    """Give the node that was cut off time to fetch the writes that it missed. Return that time.
+
+    The next majority may need that node, so its backlog would count as failover time. No reply shows that
+    it has caught up, because a node may just forward its calls. So the time is an assumption. The clients
+    go on, because an idle leader may repair a log by only one entry for each heartbeat.
+    """
+    rest_s = 2 * min(cluster.now - cluster.faults[-1].from_s, cluster.settings.duration_s)
+    cluster.run_for(rest_s)
+    return rest_s
 
 
 def _isolation(cluster: Cluster, node: str) -> AbstractContextManager[None]:

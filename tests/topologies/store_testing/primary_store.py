@@ -15,6 +15,8 @@ def execute(values, body):
     key, kind = body["key"], body["type"]
     if "read-only" in sys.argv and kind != "read":
         return {"type": "error", "code": 11}
+    if "default-zero" in sys.argv:
+        values.setdefault(key, 0)
     if kind != "write" and key not in values:
         return {"type": "error", "code": 20}
     if kind == "read":
@@ -30,6 +32,8 @@ def main():
     me = init["body"]["node_id"]
     send(me, init["src"], {"type": "init_ok", "in_reply_to": init["body"]["msg_id"]})
     path = Path(os.environ["BIRDHOUSE_DATA"], "values")
+    if "working-directory" in sys.argv:
+        path = Path("values")
     values = {}
     if "socket" in sys.argv:
         socket.socket().detach()

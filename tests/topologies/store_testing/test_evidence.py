@@ -14,7 +14,15 @@ from topologies.store_testing.evidence.folder import write_evidence
 from topologies.store_testing.evidence.terminal import describe
 from topologies.store_testing.evidence.words import explanation, headline
 from topologies.store_testing.judging import judge_safety
-from topologies.store_testing.results import Failover, FaultSpan, Problem, StageResult, StoreCall, StoreResult
+from topologies.store_testing.results import (
+    ClusterCounts,
+    Failover,
+    FaultSpan,
+    Problem,
+    StageResult,
+    StoreCall,
+    StoreResult,
+)
 from underlay.faults import Partition
 from underlay.simulation.scenario import every_pair, plan_of
 from underlay.tracing.message_log import Contents, Received, Sent
@@ -158,10 +166,14 @@ def test_the_text_timeline_keeps_the_order_of_all_starts_and_ends(count, tmp_pat
 @pytest.mark.parametrize(
     ("answers", "failover", "start"),
     [
-        ([True, True, True], "yes", "Passed: 1 call under 1 fault were linearizable. In 3 of 3"),
+        ([True, True, True], "yes", "Passed: 1 answered call under 1 fault were linearizable. In 3 of 3"),
         ([None, False, True], "no", "Linearizable, but no failover"),
         ([True, None, True], "unknown", "Linearizable, but failover is unproven"),
-        ([], "not-tested", "Passed: 1 call under 1 fault were linearizable. Failover was not tested"),
+        (
+            [],
+            "not-tested",
+            "Passed: 1 answered call under 1 fault were linearizable. Failover was not tested",
+        ),
     ],
 )
 def test_the_first_line_reports_failover(answers, failover, start):
@@ -171,6 +183,39 @@ def test_the_first_line_reports_failover(answers, failover, start):
     result.nodes += ("n3",)
     assert result.failover == failover
     assert headline(result).startswith(start)
+
+
+def test_failover_is_not_tested_if_a_violation_ends_the_cuts():
+    result = result_of(
+        stage_of(STALE, "violation", failovers=[Failover(node="n1", accepted=True, waited_s=1)])
+    )
+    result.nodes += ("n3",)
+    assert result.failover == "not-tested"
+
+
+def test_a_pass_says_what_was_tried(tmp_path):
+    calls = [FIRST, call("read", 3, 4, "refused"), call("read", 5, None, "unknown")]
+    stage = stage_of(calls, cluster_limit="clash")
+    text = describe(result_of(stage), tmp_path)
+    assert "in 1 cluster: Birdhouse could not rule out" in text
+    assert "Crashes were not tried" in text
+    stage.other_clusters = [ClusterCounts(calls=50, answered=20, faults=4)]
+    stage.faults[0].kind = "crash"
+    text = describe(result_of(stage), tmp_path)
+    assert text.startswith("Passed: 21 answered calls under 5 faults")
+    assert "in 2 clusters" in text
+    assert "Crashes" not in text
+
+
+@pytest.mark.parametrize("frames", [8, 10, 500])
+def test_the_log_excerpt_keeps_the_message_above_a_stack_trace(tmp_path, frames):
+    log = tmp_path / "partitions/logs/n1.log"
+    log.parent.mkdir(parents=True)
+    log.write_text("1.0 earlier\n2.0 NoMethodError\n2.0 \n" + "2.0 \tfrom store.rb\n" * frames)
+    stage = stage_of([], "program-error", problem=Problem("exited", "n1 exited", node="n1"))
+    text = describe(result_of(stage), tmp_path)
+    assert "log:\n  2.0 NoMethodError" in text
+    assert text.count("store.rb") <= 12
 
 
 def test_a_proof_merges_most_of_many_faults(tmp_path):

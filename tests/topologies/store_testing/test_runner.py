@@ -16,7 +16,7 @@ from tests.waiting import until
 from topologies.store_testing import cluster, machine, process, progress, stages
 from topologies.store_testing.fleet import Fleet
 from topologies.store_testing.nemesis import cut_of
-from topologies.store_testing.results import StageFailed
+from topologies.store_testing.results import Failover, StageFailed
 from topologies.store_testing.runner import run_stages
 from topologies.store_testing.settings import Settings
 from underlay.errors import InputError
@@ -82,10 +82,39 @@ def test_a_single_copy_does_not_fail_over(tmp_path, monkeypatch):
         store.settings = replace(store.settings, patience_s=0.3)
         with (
             store.suffering(cut_of("leader", ["n1", "n2", "n3"], 1)),
-            pytest.raises(StageFailed, match="while n1"),
+            pytest.raises(StageFailed, match="while n1") as failure,
         ):
             progress.await_failover(store, "n1")
     assert [failover.accepted for failover in store.failovers] == [True, False]
+    assert failure.value.problem.node == "n1"
+
+
+def test_a_node_may_catch_up_before_the_next_failover_test(tmp_path, monkeypatch):
+    def accept(store, node):
+        store.run_for(0.3)
+        store.failovers.append(Failover(node=node, accepted=True, waited_s=0.3))
+
+    monkeypatch.setattr(stages, "await_failover", accept)
+    monkeypatch.setattr(stages, "_cut_at_random", lambda *_: None)
+    stage = last_stage(tmp_path, *STORE, "in-memory", stages=("partitions",), node_count=3, duration_s=0.3)
+    assert (len(stage.faults), stage.cluster_limit) == (3, "duration")
+    for cut, following in pairwise(stage.faults):
+        # These times are simulated, so the machine's speed cannot shorten the gap.
+        assert following.from_s - cut.to_s >= 0.6
+
+
+@pytest.mark.parametrize(
+    ("habit", "verdict", "code"),
+    [("working-directory", "program-error", "not-empty"), ("default-zero", "violation", "not-linearizable")],
+)
+def test_old_data_is_told_from_a_wrong_value(tmp_path, monkeypatch, habit, verdict, code):
+    monkeypatch.chdir(tmp_path)
+    Path("values").write_text(str([[key, 10**9] for key in range(100)]))
+    # The final audit then reads keys that no client wrote.
+    monkeypatch.setitem(stages.STAGES, "calm", lambda store: store.workload.retire_keys(3))
+    stage = last_stage(tmp_path / "out", *STORE, habit)
+    assert (stage.verdict, stage.problem.code) == (verdict, code)
+    assert bool(stage.proof) == (verdict == "violation")
 
 
 @pytest.mark.linux
@@ -114,6 +143,7 @@ def test_a_violation_in_an_extra_cluster_becomes_the_result(tmp_path, monkeypatc
 
     monkeypatch.setattr(stages, "_cut_at_random", cut_at_random)
     monkeypatch.setattr(stages, "_SIDE_BY_SIDE_S_MIN", 0)
+    monkeypatch.setattr(machine, "measure", lambda _: machine.Usage(0, 0, 0, 0, 0, (0, 0)))
     monkeypatch.setattr(machine, "spare_clusters", lambda *_: 1)
     stage = last_stage(tmp_path, *STORE, "forgets", stages=("partitions",), node_count=2)
     assert (stage.verdict, len(stage.other_clusters)) == ("violation", 1)

@@ -7,13 +7,12 @@ explains, and the culprit is the call whose reply is impossible (see `StageResul
 from __future__ import annotations
 
 from collections.abc import Iterator
-from math import inf
 from pathlib import Path
 from textwrap import wrap
 
 from topologies.store_testing.evidence import words
 from topologies.store_testing.evidence.folder import REPORT
-from topologies.store_testing.evidence.logs import log_around, log_path
+from topologies.store_testing.evidence.logs import log_end, log_path
 from topologies.store_testing.evidence.timeline import Row, proof_timeline, stage_timeline
 from topologies.store_testing.results import StageResult, StoreResult
 from underlay.wording import escaped
@@ -32,7 +31,7 @@ def describe(result: StoreResult, folder: Path) -> str:
     Control characters are escaped, so that a node's output cannot control the terminal.
     """
     stage = result.stages[-1]
-    blocks = [[words.headline(result)], list(_table(result))]
+    blocks = [[words.headline(result)], list(_table(result)), words.coverage(result)]
     explanation: list[str] = []
     for paragraph in words.explanation(stage):
         explanation += wrap(escaped(paragraph), _WIDTH, break_on_hyphens=False)
@@ -41,7 +40,8 @@ def describe(result: StoreResult, folder: Path) -> str:
         blocks.append(list(_proof(stage)))
     elif stage.verdict in ("no-progress", "undecided") and stage.calls:
         blocks.append(list(_overview(stage, result.nodes)))
-    if stage.problem and stage.problem.node and not stage.proof:
+    # The log of a node that was cut off does not tell why the others failed to take over.
+    if stage.problem and stage.problem.node and stage.problem.code != "no-failover":
         blocks.append(_log_end(folder, stage.name, stage.problem.node))
     places = [f"Report and replay: {folder / REPORT}"]
     if stage.verdict != "passed":
@@ -107,7 +107,7 @@ def _overview(stage: StageResult, nodes: tuple[str, ...]) -> Iterator[str]:
 
 
 def _log_end(folder: Path, stage: str, node: str) -> list[str]:
-    lines = log_around(folder / log_path(stage, node), inf, before=_LOG_LINES, after=0).before
+    lines = log_end(folder / log_path(stage, node), _LOG_LINES)
     if not lines:
         return []
     return [f"The end of {node}'s log:", *(f"  {line}" for line in lines)]

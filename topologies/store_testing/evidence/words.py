@@ -8,12 +8,17 @@ from __future__ import annotations
 
 from string import ascii_uppercase
 
-from topologies.store_testing.results import StageResult, StoreCall, StoreResult
+from topologies.store_testing.results import ClusterLimit, StageResult, StoreCall, StoreResult
 from underlay.wording import counted
 
 NOT_REPEATABLE = "Real processes do not repeat exactly: the same seed can give another result."
 STAGE_HEADINGS = ("stage", "result", "calls", "answered", "refused", "unknown", "faults", "time")
 _QUOTE_MAX = 40
+_WHY_ONE_CLUSTER: dict[ClusterLimit, str] = {
+    "duration": "the test was too short for more",
+    "clash": "Birdhouse could not rule out that two would share a file or port",
+    "machine": "the machine had no room for more",
+}
 
 Proof = dict[str, StoreCall]
 """Calls by their labels, in the order in which they began."""
@@ -37,12 +42,28 @@ def stage_rows(result: StoreResult) -> list[tuple[str, ...]]:
     for stage in result.stages:
         cells = [f"{number:,}" for number in (*outcome_counts(stage).values(), len(stage.faults))]
         rows.append((stage.name, stage.verdict.replace("-", " "), *cells, f"{stage.duration_s:.1f} s"))
-        rows += [
-            ("+ cluster", "", f"{cluster.calls:,}", "", "", "", f"{cluster.faults:,}", "")
-            for cluster in stage.other_clusters
-        ]
+        for number, other in enumerate(stage.other_clusters, 2):
+            calls, answered, faults = f"{other.calls:,}", f"{other.answered:,}", f"{other.faults:,}"
+            rows.append((f"+ cluster {number}", "", calls, answered, "", "", faults, ""))
     blanks = [""] * (len(STAGE_HEADINGS) - 2)
     return rows + [(name, "not run", *blanks) for name in result.skipped]
+
+
+def coverage(result: StoreResult) -> list[str]:
+    """Lines that say how many clusters ran, and what a pass leaves open."""
+    lines = []
+    for stage in result.stages:
+        if stage.other_clusters:
+            count = 1 + len(stage.other_clusters)
+            lines.append(
+                f"Random cuts ran in {count} clusters side by side, each with its own schedule and row."
+            )
+        elif stage.cluster_limit is not None:
+            lines.append(f"Random cuts ran in 1 cluster: {_WHY_ONE_CLUSTER[stage.cluster_limit]}.")
+    crashed = any(span.kind in ("crash", "power-cut") for stage in result.stages for span in stage.faults)
+    if result.verdict == "passed" and not crashed:
+        lines.append("Crashes were not tried: add --stage all.")
+    return lines
 
 
 def outcome_counts(stage: StageResult) -> dict[str, int]:
@@ -124,9 +145,10 @@ def shortened(text: str, most: int) -> str:
 
 def _passed(result: StoreResult) -> str:
     others = [cluster for stage in result.stages for cluster in stage.other_clusters]
-    calls = sum(len(stage.calls) for stage in result.stages) + sum(cluster.calls for cluster in others)
+    calls = sum(outcome_counts(stage)["answered"] for stage in result.stages)
+    calls += sum(cluster.answered for cluster in others)
     faults = sum(len(stage.faults) for stage in result.stages) + sum(cluster.faults for cluster in others)
-    tried = f"{counted(calls, 'call')} under {counted(faults, 'fault')} were linearizable"
+    tried = f"{counted(calls, 'answered call')} under {counted(faults, 'fault')} were linearizable"
     if result.failover == "no-majority":
         return f"Passed: {tried}. Failover was not tested: a majority without one node needs three nodes."
     if result.failover == "not-tested":
