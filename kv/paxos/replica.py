@@ -248,6 +248,11 @@ class Paxos:
             self._execute(ctx)
 
     def _on_accept(self, ctx: Context, sender: Address, accept: m.Accept) -> None:
+        """The second phase: vote for the leader's entries, and execute those that it reports as chosen.
+
+        `_accept_leader` refuses a ballot below this replica's promise. The reply leaves only when the votes
+        are on disk.
+        """
         if self._in_group and self._accept_leader(ctx, sender, accept.ballot):
             acceptor = self.acceptor
             accepted = acceptor.accept(self.disk(ctx), accept.first, accept.entries)
