@@ -35,7 +35,9 @@ def _of_run(run: ShownRun) -> Iterator[Diagnostic]:
     yield from run.summary.diagnostics
     for job in run.jobs():
         if job.state != "done":
-            yield JOB_UNFINISHED(f"job {job.name}: {job.state}, {job.problem}", architectures=[run.name])
+            prefix = f"job {job.name}: "
+            problem = job.problem.removeprefix(prefix)
+            yield JOB_UNFINISHED(f"{prefix}{job.state}, {problem}", architectures=[run.name])
         elif job.missed > job.missed_late:
             on_time = job.missed - job.missed_late
             yield JOB_TOO_EARLY(

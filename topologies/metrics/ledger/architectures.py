@@ -78,6 +78,8 @@ class Architecture:
     """Whether the sender waits for answers, so that it needs the route back too."""
     retries = False
     """Whether the protocol is known to repair a lost frame."""
+    finds_detours = False
+    """Whether the protocol gets around an outage by itself, without waiting for new routes."""
     subscriber = NODES
     """The process that receives observations."""
     brokers: Sequence[str] = ()
@@ -405,6 +407,7 @@ class Gossip(Architecture):
     """Neighbours pass observations on. A large one is announced, and then pulled in parts."""
 
     retries = True
+    finds_detours = True
 
     def __init__(self, trace: TraceData, routes: Routes) -> None:
         super().__init__(trace, routes)

@@ -166,7 +166,8 @@ class Blockages:
         is_only_cut = not host and not others
         # A detour existed, but the routers did not use it yet.
         if is_converging and is_only_cut and not self._has_no_detour(outage, route, t_s):
-            return by_fault(outage, keys=("route_convergence_s",), cause="convergence")
+            finding = by_fault(outage, keys=("route_convergence_s",), cause="convergence")
+            return finding._replace(fixed_routes=convergence_s == inf)
         finding = by_fault(*dict.fromkeys((outage, *others)))
         lasted_s = outage.until(inf) - outage.start_s
         if outage.kind in ("crash", *CUTS) and 0 < self._lag_s < lasted_s < inf:
@@ -184,7 +185,8 @@ class Blockages:
         if mover and not self._has_no_detour(outage, route, t_s):
             if mover in self._routes.outage_index.stations:
                 return Finding("handover", mover, keys=("roaming.controller",))
-            return Finding("stale-route", mover, keys=("route_convergence_s",))
+            fixed_routes = self._routes.convergence_s == inf
+            return Finding("stale-route", mover, keys=("route_convergence_s",), fixed_routes=fixed_routes)
         if mover:
             faults = self._routes.cuts(route, _nearest(outage, t_s))
             if faults:

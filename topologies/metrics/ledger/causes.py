@@ -119,6 +119,10 @@ CAUSES: dict[str, Wording] = {
     "unknown": Wording("the trace does not show why", "unknown cause"),
 }
 """`{}` stands for the places of a cause, or for the faults of one in `FAULT_CAUSES`."""
+_WITH_FIXED_ROUTES = {
+    "convergence": Wording("{}, and route repair was turned off", "no route repair"),
+    "stale-route": Wording("{} moved, and route repair was turned off", "no route repair"),
+}
 FAULT_CAUSES = ("fault", "convergence", "not-back", "aftermath")
 FRAME_LOSSES = ("air", "no-gateway", "collisions", "busy-channel", "hidden-terminals")
 ERASURES = ("memory", "disk-lost")
@@ -143,6 +147,14 @@ class Finding(NamedTuple):
     """For a stall of the store: the rule of its protocol that was not met."""
     afterwards: Finding | None = None
     """What lost the observation or cut it off, when it had already missed its deadline."""
+    fixed_routes: bool = False
+    """For an outdated route: whether routes never change in this run."""
+
+    @property
+    def wording(self) -> Wording:
+        if self.fixed_routes:
+            return _WITH_FIXED_ROUTES[self.cause]
+        return CAUSES[self.cause]
 
     def followed_by(self, loss: Finding) -> Finding:
         return self._replace(afterwards=loss._replace(behind=None))

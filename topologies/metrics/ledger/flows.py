@@ -10,11 +10,15 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from math import inf
+from statistics import median_low
 from typing import NamedTuple
 
 import numpy as np
 
 from topologies.metrics.timeliness.delivery import Pairs
+
+_RECENT = 5
+"""How many observations give a flow's usual latency. Their median ignores one or two lost frames."""
 
 
 class Case(NamedTuple):
@@ -63,6 +67,21 @@ class Flow:
         """When the first observation was made that has neither arrived nor been overtaken by `t_s`."""
         index = bisect_right(self._first_s, t_s)
         return self.made_s[index] if index < len(self.made_s) else inf
+
+    def slowdown_s(self, since_s: float, made_s: float) -> float:
+        """How much the usual latency grew from just before `since_s` to the observation made at `made_s`.
+
+        Latencies are capped at the deadline. The result is 0 if either period has no observation.
+        """
+        first = bisect_left(self.made_s, since_s)
+        end = bisect_right(self.made_s, made_s)
+        if not 0 < first < end:
+            return 0.0
+        return self._usual_latency_s(range(first, end)) - self._usual_latency_s(range(first))
+
+    def _usual_latency_s(self, indices: range) -> float:
+        latencies_s = [self.arrived_s[index] - self.made_s[index] for index in indices[-_RECENT:]]
+        return min(median_low(latencies_s), self._deadline_s)
 
     def was_healthy(self, t_s: float) -> bool:
         """Whether the flow was on time just before `t_s`.

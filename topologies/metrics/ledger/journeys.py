@@ -25,6 +25,7 @@ from topologies.metrics.ledger.blockages import blocks
 from topologies.metrics.ledger.causes import FRAME_LOSSES, UNKNOWN, DelayClaim, Finding, by_fault, on_hop
 from topologies.metrics.ledger.flows import Case
 from topologies.metrics.ledger.obstacles import Obstacles
+from topologies.metrics.ledger.outage_index import CUTTING_FAULTS
 from topologies.metrics.ledger.reachability import mean_loss_ratio
 from topologies.metrics.ledger.routes import Routes
 from topologies.metrics.records.trace_data import TraceData
@@ -55,6 +56,8 @@ class Journeys:
         finding, expires_s = self._best_explanation(wait)
         if finding.cause == "fault" and not any(fault.permanent for fault in finding.faults):
             finding = self._lasting_overload(case) or self._earlier_loss(wait, finding) or finding
+        if self.architecture.finds_detours:
+            finding = self._slow_detour(wait, finding) or finding
         finding = self.architecture.root_cause(wait, finding)
         if finding.faults:
             expires_s = inf  # A fault can break a flow permanently.
@@ -175,6 +178,27 @@ class Journeys:
         if loss is None or self.obstacles.frame_loss.is_stray(loss, stalled_s, start_s):
             return None
         return loss
+
+    def _slow_detour(self, wait: Wait, finding: Finding) -> Finding | None:
+        """Blame the outage that a protocol had to get around, instead of the routers or a few lost frames.
+
+        Until gossip has repaired its tree, each observation waits for a digest. The flow has resumed, so the
+        outage claims nothing. But the flow is now so slow that ordinary loss makes it miss deadlines.
+        """
+        case = wait.case
+        if finding.cause == "convergence" and finding.faults[0].until(inf) > case.made_s:
+            return by_fault(*finding.faults)
+        if finding.cause not in ("air", "unknown") or case.arrived_s == inf:
+            return None
+        if any(mean_loss_ratio(medium) > SHARE_MIN for medium in wait.route.hops.values()):
+            return None  # Such loss explains the wait by itself.
+        healthy_route = self.routes.at(self.architecture.legs(case), -inf)
+        for outage in healthy_route.outages(case.made_s, case.made_s):
+            if outage.kind not in ("crash", *CUTTING_FAULTS) or not case.flow.was_healthy(outage.start_s):
+                continue
+            if case.flow.slowdown_s(outage.start_s, case.made_s) >= SHARE_MIN * wait.seconds:
+                return by_fault(outage)
+        return None
 
     def _slow_repair(self, clue: Finding, wait: Wait) -> Finding | None:
         """Blame listen windows instead of frame loss, if they made the retransmission's round trip slow."""

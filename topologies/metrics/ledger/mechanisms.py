@@ -12,7 +12,7 @@ _WORDING = {
     "all-down": ("none of the {replicas} was up ({faults})", "all replicas down"),
     "split": ("no majority of the {replicas} could reach each other ({faults})", "no majority"),
     "only-copy": ("{faults}, and there was no other replica to take over", "only replica down"),
-    "failover": ("{faults}, so the {replicas} had to elect a leader", "leader election"),
+    "failover": ("{faults}, so the remaining replicas{of_group} had to elect a leader", "leader election"),
     "never-elected": ("the replicas never elected a leader", "no leader elected"),
     "short-timeout": ("the replicas never elected a leader, as {timing}", "election timeout too short"),
     "unstable": ("the replicas could not keep a leader, as {timing}", "election timeout too short"),
@@ -59,14 +59,13 @@ class Mechanism(NamedTuple):
 
     def clause(self, faults: str) -> str:
         template, _ = _WORDING[self.name]
-        replicas = f"{self.members} replicas"
-        if self.group:
-            replicas += f" of {self.group}"
+        of_group = f" of {self.group}" if self.group else ""
         return template.format(
             faults=faults,
             up=self.up,
             were="was" if self.up == 1 else "were",
-            replicas=replicas,
+            replicas=f"{self.members} replicas{of_group}",
+            of_group=of_group,
             service=self.service,
             timing=f"the election timeout ({seconds(self.timeout_s)}) was too short "
             f"for their round trip ({seconds(self.round_trip_s)})",

@@ -96,13 +96,15 @@ def clause(findings: Iterable[Finding]) -> str:
     mechanism = ranked[0].mechanism
     if mechanism:
         return mechanism.clause(_faults(Counter(mechanism.faults)))
+    wording = ranked[0].wording
     if cause in ("disk", "processor") and all(finding.faults for finding in ranked):
         cause = "fault"  # It was saturated because a fault had slowed it.
+        wording = CAUSES[cause]
     if cause in FAULT_CAUSES:
         faults = Counter[Outage]()
         for finding in ranked:
             faults.update(dict.fromkeys(finding.faults, counts[finding]))
-        text = CAUSES[cause].text.format(_faults(faults))
+        text = wording.text.format(_faults(faults))
     else:
         text = _at_places(cause, counts)
     if cause == "channel" and all(finding.faults for finding in ranked):
@@ -139,7 +141,7 @@ def brief(findings: Iterable[Finding]) -> str:
     if first.mechanism:
         return first.mechanism.brief
     if first.cause in FAULT_CAUSES:
-        return CAUSES[first.cause].brief.format(name_outages(_ranked(counts)))
+        return first.wording.brief.format(name_outages(_ranked(counts)))
     places = _main_places(counts)
     if len(places) <= 1:
         where = _named(places)
@@ -149,7 +151,7 @@ def brief(findings: Iterable[Finding]) -> str:
         where = f"{len(places)} links"
     else:
         where = f"{len(places)} devices"
-    return CAUSES[first.cause].brief.format(where)
+    return first.wording.brief.format(where)
 
 
 def _most_frequent(counts: Counter[Finding]) -> Finding:
@@ -172,7 +174,7 @@ def _at_places(cause: str, counts: Counter[Finding]) -> str:
     if cause == "disk-lost":
         disk_faults = [fault for finding, _ in counts.most_common() for fault in finding.faults]
     places = list(dict.fromkeys(fault.subject for fault in disk_faults)) or _main_places(counts)
-    template = CAUSES[cause].text
+    template = _most_frequent(counts).wording.text
     if places == [ALL_MEMBERS]:
         template = template.replace("radio channel at {}", noun_of("channel", ALL_MEMBERS))
     elif disk_faults and all(fault.kind == "rot-disk" for fault in disk_faults):

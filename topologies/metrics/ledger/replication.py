@@ -235,8 +235,12 @@ class Replication:
             faults = outages.get(leader) or self.unseated_by(leader, members, t_s)
             if faults:
                 changes_s = (since_s for since_s, _ in self._trace.leaders[group])
-                name = "failover" if self._outlast(faults, t_s, changes_s) else "cut-off"
-                return _finding(mechanism(name), faults, _TIMEOUT)
+                if not self._outlast(faults, t_s, changes_s):
+                    return _finding(mechanism("cut-off"), faults, _TIMEOUT)
+                # Only the loss of the leader is blamed, but the sentence names all replicas that cannot vote.
+                finding = _finding(None, faults, _TIMEOUT)
+                absences = tuple(dict.fromkeys(chain(finding.faults, *outages.values())))
+                return finding._replace(mechanism=mechanism("failover")._replace(faults=absences))
         return self._without_fault(members, ever_led=bool(self._trace.leaders.get(group)))
 
     def _kept_from_voting(self, host: str, group: str, t_s: float) -> list[Outage]:

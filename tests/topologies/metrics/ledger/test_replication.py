@@ -34,7 +34,11 @@ STALLS = {
     ),
     "no majority of the 3 replicas could reach each other": (PAXOS, [split(["store1"], ["store2"])]),
     "leader could not be reached": (PAXOS, [split(["store1", "store2", "store3"])]),
-    "store1 was down, so the 3 replicas had to elect a leader": (
+    "store1 and store2 were down, so the remaining replicas had to elect a leader": (
+        PAXOS | {"hosts": 5, "replicas": 5},
+        [crash(1), crash(2)],
+    ),
+    "store1 was down, so the remaining replicas had to elect a leader": (
         PAXOS,
         [crash(1), crash(2, 3) | {"kind": "lose-disk"}],
     ),

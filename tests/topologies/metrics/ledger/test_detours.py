@@ -1,0 +1,59 @@
+"""A cut that has a detour is explained by what the architecture does about it."""
+
+import pytest
+
+from tests.topologies.simulating import simulate
+from topologies.metrics.ledger.flows import Flow
+
+pytestmark = pytest.mark.experiment
+
+TRIANGLE = {
+    "duration_s": 30,
+    "warmup_s": 2,
+    "deadline_s": 3,
+    "architectures": ["gossip"],
+    "network": {"shape": "custom", "birdhouses": 2, "relays": 0, "sink_at": ["hub"]},
+    "link": [
+        {"between": ends, "profile": "wifi-good"}
+        for ends in (["cam1", "cam2"], ["cam1", "hub"], ["cam2", "hub"])
+    ],
+    "sensor": [{"kind": "temperature", "devices": "cam1", "period_s": 2}],
+    "fault": [{"kind": "link-down", "between": ["cam1", "hub"], "at_s": 10}],
+}
+FIXED = {"route_convergence_s": "never"}
+CUT = "the link cam1 – hub was cut"
+
+
+def reasons(spec, folder):
+    return [reason.text for reason in simulate(spec, folder).summary.ledger.reasons]
+
+
+@pytest.mark.parametrize("keys", [{}, FIXED, FIXED | {"gossip": {"announce_interval_s": 5}, "deadline_s": 2}])
+def test_gossip_is_late_because_of_the_cut(tmp_path, keys):
+    assert reasons(TRIANGLE | keys, tmp_path / "run") == [CUT]
+
+
+def test_gossip_is_on_time_without_the_cut(tmp_path):
+    assert reasons(TRIANGLE | {"fault": []}, tmp_path / "run") == []
+
+
+@pytest.mark.parametrize(
+    ("keys", "words"),
+    [({}, "routes had not yet converged on a detour"), (FIXED, "route repair was turned off")],
+)
+def test_a_star_waits_only_for_routes_that_can_change(tmp_path, keys, words):
+    assert reasons(TRIANGLE | keys | {"architectures": ["star"]}, tmp_path / "run") == [f"{CUT}, and {words}"]
+
+
+@pytest.mark.parametrize(
+    ("latencies_s", "expected_s"),
+    [
+        pytest.param([0, 0, 2, 2, 4], 2, id="slow since the cut"),
+        pytest.param([2, 2, 2, 2, 4], 0, id="always slow"),
+        pytest.param([0, 0, 2, 2, 2, 2, 0, 0, 0, 4], 0, id="one loss after the tree was repaired"),
+    ],
+)
+def test_only_a_lasting_change_of_latency_is_a_slowdown(latencies_s, expected_s):
+    made_s = list(range(len(latencies_s)))
+    flow = Flow(made_s, [t_s + latencies_s[t_s] for t_s in made_s], deadline_s=3)
+    assert flow.slowdown_s(1.5, made_s[-1]) == expected_s
