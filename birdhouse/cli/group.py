@@ -7,6 +7,7 @@ import re
 import shutil
 import sys
 from contextlib import suppress
+from copy import copy
 from functools import partial
 from typing import Any
 
@@ -31,12 +32,6 @@ _VERDICT_COMMANDS = ("run", "compare", "campaign", "lifetime", "question", "diff
 
 class Commands(TyperGroup):
     """Turns a user's error into one line on stderr and an exit code, without a traceback."""
-
-    def __init__(self, **settings: Any) -> None:
-        super().__init__(**settings)
-        for command in self.commands.values():
-            if isinstance(command, TyperCommand):
-                _hide_former_flags(command)
 
     def get_command(self, ctx: Any, cmd_name: str) -> Any:
         command = super().get_command(ctx, cmd_name)
@@ -93,6 +88,17 @@ class Commands(TyperGroup):
             raise typer.Exit(_EXIT_INTERRUPTED) from error
 
 
+def without_former_flags(parameter: Any) -> Any:
+    """A copy of an option that has only its first long name, for the help and the reference.
+
+    To rename a flag, declare `typer.Option("--new", "--old")`. The old name still works, but is not shown.
+    """
+    former_flags = [flag for flag in parameter.opts if flag.startswith("--")][1:]
+    shown = copy(parameter)
+    shown.opts = [flag for flag in parameter.opts if flag not in former_flags]
+    return shown
+
+
 def _exit_code_is_verdict(args: list[str]) -> bool:
     return args[0] in _VERDICT_COMMANDS or args[:2] == ["kv", "test"] or "--strict" in args
 
@@ -103,21 +109,6 @@ def _message(error: BirdhouseError, ctx: Any) -> str:
     return str(error)
 
 
-def _hide_former_flags(command: TyperCommand) -> None:
-    """Keep only the first long name of each option, and make the parser translate the others to it.
-
-    To rename a flag, declare `typer.Option("--new", "--old")`. The old name still works, but the help, the
-    reference and the shell's completion do not show it.
-    """
-    current_names: dict[str, str] = {}
-    for parameter in command.params:
-        names = [flag.removeprefix("--") for flag in parameter.opts if flag.startswith("--")]
-        for former_name in names[1:]:
-            current_names[former_name] = names[0]
-            parameter.opts.remove(f"--{former_name}")
-    command.context_settings["token_normalize_func"] = lambda name: current_names.get(name, name)
-
-
 def _format_options(ctx: Any, formatter: Any) -> None:
     """List the arguments, the everyday options, and then each `rich_help_panel`.
 
@@ -126,7 +117,7 @@ def _format_options(ctx: Any, formatter: Any) -> None:
     arguments: list[tuple[str, str]] = []
     panels: dict[str, list[tuple[str, str]]] = {"Options": []}
     for parameter in ctx.command.get_params(ctx):
-        row = parameter.get_help_record(ctx)
+        row = without_former_flags(parameter).get_help_record(ctx)
         if row is None:  # hidden
             continue
         if parameter.param_type_name == "argument":

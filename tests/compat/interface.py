@@ -130,7 +130,6 @@ def commands(path=(), command=None):
     command = command or typer.main.get_command(app)
     name = " ".join(("birdhouse", *path))
     shown = birdhouse(*path, "--help")
-    former_flags = _former_flags(name, command)
     yield name
     for position, argument in enumerate(p for p in command.params if p.param_type_name == "argument"):
         yield f"{name} takes argument {position}"
@@ -140,27 +139,15 @@ def commands(path=(), command=None):
         flags = [flag for flag in (*option.opts, *option.secondary_opts) if flag in shown]
         yield from (f"{name} takes {flag}" for flag in flags)
         if flags:
-            yield from _option(f"{name} {max(option.opts, key=len)}", option)
-            for flag in former_flags.get(option.name, ()):
+            current_flag, *former_flags = [flag for flag in option.opts if flag.startswith("--")]
+            yield from _option(f"{name} {current_flag}", option)
+            for flag in former_flags:
                 yield f"{name} takes {flag}"
                 yield from _option(f"{name} {flag}", option)
         if option.required:
             yield f"{name}{REQUIRES}{option.opts[0]}"
     for word, subcommand in getattr(command, "commands", {}).items():
         yield from commands((*path, word), subcommand)
-
-
-def _former_flags(name, command):
-    """The released flags that no option lists any more, by the option to which the real parser gives them."""
-    flags = {fact.split()[-1] for fact in released("commands") if fact.startswith(f"{name} takes --")}
-    flags -= {flag for option in command.params for flag in (*option.opts, *option.secondary_opts)}
-    context = command.context_class(command, resilient_parsing=True, **command.context_settings)
-    by_option = {}
-    for flag in sorted(flags):
-        _values, _rest, parsed = command.make_parser(context).parse_args([flag, "1"])
-        if parsed:
-            by_option.setdefault(parsed[0].name, []).append(flag)
-    return by_option
 
 
 def _option(name, option):

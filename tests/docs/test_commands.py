@@ -10,6 +10,7 @@ import typer
 import birdhouse
 from bench.__main__ import BENCHMARKS
 from birdhouse.cli.app import app
+from birdhouse.cli.group import without_former_flags
 from tests.docs.manual import CHAPTERS, PAGES, ROOT, Block, Command, blocks, code_spans, read
 from tests.docs.terminal import Terminal
 
@@ -133,7 +134,8 @@ def test_mentioned_commands_exist(page):
                 command = COMMAND_LINE
                 while words and hasattr(command, "commands") and not words[0].startswith("-"):
                     command = command.commands[words.pop(0)]
-                options = {name for param in command.params for name in (*param.opts, *param.secondary_opts)}
+                params = map(without_former_flags, command.params)
+                options = {name for param in params for name in (*param.opts, *param.secondary_opts)}
                 assert {word for word in words if word.startswith("--")} <= {*options, "--help"}, line
 
 
