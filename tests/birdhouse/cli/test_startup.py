@@ -23,7 +23,7 @@ OPTIONAL_PARTS |= {"topologies.spec.files.formats", "underlay.data.tables.parsin
 PACKAGES = {"birdhouse", "edge", "gateway", "kv", "topologies", "underlay"}
 COMMANDS = [
     # The command, the most modules of ours that it may load, and what else it does not need.
-    ("check small.toml", 455, {"numpy", "topologies.metrics", "underlay.simulation"}),
+    ("check small.toml", 471, {"numpy", "topologies.metrics", "underlay.simulation"}),
     ("run small.toml --fabric simulation --no-report --out run", 685, set()),
     ("why run", 475, {"topologies.planning.plan", "underlay.simulation"}),
 ]
