@@ -8,6 +8,7 @@ runs their code on trial values. No other package invents values. `model.units` 
 - Which keys does each unit reach? `key_watch`.
 - What does an SQL query do? `queries`.
 - Does code expect the conversion that a table or an import has made? `expectation`, `table_watch`.
+- Does it have a threshold for only a converted series? `thresholds`, `query_thresholds`.
 - What follows from the trials? `model.unit_evidence`.
 
 A conversion is recognized in a single value, and in a sum, difference or ratio of two devices. If the units
@@ -16,8 +17,8 @@ recognized in a sum with small whole weights, a ratio of sums, and a plain produ
 
 Code stops if it may expect the units in which a table was written. For W and kW, that is the case if its
 factors or thresholds for two devices differ by about 10 times or more, or if it multiplies only the kW
-readings by 1000. With mixed units, it also stops if only converted readings meet a threshold, and the
-conversion moves one across it, as with 2 kW in `device = 'b' and value > 5`.
+readings by 1000. With mixed units, it also stops at a threshold that no series of another unit meets alone,
+if the conversion may move a value or a total across it, as with 2 kW in `device = 'b' and value > 5`.
 
 For stored and exported readings, a job's trials cover 20,000 keys of a task. Otherwise, they cover `value`
 for every device that the code can tell apart.

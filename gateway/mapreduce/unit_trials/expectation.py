@@ -17,14 +17,11 @@ from underlay.data.meaning import base_unit, convert
 
 Response = Callable[[str], Rows]
 """A series' results for the trial quantities, if it gets them in this unit."""
-Probe = Callable[[tuple[float, ...]], Rows]
-"""A series' result for each of these values."""
 _MARGIN = 2
 """An assumption: converted values must fit this much better. For W and kW, it allows weights below 10."""
 _NOISE = 0.05
 _ZERO = 1e-9
 _STEP = 1.01
-_EXTREMES = (-2e9, -1e9, 1e9, 2e9)
 
 
 def trial_quantities(unit: str, real: float) -> list[float]:
@@ -90,38 +87,6 @@ def outline_of(results: Rows) -> tuple[tuple[int, ...], ...]:
     return tuple(tuple(frexp(abs(number) + _ZERO)[1] for number in curve) for curve in curves)
 
 
-def lone_thresholds(
-    own: Probe, others: Sequence[Probe], real: Sequence[float], unit: str, target: str
-) -> Iterator[Verdict]:
-    """Find a threshold that only a converted series has, and across which the conversion moves a real value.
-
-    Nothing shows the unit of 5 in `device = 'b' and value > 5`. Beyond a threshold, a result is constant.
-    `others` are the series in other units. If one affects the same result, `compare_series` decides.
-    """
-    written = [convert(value, target, unit) for value in real]
-    quantities = trial_quantities(target, real[0])
-    values = (*_EXTREMES, *real, *written, *quantities)
-
-    def is_shared(other: Probe, at: int, curve: Sequence[float]) -> bool:
-        results = [row[at] if at < len(row) else 0.0 for row in other(values)]
-        if not results:  # the job ignores that series
-            return False
-        for end, inner in (0, 1), (3, 2):  # a cap of 5 for kW matches one of 5000 for W only as written
-            cap, other_cap = curve[end], results[end]
-            fits_written = _log_ratio(convert(cap, unit, target), other_cap) < _log_ratio(cap, other_cap)
-            if cap and other_cap and cap == curve[inner] and other_cap == results[inner] and fits_written:
-                return False
-        return results == list(curve) or _varies(results[-len(quantities) :])
-
-    for at, curve in enumerate(zip_longest(*own(values), fillvalue=0.0)):
-        lowest, low, high, highest, *results = curve
-        constants = ({lowest} & {low}) | ({high} & {highest})
-        pairs = zip(results[: len(real)], results[len(real) :], strict=False)
-        is_crossed = any(one != other and constants & {one, other} for one, other in pairs)
-        if is_crossed and not any(is_shared(other, at, curve) for other in others):
-            yield "doubt" if others else "repeats"  # another task may have a series to compare with
-
-
 def _verdict(converted: float, written: float) -> Iterator[Verdict]:
     """Judge by how much two series differ with each kind of value. Nothing if the unit has no effect."""
     if not isclose(converted, written, abs_tol=_NOISE):
@@ -147,11 +112,11 @@ def _imbalances(formula: Formula, value: float) -> Iterator[float | None]:
         if equal in (first, second):
             yield None
             continue
-        imbalance = _log_ratio(first - equal, second - equal)
+        imbalance = log_ratio(first - equal, second - equal)
         if isclose(first, doubled, rel_tol=1e-5):  # a ratio should be near 1, or 100 as a percentage
-            imbalance += min(_log_ratio((first - equal) / (_STEP - 1), size) for size in (1, 100))
+            imbalance += min(log_ratio((first - equal) / (_STEP - 1), size) for size in (1, 100))
         elif equal and isclose(first * second, equal * both, rel_tol=1e-6):  # a product should have no factor
-            imbalance += _log_ratio(equal, value ** round(_log_ratio(doubled, first) / log(2)))
+            imbalance += log_ratio(equal, value ** round(log_ratio(doubled, first) / log(2)))
         yield imbalance
 
 
@@ -169,8 +134,8 @@ def _varies(curve: Sequence[float]) -> bool:
 
 
 def _distance(curve: Sequence[float], other: Sequence[float]) -> float:
-    return sum(_log_ratio(*pair) for pair in zip_longest(curve, other, fillvalue=0.0))
+    return sum(log_ratio(*pair) for pair in zip_longest(curve, other, fillvalue=0.0))
 
 
-def _log_ratio(one: float, other: float) -> float:
+def log_ratio(one: float, other: float) -> float:
     return abs(log(abs(one) + _ZERO) - log(abs(other) + _ZERO))

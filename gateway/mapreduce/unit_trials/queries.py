@@ -35,12 +35,12 @@ from gateway.mapreduce.model.units import OPERANDS_MAX
 from gateway.mapreduce.unit_trials.expectation import (
     compare_operands,
     compare_series,
-    lone_thresholds,
     outline_of,
     repeats_conversion,
     trial_quantities,
 )
 from gateway.mapreduce.unit_trials.proofs import converts_formula, converts_operands, differ_by_calibration
+from gateway.mapreduce.unit_trials.query_thresholds import AS_NUMBER, QueryThresholds, mean_of
 from underlay.data.meaning import UNIT_NAMES, base_unit, convert, is_one_of, names_a_unit, unit_name
 from underlay.data.tables.checking.units import units_as_read
 
@@ -168,10 +168,6 @@ class QueryTrials:
             )
             return [self._means(thinning, change, _set_value(value, self._of_kind)) for value in values]
 
-        @cache
-        def probe(change: str, values: tuple[float, ...]) -> list[list[float]]:
-            return self._probe(values, thinning, change)
-
         responding: dict[str, set[int]] = {}
         # A narrow filter on the time may accept nothing of the sample.
         if step > 1 and list(map(bool, self._means(thinning))) != list(map(bool, self._means())):
@@ -179,14 +175,16 @@ class QueryTrials:
         cases = self._cases(series, target, thinning)
         if len(cases) > 1 and len({change for change, _ in cases}) == 1:
             return  # the query cannot tell the units apart
+        unnamed = {one.device for one in series if one.device not in self._usage.strings}
+        may_single_out = not self._by_name_only or len(unnamed) < len(series)
         for (change, unit), alike in cases.items():
             rows = results(change, target)
             others = [other for other, other_unit in cases if other_unit != unit]
-            is_common = outline_of(rows) and any(results(other, target) == rows for other in others)
-            if unit != target and others and not is_common:
-                probes = [partial(probe, other) for other in others]
-                real = self._real_values(alike)
-                yield from lone_thresholds(partial(probe, change), probes, real, unit, target)
+            if unit != target and others and may_single_out:
+                is_own = f"device IN ({', '.join(map(_literal, alike))})"
+                thresholds = QueryThresholds(self._run, self._of_kind, is_own, unit, target)
+                if thresholds.has_lone(change, others, thinning):
+                    yield "doubt"
             if repeats_conversion(rows, quantities, unit, target):
                 yield "repeats"
             curves = enumerate(zip(*filter(None, rows), strict=False))
@@ -213,13 +211,12 @@ class QueryTrials:
     def _cases(self, series: Sequence[_Series], target: str, *setup: str) -> dict[tuple[str, str], list[str]]:
         """An attribution and a unit for each group of devices that the query treats about alike."""
         unit_counts = Counter(device for device, _ in dict.fromkeys(one[:2] for one in series))
-        by_name_only = self._labels == "json_object()" and self._usage.only_lists_or_matches("device")
         distinct: dict[tuple[str, str], list[str]] = {}
         unnamed: dict[str, _Series] = {}
         attributions: dict[int, str] = {}
         for one in series:
             example = one
-            if by_name_only and one.device not in self._usage.strings and unit_counts[one.device] == 1:
+            if self._by_name_only and one.device not in self._usage.strings and unit_counts[one.device] == 1:
                 example = unnamed.setdefault(one.unit, one)
             if example is one:
                 attributions[one.rows[0]] = self._attribution(one)
@@ -241,20 +238,14 @@ class QueryTrials:
     def _probe(self, values: Sequence[float | str], *changes: str) -> list[list[float]]:
         return [self._means(*changes, _set_value(str(value), self._of_kind)) for value in values]
 
-    def _real_values(self, devices: Sequence[str]) -> list[float]:
-        """The least and the greatest value of each sign and power of two."""
-        ranges = f"""
-            SELECT min(value), max(value) FROM exported
-            WHERE {self._of_kind} AND isfinite(value) AND device IN (SELECT unnest(?))
-            GROUP BY sign(value), floor(log2(abs(value) + 1e-9))
-        """
-        return sorted({end for ends in self._database.execute(ranges, [devices]).fetchall() for end in ends})
-
     def _means(self, *changes: str) -> list[float]:
-        """The mean of each column after the changes. A text counts as an arbitrary number."""
-        shown = "if({0} IS NULL, 0, coalesce(try_cast({0} AS DOUBLE), 1 + hash({0}) % 1000))"
-        columns = [np.sort(cells[np.isfinite(cells)]) for cells in self._run(*changes, shown=shown)]
-        return [float(cells.mean()) if len(cells) else 0.0 for cells in columns]
+        """The mean of each column after the changes."""
+        return list(map(mean_of, self._run(*changes, shown=AS_NUMBER)))
+
+    @cached_property
+    def _by_name_only(self) -> bool:
+        """Whether the query can single out a device only by having its name as a string."""
+        return self._labels == "json_object()" and self._usage.only_lists_or_matches("device")
 
     def units_read(self) -> int:
         """The number of units without whose readings the result differs. This changes no value."""

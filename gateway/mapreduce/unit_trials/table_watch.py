@@ -21,12 +21,12 @@ from gateway.mapreduce.unit_trials.equivalence import changing_numbers, numbers_
 from gateway.mapreduce.unit_trials.expectation import (
     compare_operands,
     compare_series,
-    lone_thresholds,
     outline_of,
     repeats_conversion,
     trial_quantities,
 )
 from gateway.mapreduce.unit_trials.proofs import Rows
+from gateway.mapreduce.unit_trials.thresholds import has_joint_threshold, has_lone_threshold
 from gateway.mapreduce.unit_trials.value_trials import Trials, hash_of, origin_of, outputs_of
 from underlay.data.meaning import convert
 
@@ -45,7 +45,7 @@ class TableWatch:
         self._settled: set[object] = set()
         self._from_store = False
         self._ranges = defaultdict[object, dict[object, tuple[float, float]]](dict)
-        """For each converted series, the least and the greatest value of each sign and power of two."""
+        """For each converted series, the least and the greatest value in each range of about 2%."""
 
     def watched(self, records: Iterable[AnyRecord], *, from_store: bool) -> Iterator[AnyRecord]:
         self._from_store = from_store
@@ -82,7 +82,8 @@ class TableWatch:
     def _note_value(self, record: Record) -> None:
         value = vars(record)["value"] if "value" in vars(record) else copy(record).value
         if type(value) in (int, float) and isfinite(value):
-            ranges, size = self._ranges[_key_of(record)], (value > 0, frexp(value)[1])
+            fraction, exponent = frexp(value)
+            ranges, size = self._ranges[_key_of(record)], (int(fraction * 64), exponent)
             low, high = ranges.get(size, (value, value))
             ranges[size] = min(low, value), max(high, value)
 
@@ -128,9 +129,12 @@ class TableWatch:
             ]
             return changing_numbers(trials[series].results(values, place))
 
-        @cache
-        def probe(series: WrittenSeries, place: int, values: tuple[float, ...]) -> Rows:
-            return changing_numbers(trials[series].results([[value] for value in values], place))
+        def probe(series: WrittenSeries, place: int, values: Sequence[Sequence[float]]) -> Rows:
+            leaves = trials[series].results(values, place)
+            return [
+                [row[0], len(one), *row[1:]]
+                for row, one in zip(changing_numbers(leaves), leaves, strict=False)
+            ]
 
         def formula(place: int, other_unit: str, value: float, other_value: float) -> list[float]:
             values = {unit: value, other_unit: other_value}
@@ -144,7 +148,8 @@ class TableWatch:
         for place in _places(trials[own], [*quantities, *real, *written]):
             if real and is_mixed:
                 probes = [partial(probe, other, place) for other in others]
-                yield from lone_thresholds(partial(probe, own, place), probes, real, unit, target)
+                if has_lone_threshold(partial(probe, own, place), probes, real, unit, target):
+                    yield "doubt" if others else "repeats"  # another task may have a series to compare with
             if repeats_conversion(results(own, place, target, (1,)), quantities, unit, target):
                 yield "repeats"
             for other in others:
@@ -154,6 +159,8 @@ class TableWatch:
                 for other_unit in sorted({other.origin.unit for other in others}):
                     joint = partial(formula, place, other_unit)
                     if not joint(quantities[-1], 2 * quantities[-1]):  # the reducer cannot be observed
+                        yield "doubt"
+                    if real and has_joint_threshold(joint, real, unit, target):
                         yield "doubt"
                     yield from sorted(compare_operands(joint, unit, other_unit, target))
 

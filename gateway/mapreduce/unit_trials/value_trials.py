@@ -126,7 +126,8 @@ class Trials:
         if isinstance(self._operator, Functions):
             for copies in (1, _MANY_COPIES):
                 results = [_reduced(self._operator, series, place, copies) for series in outputs]
-                if _varying(results):
+                shapes = {tuple(result) for result in results if result}  # it may yield a row or none
+                if _varying(results) or len(shapes) > 1:
                     return results
         return [_leaves(series[0].get(place, ())) for series in outputs]
 
