@@ -12,7 +12,7 @@ import msgspec
 
 from gateway.mapreduce.model.counters import sum_counters
 from gateway.mapreduce.model.inputs import BadFile
-from gateway.mapreduce.model.levels import MIXED_LEVELS, LevelReport
+from gateway.mapreduce.model.levels import LevelReport, level_problem
 from gateway.mapreduce.model.units import Targets, UnitReport
 
 NO_VALUE = "some records have no value"
@@ -61,8 +61,9 @@ def unit_targets(job_name: str, of_maps: Iterable[Facts | None]) -> Targets:
     """Decide the units from the facts of all map tasks. Raises BadFile if they allow no valid result."""
     of_maps = list(of_maps)
     levels = [facts.levels for facts in of_maps if facts and facts.levels]
-    if levels and LevelReport.merged(levels).is_mixed:
-        raise BadFile(MIXED_LEVELS, hint=levels[0].hint)
+    problem = level_problem(levels)
+    if problem:
+        raise BadFile(problem, hint=levels[0].hint)
     report = Facts.merged(of_maps).units or UnitReport()
     # Check the targets without the `uses` first: those are valid only after all tasks have reported them. A
     # clash of units is an error only when no task has to be repeated.

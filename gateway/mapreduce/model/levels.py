@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from heapq import nsmallest
+from itertools import permutations
 
 import msgspec
 
@@ -19,13 +20,13 @@ MIXED_LEVELS = (
     f"rows whose {LEVEL_COLUMN} is 'media' repeat those with 'event', so a total of both is too high"
 )
 _KEYS_MAX = 1000
-"""The most keys of one level in a report, which has to fit in a message."""
+"""The most keys of one level that can be compared between tasks, because a report must fit in a message."""
 
 
 class LevelReport(msgspec.Struct, frozen=True):
     """The hashes of the keys whose totals include rows of each level.
 
-    A task compares all its own keys. It reports the smallest hashes, so that all tasks sample alike.
+    A task compares all its own keys. It reports up to one more than `_KEYS_MAX`, for the other tasks' keys.
     """
 
     event_keys: list[int]
@@ -35,17 +36,20 @@ class LevelReport(msgspec.Struct, frozen=True):
     @classmethod
     def of(cls, event_keys: set[int], media_keys: set[int], hint: str) -> LevelReport:
         mixed = event_keys & media_keys
-        return cls(nsmallest(_KEYS_MAX, mixed or event_keys), nsmallest(_KEYS_MAX, mixed or media_keys), hint)
+        count = _KEYS_MAX + 1
+        return cls(nsmallest(count, mixed or event_keys), nsmallest(count, mixed or media_keys), hint)
 
-    @classmethod
-    def merged(cls, reports: Sequence[LevelReport]) -> LevelReport:
-        event_keys = {key for report in reports for key in report.event_keys}
-        media_keys = {key for report in reports for key in report.media_keys}
-        return cls.of(event_keys, media_keys, reports[0].hint)
 
-    @property
-    def is_mixed(self) -> bool:
-        return not set(self.event_keys).isdisjoint(self.media_keys)
+def level_problem(reports: Sequence[LevelReport]) -> str:
+    """Why the totals of these tasks may count an animal twice, or an empty string."""
+    event_keys = {key for report in reports for key in report.event_keys}
+    if any(not event_keys.isdisjoint(report.media_keys) for report in reports):
+        return MIXED_LEVELS
+    for one, other in permutations(reports, 2):
+        counts = len(one.event_keys), len(other.media_keys)
+        if all(counts) and max(counts) > _KEYS_MAX:
+            return f"{MIXED_LEVELS}, and with more than {_KEYS_MAX} keys Birdhouse cannot rule that out"
+    return ""
 
 
 def level_column(names: Iterable[str]) -> str:

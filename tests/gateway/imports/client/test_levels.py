@@ -5,7 +5,7 @@ import pytest
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.job import JobSource
-from gateway.mapreduce.model.levels import LevelReport
+from gateway.mapreduce.model.levels import MIXED_LEVELS, LevelReport, level_problem
 from tests.gateway.imports.client.list_store import LEVELS_TABLE, exported, rows_of, written
 from underlay.errors import InputError
 
@@ -41,9 +41,20 @@ def test_own_code_computes_what_it_says(run):
     assert run(own("Observations().where(lambda r: r.fields.get('mediaID')).aggregate(n=Count())")) == [(2,)]
 
 
+def problem_of(*tasks):
+    return level_problem([LevelReport.of(set(events), set(media), "") for events, media in tasks])
+
+
 def test_levels_meet_across_tasks_and_among_many_keys():
-    many = set(range(5000))
-    events = LevelReport.of(many, set(), "")
-    assert LevelReport.merged([events, LevelReport.of(set(), many, "")]).is_mixed
-    assert not LevelReport.merged([events, LevelReport.of(set(), {5000}, "")]).is_mixed
-    assert LevelReport.merged([LevelReport.of(many, {4999}, "")]).is_mixed
+    many = range(5000)
+    assert problem_of((many, []), ([], many)) == MIXED_LEVELS
+    assert problem_of((many, [4999])) == MIXED_LEVELS
+    assert not problem_of((many, [5000]))
+    assert not problem_of((many, []), (many, []))
+    assert not problem_of((range(1000), []), ([], range(1000, 2000)))
+
+
+@pytest.mark.parametrize("count", [1000, 1001, 1002, 5000])
+def test_no_number_of_keys_hides_one_that_two_tasks_share(count):
+    assert problem_of((range(count), []), ([], [count - 1]))
+    assert problem_of(([], range(count)), ([count - 1], []))
