@@ -24,6 +24,7 @@ POSIX = sys.platform != "win32"
 _MACOS = sys.platform == "darwin"
 _SYSTEM_FOLDERS = ("/usr/local/sbin", "/usr/sbin", "/sbin")
 _F_FULLFSYNC = 51
+_TIMER_S_MAX = 1e8
 _LATE_STATUS = 98
 DEADLINE_STATUS = -signal.SIGALRM if POSIX else _LATE_STATUS
 """The status of a process that `set_deadline` has ended."""
@@ -79,7 +80,7 @@ def set_deadline(seconds: float) -> None:
     """
     if POSIX:
         signal.signal(signal.SIGALRM, signal.SIG_DFL)
-        signal.setitimer(signal.ITIMER_REAL, seconds)
+        signal.setitimer(signal.ITIMER_REAL, min(seconds, _TIMER_S_MAX))
         return
     while _deadlines:
         _deadlines.pop().cancel()

@@ -2,5 +2,5 @@
 
 Start with `job_runs` for a job, or `job_sql` for a query. `job_plans` explains a job without running it.
 `job_outputs` saves a result, and `job_frames` converts from and to DataFrames.
-`job_probes` checks a doubtful result with a second job, and `assumed_year` one over times without a year.
+`job_probes` checks a doubtful result with a second job.
 """

@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from gateway.mapreduce import jobs as ready
-from gateway.mapreduce.api.assumed_year import check_year, in_year
 from gateway.mapreduce.api.job_probes import check_stored_fields
 from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.duplicates.planning import plan_job
@@ -31,7 +30,7 @@ from gateway.mapreduce.model.job import (
     load,
     with_table,
 )
-from gateway.mapreduce.model.usage import DeclaresUsage
+from gateway.mapreduce.output.assumed_year import assumes_year, check_job_year
 from gateway.mapreduce.output.diagnosis import (
     diagnose,
     empty_fields,
@@ -157,6 +156,9 @@ def run(
     source = with_sampled_directions(source, plan)
     state = None
     with explaining_no_output(source, plan):
+        if assumes_year(source, plan):  # a gateway checks this too, but cannot offer commands
+            unmarked = plan_inputs(paths, expected_input(source))
+            check_job_year(source, unmarked, lambda dated: run_local(source, dated))
         if executor == "birdhouse":
             from gateway.mapreduce.executors.deployed import run_deployed
 
@@ -170,10 +172,6 @@ def run(
             from gateway.mapreduce.executors.on_dask import run_on_dask  # Dask takes a second to import
 
             result = run_on_dask(source, plan, scheduler=scheduler, workers=workers)
-    # An export is checked by the query that reads it. A cluster's files may not exist here.
-    is_export = isinstance(load(source).does, DeclaresUsage)
-    if paths and not is_export and not uses_cluster and expected_input(source).wanted.time:
-        check_year(plan, result, lambda year: _run_in_year(source, plan, year))
     if plan.tables and not result.findings:
         result = msgspec.structs.replace(result, findings=examine(source, plan.splits()))
     if not paths:
@@ -185,10 +183,6 @@ def run(
     if stored:
         check_stored_fields(source, result, stored, lambda probe: _run_over_store(probe, at))
     return outcome_of(source, plan, result, state, stored=stored)
-
-
-def _run_in_year(source: JobSource, plan: InputPlan, year: str) -> Result:
-    return run_local(source, in_year(plan_inputs(plan.paths, expected_input(source)), year))
 
 
 def _run_over_store(source: JobSource, at: str | ApiClient) -> Result:

@@ -15,7 +15,6 @@ from msgspec.structs import replace
 
 from gateway import rules
 from gateway.api_client import ApiClient, ApiError
-from gateway.mapreduce.api.assumed_year import check_year, in_year, require_year
 from gateway.mapreduce.api.job_runs import Outcome, outcome_of, run
 from gateway.mapreduce.columnar.scan import obstacle
 from gateway.mapreduce.duplicates.planning import mark_copies
@@ -32,6 +31,7 @@ from gateway.mapreduce.model.job import (
     with_table,
 )
 from gateway.mapreduce.model.units import UNIT_RULE_PARAMETER, Conversions
+from gateway.mapreduce.output.assumed_year import check_query_year, in_year, require_year
 from gateway.mapreduce.output.copies import dropped_copies
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.unknown_names import unknown_kind
@@ -176,7 +176,7 @@ def run_sql(
         check_levels(database, usage, plan, [*_headings(plan), *stored_headings])
         result = run_query(database, query, loaded, table.timezone, _headings(plan))
     if not trial_year:
-        check_year(plan, result, lambda year: again(units=units, trial_year=year).result)
+        check_query_year(query, plan, result, lambda year: again(units=units, trial_year=year).result)
     diagnostics += _about_query(usage, plan, loaded, table.timezone)
     return replace(outcome, result=result, diagnostics=tuple(diagnostics), source=None)
 

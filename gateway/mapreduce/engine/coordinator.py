@@ -302,7 +302,7 @@ class Coordinator(Node):
             if self._scratch is None:  # just after a restart
                 ctx.set_timer(("plan", job.id), _REPLAN_S)
             else:
-                self._files.plan(ctx, job, self._scratch.user)
+                self._files.plan(ctx, job, self._scratch)
             return
         assert self._client is not None  # checked at submission
         self._plans[job.id] = self._plans.get(job.id, 0) + 1

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
+from gateway.mapreduce.compute.scratch import ScratchIs
 from gateway.mapreduce.engine.job_state import JobRun
 from gateway.mapreduce.engine.messages import Submit
 from gateway.mapreduce.engine.submission import INSPECTION_COST_S, Loaded, inspect_job
-from underlay.kernel.users import User
 from underlay.node import Context, Work
 
 
@@ -20,11 +20,20 @@ class FilePlanner:
         self._on_planned = on_planned
         self._pending: dict[int, JobRun] = {}
 
-    def plan(self, ctx: Context, job: JobRun, user: User | None) -> None:
+    def plan(self, ctx: Context, job: JobRun, scratch: ScratchIs) -> None:
         key = ctx.rng.getrandbits(48) + 1
         submit = Submit(number=0, source=job.source, paths=job.log.paths)
         self._pending[key] = job
-        inspect = partial(inspect_job, key, submit, self._split_bytes, user, has_store=False, is_urgent=False)
+        inspect = partial(
+            inspect_job,
+            key,
+            submit,
+            self._split_bytes,
+            scratch.user,
+            has_store=False,
+            is_urgent=False,
+            is_isolated=bool(scratch.folder),
+        )
         ctx.run(str(key), Work(inspect, (), INSPECTION_COST_S, Loaded))
 
     def on_loaded(self, ctx: Context, loaded: Loaded) -> None:

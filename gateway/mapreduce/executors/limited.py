@@ -43,7 +43,6 @@ _ATTEMPTS_MAX = 4
 """A task whose process dies this often fails the job, as in the engine."""
 _OUT_OF_MEMORY = 99
 """Exit status of the child."""
-_TIMER_S_MAX = 1e8
 
 
 def run_limited(
@@ -155,7 +154,7 @@ def _run(task: Callable[[Order, Scratch], Done], scratch: Scratch, order: Order)
     try:
         job = load(order.job)
         limit_memory(job.memory_mb)
-        set_deadline(min(job.deadline_s, _TIMER_S_MAX))
+        set_deadline(job.deadline_s)
         outcome = task(order, scratch)
         set_deadline(0)
     except MemoryError:
