@@ -8,10 +8,12 @@ import pytest
 import birdhouse
 from birdhouse.queries import QueryResult
 from gateway.cluster.client import client_of
-from gateway.mapreduce import JobSource
+from gateway.mapreduce import JobFailed, JobSource
 from gateway.mapreduce.api.job_runs import run
 from gateway.mapreduce.api.job_sql import run_sql
+from gateway.mapreduce.executors.deployed import JobApiClient, run_deployed
 from gateway.mapreduce.model.inputs import AmbiguousFile
+from gateway.mapreduce.model.job import with_table
 from tests.matrix.servers import Servers
 from underlay.security.credentials import Role
 
@@ -212,6 +214,22 @@ def test_an_import_asks_for_a_missing_year(tmp_path, servers):
         birdhouse.import_files(
             path, servers.service.folder, table=birdhouse.TableOptions(time_format="%b %d %H:%M")
         )
+
+
+def test_a_job_sent_over_http_asks_for_a_year_only_if_it_needs_one(servers):
+    path = servers.folder("yearless") / "log.csv"
+    path.write_text("time,light\nMay 01 10:00,7\n")
+    client = JobApiClient(client_of(servers.service.folder, Role.ADMIN))
+
+    def rows(key):
+        text = f"from birdhouse import Job\njob = Job(lambda r: [({key}, r.value)], lambda _, vs: sum(vs))"
+        source = with_table(JobSource("j", "j.py", text), birdhouse.TableOptions(time_format="%b %d %H:%M"))
+        _, result = run_deployed(client, source, [path])
+        return list(result.rows())
+
+    assert rows("r.t_event // 3600 % 24") == [(10, 7)]
+    with pytest.raises(JobFailed, match="the times have no year"):
+        rows("r.t_event // 86400 % 7")
 
 
 @pytest.mark.parametrize("route", ["import"])

@@ -118,7 +118,12 @@ class _SeriesTrials:
         )
         self._steps = {series: self._path.of(series) for series in (*zip(self._singles), *self._long)}
         compared = [(value, value * 1.01) for value in quantities]
-        self._groups = [list(zip(EXTREMES)), compared, *self._ladders, *self._steps.values()]
+        self._groups: list[Sequence[tuple[float, ...]]] = [
+            list(zip(EXTREMES)),
+            compared,
+            *self._ladders,
+            *self._steps.values(),
+        ]
 
     def curves(self, probe: Probe) -> list[_Curve]:
         trials = list(dict.fromkeys(chain.from_iterable(self._groups)))
