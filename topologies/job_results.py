@@ -13,7 +13,8 @@ import msgspec
 
 from gateway.mapreduce.in_network import NAME as COMBINE
 from gateway.mapreduce.in_network import CombineConfig, Piece
-from gateway.mapreduce.model.job import JobSource, load
+from gateway.mapreduce.model.job import JobSource
+from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.sorted_runs import frame, merged, pairs_of
 from gateway.mapreduce.output.results import Result, Table

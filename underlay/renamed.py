@@ -369,6 +369,10 @@ MOVED_NAMES = {
     },
     "gateway.mapreduce.aggregates.quantile": {"gateway.mapreduce.aggregates.quantile_sketch": ["Sketch"]},
     "gateway.mapreduce.api.job_outputs": {"birdhouse.job_plots": ["PLOTS", "check_plot", "draw"]},
+    "gateway.mapreduce.model.job": {
+        "gateway.mapreduce.model.job_input": ["expected_input", "usage_of", "with_imported"],
+        "gateway.mapreduce.model.job_loading": ["is_added_bound", "load", "module_name", "takes_parameter"],
+    },
     "topologies.captures": {"topologies.packets": ["Frame"]},
     "topologies.formats": {"underlay.wording": ["size"]},
     "topologies.metrics.ledger.obstacles": {"topologies.metrics.ledger.blockages": ["BRIEF_S", "blocks"]},

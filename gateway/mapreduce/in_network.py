@@ -36,7 +36,8 @@ from gateway.mapreduce.aggregates import Quantile, Unsuitable
 from gateway.mapreduce.aggregates.quantile_sketch import QuantileSketch
 from gateway.mapreduce.events import CombinedRows, NotCombined
 from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.job import JobSource, load
+from gateway.mapreduce.model.job import JobSource
+from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.model.keys import BadKey
 from gateway.mapreduce.model.operators import VALUE_BYTES_MAX, BadValue, Grouping
 from gateway.mapreduce.model.query import ATTRIBUTES, ONE, TIMED, VALUE, reading

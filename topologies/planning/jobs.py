@@ -16,7 +16,8 @@ from gateway.mapreduce.in_network import PIECE_BYTES_MAX, RETRY, Combine, Combin
 from gateway.mapreduce.in_network import PORT as COMBINE_PORT
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.job import JobSource, load
+from gateway.mapreduce.model.job import JobSource
+from gateway.mapreduce.model.job_loading import load
 from topologies.network.topology import Topology
 from topologies.planning.timing.idle import idle_scale_of
 from topologies.planning.timing.pace import PACKET_BYTES, Pace, paces

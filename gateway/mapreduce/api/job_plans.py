@@ -10,7 +10,9 @@ from gateway.api_client import ApiClient
 from gateway.mapreduce.executors.deployed import JobApiClient
 from gateway.mapreduce.model.bounds import describe_bounds
 from gateway.mapreduce.model.inputs import split_files
-from gateway.mapreduce.model.job import Job, JobSource, expected_input, load
+from gateway.mapreduce.model.job import Job, JobSource
+from gateway.mapreduce.model.job_input import expected_input
+from gateway.mapreduce.model.job_loading import load
 from underlay.node import device_of
 
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from gateway.mapreduce.model.job import JobSource, load, wanted_of
+from gateway.mapreduce.model.job import JobSource, wanted_of
+from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.output.diagnosis import empty_fields
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.unknown_names import Series, check_value

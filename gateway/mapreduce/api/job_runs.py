@@ -20,16 +20,9 @@ from gateway.mapreduce.duplicates.planning import plan_job
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.model.errors import OBJECT_FILE, JobFailed
 from gateway.mapreduce.model.inputs import InputPlan, Inputs, plan_inputs
-from gateway.mapreduce.model.job import (
-    SOURCE_BYTES_MAX,
-    Job,
-    JobSource,
-    Plain,
-    expected_input,
-    has_file_options,
-    load,
-    with_table,
-)
+from gateway.mapreduce.model.job import SOURCE_BYTES_MAX, Job, JobSource, Plain, has_file_options, with_table
+from gateway.mapreduce.model.job_input import expected_input
+from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.output.assumed_year import assumes_year, check_job_year
 from gateway.mapreduce.output.diagnosis import (
     diagnose,

@@ -22,14 +22,8 @@ from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.model.bounds import narrowed
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import BadFile, InputPlan, Selection, plan_inputs
-from gateway.mapreduce.model.job import (
-    UNIT_PARAMETER,
-    JobSource,
-    Plain,
-    expected_input,
-    unit_rule,
-    with_table,
-)
+from gateway.mapreduce.model.job import UNIT_PARAMETER, JobSource, Plain, unit_rule, with_table
+from gateway.mapreduce.model.job_input import expected_input
 from gateway.mapreduce.model.units import UNIT_RULE_PARAMETER, Conversions
 from gateway.mapreduce.output.assumed_year import check_query_year, in_year, require_year
 from gateway.mapreduce.output.copies import dropped_copies

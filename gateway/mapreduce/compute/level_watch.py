@@ -14,7 +14,8 @@ from gateway.mapreduce.compute.requests import MapRequest
 from gateway.mapreduce.compute.scratch import Scratch
 from gateway.mapreduce.model.counters import Counters
 from gateway.mapreduce.model.inputs import FileSplit
-from gateway.mapreduce.model.job import Job, JobSource, takes_parameter
+from gateway.mapreduce.model.job import Job, JobSource
+from gateway.mapreduce.model.job_loading import takes_parameter
 from gateway.mapreduce.model.levels import LEVEL_COLUMN, LEVELS, LevelReport, level_column
 from gateway.mapreduce.model.operators import Grouping
 from gateway.mapreduce.model.records import Record

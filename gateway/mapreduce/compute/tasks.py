@@ -44,7 +44,8 @@ from gateway.mapreduce.model.directions import without_direction_means
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.facts import Facts
 from gateway.mapreduce.model.inputs import BadFile, FileSplit
-from gateway.mapreduce.model.job import Job, JobSource, load
+from gateway.mapreduce.model.job import Job, JobSource
+from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.model.operators import BadValue, Grouping, UserCodeError
 from gateway.mapreduce.model.printing import printing_to_stderr
 from gateway.mapreduce.model.sorted_runs import Pair, grouped, write_run

@@ -22,7 +22,9 @@ from gateway.mapreduce.duplicates.passes import Workspace
 from gateway.mapreduce.duplicates.spans import Overlap, find_overlap
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import AmbiguousFile, FileSplit, InputPlan, Inputs, plan_inputs
-from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, JobSource, expected_input, load, usage_of
+from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, JobSource
+from gateway.mapreduce.model.job_input import expected_input, usage_of
+from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.model.operators import Grouping
 from gateway.mapreduce.model.query import ATTRIBUTES
 from gateway.mapreduce.model.same_instant import as_read

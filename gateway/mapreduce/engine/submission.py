@@ -17,7 +17,8 @@ from gateway.mapreduce.engine.messages import Submit
 from gateway.mapreduce.engine.year_check import check_year_in_process
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import BadFile, FileGroup, FileSplit, plan_inputs, split_files
-from gateway.mapreduce.model.job import expected_input, load
+from gateway.mapreduce.model.job_input import expected_input
+from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.output.assumed_year import assumes_year
 from underlay.data.tables.opening.locations import input_path

@@ -10,7 +10,8 @@ from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_with_
 from gateway.mapreduce.duplicates.planning import plan_job
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import BadFile, InputPlan
-from gateway.mapreduce.model.job import JobSource, load
+from gateway.mapreduce.model.job import JobSource
+from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.output.assumed_year import check_job_year
 from gateway.mapreduce.output.results import Result
 from underlay.kernel.system import limit_memory, set_deadline

@@ -16,7 +16,8 @@ from gateway.mapreduce.engine.messages import JobState, SplitPlan
 from gateway.mapreduce.engine.query_copies import is_query
 from gateway.mapreduce.model.errors import JobFailed, NoOutput
 from gateway.mapreduce.model.inputs import BadFile
-from gateway.mapreduce.model.job import JobSource, with_names
+from gateway.mapreduce.model.job import JobSource
+from gateway.mapreduce.model.job_input import with_names
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.output.results import Result
 from underlay.messages import MESSAGE_BYTES_MAX

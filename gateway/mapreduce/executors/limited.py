@@ -30,7 +30,8 @@ from gateway.mapreduce.compute.tasks import Mapped, MapRequest, Reduced, ReduceR
 from gateway.mapreduce.model.errors import JobFailed, NoOutput, bad_records_problem
 from gateway.mapreduce.model.facts import must_repeat, unit_targets
 from gateway.mapreduce.model.inputs import BadFile, FileSplit
-from gateway.mapreduce.model.job import JobSource, load
+from gateway.mapreduce.model.job import JobSource
+from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.model.units import REPEATS_MAX, Targets
 from underlay.data.tables.opening.s3 import S3Path
 from underlay.kernel.system import DEADLINE_STATUS, cores, limit_memory, set_deadline

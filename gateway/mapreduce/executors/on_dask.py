@@ -35,7 +35,9 @@ from gateway.mapreduce.model.inputs import (
     InputPlan,
     Inputs,
 )
-from gateway.mapreduce.model.job import JobSource, expected_input, load
+from gateway.mapreduce.model.job import JobSource
+from gateway.mapreduce.model.job_input import expected_input
+from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.model.units import Targets
 from gateway.mapreduce.output.results import Result
 from underlay.data.tables.opening.locations import InputName, input_files, input_path

@@ -14,7 +14,9 @@ from datetime import UTC, datetime
 from msgspec.structs import replace
 
 from gateway.mapreduce.model.inputs import BadFile, FileSplit, InputPlan, as_bad_file
-from gateway.mapreduce.model.job import JobSource, expected_input, load
+from gateway.mapreduce.model.job import JobSource
+from gateway.mapreduce.model.job_input import expected_input
+from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.model.operators import Grouping
 from gateway.mapreduce.model.usage import DeclaresUsage, may_read_payloads
 from gateway.mapreduce.output.results import Result

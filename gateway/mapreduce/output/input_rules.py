@@ -19,7 +19,9 @@ from gateway.mapreduce.compute.findings import Findings
 from gateway.mapreduce.compute.stored_series import about_kinds, aggregates_across_kinds
 from gateway.mapreduce.jobs import OF_EVENTS, ready_made
 from gateway.mapreduce.model.inputs import AmbiguousFile
-from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource, load, usage_of, wanted_of
+from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource, wanted_of
+from gateway.mapreduce.model.job_input import usage_of
+from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.operators import Grouping
 from gateway.mapreduce.model.usage import Usage, is_same_code

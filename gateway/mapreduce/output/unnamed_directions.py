@@ -26,7 +26,8 @@ from gateway.mapreduce.model.directions import (
     takes_default_mean,
 )
 from gateway.mapreduce.model.inputs import AmbiguousFile, FileSplit, Selection
-from gateway.mapreduce.model.job import DIRECTIONS_PARAMETER, JobSource, load
+from gateway.mapreduce.model.job import DIRECTIONS_PARAMETER, JobSource
+from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.model.operators import Grouping
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.output.results import Result

@@ -22,7 +22,8 @@ from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.compute.unit_watch import UnitWatch
 from gateway.mapreduce.model.facts import Facts
 from gateway.mapreduce.model.inputs import FileSplit, InputPlan
-from gateway.mapreduce.model.job import JobSource, load
+from gateway.mapreduce.model.job import JobSource
+from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.output.parquet import literal, quoted
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.sql.bad_rows import BadRows

@@ -12,7 +12,7 @@ from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.compute.tasks import MapRequest, map_with_retries
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.inputs import split_files
-from gateway.mapreduce.model.job import load
+from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from underlay.diagnostics import visible

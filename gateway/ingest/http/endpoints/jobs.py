@@ -16,7 +16,8 @@ from gateway.mapreduce import jobs as ready
 from gateway.mapreduce.engine.replies import unreachable_problem
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import BadFile
-from gateway.mapreduce.model.job import SOURCE_BYTES_MAX, JobSource, Plain, with_imported
+from gateway.mapreduce.model.job import SOURCE_BYTES_MAX, JobSource, Plain
+from gateway.mapreduce.model.job_input import with_imported
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.output.results import Result
 from gateway.messages import Devices

@@ -15,7 +15,9 @@ from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.directions import about_empty_mean
 from gateway.mapreduce.model.facts import Facts
-from gateway.mapreduce.model.job import JobSource, load, with_imported, with_table
+from gateway.mapreduce.model.job import JobSource, with_table
+from gateway.mapreduce.model.job_input import with_imported
+from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.output.unnamed_directions import check_stored_mean
 from gateway.observations.formats.decoder import Decoder
 from gateway.observations.formats.source import Source

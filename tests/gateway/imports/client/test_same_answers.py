@@ -14,7 +14,9 @@ from gateway.mapreduce.api import job_sql
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.inputs import BadFile
-from gateway.mapreduce.model.job import JobSource, load, wanted_of, with_imported
+from gateway.mapreduce.model.job import JobSource, wanted_of
+from gateway.mapreduce.model.job_input import with_imported
+from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.model.stored.stored_view import StoredView
 from gateway.observations.validation import UNNUMBERED
 from gateway.storage.import_records.tables import REMAINDER_KIND

@@ -16,7 +16,7 @@ from gateway.mapreduce.compute.scratch import DiskScratch, MemoryScratch
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.inputs import FileSplit
-from gateway.mapreduce.model.job import load
+from gateway.mapreduce.model.job_loading import load
 from tests.gateway.mapreduce.scene import IMPORT
 from underlay.data.database import connect
 from underlay.data.tables.layout import Field, Layout

@@ -9,7 +9,7 @@ from gateway.imports.client.checking import InputFiles
 from gateway.mapreduce.compute.scratch import MemoryScratch
 from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_task, reduce_task
 from gateway.mapreduce.model.inputs import Selection
-from gateway.mapreduce.model.job import load
+from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.model.split_file import framed
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.sql import export, stored_source

@@ -18,7 +18,7 @@ from gateway.mapreduce.engine.messages import AskPlan, Submit
 from gateway.mapreduce.engine.worker import WorkerConfig
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.inputs import Selection
-from gateway.mapreduce.model.job import load
+from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.records import Record
 from gateway.observations.formats.reading import device_name, kind_name

@@ -16,7 +16,7 @@ from gateway.mapreduce.compute import map_attempt
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_with_retries, reduce_task
 from gateway.mapreduce.jobs import ready_made
-from gateway.mapreduce.model.job import load
+from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.model.split_file import framed, page_value
 from gateway.mapreduce.model.stored.stored_view import StoredView
 from gateway.mapreduce.output.results import Result

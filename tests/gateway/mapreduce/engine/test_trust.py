@@ -13,7 +13,7 @@ import pytest
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.engine.messages import AskPiece, Attempt, DoMap, Forget, JobIs, MapDone, ReduceDone
 from gateway.mapreduce.engine.worker import WorkerConfig
-from gateway.mapreduce.model import job
+from gateway.mapreduce.model import job_loading
 from gateway.mapreduce.model.inputs import FileSplit
 from tests.gateway.mapreduce.scene import BY_KIND, HOURLY, IMPORT, Scene, observations, sequential
 from underlay.messages import Message
@@ -37,14 +37,14 @@ def in_a_handler(frame: FrameType | None) -> bool:
 def watch(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
     """Of each run of a job's file from now on, whether it was in a handler."""
     in_handler: list[bool] = []
-    executed = job._execute
+    executed = job_loading._execute
 
     def watched(source: JobSource) -> Any:
         in_handler.append(in_a_handler(sys._getframe()))
         return executed(source)
 
-    monkeypatch.setattr(job, "_execute", watched)
-    monkeypatch.setattr(job, "_loaded", BoundedMap(0))  # no cache
+    monkeypatch.setattr(job_loading, "_execute", watched)
+    monkeypatch.setattr(job_loading, "_loaded", BoundedMap(0))  # no cache
     return in_handler
 
 

@@ -1,0 +1,141 @@
+"""Finds out what a job expects of its files, and which names it needs from the store."""
+
+from __future__ import annotations
+
+import csv
+import re
+from collections.abc import Sequence
+from contextlib import suppress
+
+import msgspec
+
+from gateway.mapreduce.model.bounds import BOUNDS
+from gateway.mapreduce.model.errors import OBJECT_FILE, JobFailed
+from gateway.mapreduce.model.inputs import ExpectedInput, Selection
+from gateway.mapreduce.model.job import (
+    IMPORTED_PARAMETER,
+    SAME_INSTANT_PARAMETER,
+    SOURCE_BYTES_MAX,
+    Job,
+    JobSource,
+    is_count,
+    wanted_of,
+)
+from gateway.mapreduce.model.job_loading import (
+    NAME_LENGTH_MAX,
+    is_added_bound,
+    load,
+    strings_in,
+    takes_parameter,
+)
+from gateway.mapreduce.model.operators import (
+    Field,
+    Grouping,
+)
+from gateway.mapreduce.model.stored.imported_kinds import ImportedNames, live_kinds
+from gateway.mapreduce.model.usage import Usage, find_usage
+from gateway.storage.import_records.tables import ImportedTable
+from underlay.data.tables.options import MissedKeys, TableOptions
+
+_LINE_ATTRIBUTES = frozenset(("text", "file", "offset", "number"))
+_RECORD_ATTRIBUTES = frozenset(("device", "kind", "t_event", "fields"))
+
+
+def with_imported(
+    source: JobSource,
+    tables: tuple[ImportedTable, ...],
+    stored_kinds: tuple[str, ...] = (),
+    interval_series: Sequence[tuple[str, str]] = (),
+) -> JobSource:
+    """Add `IMPORTED_PARAMETER`. The gateway never executes a job, so any string in it may be a name."""
+    names = strings_in(source.text)
+    if source.file != OBJECT_FILE:  # its parameters hold its pickle
+        names += [value for value in source.parameters.values() if isinstance(value, str) and value]
+    names = list(dict.fromkeys(names))
+    columns = dict.fromkeys(names)
+    for name in names:
+        with suppress(csv.Error):  # a list, as in `by=site,depth`
+            items = next(csv.reader([name], skipinitialspace=True))
+            columns |= dict.fromkeys(item.strip() for item in items)
+    # These names mean attributes of a record. Only through `.fields` can `device` or `kind` be a column.
+    attributes = {"value"} if ".fields" in source.text else {"value", "device", "kind"}
+    fields = [name for name in columns if name and name not in attributes]
+    imported = ImportedNames.of(tables, names, fields)
+    live = live_kinds(tables, names, stored_kinds)
+    imported = msgspec.structs.replace(imported, kinds=(*imported.kinds, *live))
+    imported = imported.with_intervals(interval_series)
+    if not tables and not live and not interval_series:
+        return source
+    parameters = {**source.parameters, IMPORTED_PARAMETER: msgspec.json.encode(imported).decode()}
+    return msgspec.structs.replace(source, parameters=parameters)
+
+
+def with_names(source: JobSource) -> JobSource:
+    """Append the names that a job computes or imports to its text, where `with_imported` finds them."""
+    try:
+        wanted = wanted_of(source, load(source))
+    except JobFailed:  # its modules may be installed only on the workers
+        return source
+    shown = {*strings_in(source.text), *source.parameters.values()}
+    hidden = [
+        name for name in dict.fromkeys((*wanted.kinds, *wanted.columns, *wanted.words)) if name not in shown
+    ]
+    text = source.text + "".join(f"\n{name!r}\n" for name in hidden if len(name) <= NAME_LENGTH_MAX)
+    if len(text.encode(errors="replace")) > SOURCE_BYTES_MAX:
+        return source
+    return msgspec.structs.replace(source, text=text)
+
+
+def usage_of(source: JobSource) -> Usage:
+    """What a job reads of its records or lines."""
+    job = load(source)
+    return find_usage(job.operator or job.does, source.text)
+
+
+def expected_input(source: JobSource) -> ExpectedInput:
+    """What a job expects of its files. A job that uses attributes of `Line` parses a .tsv file itself."""
+    job = load(source)
+    takes_records = _takes_records(job, usage_of(source))
+    if takes_records is False and any(is_added_bound(source, name) for name in BOUNDS):
+        raise JobFailed(f"job {source.name}: since and until do not apply, because it reads lines of text")
+    is_glob = re.search(r"[*?[]", job.source.kind)
+    kind = "" if is_glob else job.source.kind
+    wanted = wanted_of(source, job)
+    missed_keys = _missed_keys(source, job)
+    if takes_parameter(source, "kind") and not source.parameters.get("kind"):
+        wanted = msgspec.structs.replace(wanted, has_default_kind=True)
+    if is_count(job):
+        wanted = msgspec.structs.replace(wanted, counts=True)
+        missed_keys = "leave"
+    return ExpectedInput(job.table, kind, takes_records, job.needs_sequence, missed_keys, wanted=wanted)
+
+
+def _takes_records(job: Job, usage: Usage) -> bool | None:
+    """True for records, False for lines of text, or None to let the file's suffix decide."""
+    attributes = usage.declared | usage.attributes
+    # The strongest evidence comes first.
+    if job.table != TableOptions() or job.counts_rows or usage.declared & _RECORD_ATTRIBUTES:
+        return True
+    if attributes & _LINE_ATTRIBUTES:
+        return False
+    if job.source != Selection() or (attributes | usage.strings) & _RECORD_ATTRIBUTES:
+        return True
+    return None
+
+
+def _missed_keys(source: JobSource, job: Job) -> MissedKeys:
+    """Decide what the table reader does with additional columns that separate a device's series.
+
+    A job that groups by a field or reads `record.fields` may separate the series itself.
+    """
+    if source.parameters.get(SAME_INSTANT_PARAMETER) == "keep":
+        return "keep"
+    if isinstance(job.operator, Grouping) and job.operator.time_weighted:
+        return "add-or-stop"  # time weighting needs each series to be complete and separate
+    reads_fields = "fields" in usage_of(source).attributes
+    if isinstance(job.operator, Grouping):
+        if any(isinstance(part, Field) for part in job.operator.key_parts):
+            return "leave"
+    elif job.operator is not None and reads_fields:
+        return "add"  # SQL, whose query may tell the other rows apart
+    return "leave" if reads_fields else "add-or-stop"

@@ -1,0 +1,250 @@
+"""Loads job files.
+
+A job file is Python that defines `job`: a `Job`, or a function that takes parameters and returns one. The
+file is sent to workers as text, not pickled, so that errors can name its lines.
+"""
+
+from __future__ import annotations
+
+import ast
+import inspect
+import linecache
+import sys
+import warnings
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from types import ModuleType
+from typing import Any
+from zlib import crc32
+
+import msgspec
+
+from gateway.mapreduce.model.bounds import BOUNDS, narrowed
+from gateway.mapreduce.model.errors import OBJECT_FILE, JobFailed, describe_error
+from gateway.mapreduce.model.inputs import BadFile, as_bad_file
+from gateway.mapreduce.model.intervals import refusal
+from gateway.mapreduce.model.job import (
+    DIRECTIONS_PARAMETER,
+    IMPORTED_PARAMETER,
+    SAME_INSTANT_PARAMETER,
+    SOURCE_BYTES_MAX,
+    TABLE_PARAMETER,
+    UNIT_PARAMETER,
+    Job,
+    JobSource,
+    Plain,
+    unit_rule,
+    wanted_of,
+    with_bounds,
+)
+from gateway.mapreduce.model.operators import (
+    Grouping,
+    lag_of,
+)
+from gateway.mapreduce.model.printing import printing_to_stderr
+from gateway.mapreduce.model.stored.imported_kinds import ImportedNames
+from gateway.mapreduce.model.units import AS_WRITTEN, UNIT_RULE_PARAMETER
+from gateway.mapreduce.model.usage import DeclaresUsage, find_usage, may_read_payloads
+from underlay.data.tables.options import TableOptions
+from underlay.errors import suggestion
+from underlay.support.bounded import BoundedMap
+
+NAME_LENGTH_MAX = 200
+_loaded = BoundedMap[bytes, Job](32)
+
+
+def load(source: JobSource) -> Job:
+    """Execute a job file and return its job, with caching. Raises JobFailed if the file is invalid."""
+    cache_key = msgspec.msgpack.encode(source)
+    job = _loaded.get(cache_key)
+    if job is None:
+        job = _load_uncached(source)
+        _loaded.put(cache_key, job)
+    return job
+
+
+@printing_to_stderr()
+def _load_uncached(source: JobSource) -> Job:
+    # Birdhouse's parameters are removed one by one. The rest go to the job's function.
+    parameters = {
+        name: value for name, value in source.parameters.items() if not name.startswith(UNIT_PARAMETER)
+    }
+    parameters.pop("input.copy_minutes", None)  # a hint that clients of release 0.3.0 send
+    parameters.pop(DIRECTIONS_PARAMETER, None)
+    same_instant = parameters.pop(SAME_INSTANT_PARAMETER, "keep")
+    table_json = str(parameters.pop(TABLE_PARAMETER, "{}"))
+    imported_json = str(parameters.pop(IMPORTED_PARAMETER, "{}"))
+    if same_instant not in ("keep", "once"):
+        raise JobFailed(f"job {source.name}: {SAME_INSTANT_PARAMETER} can only be set to keep or once")
+    try:
+        table = msgspec.json.decode(table_json, type=TableOptions)
+    except msgspec.DecodeError as error:
+        raise JobFailed(f"job {source.name}: {TABLE_PARAMETER}: {error}") from error
+    try:
+        imported = msgspec.json.decode(imported_json, type=ImportedNames)
+    except msgspec.DecodeError as error:
+        raise JobFailed(f"job {source.name}: {IMPORTED_PARAMETER}: {error}") from error
+
+    module = _execute(source)
+    # `since` and `until` narrow the selection, unless the job's function takes them itself.
+    bounds: dict[str, Plain] = {}
+    for name in BOUNDS:
+        if name in parameters and not _declares(module, name):
+            bounds[name] = parameters.pop(name)
+    job = _job_of(msgspec.structs.replace(source, parameters=parameters), module)
+
+    with as_bad_file():
+        job = replace(job, table=TableOptions.updated(job.table, table), imported=imported)
+    if (
+        job.filling
+        and job.filling.holds_until_next
+        and imported.selects_interval_ends(wanted_of(source, job))
+    ):
+        raise BadFile(f"job {source.name}: in an imported table, {refusal()}")
+    # As a parameter, `keep` leaves tables converted, because jobs of release 0.4.0 rely on that.
+    if unit_rule(source.parameters) == "convert":
+        job = replace(job, units="convert")
+    elif source.parameters.get(UNIT_RULE_PARAMETER) == AS_WRITTEN:
+        job = replace(job, units="keep")
+    if IMPORTED_PARAMETER in source.parameters:
+        wanted = wanted_of(source, job)
+        # The gateway could not look up a computed kind, so tasks need the tables to check it.
+        shown = {*strings_in(source.text), *source.parameters.values()}
+        hides_kinds = source.file != OBJECT_FILE and not shown.issuperset(wanted.kinds)
+        job = replace(job, rebuilds_rows=hides_kinds or imported.needs_rows(wanted))
+        # The job may ask for any cell of a row, or needs the cell with the row's unit.
+        is_tried = (
+            not job.units and imported.selects_converted(job.source.kind) and _has_own_code(source, job)
+        )
+        if find_usage(job.does, source.text).may_read_fields or job.units == "keep" or is_tried:
+            job = replace(
+                job, rebuilds_rows=True, imported=msgspec.structs.replace(imported, row_kinds=("*",))
+            )
+    if bounds:
+        job = _bounded(source, job, bounds)
+    if same_instant == "once" and not isinstance(job.operator, Grouping):
+        raise JobFailed(f"job {source.name}: {SAME_INSTANT_PARAMETER}=once needs .aggregate()")
+    return job
+
+
+def strings_in(text: str) -> list[str]:
+    try:
+        with warnings.catch_warnings(action="ignore"):
+            tree = ast.parse(text[:SOURCE_BYTES_MAX])
+    except (SyntaxError, ValueError, RecursionError, MemoryError):  # loading the job will report it
+        return []
+    constants = (node.value for node in ast.walk(tree) if isinstance(node, ast.Constant))
+    return [
+        constant
+        for constant in constants
+        if isinstance(constant, str) and 0 < len(constant) <= NAME_LENGTH_MAX
+    ]
+
+
+def _has_own_code(source: JobSource, job: Job) -> bool:
+    """Whether the user's functions get the records, and so could convert their units."""
+    if isinstance(job.does, DeclaresUsage):
+        return False
+    return may_read_payloads(job.does) and bool(find_usage(job.does, source.text).attributes)
+
+
+def takes_parameter(source: JobSource, name: str) -> bool:
+    """Whether the file's `job` is a function with this parameter."""
+    load(source)
+    return _declares(sys.modules[module_name(source)], name)
+
+
+def is_added_bound(source: JobSource, name: str) -> bool:
+    """Whether `since` or `until` is given to a job that has no parameter of that name."""
+    return name in source.parameters and not takes_parameter(source, name)
+
+
+def module_name(source: JobSource) -> str:
+    """The name of a loaded job file in `sys.modules`."""
+    return f"birdhouse_job_{crc32(source.text.encode(errors='replace')):08x}"
+
+
+def _execute(source: JobSource) -> ModuleType:
+    if len(source.text.encode(errors="replace")) > SOURCE_BYTES_MAX:
+        raise JobFailed(f"{source.file}: a job file may have at most {SOURCE_BYTES_MAX} bytes")
+    module = ModuleType(module_name(source))
+    module.__file__ = source.file
+    lines = source.text.splitlines(keepends=True)
+    # This lets tracebacks show the job's lines, although the file may not exist here.
+    linecache.cache[source.file] = (len(source.text), None, lines, source.file)
+    sys.modules[module.__name__] = module  # dataclasses of a job look their module up
+    try:
+        exec(compile(source.text, source.file, "exec", dont_inherit=True), module.__dict__)
+    except Exception as error:
+        hint = ""
+        if isinstance(error, ModuleNotFoundError):
+            hint = " (is it installed on every worker?)"
+        raise JobFailed(f"job {source.name}: {describe_error(error, source.file)}{hint}") from error
+    except SystemExit as error:
+        raise JobFailed(f"job {source.name}: {source.file} calls exit() while it is loaded") from error
+    return module
+
+
+def _declares(module: ModuleType, parameter: str) -> bool:
+    make = module.__dict__.get("job")
+    return callable(make) and parameter in inspect.signature(make).parameters
+
+
+def _bounded(source: JobSource, job: Job, bounds: Mapping[str, Plain]) -> Job:
+    try:
+        selection = narrowed(
+            job.source.shifted(-lag_of(job.operator)), bounds, job.timezone or job.table.timezone
+        )
+    except ValueError as error:
+        raise JobFailed(f"job {source.name}: {error}") from error
+    return with_bounds(job, selection)
+
+
+def _job_of(source: JobSource, module: ModuleType) -> Job:
+    definition = module.__dict__.get("job")
+    if definition is None:
+        names = [name for name, value in vars(module).items() if isinstance(value, Job)]
+        hint = f"; it defines {names[0]}" if names else ""
+        raise JobFailed(f"job {source.name}: {source.file} defines no `job`{hint}")
+    if isinstance(definition, Job):
+        if source.parameters:
+            raise JobFailed(f"job {source.name}: it takes no parameters, because `job` is not a function")
+        return definition
+    if not callable(definition):
+        raise JobFailed(
+            f"job {source.name}: `job` must be a Job or a function that returns one, not {definition!r}"
+        )
+    return _called(source, definition)
+
+
+def _called(source: JobSource, make: Callable[..., Any]) -> Job:
+    known = inspect.signature(make).parameters
+    for name in source.parameters:
+        if name not in known:
+            hint = suggestion(name, known, f"it takes {', '.join(known) or 'none'}")
+            raise JobFailed(f"job {source.name}: there is no parameter {name!r} ({hint})")
+    arguments = _typed(source, known)
+    try:
+        job = make(**arguments)
+    except Exception as error:
+        raise JobFailed(f"job {source.name}: {describe_error(error, source.file)}") from error
+    if not isinstance(job, Job):
+        raise JobFailed(f"job {source.name}: `job()` must return a Job, not {job!r}")
+    return job
+
+
+def _typed(source: JobSource, known: Mapping[str, inspect.Parameter]) -> dict[str, Plain]:
+    """Convert string parameters to numbers if their defaults are numbers."""
+    arguments: dict[str, Plain] = {}
+    for name, value in source.parameters.items():
+        default = known[name].default
+        default_type = type(default)
+        if isinstance(value, str) and default_type in (int, float):
+            try:
+                value = default_type(value)
+            except ValueError:
+                raise JobFailed(
+                    f"job {source.name}: {name} must be a number such as {default}, not {value!r}"
+                ) from None
+        arguments[name] = value
+    return arguments
