@@ -71,17 +71,15 @@ class Flow:
     def slowdown_s(self, since_s: float, made_s: float) -> float:
         """How much the usual latency grew from just before `since_s` to the observation made at `made_s`.
 
-        Latencies are capped at the deadline. The result is 0 if either period has no observation.
+        Latencies are capped at the deadline. That of a period without observations is 0.
         """
         first = bisect_left(self.made_s, since_s)
         end = bisect_right(self.made_s, made_s)
-        if not 0 < first < end:
-            return 0.0
         return self._usual_latency_s(range(first, end)) - self._usual_latency_s(range(first))
 
     def _usual_latency_s(self, indices: range) -> float:
         latencies_s = [self.arrived_s[index] - self.made_s[index] for index in indices[-_RECENT:]]
-        return min(median_low(latencies_s), self._deadline_s)
+        return min(median_low(latencies_s or [0.0]), self._deadline_s)
 
     def was_healthy(self, t_s: float) -> bool:
         """Whether the flow was on time just before `t_s`.

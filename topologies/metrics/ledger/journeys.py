@@ -194,7 +194,11 @@ class Journeys:
             return None  # Such loss explains the wait by itself.
         healthy_route = self.routes.at(self.architecture.legs(case), -inf)
         for outage in healthy_route.outages(case.made_s, case.made_s):
-            if outage.kind not in ("crash", *CUTTING_FAULTS) or not case.flow.was_healthy(outage.start_s):
+            if outage.start_s > case.flow.made_s[0]:
+                was_quick = case.flow.was_healthy(outage.start_s)
+            else:  # Nothing was measured before. A small item that meets no other obstacle is pushed at once.
+                was_quick = not self.architecture.round_trips(wait)
+            if outage.kind not in ("crash", *CUTTING_FAULTS) or not was_quick:
                 continue
             if case.flow.slowdown_s(outage.start_s, case.made_s) >= SHARE_MIN * wait.seconds:
                 return by_fault(outage)

@@ -33,6 +33,13 @@ def test_gossip_is_late_because_of_the_cut(tmp_path, keys):
     assert reasons(TRIANGLE | keys, tmp_path / "run") == [CUT]
 
 
+@pytest.mark.parametrize("at_s", [0, 1])
+def test_a_cut_in_the_warm_up_is_blamed_too(tmp_path, at_s):
+    spec = TRIANGLE | {"deadline_s": 1, "fault": [TRIANGLE["fault"][0] | {"at_s": at_s}]}
+    assert reasons(spec, tmp_path / "run") == [CUT]
+    assert reasons(spec | {"fault": []}, tmp_path / "whole") == []
+
+
 def test_gossip_is_on_time_without_the_cut(tmp_path):
     assert reasons(TRIANGLE | {"fault": []}, tmp_path / "run") == []
 
