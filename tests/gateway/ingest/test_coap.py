@@ -317,6 +317,7 @@ def test_coap_client_posts(tmp_path: Path) -> None:
 
 
 @pytest.mark.integration
+@pytest.mark.usefixtures("piggybacked")
 def test_a_request_that_is_repeated_is_answered_as_before(tmp_path: Path) -> None:
     """The same message id: the same answer, bit by bit. A new one: a duplicate, by the observation's id."""
     with running(Served(tmp_path)) as site, client_of(site) as exchange:
@@ -335,12 +336,19 @@ def test_a_request_that_is_repeated_is_answered_as_before(tmp_path: Path) -> Non
     ],
     ids=["spool", "disk"],
 )
+@pytest.mark.usefixtures("piggybacked")
 def test_a_full_gateway_says_when_to_come_again(tmp_path: Path, bounds: Bounds, reason: bytes) -> None:
     with running(Served(tmp_path, GatewayConfig(bounds=bounds))) as site, client_of(site) as exchange:
         answer = exchange(request(7, make_observation(1, bytes(1000)).encode()))
         assert answer[1] == 0xA3
         assert answer[4] == 0xD1, "Max-Age is option 14, and has one byte"
         assert reason in answer
+
+
+@pytest.fixture
+def piggybacked(monkeypatch):
+    """Make each acknowledgement wait for its response. Otherwise a slow disk causes an empty one first."""
+    monkeypatch.setattr("edge.coap.aiocoap_interface.EMPTY_ACK_DELAY_S", 20.0)
 
 
 @contextmanager
