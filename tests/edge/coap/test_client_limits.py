@@ -150,7 +150,6 @@ def test_only_the_newest_queued_notification_is_sent(tmp_path: Path) -> None:
         loop = asyncio.get_running_loop()
         async with CoapLoopback(tmp_path, DEVICES, free_port()) as loopback:
             loopback.tell("hub", "caching", observed(0, b"0"))
-            loopback.piggyback()
             with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as client:
                 client.setblocking(False)
                 client.connect((loopback.addresses["hub"], loopback.port))
