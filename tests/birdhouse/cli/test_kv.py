@@ -49,7 +49,9 @@ def test_a_sharded_store_is_served_used_broken_changed_and_found_again(tmp_path:
         assert client.get("photo") == PHOTOGRAPH
         assert done("scan", "obs:", *at).splitlines() == [b"obs:{cam3}:%02d" % number for number in range(30)]
         assert done("range", "obs:{cam3}:07", "obs:{cam3}:09", *at) == b"obs:{cam3}:07\t7\nobs:{cam3}:08\t8\n"
-        assert b"16384 of 16384 slots are served" in done("status", *at)
+        # A group counts as leaderless while its leader is stalled or being elected.
+        healthy = until(lambda: (status := kv("status", *at)).returncode == 0 and status)
+        assert b"16384 of 16384 slots are served" in healthy.stdout
 
         os.kill(running.pid_of("store2"), signal.SIGKILL)
         running.until("store2 has ended")

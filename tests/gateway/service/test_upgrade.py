@@ -11,6 +11,7 @@ from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException
 from itertools import count
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
@@ -184,7 +185,9 @@ def check_that_an_old_host_is_refused(farm, release):
     refusal = f"are refused: upgrade c (release {release})"
     farm.machines["a"].until(refusal)
     assert refusal in farm.status()
-    replicas = farm.replicas()
+    # A host that is still creating its files may need more than the usual second to answer.
+    with patch("kv.service.connection._TLS_TRY_S", PATIENCE_S):
+        replicas = farm.replicas()
     assert {(replica.role, replica.keys) for replica in replicas if replica.host == "c"} == {("joining", 0)}
     assert farm.values_at("a") == farm.acknowledged
 

@@ -13,7 +13,7 @@ from kv.service.recovery.offline import Disks, OfflineReplica
 from kv.service.service import load
 from kv.service.status import GroupStatus, ReplicaStatus, StoreStatus
 from kv.slots import SLOTS
-from tests.kv.service.running import contents, do, running, until, write_backup
+from tests.kv.service.running import PATIENCE_S, contents, do, running, until, write_backup
 
 
 @pytest.mark.integration
@@ -43,7 +43,7 @@ def test_an_altered_folder_is_kept_and_rebuilt(tmp_path):
 
 
 @pytest.mark.integration
-def test_an_altered_primary_is_disputed_until_the_group_is_refounded(tmp_path):
+def test_an_altered_primary_is_disputed_until_the_group_is_refounded(tmp_path, monkeypatch):
     folder = tmp_path / "store"
     service.restore(write_backup(tmp_path / "file", [(b"key", b"right", 0)], "primary-backup"), folder)
 
@@ -59,7 +59,11 @@ def test_an_altered_primary_is_disputed_until_the_group_is_refounded(tmp_path):
         disks.commit("store1/g1")
     with running(folder):
         wait_for("disputed")
-        assert "known to differ" in service.check(folder, deadline_s=2.0)[0].problem
+        with monkeypatch.context() as patch:
+            # Only the wait for a leader may run out. The statuses before and after it must arrive.
+            patch.setattr("kv.service.checking._LEADER_S", 2.0)
+            patch.setattr("kv.service.connection._TRY_S", PATIENCE_S)
+            assert "known to differ" in service.check(folder, deadline_s=PATIENCE_S)[0].problem
     service.refound(folder, "g1", source="store2", confirm=lambda plan: True)
     with running(folder):
         wait_for("equal")
