@@ -197,8 +197,9 @@ class QueryTrials:
 
         def formula(unit: str, other_unit: str, value: float, other_value: float) -> list[float]:
             others = ", ".join(_literal(one.device) for one in series if one.unit == other_unit)
+            # Sums of single-precision values are exact, so that no value differs from their mean.
             change = _set_value(
-                f"if(device IN ({others}), {other_value!r}::DOUBLE, {value!r})", self._of_kind
+                f"if(device IN ({others}), {other_value!r}::DOUBLE, {value!r})::FLOAT", self._of_kind
             )
             compared = responding[unit] & responding[other_unit]
             return [mean for at, mean in enumerate(self._means(change)) if at not in compared]

@@ -11,8 +11,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from itertools import chain, pairwise, zip_longest
+from typing import Any
 
 import numpy as np
+from numpy.typing import NDArray
 
 from gateway.mapreduce.unit_trials.expectation import log_ratio, trial_quantities
 from gateway.mapreduce.unit_trials.proofs import Formula, Rows
@@ -50,17 +52,29 @@ class UnitPath:
         """The factor and the offset that move a converted value to each step. The first is as written."""
 
     def of(self, values: Sequence[float]) -> list[tuple[float, ...]]:
-        return [tuple(round(value * factor + offset, 9) for value in values) for factor, offset in self.steps]
+        return [
+            tuple(float(f"{value * factor + offset:.12g}") for value in values)
+            for factor, offset in self.steps
+        ]
 
     def is_smooth(self, results: Sequence[float], errors: float | Sequence[float]) -> bool:
-        """Whether the results at the steps follow a polynomial, to within these absolute errors."""
+        """Whether the results follow a polynomial, a logarithm or a power, within these absolute errors."""
         if len(set(results)) == 1:
             return True
         curve = np.nan_to_num(np.array(results), posinf=0, neginf=0)
         tolerances = np.array(errors) + PRECISION * (np.abs(curve) + PRECISION * np.abs(curve).max() + 0.1)
-        powers = np.vander(self._shares, _DEGREE + 1) / tolerances[:, None]
-        weights = np.linalg.lstsq(powers, curve / tolerances, rcond=1e-15)[0]
-        return bool(np.mean((powers @ weights - curve / tolerances) ** 2) <= 1)
+        if _fits(self._shares, curve, tolerances, _DEGREE):
+            return True
+        steps = np.arange(len(curve))
+        if _fits(steps, curve, tolerances, 1):
+            return True
+        return bool(curve.all()) and _fits(steps, np.log(np.abs(curve)), tolerances / np.abs(curve), 1)
+
+
+def _fits(x: NDArray[Any], y: NDArray[Any], tolerances: NDArray[Any], degree: int) -> bool:
+    powers = np.vander(x, degree + 1) / tolerances[:, None]
+    weights = np.linalg.lstsq(powers, y / tolerances, rcond=1e-15)[0]
+    return bool(np.mean((powers @ weights - y / tolerances) ** 2) <= 1)
 
 
 def ladder(target: str) -> list[float]:
@@ -108,10 +122,12 @@ class _SeriesTrials:
         self._path = UnitPath(unit, target)
         quantities = trial_quantities(target, real[0])
         small = min(quantity for quantity in quantities if quantity > 0)
-        examples = real[:: 1 + len(real) // len(quantities)]
-        self._long = [(value,) * _SERIES_LENGTH for value in (*quantities, *examples)]
-        self._long += [(value, *[small] * (_SERIES_LENGTH - 1)) for value in quantities]
-        self._singles = sorted({*real, *quantities})
+        examples = [value * 1.0001 for value in real[:: 1 + len(real) // len(quantities)] if value]
+        # Equal values would lie above or below their own mean by chance.
+        growth = [1 + 1e-7 * at**1.5 for at in range(_SERIES_LENGTH)]
+        self._long = [tuple(value * factor for factor in growth) for value in (*quantities, *examples)]
+        self._long += [(value, *(small * factor for factor in growth[:-1])) for value in quantities]
+        self._singles = sorted({*real, *quantities, *examples})
         self._ladders = (
             [(value, value * _UNEQUAL) for value in ladder(target)],
             [(value,) * _SERIES_LENGTH for value in ladder(target)],

@@ -98,6 +98,8 @@ def test_a_threshold_of_unknown_unit_stops_and_offers_both_results(answer, code,
         "select max(value) - min(value) > 1000 x from readings where kind = 'power' and device in ('a', 'b')"
         " group by device order by device",
         job("[round(mean(vs) / 1000, 1), sum(map(round, vs)), pvariance(vs), len(vs), f'{max(vs):.1f} W']"),
+        f"select 10000 / avg(value) x, avg(log(value)) {OF_B}",
+        job("[10000 / max(vs), abs(max(vs)) ** 0.5, sum(v > sum(vs) / len(vs) for v in vs)]"),
         job("[round(max(vs) - min(vs)), mean(v for v in vs if 0 < v < 1e5)]"),
         job("[round(mean(vs), 1), sum(vs), pvariance(vs) ** 0.5]", "temperature"),
         job("[sum(vs) > 5000, max(vs) - min(vs) > 1000]", device="*"),
