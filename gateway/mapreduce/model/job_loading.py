@@ -37,10 +37,7 @@ from gateway.mapreduce.model.job import (
     wanted_of,
     with_bounds,
 )
-from gateway.mapreduce.model.operators import (
-    Grouping,
-    lag_of,
-)
+from gateway.mapreduce.model.operators import Grouping, lag_of
 from gateway.mapreduce.model.printing import printing_to_stderr
 from gateway.mapreduce.model.stored.imported_kinds import ImportedNames
 from gateway.mapreduce.model.units import AS_WRITTEN, UNIT_RULE_PARAMETER

@@ -51,6 +51,7 @@ class QueryThresholds:
         self._run = run
         self._of_kind = of_kind
         self._is_own = is_own
+        self._alone = f"DELETE FROM exported WHERE {of_kind} AND NOT {is_own}"
         self._unit = unit
         self._target = target
         self._path = UnitPath(unit, target)
@@ -59,8 +60,9 @@ class QueryThresholds:
         ]
 
     def has_lone(self, attribution: str, others: Sequence[str], thinning: str) -> bool:
-        """Whether a column jumps, and none of the `others`, which are in other units, affects it alone."""
-        lone = self._jumping_columns()
+        """Whether a column jumps, without a threshold to compare among the `others`, in other units."""
+        # A join needs the other series, but in a minimum they can hide a jump.
+        lone = self._jumping_columns() | self._jumping_columns(self._alone)
         own = self._responses(attribution, thinning) if lone else []
         for other in others:
             if not lone:
@@ -72,15 +74,16 @@ class QueryThresholds:
 
     def _responses(self, attribution: str, thinning: str) -> list[Rows]:
         """For each column, the results that `is_comparable` needs."""
-        alone = f"DELETE FROM exported WHERE {self._of_kind} AND NOT {self._is_own}"
         extremes = self._curves(EXTREMES, thinning, attribution)
         quantities = self._curves(trial_quantities(self._target, 1.0), thinning, attribution)
-        return list(zip(extremes, quantities, self._curves(self._moves, alone, attribution), strict=False))
+        return list(
+            zip(extremes, quantities, self._curves(self._moves, self._alone, attribution), strict=False)
+        )
 
-    def _jumping_columns(self) -> set[int]:
+    def _jumping_columns(self, *setup: str) -> set[int]:
         """The columns that the conversion changes, and that jump by more than their rounding."""
-        ends = self._curves([f"if({self._is_own}, {self._moves[0]}, value)", "value"])
-        steps = self._curves(self._moves)
+        ends = self._curves([f"if({self._is_own}, {self._moves[0]}, value)", "value"], *setup)
+        steps = self._curves(self._moves, *setup)
         jumping = {
             at
             for at, ((written, converted), curve) in enumerate(zip(ends, steps, strict=False))
@@ -91,10 +94,12 @@ class QueryThresholds:
         # Equal values add up the rounding errors of single readings. Differences need unequal ones.
         factor = f"if({self._is_own}, 1 + hash(rowid) % 8 / 20, 2.37)"
         columns = zip(
-            self._curves(ladder(self._target), of=_largest),
-            self._curves([f"{value!r}::DOUBLE * {factor}" for value in ladder(self._target)], of=_largest),
-            self._curves(self._moves, of=_largest),
-            [False, *(cells.any() for cells in self._run(shown=_IS_TEXT))],
+            self._curves(ladder(self._target), *setup, of=_largest),
+            self._curves(
+                [f"{value!r}::DOUBLE * {factor}" for value in ladder(self._target)], *setup, of=_largest
+            ),
+            self._curves(self._moves, *setup, of=_largest),
+            [False, *(cells.any() for cells in self._run(*setup, shown=_IS_TEXT))],
             strict=False,
         )
         for at, (equal, unequal, sizes, is_text) in enumerate(columns):

@@ -3,7 +3,7 @@
 The values move in steps from their written unit to the converted one, as from 2 to 2000. Along this *path*,
 a count or a ratio stays the same, and a sum, a mean or a variance follows a polynomial. Such a result is
 right in either unit. A threshold, a cap or a band makes it jump or bend, whether it applies to single values
-or to their sum. If a series in another unit gives that result too, `expectation` can compare the two.
+or to their sum. If a series in another unit has a threshold there too, `expectation` compares the two.
 Otherwise the code is in doubt.
 """
 
@@ -93,7 +93,7 @@ def rounding_error(results: Sequence[float]) -> float:
 
 
 def is_comparable(own: Rows, other: Rows, unit: str, target: str) -> bool:
-    """Whether a series in another unit has the same jumps, or a result that `expectation` can compare.
+    """Whether a series in another unit has the same jumps, or a threshold that `expectation` can compare.
 
     Each series has its results for the `EXTREMES`, then for the trial quantities, and then for other trials.
     """
@@ -102,7 +102,9 @@ def is_comparable(own: Rows, other: Rows, unit: str, target: str) -> bool:
         fits_written = log_ratio(convert(cap, unit, target), other_cap) < log_ratio(cap, other_cap)
         if cap and other_cap and cap == own[0][inner] and other_cap == other[0][inner] and fits_written:
             return False
-    return any(_changes([other[1]])) or (any(_changes(own)) and _changes(own) == _changes(other))
+    changes = _changes([other[1][2:]])  # without the negative quantities: 0 is the same in W and in kW
+    has_threshold = any(changes) and not all(changes)
+    return has_threshold or (any(_changes(own)) and _changes(own) == _changes(other))
 
 
 def _changes(rows: Rows) -> list[bool]:

@@ -70,6 +70,13 @@ def joined_job(term):
         (f"select round(sum(value)) x {OF_B} and value > 3", [11523], [7]),
         (f"select sum(a) x {JOINED} where b > 3", [2000], [500]),
         (f"select sum(value) > 100 x {OF_B.replace('power', 'temperature')}", [False], [True]),
+        ("select count(*) x from readings where kind = 'power' and value > if(device = 'b', 3, 0)", [8], [6]),
+        (
+            "select min(value) x from readings where kind = 'power' and (device = 'a' or value > 3)",
+            [100],
+            [3.1234],
+        ),
+        (job("min(v for v in vs if _ == 'a' or v > 3)", device="*"), [100, 2000], [100, 3.1234]),
         (job("sum(vs) > 5000"), [True], [False]),
         (job("1", having="max(vs) - min(vs) > 5"), [1], []),
         (job("sum(2.4 < v < 2.6 for v in vs)"), [0], [1]),
