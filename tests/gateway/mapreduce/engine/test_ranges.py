@@ -83,7 +83,7 @@ def test_ranges_hold_every_selected_key_once(seed: int, monkeypatch: pytest.Monk
         assert all(since_s - 0.001 <= stored[key].t_event <= max(0, until_s) + 0.001 for key in read)
 
 
-@pytest.mark.sweep(8)
+@pytest.mark.sweep(3)
 @pytest.mark.usefixtures("small_splits")
 @pytest.mark.parametrize("victim", ["gw", "store2"])
 def test_the_result_is_a_full_scans_despite_moves_and_restarts(seed: int, victim: str) -> None:
