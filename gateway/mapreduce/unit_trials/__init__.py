@@ -17,7 +17,7 @@ recognized in a sum with small whole weights, a ratio of sums, and a plain produ
 
 Code stops if it may expect the units in which a table was written. For W and kW, that is the case if its
 factors or thresholds for two devices differ by about 10 times or more, or if it multiplies only the kW
-readings by 1000. With mixed units, it also stops at a threshold that no series of another unit meets alone,
+readings by 1000. With mixed units, it also stops at a threshold that only converted series have,
 if the conversion may move a value or a total across it, as with 2 kW in `device = 'b' and value > 5`.
 
 For stored and exported readings, a job's trials cover 20,000 keys of a task. Otherwise, they cover `value`

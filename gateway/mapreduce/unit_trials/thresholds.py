@@ -103,8 +103,9 @@ def is_comparable(own: Rows, other: Rows, unit: str, target: str) -> bool:
         if cap and other_cap and cap == own[0][inner] and other_cap == other[0][inner] and fits_written:
             return False
     changes = _changes([other[1][2:]])  # without the negative quantities: 0 is the same in W and in kW
-    has_threshold = any(changes) and not all(changes)
-    return has_threshold or (any(_changes(own)) and _changes(own) == _changes(other))
+    if all(changes):  # a bend, as in a tariff, leaves no constant part to compare
+        return own[1] == other[1]
+    return any(changes) or (any(_changes(own)) and _changes(own) == _changes(other))
 
 
 def _changes(rows: Rows) -> list[bool]:
