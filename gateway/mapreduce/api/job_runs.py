@@ -149,9 +149,10 @@ def run(
     source = with_sampled_directions(source, plan)
     state = None
     with explaining_no_output(source, plan):
+        local_result = None
         if assumes_year(source, plan):  # a gateway checks this too, but cannot offer commands
             unmarked = plan_inputs(paths, expected_input(source))
-            check_job_year(source, unmarked, lambda dated: run_local(source, dated))
+            local_result = check_job_year(source, unmarked, lambda dated: run_local(source, dated))
         if executor == "birdhouse":
             from gateway.mapreduce.executors.deployed import run_deployed
 
@@ -160,7 +161,7 @@ def run(
                 raise InputError(problem, key="job", hint="its functions refer to large variables")
             state, result = run_deployed(gateway(at), source, paths, on_progress)
         elif executor == "local":
-            result = run_local(source, plan)
+            result = local_result or run_local(source, plan)
         else:
             from gateway.mapreduce.executors.on_dask import run_on_dask  # Dask takes a second to import
 

@@ -28,10 +28,7 @@ from gateway.mapreduce.model.job_loading import (
     strings_in,
     takes_parameter,
 )
-from gateway.mapreduce.model.operators import (
-    Field,
-    Grouping,
-)
+from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.stored.imported_kinds import ImportedNames, live_kinds
 from gateway.mapreduce.model.usage import Usage, find_usage
 from gateway.storage.import_records.tables import ImportedTable

@@ -26,7 +26,7 @@ _KEYS_MAX = 1000
 class LevelReport(msgspec.Struct, frozen=True):
     """The hashes of the keys whose totals include rows of each level.
 
-    A task compares all its own keys. It reports up to one more than `_KEYS_MAX`, for the other tasks' keys.
+    A task compares all its own keys. A list that is longer than `_KEYS_MAX` may be incomplete.
     """
 
     event_keys: list[int]

@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Callable
-from contextlib import redirect_stderr
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, redirect_stderr
 from datetime import UTC, datetime
 
 from msgspec.structs import replace
@@ -24,7 +25,7 @@ from underlay.data.tables.parsing.undated import checked_year
 from underlay.data.tables.parsing.yearless import lacks_year, pattern_and_start
 
 _CALENDARS = (1901, 1902, 1903, 1909, 1910, 1905, 2024)
-"""Years without summer time that begin on the six other weekdays than 1900, and a leap year with it."""
+"""With 1900, these years begin on every weekday. Only the last has a leap day and summer time."""
 _DATE_SOURCES = re.compile(r"\d\d|now|today|current_|local|\bage\b|read_|\.\w+['\"]", re.IGNORECASE)
 """What a query needs to select a particular year: a number, the clock, or another file."""
 
@@ -36,15 +37,27 @@ def assumes_year(source: JobSource, plan: InputPlan) -> bool:
     return expected_input(source).wanted.time
 
 
-def check_job_year(source: JobSource, plan: InputPlan, run: Callable[[InputPlan], Result]) -> None:
-    """Raise BadFile if `run` gives another result for another year."""
+def check_job_year(source: JobSource, plan: InputPlan, run: Callable[[InputPlan], Result]) -> Result:
+    """Return the result of `run`. Raises BadFile if it differs for another year."""
     operator = load(source).does
     columns = operator.columns if isinstance(operator, Grouping) else ()
     has_own_aggregate = any(not column.aggregate.__module__.startswith("gateway.") for column in columns)
     has_own_code = may_read_payloads(operator) or has_own_aggregate
-    # What the job prints should appear once, in its real run.
-    with open(os.devnull, "w", encoding="utf-8") as nowhere, redirect_stderr(nowhere):
-        _compare(plan, run(plan), lambda year: run(in_year(plan, year)), may_select_year=has_own_code)
+    result = run(plan)
+    with _unattended():
+        _compare(plan, result, lambda year: run(in_year(plan, year)), may_select_year=has_own_code)
+    return result
+
+
+@contextmanager
+def _unattended() -> Iterator[None]:
+    """Discard what a job prints and skip its breakpoints, which would repeat for every year."""
+    hook, sys.breakpointhook = sys.breakpointhook, lambda *_, **__: None
+    try:
+        with open(os.devnull, "w", encoding="utf-8") as nowhere, redirect_stderr(nowhere):
+            yield
+    finally:
+        sys.breakpointhook = hook
 
 
 def check_query_year(query: str, plan: InputPlan, result: Result, run_in: Callable[[str], Result]) -> None:

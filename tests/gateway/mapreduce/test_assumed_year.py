@@ -2,7 +2,7 @@
 
 import pytest
 
-from gateway.mapreduce import JobSource, TableOptions
+from gateway.mapreduce import JobFailed, JobSource, TableOptions
 from gateway.mapreduce.api.job_runs import run
 from gateway.mapreduce.engine.messages import Submit
 from gateway.mapreduce.model.inputs import AmbiguousFile
@@ -53,6 +53,12 @@ def test_a_gateway_asks_for_the_year(log, term):
 def test_the_year_is_asked_for_before_a_scheduler_is_contacted(log):
     with pytest.raises(AmbiguousFile, match="the times have no year"):
         run(total("t.weekday()"), "dask", [log], scheduler="inproc://none")
+
+
+def test_a_failing_job_shows_what_it_printed(log, capfd):
+    with pytest.raises(JobFailed, match="ZeroDivisionError"):
+        run(total("t.hour / 0"), "local", [log])
+    assert "reducing" in capfd.readouterr().err
 
 
 @pytest.mark.slow
