@@ -8,7 +8,7 @@
 - `busy`: the demo beside two processes that spin.
 
 Each line gives the factor that the run ended with, and the CPU that a second of the experiment took beside
-the estimate of `topologies.running.dilation`. All parts together take about three hours on two cores.
+the estimate of `topologies.running.first_dilation`. All parts together take about three hours on two cores.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ import topologies
 from topologies.planning.building import build_experiment
 from topologies.planning.plan import build_plan
 from topologies.results import Run
-from topologies.running.dilation import typical_load
+from topologies.running.first_dilation import typical_load
 
 LARGE = """
 duration_s = 24

@@ -153,6 +153,16 @@ class EmulationValidity(msgspec.Struct, frozen=True):
         """Whether the run is invalid and the host missed its timers, so that another attempt may be valid."""
         return self.validity == "invalid" and self.late
 
+    @property
+    def late_ratio(self) -> float:
+        """The worst measure of lateness, as a multiple of its limit."""
+        return float(self.health.get("late_ratio", 1.0))
+
+    @property
+    def stopped_early(self) -> bool:
+        """Whether the attempt was given up because of its lag. A stored run never was."""
+        return "stopped_s" in self.health
+
 
 class Manifest(msgspec.Struct, frozen=True):
     """One run of one architecture."""
@@ -186,7 +196,7 @@ class Manifest(msgspec.Struct, frozen=True):
     """The texts of `diagnostics`."""
     schema: int = SCHEMA_VERSION
     set_aside: tuple[str, ...] = ()
-    """For each earlier attempt that this run replaces, why it was invalid."""
+    """For each other attempt at this run, why it was invalid."""
     kills: int | None = None
     """How many devices `--kill` crashed."""
     weight: float = 1.0
@@ -217,6 +227,8 @@ class Manifest(msgspec.Struct, frozen=True):
     """By source, the window of its connections to the hub, if the spec sets `tcp.window_segments`."""
     workloads: dict[str, Workload] = {}
     """By source. Older runs have only `daylight_sources` and `rare_events`."""
+    dilation_needed: float | None = None
+    """For a late run, the factor that should make it valid. None if it cannot have a larger one."""
 
     @property
     def sinks(self) -> frozenset[str]:

@@ -364,7 +364,7 @@ def _diagnosed(summary: Summary, manifest: Manifest, in_trace: Iterable[Diagnost
         *incidents.first_of(
             rules.PROCESS_DIED, [f"on {process}" for process in summary.health.ended_processes]
         ),
-        *(rules.RUN_REPEATED(f"an earlier attempt was discarded: {why}") for why in manifest.set_aside),
+        *(rules.RUN_REPEATED(f"an attempt was discarded: {why}") for why in manifest.set_aside),
     ]
     diagnostics = manifest.validity_diagnostics()
     diagnostics += manifest.diagnostics or [rules.LEGACY_NOTE(note) for note in manifest.notes]

@@ -4,7 +4,9 @@ Start at `runner`, which runs one experiment and writes its folder. `single_expe
 experiment, and `single_run` joins the two for `birdhouse run`.
 
 - Which runs does a comparison have? `grid` lists them, `comparison` runs them, and `parallel` chooses where.
-- Simulation or Mininet? `fabrics`. How much slower than real time? `dilation`.
+- Simulation or Mininet? `fabrics`.
+- How much slower than real time? `first_dilation` estimates it, `dilation` repeats a late run, and
+  `time_budget` limits the repetitions.
 - How long will it take? `progress` for simulations, and `countdown` for emulations.
 - How are results kept from being half written or overwritten? `folders` and `export_targets`.
 - How does a job read a finished run? `stored_observations`.

@@ -23,14 +23,15 @@ from topologies.planning.experiment import Experiment, with_crashes
 from topologies.reporting.answer.contenders import RunRow
 from topologies.reporting.shown_runs import shown_runs
 from topologies.results import Comparison, write_csv
-from topologies.running.countdown import Countdown
 from topologies.running.fabrics import choose_fabric, may_change_length, require_enforceable
+from topologies.running.first_dilation import budget_for, has_fixed_factor
 from topologies.running.folders import atomic_folder, new_folder
 from topologies.running.grid import Grid, Settings, check_sweep
 from topologies.running.interrupts import report_hint
 from topologies.running.parallel import prompt_workers, worker_count
 from topologies.running.progress import OnStep, Progress, watched
 from topologies.running.runner import OnMessage, keep_run, known_before, quiet, run_experiment, write_page
+from topologies.running.time_budget import TimeBudget
 from topologies.spec.model import Spec
 from topologies.spec.reader import errors_in_file
 from topologies.spec_source import AnySpec, Architectures, source_of
@@ -156,19 +157,18 @@ def run_comparison(
     processes = min(worker_count(workers), len(cases))
     simulated = chosen.fabric == "simulation"
     names = (case.experiment.name for case in cases)
-    countdown: Countdown | None = None
     if simulated:
         progress = Progress(say, names, processes)
         pool_size = processes
     else:
         progress = Progress(quiet, names, processes)
-        countdown = Countdown(say, (case.spec.duration_s for case in cases))
         pool_size = 1
     preload = ["matplotlib.figure"] if spec.job else []  # each run draws the results of its jobs
     many_seeds = len({case.spec.seed for case in cases}) > 1
     folder = new_folder(spec.name, out)
     if warn:
         _warn_in_advance(cases, chosen)
+    budget = None if simulated else budget_for(case.experiment for case in cases)
     records: list[CaseRecord] = []
 
     def keep(unfinished: Path) -> str | None:
@@ -179,7 +179,7 @@ def run_comparison(
 
     with atomic_folder(folder, keep, say) as unfinished:
         with progress, prompt_workers(pool_size, progress.update, preload) as pool:
-            runner = _Runner(chosen, unfinished, command, repeat_late, many_seeds, countdown)
+            runner = _Runner(chosen, unfinished, command, repeat_late, many_seeds, budget)
             runner.run_all(cases, pool, records, say_heading, progress.update)
         _write_index(unfinished, records)
         if report:
@@ -255,6 +255,10 @@ def _keep_finished(
     # A later run may have overtaken an earlier one, or may lack only its summary.
     for case in cases[len(reported) :]:
         label = case.label(many_seeds)
+        earlier_attempt = partial / SET_ASIDE / label
+        if earlier_attempt.exists() and not (partial / label / "manifest.json").exists():
+            shutil.rmtree(partial / label, ignore_errors=True)
+            earlier_attempt.rename(partial / label)
         if (partial / label).exists():
             started = _with_busiest(case, partial, reported) if _awaits_victims(case) else case
             if keep_run(started.with_victims(), partial / label):
@@ -283,7 +287,7 @@ class _Runner(msgspec.Struct, frozen=True):
     command: str
     repeat_late: bool
     many_seeds: bool
-    countdown: Countdown | None = None
+    budget: TimeBudget | None = None
     """For emulations, which run in this process."""
 
     def run_all(
@@ -317,21 +321,21 @@ class _Runner(msgspec.Struct, frozen=True):
         label = case.label(self.many_seeds)
         folder = self.partial / label
         fields: dict[str, Any] = {"command": self.command, "kills": case.kills, "weight": weight}
-        fields["countdown"] = self.countdown
+        fields["budget"] = self.budget
         folder.mkdir()
         with watched(on_step, label, experiment) as pauses:
             manifest = run_experiment(
                 experiment, self.chosen, folder, say, pauses, repeat_late=self.repeat_late, **fields
             )
         validity = manifest.verdict
-        if self.repeat_late and validity.machine_was_late and not manifest.set_aside:
+        if self.repeat_late and validity.machine_was_late and has_fixed_factor(experiment):
             say(f"{label}: the machine fell behind; moving the run to {SET_ASIDE}/ and repeating it once")
             (self.partial / SET_ASIDE).mkdir(exist_ok=True)
             folder.rename(self.partial / SET_ASIDE / label)
             folder.mkdir()
+            if self.budget is not None:
+                self.budget.add(self.budget.current)
             run_experiment(experiment, self.chosen, folder, say, **fields, set_aside=(validity.reason,))
-        if self.countdown is not None:
-            self.countdown.next_run()
         return case.record(label)
 
 

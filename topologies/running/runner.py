@@ -27,13 +27,14 @@ from topologies.planning.load.periods import daylight_sources, periods_s, rare_e
 from topologies.planning.load.workloads import workloads
 from topologies.planning.plan import build_plan
 from topologies.planning.run_schedule import schedule_of
+from topologies.planning.timing.dilation_factors import has_own_clocks, larger_factor
 from topologies.rules import runs as rules
 from topologies.rules.reports import JOB_UNFINISHED
-from topologies.running.countdown import Countdown
-from topologies.running.dilation import Attempts, emulate
+from topologies.running.dilation import Attempts, Outcome, StopRule
 from topologies.running.fabrics import enforcer_of
 from topologies.running.interrupts import uninterrupted
 from topologies.running.stored_observations import write_sensors
+from topologies.running.time_budget import TimeBudget
 from topologies.spec.inputs import digests, located, with_files
 from topologies.spec.model import Spec
 from topologies.spec.network_copy import with_network_copy
@@ -48,6 +49,10 @@ OnMessage = Callable[[str], None]
 """Receives progress messages and warnings."""
 
 _USE_MININET = "Use --fabric mininet."
+_REAL_TIME = rules.NOT_DILATED(
+    "this machine fell behind, and `auto` does not dilate your programs, whose timers run in real time",
+    "If they have no timers, or multiply them by BIRDHOUSE_DILATION, try --dilation 4.",
+)
 _VERSIONED = ("birdhouse", "mininet", "paho-mqtt", "aiocoap", "msgspec", "networkx")
 
 
@@ -144,39 +149,50 @@ def record_run(
     pauses: Iterable[float] = (),
     *,
     repeat_late: bool = True,
-    countdown: Countdown | None = None,
+    budget: TimeBudget | None = None,
     **fields: Any,
 ) -> Manifest:
     """Run a plan and write only what metrics need: trace, schedule, and the manifest with `fields`.
 
-    `countdown` is that of the comparison to which an emulation belongs.
+    `budget` is that of the command to which an emulation belongs.
     """
+    if chosen.fabric == "simulation":
+        from underlay.simulation import Simulation
+
+        Simulation().run(plan, folder, pauses=pauses)
+        outcome = Outcome(_validity(folder, chosen))
+        with uninterrupted():  # The finished trace is useless without its manifest.
+            return _describe_run(experiment, plan, chosen, folder, outcome, fields)
+    from topologies.running.countdown import countdown
+    from topologies.running.first_dilation import budget_for, planned_run
+    from underlay.emulation.run.fabric import Emulation
+
     spec = experiment.spec
-    countdown = countdown or Countdown(say, [plan.duration_s])
+    budget = budget or budget_for([experiment])
+    if not budget.waiting:
+        budget.add(planned_run(experiment))
 
-    def attempt(factor: float, stop_if_late: bool) -> EmulationValidity:
-        from underlay.emulation.run.fabric import Emulation
-
-        timing: dict[str, Any] = {"dilation": factor, "stop_if_late": stop_if_late, "warmup_s": spec.warmup_s}
+    def attempt(factor: float, stop_rule: StopRule) -> EmulationValidity:
+        may_repeat = repeat_late and len(budget.current.factors) > 1
+        timing: dict[str, Any] = {"dilation": factor, "warmup_s": spec.warmup_s}
+        if may_repeat:
+            timing["stop_if_late"] = stop_rule
         enforcer = enforcer_of(chosen)
-        with countdown.attempt(factor) as on_start:
+        with countdown(say, budget, factor, may_repeat=may_repeat) as on_start:
             Emulation().run(
                 plan, folder.absolute(), enforcer=enforcer, pcap=spec.pcap, on_start=on_start, **timing
             )
         return _validity(folder, chosen)
 
-    def tell(text: str) -> None:
-        say(f"{experiment.name}: {text}")
-
-    if chosen.fabric == "mininet":
-        attempts = emulate(spec, plan, folder, attempt, tell, repeat=repeat_late)
-    else:
-        from underlay.simulation import Simulation
-
-        Simulation().run(plan, folder, pauses=pauses)
-        attempts = Attempts(_validity(folder, chosen))
-    with uninterrupted():  # The finished trace is useless without its manifest.
-        return _describe_run(experiment, plan, chosen, folder, attempts, fields)
+    attempts = Attempts(folder, budget, lambda text: say(f"{experiment.name}: {text}"), repeat=repeat_late)
+    try:
+        attempts.make(attempt)
+    finally:  # After Ctrl-C or an error, the manifest lets the caller keep a finished attempt.
+        if attempts.best is not None:
+            fields = {"set_aside": attempts.set_aside, **fields}
+            with uninterrupted():
+                manifest = _describe_run(experiment, plan, chosen, folder, attempts.best, fields)
+    return manifest
 
 
 @rare_collections()
@@ -185,21 +201,26 @@ def _describe_run(
     plan: Plan,
     chosen: FabricChoice,
     folder: Path,
-    attempts: Attempts,
+    outcome: Outcome,
     fields: dict[str, Any],
 ) -> Manifest:
     if experiment.protocol:
         from topologies.protocols.audit import audit
 
         audit(experiment.protocol, folder / "trace.jsonl")
-    fields = {"dilation": attempts.factor, "set_aside": attempts.set_aside, "ports": plan.ports(), **fields}
-    diagnostics = [rules.EMULATOR_LIMIT(finding) for finding in attempts.validity.health.get("findings", ())]
-    diagnostics += attempts.diagnostics
-    if attempts.factor > 1 and experiment.architecture == "star":
+    fields = {"dilation": outcome.factor, "ports": plan.ports(), **fields}
+    diagnostics = [rules.EMULATOR_LIMIT(finding) for finding in outcome.validity.health.get("findings", ())]
+    if outcome.validity.machine_was_late:
+        fields["dilation_needed"] = larger_factor(
+            experiment.spec, plan, outcome.factor, outcome.needed_factor
+        )
+        if experiment.spec.fabric.dilation == "auto" and has_own_clocks(plan):
+            diagnostics.append(_REAL_TIME)
+    if outcome.factor > 1 and experiment.architecture == "star":
         diagnostics.append(
             rules.DILATED_ACKS("delayed ACKs are not dilated, so TCP may send a third more bytes")
         )
-    manifest = replace(manifest_of(experiment, chosen, attempts.validity), **fields)
+    manifest = replace(manifest_of(experiment, chosen, outcome.validity), **fields)
     manifest = _with_diagnostics(manifest, diagnostics)
     schedule_of(experiment).write(folder)
     manifest.write(folder)  # last, because it marks the run as finished

@@ -70,17 +70,18 @@ def run(
     say(f"{choice.fabric} ({choice.reason})")
     folder = new_folder(experiment.spec.name, out)
     baseline = baseline_of(experiment.spec)
-    run_names = [experiment.name]
+    experiments = [experiment]
     if baseline is not None:
-        run_names.append(experiment.name)
+        uncontrolled = msgspec.structs.replace(experiment, spec=baseline)
+        experiments.append(uncontrolled)
     say_progress = say if choice.fabric == "simulation" else quiet
-    progress = Progress(say_progress, run_names)
+    progress = Progress(say_progress, [planned.name for planned in experiments])
 
     def keep(partial: Path) -> str | None:
         missing = []
         kept = "the run was finished and is kept"
         second = partial / Run.BASELINE
-        if baseline is not None and not keep_run(msgspec.structs.replace(experiment, spec=baseline), second):
+        if baseline is not None and not keep_run(uncontrolled, second):
             shutil.rmtree(second, ignore_errors=True)
             missing.append(INCOMPLETE_COMPARISON("the run without the roaming controller is missing"))
             kept += ", without its baseline"
@@ -91,19 +92,19 @@ def run(
     with warnings_to(say):
         early_diagnostics = known_before(experiment, choice)
         diagnostics.report(early_diagnostics)
+        fields: dict[str, Any] = {"command": command}
+        if choice.fabric == "mininet":
+            from topologies.running.first_dilation import budget_for
+
+            fields["budget"] = budget_for(experiments)
         with atomic_folder(folder, keep, say) as partial, progress:
             with watched(progress.update, experiment.name, experiment) as pauses:
-                run_experiment(
-                    experiment, choice, partial, say, pauses, known=early_diagnostics, command=command
-                )
+                run_experiment(experiment, choice, partial, say, pauses, known=early_diagnostics, **fields)
             if baseline is not None:
                 say("repeating the run without the roaming controller")
                 (partial / Run.BASELINE).mkdir()
-                uncontrolled = msgspec.structs.replace(experiment, spec=baseline)
                 with watched(progress.update, Run.BASELINE, uncontrolled) as pauses:
-                    run_experiment(
-                        uncontrolled, choice, partial / Run.BASELINE, quiet, pauses, command=command
-                    )
+                    run_experiment(uncontrolled, choice, partial / Run.BASELINE, say, pauses, **fields)
             if report:
                 shown = Run(partial).with_baseline()
                 write_page([run.folder for run in shown.runs], partial / "report.html", shown.names)

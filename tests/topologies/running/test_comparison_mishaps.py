@@ -44,7 +44,9 @@ def text_of(table):
 def test_only_a_late_run_is_repeated_and_only_once(compare, monkeypatch, validities, repeat_late):
     left, lines = list(validities), []
     monkeypatch.setattr(runner, "_validity", lambda *_: left.pop(0))
-    comparison = compare(architectures=["star"], repeat_late=repeat_late, say=lines.append)
+    comparison = compare(
+        architectures=["star"], settings={"fabric.dilation": 1}, repeat_late=repeat_late, say=lines.append
+    )
     (run,) = comparison.runs
     repeats = len(validities) - 1
     assert left == []

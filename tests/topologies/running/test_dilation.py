@@ -1,15 +1,17 @@
-"""The choice of the dilation factor, and the attempts of a run that falls behind."""
+"""The first dilation factor, and what a command keeps of a run that falls behind."""
 
+import msgspec
 import pytest
 
 import topologies
-from topologies.manifest import EmulationValidity
+from topologies.manifest import EmulationValidity, FabricChoice
 from topologies.planning.building import build_experiment
 from topologies.planning.plan import build_plan
-from topologies.running import dilation
+from topologies.running import first_dilation
 from topologies.running.live_networks.live import keep_up
 from topologies.spec.reader import parse_spec
-from underlay.errors import InputError
+from underlay.errors import InputError, RunFailed
+from underlay.simulation import Simulation
 
 pytestmark = pytest.mark.integration
 
@@ -23,88 +25,86 @@ links.radio = { profile = "wifi-good", loss_ratio = 0 }
 sensor = [{ kind = "temperature", period_s = 0.05 }]
 """
 PROGRAM = 'program = [{ name = "mine", devices = "cam1", argv = ["sleep", "99"] }]'
-VALID = EmulationValidity("valid", "")
 
 
-def planned(text="", **settings):
+def experiment_of(text="", **settings):
     spec = parse_spec(SMALL + text, list(settings.items()))
-    return spec, build_plan(build_experiment(spec, spec.architectures[0]))
+    return build_experiment(spec, spec.architectures[0])
 
 
 @pytest.fixture
-def attempts(tmp_path, monkeypatch):
-    """The factors tried on a machine that needs `needed`."""
-
-    def attempts(text="", *, needed=1, repeat=True, **settings):
-        monkeypatch.setattr(dilation, "worker_count", lambda: 2)
-        (tmp_path / "spec.toml").touch()
-        tried = []
-
-        def attempt(factor, may_stop):
-            tried.append((factor, may_stop))
-            (tmp_path / "logs").mkdir()
-            late = EmulationValidity("invalid", "late", health={"late_ratio": needed / factor}, late=True)
-            return VALID if factor >= needed else late
-
-        kept = dilation.emulate(*planned(text, **settings), tmp_path, attempt, lambda _: None, repeat=repeat)
-        assert (kept.factor, len(kept.set_aside)) == (tried[-1][0], len(tried) - 1)
-        assert (tmp_path / "spec.toml").exists()
-        assert kept.validity == VALID or not tried[-1][1], "an attempt that counts is never stopped early"
-        return [factor for factor, _ in tried]
-
-    return attempts
+def factors(monkeypatch):
+    monkeypatch.setattr(first_dilation, "worker_count", lambda: 2)
+    return lambda text="", **settings: first_dilation.planned_run(experiment_of(text, **settings)).factors
 
 
-def test_a_small_run_on_a_quiet_machine_is_in_real_time(attempts):
-    assert attempts() == [1]
+def test_a_small_run_starts_in_real_time(factors):
+    assert factors()[0] == 1
 
 
-def test_a_load_that_fits_the_cores_tries_real_time_first(attempts, monkeypatch):
-    monkeypatch.setattr(
-        dilation, "typical_load", lambda *_: dilation.Load(messages=1800, frames=2000, devices=22)
-    )
-    assert attempts(needed=1.2) == [1, 2]
+def test_a_load_that_fits_the_cores_tries_real_time_first(factors, monkeypatch):
+    load = first_dilation.Load(messages=1800, frames=2000, devices=22)
+    monkeypatch.setattr(first_dilation, "typical_load", lambda *_: load)
+    assert factors()[0] == 1
 
 
-def test_a_heavy_load_gets_a_factor_at_once(attempts):
-    (factor,) = attempts(**{"sensor.0.period_s": 0.001, "duration_s": 5})
-    assert factor > 1
-
-
-@pytest.mark.parametrize("needed", [1.1, 5, 20, 64])
-def test_a_run_that_falls_behind_ends_valid_in_a_few_attempts(attempts, needed):
-    tried = attempts(needed=needed)
-    assert tried[-2] < needed <= tried[-1] <= 2 * needed
-    assert len(tried) <= 4
-
-
-def test_the_hosts_delay_gives_the_next_factor_in_one_step(tmp_path):
-    slow = EmulationValidity("invalid", "slow", health={"late_ratio": 7, "host_delay_ratio": 7}, late=True)
-    outcomes = iter([slow, VALID])
-    kept = dilation.emulate(*planned(), tmp_path, lambda *_: next(outcomes), lambda _: None, repeat=True)
-    assert kept.factor == 8
-
-
-def test_the_limit_ends_the_attempts(attempts):
-    assert attempts(needed=1000) == [1, 4, 16, 64]
+def test_a_heavy_load_gets_a_factor_at_once(factors):
+    assert factors(**{"sensor.0.period_s": 0.001, "duration_s": 5})[0] > 1
 
 
 @pytest.mark.parametrize(
-    ("text", "options", "factor"),
+    ("architecture", "rate_kbps", "dilated"),
+    [("caching", 20_000, True), ("caching", 1000, False), ("star", 20_000, False)],
+    ids=["blocks on a fast link", "the link is slower than the nodes", "the kernel splits the picture"],
+)
+def test_the_first_factor_allows_for_bursts(factors, architecture, rate_kbps, dilated):
+    sensor = {"kind": "photograph", "payload_bytes": 30_000, "period_s": 1, "devices": "cam1"}
+    settings = {"architectures": [architecture], "sensor": [sensor], "links.radio.rate_kbps": rate_kbps}
+    assert (factors(**settings)[0] > 1) == dilated
+
+
+@pytest.mark.parametrize(
+    ("text", "factor"),
     [
-        ("fabric.dilation = 2.5", {}, 2.5),
-        (PROGRAM, {}, 1),
-        (PROGRAM + "\nfabric.dilation = 3", {}, 3),
-        ('fabric.enforcer = "netem"', {}, 1),
-        ("", {"repeat": False}, 1),
+        ("fabric.dilation = 2.5", 2.5),
+        (PROGRAM, 1),
+        (PROGRAM + "\nfabric.dilation = 3", 3),
+        ('fabric.enforcer = "netem"', 1),
     ],
 )
-def test_one_attempt_where_the_factor_is_not_ours_to_choose(attempts, text, options, factor):
-    assert attempts(text, needed=10, **options) == [factor]
+def test_there_is_one_factor_where_it_is_not_ours_to_choose(factors, text, factor):
+    assert factors(text) == (factor,)
 
 
-def test_a_small_cpu_share_limits_the_factor(attempts):
-    assert attempts('device = [{ devices = "cam1", cpu_share = 0.006 }]', needed=50) == [1, 4, 6]
+def test_a_small_cpu_share_limits_the_factor(factors):
+    assert factors('device = [{ devices = "cam1", cpu_share = 0.006 }]')[-1] == 6
+
+
+@pytest.mark.linux
+@pytest.mark.parametrize("error", [KeyboardInterrupt(), RunFailed("the ether died")], ids=repr)
+@pytest.mark.parametrize(("command", "dilation"), [("run", "auto"), ("compare", "auto"), ("compare", 1)])
+def test_a_finished_attempt_is_kept_if_the_next_is_stopped(tmp_path, monkeypatch, command, dilation, error):
+    late = EmulationValidity("invalid", "too slow", health={"late_ratio": 2.5}, late=True)
+    verdicts = [late]
+
+    def emulate(_self, plan, folder, **_options):
+        if not verdicts:
+            (folder / "trace.jsonl").write_text("half a line")
+            raise error
+        Simulation().run(plan, folder)
+        (folder / "verdict.json").write_bytes(msgspec.json.encode(verdicts.pop()))
+
+    monkeypatch.setattr("underlay.emulation.run.fabric.Emulation.run", emulate)
+    chosen = FabricChoice("mininet", "ether", "mininet", "")
+    for module in ("comparison", "single_experiment"):
+        monkeypatch.setattr(f"topologies.running.{module}.choose_fabric", lambda *_, **__: chosen)
+    (spec := tmp_path / "small.toml").write_text(SMALL)
+    with pytest.raises(type(error)):
+        getattr(topologies, command)(spec, settings={"fabric.dilation": dilation}, out=tmp_path / "out")
+    kept = topologies.load(tmp_path / "out")
+    run = kept if command == "run" else kept.runs[0]
+    assert (run.manifest.verdict, run.manifest.dilation, run.manifest.dilation_needed) == (late, 1, 4)
+    assert run.summary.row["delivery_ratio"] == 1
 
 
 @pytest.mark.parametrize(
@@ -131,8 +131,8 @@ def test_kept_data_cannot_be_dilated(tmp_path):
 
 def test_the_load_is_that_of_the_readings():
     """Twenty readings a second from each birdhouse cross two and three links."""
-    spec, plan = planned()
-    load = dilation.typical_load(plan, *spec.counted_s)
+    experiment = experiment_of()
+    load = first_dilation.typical_load(build_plan(experiment), *experiment.spec.counted_s)
     assert (load.messages, load.frames) == (pytest.approx(40, abs=3), pytest.approx(100, abs=8))
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import ExitStack
 from functools import partial
 from math import inf
@@ -21,6 +21,7 @@ from topologies.running.grid import check_sweep, swept
 from topologies.running.interrupts import keeping
 from topologies.running.parallel import dask_workers, local_workers, worker_count
 from topologies.running.runner import OnMessage, quiet, warnings_to
+from topologies.running.time_budget import TimeBudget
 from topologies.spec.network_copy import with_network_copy
 from topologies.spec.reader import to_toml
 from topologies.spec_source import AnySpec, Architectures, SpecSource, source_of
@@ -121,7 +122,10 @@ def campaign(
             for source in grid.protocols.values():
                 source.keep_in(folder)
             local_scratch = None if scheduler else scratch
-            run = partial(run_trial, local_scratch, timeout_s=timeout_s)
+            budget = None
+            if emulated and not scheduler:  # On other machines, each run has a budget of its own.
+                budget = TimeBudget(unplanned_s=_emulated_s(grid, range(len(grid))))
+            run = partial(run_trial, local_scratch, timeout_s=timeout_s, budget=budget)
             kept = f"finished runs are kept; resume: `birdhouse campaign {shlex.quote(str(folder))}`"
             with keeping(lambda _: kept, say):
                 result = _complete(folder, grid, pool, run, timeout_s, say)
@@ -247,16 +251,22 @@ def _run_missing(begun: Campaign, pool: Workers, run: Callable[[Trial], Outcome]
 def _announce_emulations(begun: Campaign, left: int, machines: int, say: OnMessage) -> None:
     """Tell the user how long the remaining runs take at least."""
     grid = begun.grid
-    total_s = 0.0
-    for number in begun.missing():
-        spec = grid.point(number).spec
-        dilation = 1 if spec.fabric.dilation == "auto" else spec.fabric.dilation
-        total_s += spec.duration_s * dilation
+    total_s = _emulated_s(grid, begun.missing())
     at_once = "one" if machines == 1 else machines
     least = seconds(total_s / min(left, machines))
     say(f"{left:,} runs on Mininet, {at_once} at a time, into {begun.folder}: at least {least}")
     if any(point.spec.fabric.dilation == "auto" for point in grid.points):
-        say("each run finds its own dilation, and may take many times as long; --dilation K sets one")
+        say("runs that need dilation take longer; --dilation K sets one")
+
+
+def _emulated_s(grid: NumberedGrid, numbers: Iterable[int]) -> float:
+    """The least time that these runs take on Mininet."""
+    total_s = 0.0
+    for number in numbers:
+        spec = grid.point(number).spec
+        dilation = 1 if spec.fabric.dilation == "auto" else spec.fabric.dilation
+        total_s += spec.duration_s * dilation
+    return total_s
 
 
 def _write_runs(result: Campaign) -> None:

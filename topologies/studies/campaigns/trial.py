@@ -24,7 +24,9 @@ from topologies.protocols.guard import ProtocolFailed
 from topologies.reporting.grouping import is_too_short_for_traffic
 from topologies.reporting.shown_runs import has_private_radios, lost_sources
 from topologies.running.fabrics import choose_fabric
+from topologies.running.first_dilation import has_fixed_factor
 from topologies.running.runner import record_run
+from topologies.running.time_budget import TimeBudget
 from topologies.spec.model import Spec
 from topologies.spec.tables.faults import FaultSettings
 from topologies.studies.campaigns.shrinking import Schedule
@@ -115,18 +117,20 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         return *severity, -delivered, -available, -self.number
 
 
-def run_trial(scratch: Path | None, trial: Trial, timeout_s: float = TIMEOUT_S) -> Outcome:
+def run_trial(
+    scratch: Path | None, trial: Trial, timeout_s: float = TIMEOUT_S, budget: TimeBudget | None = None
+) -> Outcome:
     """Run in a temporary folder below `scratch`.
 
     An exception in the run becomes its outcome. Only bad input and a lack of disk or memory on this machine
     raise. A run on Mininet that is invalid because the machine was late is repeated: with a larger dilation
-    if that is `auto`, otherwise once.
+    if that is `auto` and `budget` allows it, otherwise once.
     """
     experiment = build_experiment(trial.spec, trial.spec.architectures[0])
-    attempt = partial(_attempt, scratch, trial, experiment)
+    attempt = partial(_attempt, scratch, trial, experiment, budget)
     if trial.spec.fabric.default == "mininet":  # its duration is known, so it needs no limit
         outcome, machine_was_late = attempt()
-        if machine_was_late:
+        if machine_was_late and has_fixed_factor(experiment):
             outcome, _ = attempt()
         return outcome
     try:
@@ -137,7 +141,9 @@ def run_trial(scratch: Path | None, trial: Trial, timeout_s: float = TIMEOUT_S) 
     return outcome
 
 
-def _attempt(scratch: Path | None, trial: Trial, experiment: Experiment) -> tuple[Outcome, bool]:
+def _attempt(
+    scratch: Path | None, trial: Trial, experiment: Experiment, budget: TimeBudget | None
+) -> tuple[Outcome, bool]:
     """The outcome, and whether it is invalid because the machine was late."""
     with tempfile.TemporaryDirectory(prefix="birdhouse-", dir=scratch) as name:
         folder = Path(name)
@@ -145,7 +151,9 @@ def _attempt(scratch: Path | None, trial: Trial, experiment: Experiment) -> tupl
         try:
             plan = build_plan(experiment)
             fabric = choose_fabric(trial.spec)
-            manifest = record_run(experiment, plan, fabric, folder, kills=trial.kills, weight=trial.weight)
+            manifest = record_run(
+                experiment, plan, fabric, folder, budget=budget, kills=trial.kills, weight=trial.weight
+            )
             summary = summary_of(TraceData.of(folder))
             outcome = replace(
                 _finished(trial, summary),
@@ -154,7 +162,7 @@ def _attempt(scratch: Path | None, trial: Trial, experiment: Experiment) -> tupl
                 private_links=has_private_radios(experiment.topology.diagnostics),
                 lost_sources=lost_sources(summary),
             )
-            machine_was_late = manifest.verdict.machine_was_late and not manifest.set_aside
+            machine_was_late = manifest.verdict.machine_was_late
         except (InputError, OSError, MemoryError):
             raise
         except Exception as error:

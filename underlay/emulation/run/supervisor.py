@@ -24,7 +24,7 @@ from typing import Any
 
 import msgspec
 
-from underlay.emulation.ether.lag import beyond_repair
+from underlay.emulation.ether.lag import beyond_repair, summarize
 from underlay.emulation.mininet import tcp_timers, upstream
 from underlay.emulation.mininet.net import Network
 from underlay.emulation.mininet.unnumbered import (
@@ -74,6 +74,8 @@ BOOT_TIMEOUT_S = 60.0
 STOP_TIMEOUT_S = 5.0
 ROOM_BYTES_MIN = 64 * 1024
 NOTICE_CHARS_MAX = 2000
+NEARLY_FINISHED_RATIO = 0.75
+"""A late run that has got this far is not stopped, because its figures cost little more time."""
 
 
 class Options(msgspec.Struct, frozen=True):
@@ -84,7 +86,7 @@ class Options(msgspec.Struct, frozen=True):
     pcap: bool = False
     cli: bool = False
     forwards: tuple[PortForward, ...] = ()
-    stop_if_late: bool = False
+    stop_if_late: bool | Callable[[float], bool] = False
     warmup_s: float = 0.0
 
 
@@ -307,10 +309,8 @@ class Supervisor:
     def _start_monitors(self, link_check: LinkVerification | None) -> None:
         self._cpu.start(self._reactor)
         self.at(self._options.warmup_s, self._watch_lateness)
-        probes_were_late = link_check is not None and link_check.late
-        if self._options.stop_if_late and probes_were_late:
-            self._stopped = True
-            self._given_up_s = 0.0
+        if link_check is not None and link_check.late:
+            self._give_up_if_wanted((link_check.delay_error_ms_p99 or 0.0) / DELAY_ERROR_MAX_MS)
 
     def _watch_lateness(self) -> None:
         """Start to measure lag. The warm-up is skipped: nodes that start together are harmlessly late."""
@@ -321,10 +321,20 @@ class Supervisor:
 
     def _give_up_if_late(self) -> None:
         """Stop the run if the lag so far makes it invalid whatever follows. Check again every second."""
+        if self.t() >= NEARLY_FINISHED_RATIO * self._plan.duration_s:
+            return
         if self._lag_is_beyond_repair():
+            frame_ratio = summarize(self._emulator.lags()).p99_ms / DELAY_ERROR_MAX_MS
+            self._give_up_if_wanted(max(frame_ratio, self._wake_lag.summary().p99_ms / WAKE_LAG_MAX_MS))
+        self.at(self.t() + 1.0, self._give_up_if_late)
+
+    def _give_up_if_wanted(self, late_ratio: float) -> None:
+        stop = self._options.stop_if_late
+        if callable(stop):
+            stop = stop(late_ratio)
+        if stop:
             self._stopped = True
             self._given_up_s = self.t()
-        self.at(self.t() + 1.0, self._give_up_if_late)
 
     def _lag_is_beyond_repair(self) -> bool:
         t_s = self.t()

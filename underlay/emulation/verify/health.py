@@ -49,7 +49,7 @@ class ValidityReport(msgspec.Struct, frozen=True):
     health: dict[str, Any]
     """`lag_p50_ms`, `lag_p99_ms`, `lag_max_ms`, `ether_cpu_ratio`; `wake_lag_p99_ms`, `wake_lag_max_ms`;
     `host_delay_ms`; `late_ratio`, the worst of those over its limit; `host_delay_ratio`, the last over its
-    limit; `core_wait_ms`, `cpu_ratio`, `cpu`; `findings`."""
+    limit; `core_wait_ms`, `cpu_ratio`, `cpu`; `findings`; and `stopped_s` if the run was given up."""
     late: bool
     """Whether a timing check failed. A busy machine causes that, so a second run may be valid."""
 
@@ -94,6 +94,7 @@ def assess_validity(
     }
     if not after.lag.frames:  # The lag is unknown with netem, or if no frame was carried.
         frame_lag = dict.fromkeys(frame_lag)
+    stop = {} if stopped_s is None else {"stopped_s": stopped_s}
     return ValidityReport(
         validity=validity,
         reason=reason,
@@ -110,6 +111,7 @@ def assess_validity(
             "cpu_ratio": cpu.mean_ratio,
             "cpu": msgspec.to_builtins(cpu),
             "findings": findings,
+            **stop,
         },
         late=bool(late_findings) or after.late or probes_were_late,
     )

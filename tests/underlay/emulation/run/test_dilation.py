@@ -60,3 +60,15 @@ def test_delays_timers_faults_and_tcp_follow_the_factor(tmp_path):
     assert observed["open"][1] >= 0.32 + 0.8
     assert observed["silent"][0] == SYN_SENT, "b has no route to c, and does not say so"
     assert observed["silent"][1] == 4.0
+
+
+@pytest.mark.parametrize(
+    ("late_from_s", "wanted", "stopped"),
+    [(0.0, True, True), (0.0, False, False), (2.4, True, False)],
+    ids=["another attempt fits", "none fits", "nearly finished"],
+)
+def test_a_late_run_is_stopped_only_early_and_on_request(tmp_path, monkeypatch, late_from_s, wanted, stopped):
+    monkeypatch.setattr("underlay.emulation.run.supervisor.beyond_repair", lambda *_: True)
+    run_plan = plan(line("ab", LinkSpec()), {}, 3.0)
+    Emulation().run(run_plan, tmp_path, verify=False, stop_if_late=lambda _: wanted, warmup_s=late_from_s)
+    assert ("stopped_s" in json.loads((tmp_path / "verdict.json").read_text())["health"]) == stopped
