@@ -1,7 +1,6 @@
 """`make demo` uses Mininet where it can run, and otherwise simulates and says why."""
 
 import os
-import subprocess
 
 import pytest
 
@@ -24,18 +23,11 @@ def machine(tmp_path, monkeypatch):
     monkeypatch.setattr("sys.executable", str(tmp_path / "python"))
     monkeypatch.setattr("os.geteuid", lambda: 1000)
     monkeypatch.setattr(demo, "COMPARE", (str(tmp_path / "birdhouse"), *demo.COMPARE[1:]))
-    monkeypatch.setattr("os.execvp", lambda _, command: exit_with(subprocess.call(command)))
     return install
 
 
-def exit_with(status):
-    raise SystemExit(status)
-
-
 def output_of_demo(capfd, status=0):
-    with pytest.raises(SystemExit) as end:
-        exit_with(demo.main())
-    assert end.value.code == status
+    assert demo.main() == status
     out, err = capfd.readouterr()
     assert err == ""
     return out
@@ -84,3 +76,9 @@ def test_sudo_is_not_asked_for_if_root_cannot_help(
 def test_a_failed_simulation_fails_the_demo(machine, capfd):
     machine(python="echo 'namespaces: not permitted'", birdhouse="exit 3")
     output_of_demo(capfd, status=3)
+
+
+@pytest.mark.parametrize(("status", "simulates"), [(1, True), (130, False)], ids=["failed", "interrupted"])
+def test_a_failed_emulation_is_followed_by_the_simulation(machine, capfd, status, simulates):
+    machine(birdhouse=f'echo "ran $*"; [ "$3" = simulation ] || exit {status}')
+    assert ("ran compare --fabric simulation" in output_of_demo(capfd, status)) == simulates

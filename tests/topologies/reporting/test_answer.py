@@ -253,7 +253,9 @@ def test_a_moved_window_is_named_even_if_as_many_were_scheduled():
 
 def test_invalid_runs_judge_nobody():
     slow = run("gossip", 0.004, validity="invalid")
-    assert answer([slow])[0].startswith("There is no answer: the run is INVALID")
+    assert answer([slow]) == [
+        "The run is INVALID, so the figures are unreliable. The on-time rate was 0.4 % for gossip."
+    ]
     text = " ".join(answer([run("star", 0.9), slow]))
     assert "0.4 %" not in text
     assert "Excluded as INVALID: 1 of 2 runs (gossip)." in text

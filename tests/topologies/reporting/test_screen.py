@@ -145,6 +145,33 @@ def test_an_invalid_run_is_named_and_enters_no_mean(tmp_path, monkeypatch):
     assert row(text, "on-time rate") == ["100 %"]
 
 
+@pytest.mark.parametrize(
+    ("command", "needed", "line"),
+    [
+        (
+            "birdhouse compare 'a b.toml' --fabric=auto --out o --set fabric.dilation=2 --set seed=3",
+            8,
+            "(about 27 min): birdhouse compare 'a b.toml' --set seed=3 --fabric mininet --dilation 8",
+        ),
+        (
+            "birdhouse compare",
+            None,
+            "on a less busy machine (about 216 s): birdhouse compare --fabric mininet --dilation 1",
+        ),
+        ("", 8, "(about 13 min), in the run's folder: birdhouse run spec.toml --fabric mininet --dilation 8"),
+    ],
+)
+def test_late_runs_are_shown_with_the_commands_for_better_ones(tmp_path, command, needed, line):
+    late = EmulationValidity("invalid", "the ether lagged", late=True)
+    fields = {"verdict": late, "command": command, "dilation_needed": needed, "duration_s": 100}
+    text = text_of([made_up(tmp_path / name, name, name == "star", **fields) for name in ("star", "gossip")])
+    assert text.startswith("All 2 runs are INVALID")
+    assert row(text, "on-time rate") == ["100 %", "0 %"]
+    assert f"for a valid run {line}" in text.splitlines()
+    assert "Do not trust" in text
+    assert " --fabric simulation\n" in text
+
+
 def test_users_names_stay_text_and_fit(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     here = tmp_path.relative_to(tmp_path)

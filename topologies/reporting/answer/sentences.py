@@ -55,8 +55,7 @@ def answer(rows: Sequence[RunRow]) -> list[str]:
     """Return the headline, and then sentences that qualify it."""
     headline = decide(rows)
     if not headline.field:
-        which = "the run is" if len(rows) == 1 else f"all {len(rows)} runs are"
-        return [f"There is no answer: {which} INVALID, so the figures only reflect this machine."]
+        return [_only_invalid(rows)]
     runs = runs_of(headline.field)
     opening = " ".join(map(sentence, [*_news(headline, rows), *scope.not_covered(runs)]))
     rest: list[str] = []
@@ -66,6 +65,20 @@ def answer(rows: Sequence[RunRow]) -> list[str]:
         opening += f" {rest.pop(0)}"
     details = [*_details(headline), *scope.limits(runs, headline.rate)]
     return [opening, *rest, *map(sentence, details)]
+
+
+def _only_invalid(rows: Sequence[RunRow]) -> str:
+    """Give the rates, in the order of the runs and without a winner."""
+    text = "The run is INVALID" if len(rows) == 1 else f"All {len(rows)} runs are INVALID"
+    most_victims = max((run.k for run in rows), default=0)
+    runs = [run for run in rows if run.k == most_victims]
+    rate = clients.SUCCESS if clients.only_clients(runs) else by.delivery_figure(runs)
+    means = [(contender.name, contender.mean(rate)) for contender in by.contenders_of(runs)]
+    rates = [f"{rate.format(mean)} for {name}" for name, mean in means if mean is not None]
+    text += ", so the figures are unreliable."
+    if rates:
+        text += f" The {noun_of(rate, rate)} was {listed(rates)}."
+    return text
 
 
 def _word_count(text: str) -> int:

@@ -11,7 +11,7 @@ from topologies.captures import protocol_rows, read_analysis
 from topologies.formats import exact_seconds, percent
 from topologies.manifest import Manifest
 from topologies.metrics.summary import Summary
-from topologies.reporting import without_sensors
+from topologies.reporting import late_runs, without_sensors
 from topologies.reporting.answer.contenders import swept_keys
 from topologies.reporting.charts import distributions as charts
 from topologies.reporting.charts import network_traffic as drawing
@@ -197,6 +197,8 @@ def _verification(shown: Sequence[ShownRun]) -> Values:
         # The page shows the worst validity of any run.
         "validity": max(validities, key=_VALIDITIES_BEST_FIRST.index),
         "set_aside": [(summary.run, reason) for _, summary in runs for reason in summary.run.set_aside],
+        "late_caution": late_runs.CAUTION,
+        "late_remedies": late_runs.remedies([run.manifest for run in shown]),
         "runs_by_validity": _runs_by_validity(runs),
         "links": [verification(manifest) for manifest, _ in runs if manifest.verdict.links],
         "health": _health(runs),

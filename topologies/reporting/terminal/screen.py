@@ -25,6 +25,7 @@ from topologies.formats import exact_seconds, run_span
 from topologies.metrics.ledger.profile_loss import assumed_loss
 from topologies.metrics.summary import Summary
 from topologies.notebook_view import location_note
+from topologies.reporting import late_runs
 from topologies.reporting.answer.clients import THROUGHPUT, only_clients
 from topologies.reporting.answer.contenders import Contender, contenders_of, delivery_figure, naming, ranked
 from topologies.reporting.answer.decision import OUTAGES, decide
@@ -64,7 +65,7 @@ class Note(NamedTuple):
 
 
 def screen(runs: Sequence[ShownRun], folder: Path, figure: str | None = None) -> list[Text]:
-    """Lay out the result. Only a line with a path can exceed `WIDTH`, so that the path can be copied."""
+    """Lay out the result. Only paths and commands can exceed `WIDTH`, so that they can be copied."""
     name_of = naming([run.row for run in runs])
     content = _Content([run.called(name_of(run.row)) for run in runs], folder, figure)
     while True:
@@ -170,7 +171,15 @@ def footer(runs: Sequence[ShownRun], folder: Path, *, folded: bool) -> list[Text
     elif cell_len(one_line) <= WIDTH:
         lines = [one_line]
     lines.append(location_note(folder))
-    return [Text(line) for line in lines]
+    return [*_advice_on_late_runs(runs), *map(Text, lines)]
+
+
+def _advice_on_late_runs(runs: Sequence[ShownRun]) -> list[Text]:
+    remedies = late_runs.remedies([run.manifest for run in runs])
+    if not remedies:
+        return []
+    commands = [Text(printable(f"{purpose}: {command}")) for purpose, command in remedies]
+    return [*_wrapped(late_runs.CAUTION), *commands]
 
 
 def _title(runs: Sequence[ShownRun], contenders: Sequence[Contender]) -> list[Text]:
