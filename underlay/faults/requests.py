@@ -68,11 +68,14 @@ def parse_request(given: object) -> FaultRequest:
     return request
 
 
-def resolve(request: FaultRequest, network: Network, aliases: Mapping[str, str] | None = None) -> AnyFault:
+def resolve(
+    request: FaultRequest, network: Network, aliases: Mapping[str, str] | None = None, *, live: bool = False
+) -> AnyFault:
     """The verb that a parsed request means on `network`; raises InputError with the key.
 
     Args:
         aliases: the device of each role, such as `hub`.
+        live: see `check_changes`.
     """
     names = dict(aliases or {})
     for device in network.devices:
@@ -98,7 +101,7 @@ def resolve(request: FaultRequest, network: Network, aliases: Mapping[str, str] 
     except msgspec.ValidationError as error:
         raise InputError(str(error)) from error
     if isinstance(fault, Degrade):
-        check_changes(fault, network)
+        check_changes(fault, network, live=live)
     return fault
 
 

@@ -41,7 +41,7 @@ from underlay.faults import (
     inverse_of,
 )
 from underlay.faults.verb import Effect, Pair
-from underlay.links.spec import CHANNEL_WIDE_KEYS, LinkSpec, without_replaced
+from underlay.links.spec import CHANNEL_WIDE_KEYS, LINK_KEYS, LinkSpec, without_replaced
 from underlay.network import Network
 from underlay.tracing.trace import NODES, FaultApplied
 
@@ -189,13 +189,15 @@ class NetworkState:
         changes: dict[str, float] = {}
         for fault in self.in_force(Degrade, a, b):
             changes = without_replaced(changes, fault.changes) | fault.changes
+        if planned.delay_ms < changes.get("jitter_ms", 0.0):
+            changes.setdefault("delay_ms", changes["jitter_ms"])  # See `check_changes`.
         # Each fault is valid alone, but the jitter of one may exceed the delay of another.
         delay_ms = changes.get("delay_ms", planned.delay_ms)
         changes["jitter_ms"] = min(changes.get("jitter_ms", planned.jitter_ms), delay_ms)
         return Degrade(a, b, changes).applied_to(planned)
 
-    def check(self, fault: AnyFault) -> None:
-        """Raise InputError if this network cannot have the fault."""
+    def check(self, fault: AnyFault, *, live: bool = False) -> None:
+        """Raise InputError if this network cannot have the fault. `check_changes` explains `live`."""
         assert self._network is not None
         for device in fault.devices:
             if device not in self._neighbours:
@@ -205,7 +207,7 @@ class NetworkState:
             if b not in self._neighbours[a]:
                 raise InputError(f"{a} and {b} are not neighbours")
         if isinstance(fault, Degrade):
-            check_changes(fault, self._network)
+            check_changes(fault, self._network, live=live)
 
     def reserve_number(self) -> int:
         """Reserve a number for a future fault that is not in the plan."""
@@ -364,16 +366,36 @@ def directions(network: Network, a: str, b: str) -> list[tuple[str, str, str, Li
     return hops
 
 
-def check_changes(fault: Degrade, network: Network) -> None:
-    """Raise InputError if the changes do not give a valid link."""
+def check_changes(fault: Degrade, network: Network, *, live: bool = False) -> None:
+    """Raise InputError if the changes do not give a valid link.
+
+    A spec gets private links if its faults need them. A `live` fault comes too late for that, so a channel
+    accepts whatever a private link does. If the result fails `fits_channel`, the ether makes that pair
+    private. A channel's delay leaves out the wait for the medium and may be 0, so it grows to fit a jitter.
+    """
     on_channel = network.link(fault.a, fault.b) is None
     for *_, planned in directions(network, fault.a, fault.b):
         try:
-            fault.applied_to(planned)
+            if live and on_channel and planned.delay_ms < fault.changes.get("jitter_ms", 0.0):
+                changes = {"delay_ms": fault.changes["jitter_ms"], **fault.changes}
+                Degrade(fault.a, fault.b, changes).applied_to(planned)
+            else:
+                fault.applied_to(planned)
         except (ValueError, TypeError) as error:
             raise InputError(str(error), key="changes") from error
-        if on_channel:
+        if on_channel and not live:
             check_channel_changes(fault.changes, planned)
+
+
+def fits_channel(spec: LinkSpec, planned: LinkSpec) -> bool:
+    """Whether a channel's model can give one pair `spec` in place of `planned`."""
+    values = {name: getattr(spec, name) for name in LINK_KEYS}
+    changes = {name: value for name, value in values.items() if value != getattr(planned, name)}
+    try:
+        check_channel_changes(changes, planned)
+    except InputError:
+        return False
+    return True
 
 
 def check_channel_changes(changes: Mapping[str, float], planned: LinkSpec) -> None:

@@ -8,6 +8,7 @@ transceivers run (see `loop`). A packet's *fate* is its arrival time, or a negat
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from random import Random
 
 import msgspec
 
@@ -20,8 +21,9 @@ from underlay.emulation.ether.duplicates import Duplicates
 from underlay.event_queue import EventQueue
 from underlay.faults import AnyFrameFault
 from underlay.faults.frames import FaultyHops, FrameFaults
+from underlay.faults.state import fits_channel
 from underlay.links.duty_cycle import DutyCycle
-from underlay.links.link import CUT, LinkModel
+from underlay.links.link import ASLEEP, CUT, LOST, LinkModel
 from underlay.links.spec import LinkSpec
 from underlay.network import Channel, Link, Network, hearer_rng, link_key, link_rng
 from underlay.tracing.trace import LinkUsage
@@ -188,7 +190,8 @@ class SharedChannel:
     ) -> None:
         self.duplicates = duplicates
         self.gateways: Gateways | None = None
-        self._agenda = agenda
+        self.agenda = agenda
+        self._network = network
         self._coverage = network.coverage(channel, seed)
         self._seed = seed
         self.channel = channel
@@ -205,9 +208,9 @@ class SharedChannel:
 
     def restart(self) -> None:
         """Reset the model to the planned spec."""
-        self._use(model_of(self.channel, self._agenda, self._coverage, self._seed))
+        self._use(model_of(self.channel, self.agenda, self._coverage, self._seed))
         if self.channel.end_devices:
-            self.gateways = Gateways(self.channel, self.model, self._agenda)
+            self.gateways = Gateways(self.channel, self.model, self.agenda)
 
     def use_probe_specs(self, spec: LinkSpec) -> None:
         """Use `spec` until the next restart, without the duty cycle, which would prevent measuring."""
@@ -225,15 +228,68 @@ class SharedChannel:
             model.cut([(hop.source, hop.target) for hop in self.hops if hop.is_cut], cut=True)
 
     def reconfigure(self, hop: ChannelHop, spec: LinkSpec, nth: int) -> None:
-        """Change loss and delay for one receiver. The channel's rate stays the same."""
+        """Give one direction another spec. It is a private link while the channel cannot express that."""
         rng = hearer_rng(self._seed, self.channel, hop.source, hop.target, nth)
-        self.model.add_hearer(hop.source, hop.target, rng, spec)
+        planned = self.channel.spec_between(hop.source, hop.target)
+        private = next(sender.private for sender in self.transmitters if sender.source == hop.source)
+        # If the pair also has a link, that link takes the changes that do not fit, as in the simulation.
+        if fits_channel(spec, planned) or self._network.link(hop.source, hop.target):
+            private.hops.discard(hop)
+            self.model.add_hearer(hop.source, hop.target, rng, spec)
+        else:
+            private.add(hop, spec, rng)
+            # The channel still decides on broadcasts to this hearer, and must not count their losses too.
+            self.model.add_hearer(hop.source, hop.target, rng, planned.changed({"loss_ratio": 0.0}))
+
+
+class PrivateHops:
+    """A sender's directions that a live fault has taken off the channel. They share one duty cycle."""
+
+    __slots__ = ("_duty", "_meters", "_models", "_shared", "hops")
+
+    def __init__(self, shared: SharedChannel) -> None:
+        self._shared = shared
+        self._duty = DutyCycle()
+        self.hops: set[ChannelHop] = set()
+        # These outlast the fault, because its backlog has yet to be counted.
+        self._models: dict[ChannelHop, LinkModel] = {}
+        self._meters: dict[ChannelHop, LinkMeter] = {}
+
+    def add(self, hop: ChannelHop, spec: LinkSpec, rng: Random) -> None:
+        """Make a direction private, or change its spec."""
+        self.hops.add(hop)
+        if hop in self._models:
+            self._models[hop].configure(spec, rng)
+            return
+        self._models[hop] = LinkModel(spec, rng, self._duty)
+        self._models[hop].on_busy = self._shared.model.on_busy.get(hop.source)
+        self._meters[hop] = LinkMeter(hop.medium, hop.source, hop.target)
+
+    def send(self, hop: ChannelHop, now_s: float, size_bytes: int, is_user_data: bool) -> float:
+        """Send an IP packet, and return its fate."""
+        if hop.is_cut:
+            return CUT
+        if hop.ends and hop.ends.receiver.asleep:
+            return ASLEEP
+        if not self._shared.model.in_range(hop.source, hop.target, now_s):
+            return LOST
+        return self._models[hop].arrival_of(now_s, size_bytes, is_user_data)
+
+    def usage(self, now_s: float) -> Iterator[LinkUsage]:
+        """The usage since the last call, in a channel's form: one record for each end."""
+        for hop, meter in self._meters.items():
+            usage = meter.read(self._models[hop], now_s, cut=0)
+            if usage is not None:
+                yield msgspec.structs.replace(usage, target="*", received_s=0.0, lost=0)
+                yield LinkUsage(
+                    hop.medium, hop.source, hop.target, received_s=usage.received_s, lost=usage.lost
+                )
 
 
 class Transmitter:
     """A sender on a channel. Each frame is one transmission, which each receiver may lose independently."""
 
-    __slots__ = ("_by_mac", "_meter", "_shared", "hops", "source")
+    __slots__ = ("_by_mac", "_meter", "_shared", "hops", "private", "source")
 
     def __init__(self, shared: SharedChannel, source: str, hops: list[ChannelHop]) -> None:
         self._shared = shared
@@ -242,7 +298,8 @@ class Transmitter:
         self._by_mac = {hop.mac: [hop] for hop in hops}
 
     def restart(self) -> None:
-        """Reset the usage meter."""
+        """Reset the usage meter, and put all directions on the channel."""
+        self.private = PrivateHops(self._shared)
         selective, addressed = self._shared.listeners
         self._meter = ChannelMeter(
             self._shared.channel.name, self.source, self._cuts(), selective, addressed=addressed
@@ -278,8 +335,16 @@ class Transmitter:
         is_user_data = frame_class is not None and frame_class(memoryview(frame)[ETHERNET_BYTES:])
         for hop in hops:
             hop.offered += 1
+        private_fates: dict[str, float] = {}
+        if self.private.hops:
+            for hop in hops:
+                if hop in self.private.hops:
+                    private_fates[hop.target] = self.private.send(hop, now_s, size_bytes, is_user_data)
 
         def on_fates(fates: dict[str, float]) -> None:
+            for hearer, fate in private_fates.items():
+                # A frame that also uses the channel is handed on only once the channel has decided.
+                fates[hearer] = fate if fate < 0 else max(fate, self._shared.agenda.now)
             if uplinks:
                 duplicates.add(frame, fates)
             if radio:
@@ -287,7 +352,9 @@ class Transmitter:
             decided(_counted(hops, fates))
 
         hearers = [hop.target for hop in hops if not hop.is_cut]
-        if gateways and target and uplinks:
+        if hops and len(private_fates) == len(hops):
+            on_fates({})
+        elif gateways and target and uplinks:
             is_open = {hop.target: not hop.is_cut for hop in hops}
             gateways.send(source, target, is_open, size_bytes, is_user_data, on_fates)
         elif hops and not hearers and not model.sends_unheard(source):
@@ -307,7 +374,8 @@ class Transmitter:
 
     def usage(self, now_s: float) -> Iterator[LinkUsage]:
         """Return the sender's usage since the last call, followed by each receiver's."""
-        return self._meter.read(self._shared.model, now_s, self._cuts())
+        yield from self._meter.read(self._shared.model, now_s, self._cuts())
+        yield from self.private.usage(now_s)
 
     def _addressees(self, frame: bytes) -> list[ChannelHop]:
         if frame[0] & _GROUP_BIT:

@@ -31,7 +31,7 @@ class Medium:
 
     def check(self, fault: AnyFault, others: Iterable[AnyFault] = ()) -> None:
         """Raise InputError if the fault is invalid, or unsupported alone or combined with one of `others`."""
-        self._state.check(fault)
+        self._state.check(fault, live=True)
         if isinstance(fault, FrameFault):
             # This changes nothing, but raises if the emulator does not support frame faults.
             self._disturb(fault)
