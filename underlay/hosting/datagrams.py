@@ -12,6 +12,9 @@ import socket
 import struct
 from collections.abc import Callable
 
+ALL_LINKS = "mcast0"
+"""The interface of an emulated device that copies packets to all its other interfaces."""
+
 # These errors count as ordinary packet loss.
 _LOST = frozenset(
     {
@@ -57,8 +60,8 @@ class Datagrams:
         self._transmit(data, [], (ip, port))
 
     def broadcast(self, port: int, data: bytes) -> int:
-        """Send one datagram on every interface, and return the number of interfaces."""
-        indexes = [index for index, name in socket.if_nameindex() if name != "lo"]
+        """Send one datagram on every link and channel, and return their number."""
+        indexes = [index for index, name in socket.if_nameindex() if name not in ("lo", ALL_LINKS)]
         for index in indexes:
             info = _PKTINFO.pack(index, self._source, b"\0\0\0\0")
             self._transmit(data, [(socket.IPPROTO_IP, _IP_PKTINFO, info)], ("255.255.255.255", port))

@@ -3,7 +3,7 @@
 Each module wraps one interface. Start at `system`, which every platform can import.
 
 - What differs between Linux, macOS and Windows? `system`, `sockets`
-- How are networks made? `namespace`, `rtnetlink`, `tap`
+- How are networks made? `namespace`, `rtnetlink`, `tap`, `mirroring`
 - How does Mininet run without root? `user_namespace`
 - How does a job give up root? `privileges`, `users`
 - How are processes tied to their run, limited and prioritised? `processes`, `cgroups`, `realtime`

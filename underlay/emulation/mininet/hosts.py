@@ -63,6 +63,21 @@ class NamespaceNode(upstream.Node):
         """Our interfaces by port number."""
         return list(self.intfList())
 
+    def connectionsTo(self, node: Any) -> list[tuple[Any, Any]]:
+        """Our end and the far end of each link to `node`, including those on channels."""
+        links = []
+        for interface in self.interfaces:
+            if getattr(interface, "channel", None):
+                links += [far_end.link for far_end in interface.far_ends]
+            elif interface.link:
+                links.append(interface.link)
+        return [
+            (near, far)
+            for link in links
+            for near, far in ((link.intf1, link.intf2), (link.intf2, link.intf1))
+            if near.node is self and far.node is node
+        ]
+
     # ------------------------------------------------------------------------------------ shell and processes
 
     def startShell(self, mnopts: str | None = None) -> None:

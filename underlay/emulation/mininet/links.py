@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable, Mapping
-from typing import Any
+from typing import Any, Protocol
 
 from underlay.emulation.mininet import upstream
 from underlay.emulation.mininet.hosts import NamespaceNode, namespace_of, short_name
@@ -24,6 +24,8 @@ class Interface(upstream.Intf):
     ip: str | None
     prefixLen: int | None
     channel: TapChannel | None = None
+    far_ends: FarEnds
+    """Only an interface on a channel has them."""
     borrowed = False
     """Whether the interface is unnumbered and uses its device's address."""
 
@@ -265,6 +267,23 @@ class TapLink(_NamespaceLink):
         super().delete()
 
 
+class PairControl(Protocol):
+    """Cuts and restores pairs of devices in whatever moves the channel's frames."""
+
+    def is_up(self, a: str, b: str) -> bool:
+        """Whether at least one direction is not cut."""
+
+    def set_up(self, a: str, b: str, up: bool) -> None:
+        """Restore or cut both directions. Repeating a call changes nothing."""
+
+
+class FarEnds(list[Any]):
+    """The far ends of an interface's links on a channel. Mininet's `net` prints them like one interface."""
+
+    def __str__(self) -> str:
+        return ",".join(map(str, self))
+
+
 class TapChannel:
     """A shared channel with one TAP per member. `fds` maps device names to descriptors until `stop`."""
 
@@ -272,6 +291,7 @@ class TapChannel:
         self.name = name
         self.fds: dict[str, int] = {}
         self.interfaces: list[Interface] = []
+        self.control: PairControl | None = None
         try:
             for node, mac in zip(nodes, macs, strict=True):
                 port = node.newPort()
@@ -281,6 +301,7 @@ class TapChannel:
                     interface_name, node=node, port=port, mac=mac, moveIntfFn=_skip_move, **params
                 )
                 interface.channel = self
+                interface.far_ends = FarEnds()
                 self.interfaces.append(interface)
         except BaseException:
             self.stop()

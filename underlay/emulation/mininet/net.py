@@ -15,6 +15,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from underlay.emulation.mininet import upstream
+from underlay.emulation.mininet.channel_links import ChannelLink
 from underlay.emulation.mininet.hosts import Bridge, Host, NamespaceNode
 from underlay.emulation.mininet.iperf import measure
 from underlay.emulation.mininet.links import Interface, TapChannel, TapLink, VethLink
@@ -116,11 +117,18 @@ class Network(upstream.Mininet):
         """Add a switch, also at run time."""
         return self._adopt(super().addSwitch(name, cls=cls, **params))
 
-    def addChannel(self, name: str, nodes: Iterable[Any], **params: Any) -> TapChannel:
-        """Put `nodes` on a shared medium; `params` are for their interfaces."""
+    def addChannel(
+        self, name: str, nodes: Iterable[Any], pairs: Iterable[tuple[str, str]] = (), **params: Any
+    ) -> TapChannel:
+        """Put `nodes` on a shared medium; `params` are for their interfaces.
+
+        `pairs` names the nodes that are in range of each other. Each pair becomes one of `links`.
+        """
         members = [self[node] if isinstance(node, str) else node for node in nodes]
         channel = TapChannel(name, members, [self.randMac() for _ in members], **params)
         self.channels.append(channel)
+        interfaces = {interface.node.name: interface for interface in channel.interfaces}
+        self.links.extend(ChannelLink(channel, interfaces[a], interfaces[b]) for a, b in pairs)
         return channel
 
     def delNode(self, node: Any, nodes: Any = None) -> None:
@@ -133,8 +141,10 @@ class Network(upstream.Mininet):
     def configLinkStatus(self, src: str, dst: str, status: str) -> None:
         """Set the links between two nodes `"up"` or `"down"`. Going up restores their routes."""
         super().configLinkStatus(src, dst, status)
-        for name in (src, dst):
-            node = self.nameToNode.get(name)
+        nodes = [self.nameToNode.get(name) for name in (src, dst)]
+        if all(isinstance(link, ChannelLink) for link in self.linksBetween(*nodes)):
+            return  # No interface goes down, so the kernel keeps the routes.
+        for node in nodes:
             if status == "up" and hasattr(node, "routes"):
                 restore(node)
 

@@ -6,6 +6,7 @@ packets to a crashed device are lost silently. A device with one neighbour gets 
 
 from __future__ import annotations
 
+import errno
 from collections.abc import Collection, Mapping, Sequence
 from itertools import islice
 from pathlib import Path
@@ -75,6 +76,7 @@ def configure_unnumbered(
             host.namespace.configure({"ipv4/conf/all/send_redirects": 0})
         host.addresses = addresses
         host.routes = {}
+        host.multicast_routes = []
         host.params["ip"] = None  # Keeps Mininet from assigning an address of its own.
         host.namespace.submit(*requests, *_neighbours(host), *_changes(host, routes.get(name, ())))
 
@@ -104,7 +106,7 @@ def restore(host: Any) -> None:
     """Reinstall neighbours and routes, which the kernel deletes when an interface goes down."""
     lost_routes = host.routes
     host.routes = {}  # so that `_set_routes` sends them all
-    host.namespace.submit(*_neighbours(host), *_set_routes(host, lost_routes))
+    host.namespace.submit(*_neighbours(host), *_set_routes(host, lost_routes), *host.multicast_routes)
 
 
 def best_media(graph: Network) -> Media:
@@ -186,7 +188,8 @@ def _set_routes(host: Any, wanted: dict[str, tuple[str, str]]) -> list[Request]:
                 )
             )
     host.routes = wanted
-    return requests
+    # Mininet's `link` command may have taken an interface down. `restore` installs its routes later.
+    return [request._replace(ignored_errors=(errno.ENETDOWN,)) for request in requests]
 
 
 def _neighbours(host: Any) -> list[Request]:

@@ -18,6 +18,7 @@ import msgspec
 
 from underlay.emulation.ether.hops import ETHERNET_BYTES
 from underlay.errors import InputError
+from underlay.kernel.mirroring import CLSACT
 from underlay.kernel.namespace import Namespace
 from underlay.kernel.rtnetlink import LOOPBACK, Request, RouteSocket, attribute, attributes, nest
 from underlay.links.spec import LinkSpec
@@ -120,7 +121,7 @@ def read(route_socket: RouteSocket) -> dict[int, Counters]:
     inner: dict[int, _Stage] = {}
     for body in route_socket.dump(_RTM_GETQDISC, _TCMSG.pack(socket.AF_UNSPEC, 0, 0, 0, 0)):
         _, index, handle, parent, _ = _TCMSG.unpack_from(body)
-        if not handle:
+        if not handle or parent == CLSACT:
             continue
         if parent == _ROOT:
             outer[index] = _stage(body)

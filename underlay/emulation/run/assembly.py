@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from functools import cached_property, partial
+from math import inf
 
+from underlay.emulation.mininet.multicast import enable_multicast
 from underlay.emulation.mininet.net import Network
 from underlay.emulation.run.cleanup import Journal
+from underlay.emulation.run.control import LinkFaults
 from underlay.emulation.run.layout import Layout
 from underlay.emulation.run.machine import Machine, Watcher
 from underlay.emulation.run.names import configure_names
@@ -56,6 +59,7 @@ class Assembly:
     ) -> dict[str, Machine]:
         """Return all machines by name, powered off. Missing host features are added to `findings`."""
         findings += configure_names(self._plan, self._addresses, self._journal.directory)
+        self._prepare_for_users(network)
         return {
             device.name: Machine(
                 device.name,
@@ -69,6 +73,16 @@ class Assembly:
             )
             for device in self._plan.network.devices
         }
+
+    def _prepare_for_users(self, network: Network) -> None:
+        """Set up what only a user's programs and Mininet's command line need."""
+        for channel in network.channels:
+            channel.control = LinkFaults(self._journal.run)
+        is_live = self._plan.duration_s == inf
+        for host in network.hosts:
+            # Several interfaces take time to join, which a large experiment without programs need not spend.
+            if is_live or len(host.interfaces) == 1 or self._device_plan(host.name).programs:
+                enable_multicast(host)
 
     def _device_plan(self, device: str) -> DevicePlan:
         return self._plan.devices.get(device, DevicePlan())

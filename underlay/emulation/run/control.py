@@ -22,7 +22,7 @@ import msgspec
 from underlay.emulation.run.cleanup import in_use, state_directory
 from underlay.emulation.run.program_clock import hanging_executable, preloading
 from underlay.errors import InputError, RunFailed, unknown
-from underlay.faults import AnyFault
+from underlay.faults import AnyFault, LinkDown, LinkUp
 from underlay.faults.requests import FaultRequest
 from underlay.hosting.logs import files_of
 from underlay.kernel.processes import (
@@ -113,6 +113,28 @@ class ControlServer:
             else:
                 answer, fds = self._handle(request)
             socket.send_fds(connection, [msgspec.json.encode(answer)], list(fds))
+
+
+class LinkFaults:
+    """A `PairControl` that injects faults into a run. Mininet's command line uses it from its own process."""
+
+    def __init__(self, run: str) -> None:
+        self._run = run
+
+    def is_up(self, a: str, b: str) -> bool:
+        return self._directions_cut(a, b) < 2
+
+    def set_up(self, a: str, b: str, up: bool) -> None:
+        if up and self._directions_cut(a, b):
+            inject(LinkUp(a, b), self._run)
+        elif not up and LinkDown(a, b) not in self._faults():
+            inject(LinkDown(a, b), self._run)
+
+    def _directions_cut(self, a: str, b: str) -> int:
+        return sum(set(pair) == {a, b} for pair in status(self._run)["cut"])
+
+    def _faults(self) -> list[AnyFault]:
+        return msgspec.convert([entry["fault"] for entry in status(self._run)["faults"]], list[AnyFault])
 
 
 def runs() -> list[str]:

@@ -34,7 +34,7 @@ def build_network(graph: Graph, link_class: Any = TapLink) -> Network:
             specs = link.forward, link.backward
             network.addLink(link.a, link.b, cls=link_class, model=specs, name=link.name)
         for channel in graph.channels:
-            network.addChannel(channel.name, channel.members)
+            network.addChannel(channel.name, channel.members, channel.pairs)
     return network
 
 

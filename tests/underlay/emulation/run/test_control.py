@@ -19,6 +19,8 @@ from underlay.emulation.run.fabric import Emulation
 from underlay.errors import InputError
 from underlay.faults import Crash, Degrade, LinkDown
 from underlay.kernel.processes import run_to_end
+from underlay.links.spec import LinkSpec
+from underlay.network import Channel, Network
 
 pytestmark = pytest.mark.emulation
 
@@ -88,7 +90,10 @@ def test_a_device_that_is_not_there_is_wrong_input(up: str) -> None:
 
 
 def up_with_command_line(folder: str) -> None:
-    Emulation().run(plan(line("abc"), {}, inf), Path(folder), verify=False, cli=True)
+    """A line of devices: `a`, `b` and `c` are on a channel, and `c`, `d` and `e` have private links."""
+    channel = Channel("air", LinkSpec(), (("a", "b"), ("b", "c")))
+    network = Network(line("abcde").devices, line("cde").links, (channel,))
+    Emulation().run(plan(network, {}, inf), Path(folder), verify=False, cli=True)
 
 
 def test_mininets_command_line_works_on_a_terminal_and_leaving_it_ends_the_run(tmp_path: Path) -> None:
@@ -98,18 +103,34 @@ def test_mininets_command_line_works_on_a_terminal_and_leaving_it_ends_the_run(t
         # A fresh interpreter, whose standard streams are the terminal and not what pytest made of them.
         script = f"import {__name__} as test; test.up_with_command_line({str(folder)!r})"
         run_to_end(lambda: os.execv(sys.executable, [sys.executable, "-c", script]))
-    typed = [b"a ping -c 1 -W 20 c\n", b"nodes\n", b"exit\n"]
+    session = [("nodes", "a b c"), ("net", "b b-eth0:a-eth0,c-eth1"), ("a ping -c 1 -W 20 e", "1 received")]
+    for end, inner in ("ab", "ed"):
+        link = f"net.linksBetween({end}, {inner})[0]"
+        session += [
+            ("links", f"{end}-eth0"),
+            ("net", f"{end}-eth0:{inner}-eth"),
+            (f"link {end} {inner} down", ""),
+            (f"py str({link}.intf1.isUp())", "False"),
+            (f"{end} ping -c 1 -W 0.1 {inner} || echo cut-$((1+1))", "cut-2"),
+            (f"{inner} ping -c 1 -W 20 c", "1 received"),
+            (f"link {inner} {end} up", ""),
+            (f"py str({link}.intf2.isUp())", "True"),
+            (f"{end} until ping -c 1 -W 1 {inner} ; do sleep 0.1; done", "1 received"),
+            (f"{end} ip route", "224.0.0.0/4"),
+        ]
+    session += [("py net.delLinkBetween(a, b)", ""), ("py str(b.connectionsTo(a))", "[]"), ("exit", "")]
+    typed = [f"{command}\n".encode() for command, _ in session]
     output = b""
     while True:
         try:
             output += os.read(terminal, 4096)
         except OSError:  # the other side is gone
             break
-        if output.count(b"mininet> ") > 3 - len(typed) and typed:
+        if output.count(b"mininet> ") > len(session) - len(typed) and typed:
             os.write(terminal, typed.pop(0))
     _, ended = os.waitpid(pid, 0)
     os.close(terminal)
     assert ended == 0, output.decode()
-    assert b"1 received" in output
-    assert b"a b c" in output
+    for (_, expected), answer in zip(session, output.decode().split("mininet> ")[1:], strict=True):
+        assert expected in answer
     assert Records(folder).all[-1]["event"] == "run-ended"
