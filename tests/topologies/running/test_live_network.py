@@ -17,6 +17,7 @@ import pytest
 import birdhouse
 from gateway.api_client import ApiClient, ApiError
 from tests.processes import is_alive
+from tests.topologies.running.live_links import check_degrade, check_multicast
 from tests.waiting import PATIENCE_S, until
 from topologies.running.live_networks.live import sink_dead_letters
 from underlay.emulation.run.cleanup import state_directory
@@ -36,6 +37,7 @@ SPEC = {
         }
     ],
 }
+PRIVATE_LINKS = {"links.radio.shared": False}
 PUBLISH_AT_ONCE = {
     "name": "early",
     "devices": "hub",
@@ -72,16 +74,19 @@ def timeout_text(net):
     return str(caught.value)
 
 
-@pytest.mark.needs("mosquitto_pub")
+@pytest.mark.needs("mosquitto_pub", "ping")
 def test_two_networks_outlive_the_threads_that_started_them(scratch):
-    """One test makes all checks of a running network, so that parallel workers need not each start one."""
+    """One test makes all checks of a running network, so that parallel workers need not each start one.
+
+    One network has the default channel, and the other has private links.
+    """
     tier = {"storage.kind": "paxos", "storage.hosts": 3, "storage.gateways": 2}
     spec = SPEC | {"program": [*SPEC["program"], PUBLISH_AT_ONCE]}
     with ExitStack() as stack:
         with ThreadPoolExecutor() as pool:
             plain, stored = pool.map(
                 stack.enter_context,
-                [birdhouse.live(spec, "star"), birdhouse.live(spec, "star", settings=tier)],
+                [birdhouse.live(spec, "star"), birdhouse.live(spec, "star", settings=tier | PRIVATE_LINKS)],
             )
         processes = processes_of(plain.id) + processes_of(stored.id)
         until(lambda: plain.observations("early") and stored.observations("early"))
@@ -89,10 +94,15 @@ def test_two_networks_outlive_the_threads_that_started_them(scratch):
         check_dead_letters(stored)
         check_tier(stored)
         check_exec(plain)
+        for net in (plain, stored):
+            check_multicast(net, "cam1", ["cam2", "relay1"])
+            check_multicast(net, "relay1", ["cam1", "hub"])
+            check_degrade(net, "cam1", "cam2")
         check_bad_arguments(plain)
         check_faults_and_waiting(plain)
         assert stored.status()["devices"]["sink"]["up"]
-        check_stop_warns_of_a_failed_program(plain)
+        for net in (plain, stored):
+            check_stop_warns_of_a_failed_program(net)
     assert not any(is_alive(process.pid) for process in processes)
     assert not list(scratch.iterdir())
     with pytest.raises(birdhouse.RunFailed, match="stopped"):
@@ -193,6 +203,7 @@ def check_stop_warns_of_a_failed_program(net):
     net.fault("crash", device="cam1")
     net.fault("restart", device="cam1")
     pid = net.wait_for(lambda: net.status()["devices"]["cam1"]["programs"]["hello"], PATIENCE_S)
+    check_multicast(net, "cam1", ["cam2"])
     net.exec("cam1", ["sh", "-c", f"kill {pid}"], check=True)
     until(lambda: net.status()["devices"]["cam1"]["failed"])
     net.fault("restart", device="cam1")
@@ -251,8 +262,9 @@ def test_a_failed_start_leaves_nothing(scratch, options, error, message):
     assert not list(scratch.iterdir())
 
 
-def test_a_plain_sink_stores_a_retry_once_and_rejects_milliseconds(birdhouse_live):
-    net = birdhouse_live({"network": {"shape": "star", "birdhouses": 1}}, "star")
+@pytest.mark.parametrize("links", [{}, PRIVATE_LINKS], ids=["channel", "private links"])
+def test_a_plain_sink_stores_a_retry_once_and_rejects_milliseconds(birdhouse_live, links):
+    net = birdhouse_live({"network": {"shape": "star", "birdhouses": 1}}, "star", settings=links)
     first, late = '{"sequence":1,"payload":39.2}', '{"sequence":2,"payload":1,"t_event":1262307600000}'
     after_reboot = '{"sequence":1,"payload":7}'
     for text in (first, first, late, f"[{late},{after_reboot}]"):

@@ -6,6 +6,7 @@ from itertools import permutations
 import pytest
 
 import birdhouse
+from tests.topologies.running.live_links import check_multicast
 from underlay.hosting.logs import first_and_last_lines
 
 HOSTS = ("db-1", "db-2", "hub", "Client-with-a-long-name")
@@ -58,6 +59,7 @@ def test_faults_decide_who_reaches_whom(tmp_path):
 
     with birdhouse.live({"network": {"shape": "plain", "hosts": HOSTS}, "program": [program]}) as net:
         assert tuple(net.status()["devices"]) == HOSTS
+        check_multicast(net, B, [A, C, D])
         net.fault("partition", groups=[["db-*"]])
         assert_passing("split", {(A, B), (B, A), (C, D), (D, C)})
         net.fault("heal")
