@@ -185,6 +185,7 @@ def record_run(
         return _validity(folder, chosen)
 
     attempts = Attempts(folder, budget, lambda text: say(f"{experiment.name}: {text}"), repeat=repeat_late)
+    manifest = None
     try:
         attempts.make(attempt)
     finally:  # After Ctrl-C or an error, the manifest lets the caller keep a finished attempt.
@@ -192,6 +193,7 @@ def record_run(
             fields = {"set_aside": attempts.set_aside, **fields}
             with uninterrupted():
                 manifest = _describe_run(experiment, plan, chosen, folder, attempts.best, fields)
+    assert manifest is not None
     return manifest
 
 

@@ -71,6 +71,7 @@ def run(
     folder = new_folder(experiment.spec.name, out)
     baseline = baseline_of(experiment.spec)
     experiments = [experiment]
+    uncontrolled = None
     if baseline is not None:
         uncontrolled = msgspec.structs.replace(experiment, spec=baseline)
         experiments.append(uncontrolled)
@@ -81,7 +82,7 @@ def run(
         missing = []
         kept = "the run was finished and is kept"
         second = partial / Run.BASELINE
-        if baseline is not None and not keep_run(uncontrolled, second):
+        if uncontrolled is not None and not keep_run(uncontrolled, second):
             shutil.rmtree(second, ignore_errors=True)
             missing.append(INCOMPLETE_COMPARISON("the run without the roaming controller is missing"))
             kept += ", without its baseline"
@@ -100,7 +101,7 @@ def run(
         with atomic_folder(folder, keep, say) as partial, progress:
             with watched(progress.update, experiment.name, experiment) as pauses:
                 run_experiment(experiment, choice, partial, say, pauses, known=early_diagnostics, **fields)
-            if baseline is not None:
+            if uncontrolled is not None:
                 say("repeating the run without the roaming controller")
                 (partial / Run.BASELINE).mkdir()
                 with watched(progress.update, Run.BASELINE, uncontrolled) as pauses:
