@@ -16,12 +16,12 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from heapq import heapify, heapreplace
-from math import ceil, inf
+from math import ceil, inf, sqrt
 
 import msgspec
 
 from underlay.emulation.ether.process import PROBE_ETHERTYPE
-from underlay.emulation.verify.sampling import sample, senders_of
+from underlay.emulation.verify.sampling import DIRECTIONS_MAX, sample, senders_of
 from underlay.kernel import dilation
 from underlay.kernel.namespace import Namespace
 from underlay.kernel.realtime import PROBER_PRIORITY, realtime
@@ -39,6 +39,11 @@ _BUDGET_PER_S = 10_000
 """Total rate of arrivals that the ether and the prober can sustain without lagging."""
 _PER_STREAM_PER_S = 150
 _LONGEST_WINDOW_S = 10.5
+_SPARE_RATIO = 1.2
+"""The least margin on the number of probes. It also covers those that a full queue drops."""
+_DEVIATIONS = 5.0
+"""The margin for random loss, in standard deviations. One unlucky direction leaves a run not verified."""
+_LONGEST_BURST_RATIO = 8.0
 _DELAY_MAX_MS = 2_000.0
 _SIZE_MIN_BYTES, _SIZE_MAX_BYTES = 46, 1500
 _HEAD_START_FRAMES = 3
@@ -112,15 +117,41 @@ class Stream(msgspec.Struct, frozen=True):
 
 def plan_streams(network: Network) -> list[Stream]:
     """Plan a stream for each sender of a sample, scaled to fit the time limit and the probe budget."""
-    senders = sample(senders_of(network))
+    senders = sample(senders_of(network), _weight)
     # On a channel, a probe arrives at every hearer.
-    directions = sum(len(sender.targets) for sender in senders)
-    per_s = min(_PER_STREAM_PER_S, _BUDGET_PER_S / max(1, directions))
+    total_weight = sum(len(sender.targets) * _weight(sender.spec) for sender in senders)
     members = Counter(sender.medium for sender in senders if sender.shared)
-    return [
-        _stream(sender.medium, sender.source, sender.targets, sender.spec, per_s, members[sender.medium])
-        for sender in senders
-    ]
+    streams = []
+    for sender in senders:
+        per_s = min(_PER_STREAM_PER_S, _BUDGET_PER_S * _weight(sender.spec) / max(1.0, total_weight))
+        streams.append(
+            _stream(sender.medium, sender.source, sender.targets, sender.spec, per_s, members[sender.medium])
+        )
+    return streams
+
+
+def _weight(spec: LinkSpec) -> float:
+    """How many directions' shares of the probe budget one direction with this spec needs."""
+    share = _BUDGET_PER_S * _LONGEST_WINDOW_S / DIRECTIONS_MAX
+    return max(1.0, _probes_needed(spec) / share)
+
+
+def _probes_needed(spec: LinkSpec) -> float:
+    """How many probes make it almost certain that `FRAMES_FOR_DELAY` arrive, up to what a stream can send."""
+    probes_max = _PER_STREAM_PER_S * _LONGEST_WINDOW_S
+    # A probe has several fragments only if even the smallest one has.
+    survival = (1.0 - spec.loss_ratio) ** spec.fragments(_SIZE_MIN_BYTES)
+    if survival == 0.0:
+        return probes_max
+    # Bursts increase the variance of the number of losses, by this factor in the Gilbert model.
+    burstiness = max(1.0, 2.0 * spec.burst_frames * (1.0 - spec.loss_ratio) - 1.0)
+    margin = _DEVIATIONS * sqrt((1.0 - survival) * burstiness)
+    # The expected number of arrivals solves: arrivals - margin * sqrt(arrivals) = FRAMES_FOR_DELAY.
+    arrivals = ((margin + sqrt(margin**2 + 4.0 * FRAMES_FOR_DELAY)) / 2.0) ** 2
+    if spec.loss_ratio:
+        # One very long burst is more likely than the variance suggests.
+        arrivals += _LONGEST_BURST_RATIO * (spec.burst_frames - 1.0)
+    return min(probes_max, max(arrivals, FRAMES_FOR_DELAY * _SPARE_RATIO) / survival)
 
 
 def _stream(
@@ -132,8 +163,7 @@ def _stream(
     by the dilation factor, so that probing takes no longer than usual.
     """
     senders = max(1, members)
-    # Send enough probes to measure the delay despite the loss, with a margin of 20 %.
-    probes_needed = FRAMES_FOR_DELAY * 1.2 / max(0.1, 1.0 - spec.loss_ratio)
+    probes_needed = _probes_needed(spec)
     window_s = min(_LONGEST_WINDOW_S, max(WINDOW_S, probes_needed / per_s))
     size_bytes = _SIZE_MIN_BYTES
     capacity_per_s = inf
@@ -182,6 +212,8 @@ def _scaled(spec: LinkSpec, time_scale: float, rate_scale: float) -> LinkSpec:
         # One fade or outage could drop all probes, so probes are lost frame by frame, with the same mean.
         fade_s=0.0,
         outage_ratio=0.0,
+        # Probes measure `loss_ratio`. As broadcasts, they would also suffer the loss that retries repair.
+        attempt_loss_ratio=0.0,
         opportunities_ms=tuple(at_ms / (time_scale * rate_scale) for at_ms in spec.opportunities_ms),
     )
 

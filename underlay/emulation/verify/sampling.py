@@ -6,6 +6,7 @@ every kind of link. The frame counts after the run are still checked on all.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from random import Random
 from typing import NamedTuple
 
@@ -13,7 +14,7 @@ from underlay.links.spec import LinkSpec
 from underlay.network import Network
 
 DIRECTIONS_MAX = 600
-"""The most directions to probe. Each gets enough probes for a 99th percentile, even at 25 % loss."""
+"""The most directions to probe. A very lossy one needs more probes, and counts as more than one."""
 
 
 class Sender(NamedTuple):
@@ -44,21 +45,22 @@ def senders_of(network: Network) -> list[Sender]:
     return senders
 
 
-def sample(senders: list[Sender]) -> list[Sender]:
+def sample(senders: list[Sender], weight: Callable[[LinkSpec], float]) -> list[Sender]:
     """Choose senders with up to `DIRECTIONS_MAX` directions in total, and keep their order.
 
     One sender of each kind of link is chosen first. The rest is a random choice with a fixed seed.
+    Each direction counts as the `weight` of its spec.
     """
     shuffled = list(range(len(senders)))
     Random(0).shuffle(shuffled)
     candidates = dict.fromkeys(_representatives(senders, shuffled) + shuffled)
     chosen: list[int] = []
-    directions = 0
+    directions = 0.0
     for index in candidates:
-        hearers = len(senders[index].targets)
-        if not chosen or directions + hearers <= DIRECTIONS_MAX:
+        cost = len(senders[index].targets) * weight(senders[index].spec)
+        if not chosen or directions + cost <= DIRECTIONS_MAX:
             chosen.append(index)
-            directions += hearers
+            directions += cost
     return [senders[index] for index in sorted(chosen)]
 
 
