@@ -9,6 +9,7 @@ Start at `fabric`, which starts the `supervisor` and waits for its `messages`.
 - How is a fault carried out? `failures`, and `medium` for links. `trace_follower` feeds the triggers
 - Does a fault reach a program, and how? `reach`, `program_faults`, `program_clock`, `sync_delay`
 - How does a program lose its unsynced writes? `program_disk`
+- Who may write to its folder? `program_access`, `ownership`
 - How do users connect to a live network, and how is its owner recognised? `control`, `forwarding`
 - Why is an idle virtual machine late? `awake`
 - Which files does a run have, and who removes what it leaves? `layout`, `cleanup`

@@ -21,6 +21,7 @@ from typing import Literal
 
 import msgspec
 
+from underlay.emulation.run.ownership import chown_entry_to_sudo_user
 from underlay.errors import InputError
 from underlay.kernel.processes import Identity
 from underlay.kernel.users import sudo_caller
@@ -213,16 +214,14 @@ def remove(directory: Path, *, keep_logs: bool = False) -> list[str]:
 
 def chown_to_sudo_user(path: Path) -> None:
     """Under sudo, recursively give `path` to the user who called sudo."""
-    caller = sudo_caller()
-    if caller is None:
+    if sudo_caller() is None:
         return
     if path.is_dir() and not path.is_symlink():
         paths = [path, *path.rglob("*")]
     else:
         paths = [path]
     for entry in paths:
-        with suppress(OSError):
-            os.chown(entry, caller.uid, caller.gid, follow_symlinks=False)
+        chown_entry_to_sudo_user(entry)
 
 
 def in_use(directory: Path) -> bool:

@@ -20,9 +20,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
+from underlay.emulation.run.program_access import alias_of
 from underlay.errors import RunFailed, Unavailable
 from underlay.kernel import disk_image
-from underlay.kernel.processes import CLONE_NEWNS, join, unshare_mounts
+from underlay.kernel.processes import CLONE_NEWNS, bind_mount, join, unmount, unshare_mounts
 from underlay.kernel.system import sync_path
 
 _VIEW = "devices"
@@ -43,6 +44,7 @@ class ProgramDisk:
         self._home = folder.with_name(f".{folder.name}.disk")
         self._image = disk_image.DiskImage(self._home / "image", self._home / "mount")
         self.files = self._image.mount_point / "files"
+        self._alias = alias_of(folder.parent) / self._image.mount_point.relative_to(folder.parent)
         self._failed = self._home / "failed"
         """Exists while the disk has failed. The flag is a file, because another process unpacks the disk."""
 
@@ -66,6 +68,12 @@ class ProgramDisk:
         except OSError as error:
             raise refusal(str(error)) from error
 
+    def mount_alias(self) -> Path:
+        """Mount the disk in its device's alias too (`program_access`). Return the path of `files` there."""
+        self._home.chmod(0o755)
+        bind_mount(self._image.mount_point, self._alias)
+        return self._alias / self.files.name
+
     def sync(self) -> None:
         self._image.sync()
 
@@ -82,12 +90,16 @@ class ProgramDisk:
     def crash(self) -> None:
         """Lose the unsynced writes. The rest is readable at once, also while the device is down."""
         self.fail()
+        had_alias = self._unmount_alias()
         self._image.release()
         self._failed.unlink()
         self._image.mount()
+        if had_alias:
+            self.mount_alias()
 
     def unpack(self) -> None:
         """Move the files back to a real folder, and remove the image."""
+        self._unmount_alias()
         data_is_in_image = self._folder.is_symlink() or not self._folder.exists()
         if data_is_in_image:
             self._ensure_mounted()
@@ -95,6 +107,13 @@ class ProgramDisk:
         if self._image.mount_point.is_mount():
             self._image.unmount()
         shutil.rmtree(self._home)
+
+    def _unmount_alias(self) -> bool:
+        """Return whether it was mounted."""
+        if not os.path.ismount(self._alias):
+            return False
+        unmount(self._alias)
+        return True
 
     def _ensure_mounted(self) -> None:
         """Mount the image, unless it is mounted and has not failed."""

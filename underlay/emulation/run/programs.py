@@ -1,7 +1,7 @@
 """Runs external programs, such as a broker, in a device's namespace.
 
 A program's folder survives a crash of the device, so its planned files are written only once. Programs run as
-root, which lets them use ports below 1024 and raw sockets.
+root, which lets them use ports below 1024 and raw sockets. `program_access` serves those that drop root.
 """
 
 from __future__ import annotations
@@ -18,13 +18,15 @@ from random import Random
 from subprocess import DEVNULL, Popen
 from typing import Any
 
+from underlay.emulation.run.ownership import restore_owners
 from underlay.emulation.run.pipes import Terminal, new_input, shared_file, started_file
+from underlay.emulation.run.program_access import alias_of, mount_alias
 from underlay.emulation.run.program_clock import ProgramClock, hanging_executable, preloading
 from underlay.emulation.run.program_disk import ProgramDisk
 from underlay.errors import InputError
 from underlay.kernel import dilation
 from underlay.kernel.processes import hostname
-from underlay.kernel.system import search_path
+from underlay.kernel.system import is_root, search_path
 from underlay.plan import ProgramPlan, expand_placeholders
 
 _BLOCK_BYTES = 1 << 16
@@ -67,6 +69,10 @@ class Program:
         self.terminal = Terminal(log) if plan.pipe == "output" else None
         self.disk_lost = False
         """If true, the next start resets the folder to the planned files."""
+        self._has_alias = False
+        # Without root there is no other user to switch to, and the built-in brokers never switch.
+        if run and is_root() and not self.built_in:
+            self._use_alias(folder)
         self._write_files()
 
     @property
@@ -196,8 +202,24 @@ class Program:
         assert self.process is not None
         return self.process.wait()
 
+    def _use_alias(self, folder: Path) -> None:
+        """Give the program a path to its folder that also works after it has dropped root."""
+        if self.disk is None and folder.is_symlink():  # Other users may be able to reach its target.
+            return
+        if not mount_alias(folder.parent, self._run):
+            return
+        self._has_alias = True
+        if self.disk is None:
+            self.folder = alias_of(folder.parent) / folder.name
+        else:
+            self.folder = self.disk.mount_alias()
+        restore_owners(self.folder)
+
     def _write_files(self) -> None:
         self.folder.mkdir(parents=True, exist_ok=True)
+        # A folder with data keeps the permissions that its program chose.
+        if self._has_alias and not any(self.folder.iterdir()):
+            self.folder.chmod(0o777)
         for name, text in self.plan.files.items():
             target = self.folder / name
             target.parent.mkdir(parents=True, exist_ok=True)
