@@ -70,9 +70,7 @@ OutOption = Annotated[Path | None, typer.Option(help="New folder for the results
 JsonOption = Annotated[bool, typer.Option("--json", help="Print the result as JSON.")]
 PcapOption = Annotated[
     bool,
-    typer.Option(
-        "--pcap", help="Capture every link's packets. Needs Mininet and root.", rich_help_panel=OUTPUT
-    ),
+    typer.Option("--pcap", help="Capture every link's packets. Needs Mininet.", rich_help_panel=OUTPUT),
 ]
 MessagesOption = Annotated[
     bool,

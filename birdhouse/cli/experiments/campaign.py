@@ -47,7 +47,8 @@ def campaign(
     fabric: Annotated[
         FabricName | None,
         typer.Option(
-            help="mininet needs root and runs one experiment at a time per machine. auto means simulation."
+            help="mininet needs root or user namespaces, and runs one experiment at a time per machine. "
+            "auto means simulation."
         ),
     ] = None,
     seed: SeedOption = None,

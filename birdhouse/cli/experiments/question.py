@@ -43,7 +43,9 @@ def question(
             help="Run only this additional case; repeatable. Default: the usual ones; none on Mininet.",
         ),
     ] = None,
-    fabric: Annotated[FabricName, typer.Option(help="mininet needs root.")] = FabricName.simulation,
+    fabric: Annotated[
+        FabricName, typer.Option(help="mininet needs root or user namespaces.")
+    ] = FabricName.simulation,
     out: Annotated[
         Path | None, typer.Option(help="New folder for the results, or with --copy the new file.")
     ] = None,
