@@ -21,6 +21,7 @@ import msgspec
 from redis.cluster import RedisCluster
 
 import birdhouse as api
+from tests.compat import small_records
 from tests.compat.interface import INPUTS, PARTS, RELEASED, birdhouse, keys, released
 from tests.compat.packed_service import record_packed_service
 from tests.compat.service import record_cluster
@@ -50,6 +51,7 @@ def main(release):
     for name, part in PARTS.items():
         if name != "python_names":  # closed since 0.1.0
             write_facts(target, name, part())
+    (target / small_records.FILE).write_text(small_records.small_records())
     with tempfile.TemporaryDirectory() as scratch, chdir(shutil.copytree(INPUTS, Path(scratch, "inputs"))):
         for kind in STORES:
             record_store(Path(kind), target)

@@ -66,7 +66,8 @@ def test_a_lifetime_study_reads_as_it_did(stored, release):
 def test_a_run_gives_its_stored_summary(stored, release, read):
     folder = stored(f"{release}/walk")
     then = json.loads((folder / "summary.json").read_text())
-    assert then.pop("revision") == {"ba9c77e": 2, "f252d00": 6, "9b1b428f": 10, "ff4af002": 13}[release]
+    revisions = {"ba9c77e": 2, "f252d00": 6, "9b1b428f": 10, "ff4af002": 13, "655defdc": 14}
+    assert then.pop("revision") == revisions[release]
     assert changed(then, plain(read(folder))) == []
 
 
@@ -88,7 +89,7 @@ def test_a_report_is_written(stored, release, name, word, tmp_path):
     assert word in (tmp_path / "page.html").read_text(encoding="utf-8")
 
 
-@pytest.mark.parametrize("release", ["9b1b428f", "ff4af002"])
+@pytest.mark.parametrize("release", ["9b1b428f", "ff4af002", "655defdc"])
 def test_a_run_with_sleeping_devices_reads_as_it_did(stored, release):
     folder = stored(f"{release}/sleepers")
     summary = json.loads((folder / "summary.json").read_text())
