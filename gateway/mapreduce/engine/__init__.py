@@ -5,11 +5,12 @@ docs/algorithms/mapreduce.md explains the algorithm.
 
 - Which gateway has a job? `rpc` finds it, and `replies` combines the coordinators' answers.
 - How is a job accepted, and how does it survive a crash? `submission`; `job_log`.
-- How is the store divided into splits? `planning` and `range_planning`. Files? `file_planning`, `year_check`.
+- How is the store divided into splits? `planning` and `range_planning`. Files? `file_planning`.
 - Must a finished map task run again? `map_review`.
 - Which task runs next, and where? `schedule`, from `job_state` and `workers`.
 - What does a worker do? `attempts`. Its input comes from `split_reader` and `series_scan`, or `shuffle`.
 - What does a map task need besides its records? `split_metadata`.
+- What happens to a result? `publisher`, which uses the modules of the next three questions.
 - What if a replica of the input has wrong data? `replica_watch`.
 - How are the status and the result read? `queries` and `chunks`.
 - When are results deleted? `query_copies` for those of SQL, and `leftovers` for what failures leave.

@@ -1,7 +1,7 @@
 """The coordinator accepts jobs, assigns tasks to workers, and commits results.
 
 This module handles the messages. `schedule` chooses tasks, `job_state` holds a job's state machine,
-`range_planning` splits the input, and `job_log` makes jobs durable.
+`range_planning` splits the input, `job_log` makes jobs durable, and `publisher` looks after their results.
 
 Jobs, splits and committed partitions survive a crash. After a restart, workers report their map outputs again
 and running attempts start over. One write to the log commits a partition, regardless of what other attempts
@@ -20,19 +20,13 @@ import msgspec
 
 from gateway.mapreduce.compute.scratch import NAME as SCRATCH
 from gateway.mapreduce.compute.scratch import AskScratch, ScratchIs
-from gateway.mapreduce.engine.chunks import ResultStore
 from gateway.mapreduce.engine.file_planning import FilePlanner
 from gateway.mapreduce.engine.job_log import JobStore
 from gateway.mapreduce.engine.job_state import JobRun
-from gateway.mapreduce.engine.leftovers import SWEEP, LeftoverSweeper
 from gateway.mapreduce.engine.messages import (
     TO_COORDINATOR,
     TO_WORKER,
     AskJob,
-    AskJobs,
-    AskOne,
-    AskPlan,
-    AskRows,
     Attempt,
     Cancel,
     CannotFetch,
@@ -43,11 +37,9 @@ from gateway.mapreduce.engine.messages import (
     Here,
     JobIs,
     JobState,
-    JobsTold,
     JobTold,
     MapDone,
     Noted,
-    NotThere,
     Places,
     ReduceDone,
     Rest,
@@ -57,10 +49,8 @@ from gateway.mapreduce.engine.messages import (
     Welcome,
 )
 from gateway.mapreduce.engine.planning import plan
-from gateway.mapreduce.engine.queries import QueryHandler
-from gateway.mapreduce.engine.query_copies import lease_s
+from gateway.mapreduce.engine.publisher import Publisher
 from gateway.mapreduce.engine.range_planning import plan_ranges, relocated
-from gateway.mapreduce.engine.replica_watch import ReplicaWatch
 from gateway.mapreduce.engine.schedule import Policy, RunningAttempt, Task, choose
 from gateway.mapreduce.engine.submission import INSPECTION_COST_S, Loaded, inspect_job, new_log_entry
 from gateway.mapreduce.engine.workers import WorkerRegistry, WorkerStatus
@@ -69,7 +59,7 @@ from gateway.mapreduce.model.inputs import BadFile, StoreSplit
 from gateway.mapreduce.model.job import JobSource
 from kv.client import Client
 from kv.integrity import dispute
-from kv.messages import CLIENT_MESSAGES, Status
+from kv.messages import CLIENT_MESSAGES
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer, Work, WorkFailed, device_of
 from underlay.tracing.trace import Malformed
@@ -117,10 +107,7 @@ class Coordinator(Node):
         self._client = None if connect is None else connect(LANES)
         self._jobs = JobStore()
         self._workers = WorkerRegistry(config.workers, config.hops)
-        self._results = ResultStore(self._client)
-        self._queries = QueryHandler(self._jobs, self._workers, self._results, self._client)
-        self._leftovers = None if self._client is None else LeftoverSweeper(self._client, self._jobs)
-        self._replicas = ReplicaWatch(self._on_replicas_checked)
+        self._publisher = Publisher(self._jobs, self._workers, self._client, self._finish)
         self._incarnation = 0
         self._loading: dict[int, tuple[Address, Submit]] = {}
         self._files = FilePlanner(config.split_bytes, self._on_files_planned)
@@ -139,12 +126,10 @@ class Coordinator(Node):
             if job.log.state == "planning":
                 self._plan(ctx, job)
             elif job.runs:
-                self._replicas.watch(ctx, job)
+                self._publisher.on_running(ctx, job)
                 if job.completed:
-                    self._replicas.finish(ctx, job)
-        has_clients_jobs = any(not job.log.trace for job in self._jobs)
-        if self._leftovers and (has_clients_jobs or self._config.inherits_store):
-            self._leftovers.request(ctx, delay_s=0.0)
+                    self._publisher.on_completed(ctx, job)
+        self._publisher.on_start(ctx, inherits_store=self._config.inherits_store)
         for number, (at_s, _) in enumerate(self._config.scheduled):
             if ctx.now <= at_s:
                 ctx.set_timer(("scheduled", number), at_s - ctx.now)
@@ -178,18 +163,10 @@ class Coordinator(Node):
                 self._on_loaded(ctx, message)
             case WorkFailed(key, reason):
                 self._on_loaded(ctx, Loaded(int(key), f"its process {reason}"))
-            case AskJobs() | AskOne() | AskPlan() | AskRows():
-                if isinstance(message, AskRows):
-                    self._renew_lease(ctx, message.job)
-                self._queries.on_query(ctx, sender, message)
-            case JobsTold() | NotThere() if self._leftovers:
-                self._leftovers.on_jobs(ctx, message)
             case Stop(number, job):
                 self._on_stop(ctx, sender, number, job)
-            case Status() if self._replicas.on_status(ctx, message):
-                pass
             case _:
-                if self._client is not None:
+                if not self._publisher.on_message(ctx, sender, message) and self._client is not None:
                     self._client.on_message(ctx, sender, message)
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
@@ -207,17 +184,11 @@ class Coordinator(Node):
                 job = self._jobs.get_active(job_id)
                 if job is not None:
                     self._plan_moved(ctx, job, job.work.maps[number])
-            case ("replicas", str(job_id)):
-                self._replicas.on_timer(ctx, job_id)
-            case ("lease", str(job_id)):
-                self._discard_query_copy(ctx, job_id)
-            case _ if timer == SWEEP and self._leftovers:
-                self._leftovers.run(ctx)
             case ("scheduled", int(number)):
                 _, source = self._config.scheduled[number]
                 self._on_submit(ctx, _NO_SENDER, Submit(number=0, source=source, trace=True))
             case _:
-                if self._client is not None:
+                if not self._publisher.on_timer(ctx, timer) and self._client is not None:
                     self._client.on_timer(ctx, timer)
 
     def on_peer_down(self, ctx: Context, peer: Address) -> None:
@@ -262,38 +233,16 @@ class Coordinator(Node):
             self._plan(ctx, job)
         self._jobs.save(ctx, job)
         if sender:
-            self._queries.send_status(ctx, sender, submit.number, job_id)
+            self._publisher.send_status(ctx, sender, submit.number, job_id)
         self._tick(ctx)
 
     def _on_stop(self, ctx: Context, sender: Address, number: int, job_id: str) -> None:
         job = self._jobs.get_active(job_id)
         if job is not None:
             self._end(ctx, job, "cancelled", problem="")
-        self._discard_query_copy(
-            ctx, job_id, lambda ctx: self._queries.send_status(ctx, sender, number, job_id)
+        self._publisher.release(
+            ctx, job_id, lambda ctx: self._publisher.send_status(ctx, sender, number, job_id)
         )
-
-    def _renew_lease(self, ctx: Context, job_id: str) -> None:
-        job = self._jobs.get(job_id)
-        if job is not None and job.holds_query_copy:
-            ctx.set_timer(("lease", job_id), lease_s(job.summary()["result_bytes"]))
-
-    def _discard_query_copy(
-        self, ctx: Context, job_id: str, then: Callable[[Context], None] = lambda _: None
-    ) -> None:
-        job = self._jobs.get(job_id)
-        if job is None or not job.holds_query_copy:
-            then(ctx)
-            return
-        job.is_discarded = True
-        ctx.cancel_timer(("lease", job_id))
-        self._results.remove(ctx, job, then)
-        self._sweep_after(ctx, job)
-
-    def _sweep_after(self, ctx: Context, job: JobRun | None) -> None:
-        # An experiment's job is exempt, because replaying a stored run needs the same messages.
-        if self._leftovers and job is not None and not job.log.trace:
-            self._leftovers.request(ctx)
 
     # ----------------------------------------------------------------------------------------------- planning
 
@@ -318,7 +267,7 @@ class Coordinator(Node):
             else:
                 job.plan(splits, ctx.now)
                 self._jobs.save(ctx, job)
-                self._replicas.watch(ctx, job)
+                self._publisher.on_running(ctx, job)
                 self._advance(ctx, job)
 
         plan_ranges(ctx, self._client, len(self._workers), on_planned, job.log.slots, job.log.ranges)
@@ -415,8 +364,7 @@ class Coordinator(Node):
         job = self._jobs.get_active(report.attempt.job)
         if job is None:
             ctx.send(worker, Forget(report.attempt.job))
-            # A worker that was cut off may have stored its rows long after the job ended.
-            self._sweep_after(ctx, self._jobs.get(report.attempt.job))
+            self._publisher.on_late_report(ctx, report.attempt.job)
             return
         problem = ""
         match report:
@@ -529,27 +477,21 @@ class Coordinator(Node):
     def _advance(self, ctx: Context, job: JobRun) -> None:
         is_finished = job.completed or not job.work.maps  # an empty input has no map tasks
         if job.log.state == "running" and is_finished:
-            self._replicas.finish(ctx, job)
+            self._publisher.on_completed(ctx, job)
         self._tick(ctx)
 
-    def _on_replicas_checked(self, ctx: Context, job: JobRun, problem: str) -> None:
+    def _finish(self, ctx: Context, job: JobRun, problem: str) -> None:
         self._end(ctx, job, "failed" if problem else "done", problem)
 
     def _end(self, ctx: Context, job: JobRun, state: str, problem: str) -> None:
         job.end(state, problem, ctx.now)
-        self._replicas.forget(ctx, job)
         forgotten = self._jobs.close(ctx, job)
         ctx.emit(_ended(job.state(ctx.now)))
-        if state == "done" and job.log.trace:
-            self._results.trace(ctx, job)
+        self._publisher.on_ended(ctx, job)
         for worker in self._workers.live:
             ctx.send(worker, Forget(job.id))
-        self._results.remove_uncommitted(ctx, job)
         self._plans.pop(job.id, None)
-        for old_job in forgotten:
-            self._results.remove(ctx, old_job)
-        self._renew_lease(ctx, job.id)
-        self._sweep_after(ctx, job)
+        self._publisher.clean_up(ctx, job, forgotten)
 
 
 def _ended(info: JobState) -> JobEnded:

@@ -1,0 +1,129 @@
+"""Publishes the results of jobs, serves them to clients, and deletes them when they are no longer needed.
+
+In the paper, a job's output is simply left in the file system. Here it lives in the key-value store, beside
+the readings. This module has what follows from that, so that `coordinator` only schedules tasks:
+
+- A result is published only if the replicas of its input did not differ (`replica_watch`).
+- The copy of the readings that an SQL query makes has a lease (`query_copies`).
+- Chunks that failures leave behind are deleted (`leftovers`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from gateway.mapreduce.engine.chunks import ResultStore
+from gateway.mapreduce.engine.job_log import JobStore
+from gateway.mapreduce.engine.job_state import JobRun
+from gateway.mapreduce.engine.leftovers import SWEEP, LeftoverSweeper
+from gateway.mapreduce.engine.messages import AskJobs, AskOne, AskPlan, AskRows, JobsTold, NotThere
+from gateway.mapreduce.engine.queries import QueryHandler
+from gateway.mapreduce.engine.query_copies import lease_s
+from gateway.mapreduce.engine.replica_watch import ReplicaWatch
+from gateway.mapreduce.engine.workers import WorkerRegistry
+from kv.client import Client
+from kv.messages import Status
+from underlay.messages import Message
+from underlay.node import Address, Context, Timer
+
+
+class Publisher:
+    """The results of one coordinator's jobs. `client` is None without a storage tier.
+
+    It calls `end` with a job and its problem, which is empty if the result may be published.
+    """
+
+    def __init__(
+        self,
+        jobs: JobStore,
+        workers: WorkerRegistry,
+        client: Client[Context] | None,
+        end: Callable[[Context, JobRun, str], None],
+    ) -> None:
+        self._jobs = jobs
+        self._results = ResultStore(client)
+        self._queries = QueryHandler(jobs, workers, self._results, client)
+        self._leftovers = None if client is None else LeftoverSweeper(client, jobs)
+        self._replicas = ReplicaWatch(end)
+
+    def on_start(self, ctx: Context, *, inherits_store: bool) -> None:
+        has_clients_jobs = any(not job.log.trace for job in self._jobs)
+        if self._leftovers and (has_clients_jobs or inherits_store):
+            self._leftovers.request(ctx, delay_s=0.0)
+
+    def on_message(self, ctx: Context, sender: Address, message: Message) -> bool:
+        """Return whether the message was for the publisher."""
+        match message:
+            case AskJobs() | AskOne() | AskPlan() | AskRows():
+                if isinstance(message, AskRows):
+                    self._renew_lease(ctx, message.job)
+                self._queries.on_query(ctx, sender, message)
+            case JobsTold() | NotThere() if self._leftovers:
+                self._leftovers.on_jobs(ctx, message)
+            case Status():
+                return self._replicas.on_status(ctx, message)
+            case _:
+                return False
+        return True
+
+    def on_timer(self, ctx: Context, timer: Timer) -> bool:
+        """Return whether the timer was the publisher's."""
+        match timer:
+            case ("replicas", str(job_id)):
+                self._replicas.on_timer(ctx, job_id)
+            case ("lease", str(job_id)):
+                self.release(ctx, job_id)
+            case _ if timer == SWEEP and self._leftovers:
+                self._leftovers.run(ctx)
+            case _:
+                return False
+        return True
+
+    def on_running(self, ctx: Context, job: JobRun) -> None:
+        """Call when a job has its splits."""
+        self._replicas.watch(ctx, job)
+
+    def on_completed(self, ctx: Context, job: JobRun) -> None:
+        """Call when all tasks of a job are completed. The call of `end` follows."""
+        self._replicas.finish(ctx, job)
+
+    def on_ended(self, ctx: Context, job: JobRun) -> None:
+        self._replicas.forget(ctx, job)
+        if job.log.state == "done" and job.log.trace:
+            self._results.trace(ctx, job)
+
+    def clean_up(self, ctx: Context, job: JobRun, forgotten: Iterable[JobRun]) -> None:
+        """Delete what a job that has ended does not need, and the results of the jobs that left the log."""
+        self._results.remove_uncommitted(ctx, job)
+        for old_job in forgotten:
+            self._results.remove(ctx, old_job)
+        self._renew_lease(ctx, job.id)
+        self._sweep_after(ctx, job)
+
+    def on_late_report(self, ctx: Context, job_id: str) -> None:
+        """A worker that was cut off may have stored its rows long after the job ended."""
+        self._sweep_after(ctx, self._jobs.get(job_id))
+
+    def send_status(self, ctx: Context, sender: Address, number: int, job_id: str) -> None:
+        self._queries.send_status(ctx, sender, number, job_id)
+
+    def release(self, ctx: Context, job_id: str, then: Callable[[Context], None] = lambda _: None) -> None:
+        """The client is finished with a job. Delete its result if that is the copy for an SQL query."""
+        job = self._jobs.get(job_id)
+        if job is None or not job.holds_query_copy:
+            then(ctx)
+            return
+        job.is_discarded = True
+        ctx.cancel_timer(("lease", job_id))
+        self._results.remove(ctx, job, then)
+        self._sweep_after(ctx, job)
+
+    def _renew_lease(self, ctx: Context, job_id: str) -> None:
+        job = self._jobs.get(job_id)
+        if job is not None and job.holds_query_copy:
+            ctx.set_timer(("lease", job_id), lease_s(job.summary()["result_bytes"]))
+
+    def _sweep_after(self, ctx: Context, job: JobRun | None) -> None:
+        # An experiment's job is exempt, because replaying a stored run needs the same messages.
+        if self._leftovers and job is not None and not job.log.trace:
+            self._leftovers.request(ctx)
