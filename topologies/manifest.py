@@ -252,7 +252,8 @@ class Manifest(msgspec.Struct, frozen=True):
         else:
             rule = rules.UNVERIFIED_RUN
         message = f"the run is {self.verdict.validity.upper()}: {self.verdict.reason}"
-        return [rule(message, subjects=[f"{self.architecture}, seed {self.seed}"], magnitude=1)]
+        subject = f"{self.architecture}, seed {self.seed}"
+        return [rule(message, subjects=[subject], magnitude=self.verdict.late_ratio)]
 
     def write(self, folder: Path) -> None:
         """Write `manifest.json` into the run's folder."""

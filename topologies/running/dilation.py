@@ -86,7 +86,8 @@ class Attempts:
         why = run.why if factor == run.factors[0] else "this machine fell behind in an earlier run"
         while True:
             if factor > 1:
-                notice = f"dilation {factor:g}: the run will take {seconds(factor * run.duration_s)}"
+                time_s = round(self._budget.setup_s + factor * run.duration_s)
+                notice = f"dilation {factor:g}: the run will take {seconds(time_s)}"
                 self._say(f"{notice} ({why})" if why else notice)
             outcome = Outcome(attempt(factor, partial(self._is_worth_repeating, factor)), factor)
             with uninterrupted():

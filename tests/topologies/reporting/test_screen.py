@@ -165,7 +165,7 @@ def test_late_runs_are_shown_with_the_commands_for_better_ones(tmp_path, command
     late = EmulationValidity("invalid", "the ether lagged", late=True)
     fields = {"verdict": late, "command": command, "dilation_needed": needed, "duration_s": 100}
     text = text_of([made_up(tmp_path / name, name, name == "star", **fields) for name in ("star", "gossip")])
-    assert text.startswith("All 2 runs are INVALID")
+    assert text.startswith("All runs are INVALID")
     assert row(text, "on-time rate") == ["100 %", "0 %"]
     assert f"for a valid run {line}" in text.splitlines()
     assert "Do not trust" in text

@@ -69,7 +69,7 @@ def answer(rows: Sequence[RunRow]) -> list[str]:
 
 def _only_invalid(rows: Sequence[RunRow]) -> str:
     """Give the rates, in the order of the runs and without a winner."""
-    text = "The run is INVALID" if len(rows) == 1 else f"All {len(rows)} runs are INVALID"
+    text = "The run is INVALID" if len(rows) == 1 else "All runs are INVALID"
     most_victims = max((run.k for run in rows), default=0)
     runs = [run for run in rows if run.k == most_victims]
     rate = clients.SUCCESS if clients.only_clients(runs) else by.delivery_figure(runs)

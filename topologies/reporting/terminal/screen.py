@@ -233,7 +233,10 @@ def _failures(runs: Sequence[ShownRun]) -> Iterable[str]:
     invalid = [run for run in runs if run.row.invalid]
     if invalid:
         which = f"{among(invalid)}, not averaged with valid runs: " if len(runs) > 1 else ""
-        yield f"* INVALID: {which}{invalid[0].summary.run.reason}"
+        worst = max(invalid, key=lambda run: run.manifest.verdict.late_ratio)
+        if len(invalid) > 1:
+            which += "at worst, "
+        yield f"* INVALID: {which}{worst.summary.run.reason}"
     losing = [run for run in runs if run.summary.tier.lost]
     if losing:
         lost = sum(run.summary.tier.lost or 0 for run in losing)
