@@ -10,7 +10,9 @@ DATED_DEVICES = Rule("dated-devices", "assumption", "Files named after dates are
 REPEATED_HOUR = Rule("repeated-hour", "assumption", "A local time occurs twice when the clocks go back.")
 
 AMBIGUOUS_ZONE = Rule("ambiguous-timezone", "warning", "The table names a zone, but times are read as UTC.")
-YEAR_GUESSED = Rule("year-guessed", "warning", "A two-digit year may be at either end of the dates.")
+YEAR_GUESSED = Rule(
+    "year-guessed", "warning", "The dates have no year, or two digits at either end may be it."
+)
 AMBIGUOUS_TIME = Rule("ambiguous-time", "warning", "The times may be in another format or another column.")
 AMBIGUOUS_NUMBER = Rule("ambiguous-number", "warning", "A cell such as `1,234` can be read in two ways.")
 OPTION_IGNORED = Rule("table-option-ignored", "warning", "A table option does not apply to this file.")

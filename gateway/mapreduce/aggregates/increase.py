@@ -1,13 +1,14 @@
 """Use per window, from a counter that may be reset, such as an energy meter or a rain gauge.
 
-The rule for resets is that of Home Assistant's state class `total_increasing`.
+The increase is the sum of the steps between readings, where a fall by more than 10 % is a restart from 0, as
+in Home Assistant's `total_increasing`. Every reading that is not a plain rise is reported as an `Incident`.
 """
 
 from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, replace
+from decimal import MAX_PREC, Context, Decimal
 from fractions import Fraction
 from itertools import chain, groupby, islice, pairwise, takewhile
 from math import inf
@@ -19,7 +20,14 @@ import numpy as np
 
 from gateway.mapreduce.aggregates.exact import rounded
 from gateway.mapreduce.aggregates.ordered import SortedPoints
-from gateway.mapreduce.aggregates.time_weighted import NO_VALUE, HeldValue, Period, TimeWeighted, span_of
+from gateway.mapreduce.aggregates.time_weighted import (
+    NO_VALUE,
+    HeldValue,
+    Incident,
+    Period,
+    TimeWeighted,
+    span_of,
+)
 
 RESET_BELOW = 0.9
 """A fall below this share of the previous reading is a reset. A smaller fall is jitter."""
@@ -31,10 +39,9 @@ _DIP_RUNS_MAX = 100
 _FIRST_RUNS = 12
 """The zeros at the start of a log, the first count, and ten changes."""
 # Assumptions: a step holds the use of an outage if it is this many times each of so many earlier changes.
-_OUTAGE_STEPS = 10
+_OUTAGE_STEPS = 2
 _RECENT_STEPS = 10
-
-_Point = tuple[float, float]
+_EXACT = Context(prec=MAX_PREC)
 
 
 class Increase(TimeWeighted):
@@ -51,63 +58,19 @@ class Increase(TimeWeighted):
         return _HeldCounter(self, hold_max_s)
 
 
-@dataclass
-class _Counter:
-    """Follows a counter from reading to reading."""
+class _Run(NamedTuple):
+    """Consecutive readings of one value."""
 
-    count: float | None = None
-    """The latest reading. After a fall to 0, it is the one before, until the next count explains the fall."""
-    step: float | None = None
-    """The size of the latest change."""
-    zero_since_s: float | None = None
-    carried: Fraction = Fraction(0)
-    """What was lost in resets, minus the first reading."""
+    value: float
+    times_s: list[float]
 
-    @property
-    def rise(self) -> Fraction:
-        return self.carried + _decimal(self.count or 0)
 
-    def read(self, time_s: float, value: float) -> None:
-        if self.count is None:
-            self.carried -= _decimal(value)
-        elif value == 0 < self.count:
-            if self.zero_since_s is None:
-                self.zero_since_s = time_s
-            return
-        elif self.zero_since_s is not None:
-            is_near = self.is_near(value)
-            if not is_near or not self.is_dropout(value, time_s - self.zero_since_s):
-                self.carried += _decimal(self.count)
-            if not is_near:
-                self.step = abs(value)
-            self.zero_since_s = None
-        elif value != self.count:
-            self.step = abs(value - self.count)
-            if 0 <= value < RESET_BELOW * self.count:
-                self.carried += _decimal(self.count)
-                self.step = value
-        self.count = value
+class _Step(NamedTuple):
+    """What a reading adds to the increase. `rise` is None if no count precedes it."""
 
-    def read_step(self, time_s: float, value: float) -> float:
-        """Like `read`, but return about how much the reading adds to `rise`."""
-        count, carried = self.count, self.carried
-        self.read(time_s, value)
-        if count is None or self.count is None:
-            return 0
-        return self.count - count if self.carried is carried else value
-
-    def is_near(self, value: float) -> bool:
-        return self.count is not None and RESET_BELOW * self.count <= value <= self.count / RESET_BELOW
-
-    def is_dropout(self, jump: float, low_s: float) -> bool:
-        """Whether a jump back to about the old count is too large to be new use.
-
-        A rain gauge that tips once on each of two days reads 0.2, 0 and 0.2, and has really been reset.
-        """
-        is_brief = low_s <= _BRIEF_S
-        if self.step is None:
-            return is_brief
-        return jump > self.step * (_STEPS_IF_BRIEF if is_brief else _STEPS_IF_LONG)
+    time_s: float
+    rise: Decimal | None
+    incident: Incident | None = None
 
 
 class _HeldCounter(HeldValue):
@@ -119,11 +82,10 @@ class _HeldCounter(HeldValue):
 
     def __init__(self, aggregate: TimeWeighted, hold_max_s: float) -> None:
         super().__init__(aggregate, hold_max_s)
-        self._counter = _Counter()
-        self._points: Iterator[_Point] = iter(())
-        self._next: _Point | None = None
+        self._steps: Iterator[_Step] = iter(())
+        self._next: _Step | None = None
         self._read_s = inf
-        self._recent_steps: deque[float] = deque(maxlen=_RECENT_STEPS)
+        self._recent_steps: deque[Decimal] = deque(maxlen=_RECENT_STEPS)
 
     def summarize(self, readings: SortedPoints) -> Any:
         changes = []
@@ -139,91 +101,128 @@ class _HeldCounter(HeldValue):
     def look_ahead(self, summaries: Iterable[Any]) -> None:
         points = chain.from_iterable(iter_unpack("<dd", changes) for _, changes in filter(None, summaries))
         runs = (_Run(value, [time_s for time_s, _ in run]) for value, run in groupby(points, itemgetter(1)))
-        repaired = _without_dips(_without_leading_zeros(runs))
-        self._points = ((time_s, run.value) for run in repaired for time_s in run.times_s)
-        self._next = next(self._points, None)
+        self._steps = _steps(runs)
+        self._next = next(self._steps, None)
 
     def advance(self, period: Period, summary: Any) -> float | None:
-        _, covered_s = self._integrate(period, summary and summary[0])
-        counter = self._counter
-        self._read_until(period.start_s)
-        before = counter.rise
+        self.incidents = []
+        self._read_until(period.start_s, period)
         starts_in_outage = self._is_outage(period)
-        has_step = self._read_until(period.end_s)
-        if starts_in_outage or self._is_outage(period):
+        if starts_in_outage and self._next and self._next.time_s <= period.end_s:
+            self.incidents.append(Incident("outage", self._next.time_s, f"by {self._next.rise}"))
+        rise = self._read_until(period.end_s, period)
+
+        # A count says nothing about later use, so the last one does not hold up to `until`.
+        ends_data = self._next is None and self._read_s < period.end_s
+        _, covered_s = self._integrate(period._replace(ends_data=ends_data), summary and summary[0])
+        self.coverage = 0.0
+        if starts_in_outage or self._is_outage(period) or self._read_s == inf:
             return None
-        if counter.count is None or not (has_step or covered_s):
+        if covered_s and self._read_s > period.start_s:
+            self.coverage = rounded(covered_s / Fraction(period.window_s))
+        if rise is None and not covered_s:
             return None
-        return rounded(counter.rise - before)
+        return rounded(Fraction(rise or 0))
 
     def _is_outage(self, period: Period) -> bool:
         """Whether the next step touches this window, spans it or a neighbour, and is unusually large."""
         if not self._next or not self._recent_steps or self._read_s >= period.end_s:
             return False
-        next_s, value = self._next
         first_s = period.start_s - period.skipped_s
         starts_s = (first_s - period.window_s, first_s, first_s + period.window_s)
-        if not any(self._read_s <= start_s < next_s - period.window_s for start_s in starts_s):
+        if not any(self._read_s <= start_s < self._next.time_s - period.window_s for start_s in starts_s):
             return False
-        return replace(self._counter).read_step(next_s, value) > _OUTAGE_STEPS * max(self._recent_steps)
+        return (self._next.rise or 0) >= _OUTAGE_STEPS * max(self._recent_steps)
 
-    def _read_until(self, end_s: float) -> bool:
-        """Take the readings up to and at a time. Return whether one of them ends a step."""
-        has_step = False
-        while self._next and self._next[0] <= end_s:
-            has_step = self._counter.count is not None
-            self._read_s, value = self._next
-            step = self._counter.read_step(self._read_s, value)
-            if step:
-                self._recent_steps.append(abs(step))
-            self._next = next(self._points, None)
-        return has_step
-
-
-class _Run(NamedTuple):
-    """Consecutive readings of one value."""
-
-    value: float
-    times_s: list[float]
+    def _read_until(self, end_s: float, period: Period) -> Decimal | None:
+        """Take the readings up to and at a time. Return the sum of their steps, if there are any."""
+        total = None
+        while self._next and self._next.time_s <= end_s:
+            time_s, rise, incident = self._next
+            if incident and time_s >= period.start_s:
+                self.incidents.append(incident)
+            is_leading_zero = rise is None and incident is not None
+            if not is_leading_zero:
+                self._read_s = time_s
+            if rise is not None:
+                total = _EXACT.add(total or 0, rise)
+            if rise:
+                self._recent_steps.append(abs(rise))
+            self._next = next(self._steps, None)
+        return total
 
 
-def _without_leading_zeros(runs: Iterator[_Run]) -> Iterator[_Run]:
-    """Drop the zeros at the start of a log if the jump from them is too large to be use."""
-    head = list(islice(runs, _FIRST_RUNS))
+def _steps(runs: Iterator[_Run]) -> Iterator[_Step]:
+    """Turn the readings of a series into steps."""
+    ahead = deque(islice(runs, _DIP_RUNS_MAX + 1))
+    if _has_leading_zeros(list(islice(ahead, _FIRST_RUNS))):
+        time_s = ahead.popleft().times_s[0]
+        yield _Step(time_s, None, Incident("ignored", time_s, "0"))
+    count: float | None = None
+    last_change = 0.0
+    dip_runs = 0
+    in_dip = False
+    while ahead:
+        if count is not None and not dip_runs and _is_low(ahead[0].value, count):
+            dip_runs = _dip_length(count, last_change, ahead)
+        value, (time_s, *repeats_s) = ahead.popleft()
+        ahead.extend(islice(runs, 1))
+        if count is None:
+            yield _Step(time_s, None)
+            count = value
+        elif dip_runs or (in_dip and RESET_BELOW * count <= value < count):
+            # A dip lasts until the old count is reached, so it never gives a negative step.
+            yield _Step(time_s, Decimal(0), Incident("ignored", time_s, f"{value:.15g}"))
+            dip_runs = max(0, dip_runs - 1)
+            in_dip = True
+        else:
+            step = _step(time_s, count, value)
+            yield step
+            if step.rise and not in_dip:  # the step across a dip is the sum of several changes
+                last_change = abs(float(step.rise))
+            count = value
+            in_dip = False
+        for repeat_s in repeats_s:
+            yield _Step(repeat_s, Decimal(0))
+
+
+def _step(time_s: float, count: float, value: float) -> _Step:
+    # Use the numbers as the meter wrote them. As doubles, 1000.3 - 1000.1 is 0.1999999999999318.
+    written = Decimal(repr(value))
+    rise = _EXACT.subtract(written, Decimal(repr(count)))
+    if rise >= 0:
+        return _Step(time_s, rise)
+    detail = f"from {count:.15g} to {value:.15g}"
+    if _is_low(value, count):
+        return _Step(time_s, written, Incident("reset", time_s, detail))
+    return _Step(time_s, rise, Incident("fall", time_s, detail))
+
+
+def _is_low(value: float, count: float) -> bool:
+    return 0 <= value < RESET_BELOW * count
+
+
+def _has_leading_zeros(head: list[_Run]) -> bool:
+    """Whether a log starts with zeros, and the jump from them is too large to be use."""
     counts = [run.value for run in head if run.value]
     step = max((abs(after - before) for before, after in pairwise(counts)), default=0)
-    if step and head[0].value == 0 and counts[0] > step * _STEPS_IF_LONG:
-        del head[0]
-    return chain(head, runs)
+    return step > 0 and head[0].value == 0 and counts[0] > step * _STEPS_IF_LONG
 
 
-def _without_dips(runs: Iterator[_Run]) -> Iterator[_Run]:
-    """Replace a passing fall to a value above 0 by the count before it. `_Counter` handles zeros."""
-    counter = _Counter()
-    ahead = deque(islice(runs, _DIP_RUNS_MAX + 1))
-    while ahead:
-        for at in range(_dip_length(counter, ahead)):
-            ahead[at] = _Run(counter.count or 0, ahead[at].times_s)
-        run = ahead.popleft()
-        counter.read(run.times_s[0], run.value)
-        yield run
-        ahead.extend(islice(runs, 1))
+def _dip_length(count: float, last_change: float, ahead: deque[_Run]) -> int:
+    """The number of low runs ahead, if the jump back from them is too large to be new use. Otherwise 0.
 
-
-def _dip_length(counter: _Counter, ahead: deque[_Run]) -> int:
-    """How many of the next runs are low values after which the counter jumps back."""
-    low = list(takewhile(lambda run: 0 <= run.value < RESET_BELOW * (counter.count or 0), ahead))
-    if len(low) == len(ahead) or not any(run.value for run in low):
+    A rain gauge that tips once on each of two days reads 0.2, 0 and 0.2, and has really been reset.
+    """
+    low = list(takewhile(lambda run: _is_low(run.value, count), ahead))
+    if len(low) == len(ahead):
         return 0
     back = ahead[len(low)]
-    # Several low values look like use after a reset, so they need as large a jump as a long dropout.
-    is_single = len(low) == 1 and counter.zero_since_s is None
-    low_s = back.times_s[0] - low[0].times_s[0] if is_single else inf
-    if counter.is_near(back.value) and counter.is_dropout(back.value - low[-1].value, low_s):
-        return len(low)
-    return 0
-
-
-def _decimal(value: float) -> Fraction:
-    """The number as the meter wrote it. As doubles, 1000.3 - 1000.1 is 0.1999999999999318."""
-    return Fraction(repr(value))
+    if not RESET_BELOW * count <= back.value <= count / RESET_BELOW:
+        return 0
+    jump = back.value - low[-1].value
+    if len(low) == 1 and back.value >= count and back.times_s[0] - low[0].times_s[0] <= _BRIEF_S:
+        is_dip = jump > last_change * _STEPS_IF_BRIEF
+    else:  # this looks like use after a reset, so it needs more evidence
+        is_dip = jump > last_change * _STEPS_IF_LONG > 0
+    return len(low) if is_dip else 0

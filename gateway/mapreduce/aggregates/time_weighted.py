@@ -11,7 +11,7 @@ from abc import abstractmethod
 from collections.abc import Hashable, Iterable
 from fractions import Fraction
 from math import inf
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 import numpy as np
 
@@ -36,9 +36,17 @@ class Period(NamedTuple):
     window_s: float
     """The length of the whole window."""
     ends_data: bool
-    """Whether nothing is known about the time after its last record."""
+    """Whether the value of its last record holds no further."""
     skipped_s: float = 0.0
     """How much of the window lies before `start_s`."""
+
+
+class Incident(NamedTuple):
+    """Something in a series that the job reports."""
+
+    what: Literal["partial", "reset", "ignored", "fall", "outage"]
+    time_s: float
+    detail: str
 
 
 class Span(NamedTuple):
@@ -62,24 +70,33 @@ class TimeWeighted(OrderedAggregate[_Reading]):
     """
 
     safe_under_duplicates = True
+    _on: tuple[str, ...] = ()
+    """The states that count as 1, if the job names them. All others then count as 0."""
 
     @property
     def shared(self) -> Hashable:
-        return TimeWeighted
+        return TimeWeighted, self._on
 
     def zero(self) -> SortedPoints:
         return SortedPoints(np.maximum)
 
     def add(self, state: SortedPoints, value: _Reading) -> SortedPoints:
         time_s, reading = value
-        if isinstance(reading, str):
-            reading = _STATES.get(reading.casefold(), reading)
+        if self._on and reading is not None:
+            reading = int(_state_name(reading) in self._on)
+        elif isinstance(reading, str):
+            if reading.casefold() not in _STATES:
+                raise Unsuitable(
+                    f"{reading!r} is not a number; for the time in a state, "
+                    "use --set how=time_on --set on=STATE, or TimeOn(on=...)"
+                )
+            reading = _STATES[reading.casefold()]
         state.add(double(time_s), NO_VALUE if reading is None else double(reading))
         return state
 
     def add_many(self, state: SortedPoints, values: Iterable[_Reading]) -> SortedPoints:
         points = as_finite_doubles(values)
-        if points is None:
+        if points is None or self._on:
             return super().add_many(state, values)
         state.extend(points)
         return state
@@ -154,7 +171,13 @@ class TimeOn(Integral):
 
     Args:
         per: the unit of the result.
+        on: the only states that count as on, such as `"heating,cooling"`.
     """
+
+    def __init__(self, per: str | float = "1h", on: str = "") -> None:
+        super().__init__(per)
+        if on:
+            self._on = tuple(map(_state_name, on.split(",")))
 
     def unit_of(self, unit: str) -> str:
         """The unit of the result, whatever that of the values is."""
@@ -165,13 +188,26 @@ class TimeOn(Integral):
 
 
 class Coverage(TimeWeighted):
-    """The share of a window during which a value held, from 0 to 1."""
+    """The share of a window during which a value held, from 0 to 1.
+
+    Args:
+        on: as in `TimeOn`, if the values are names of states.
+    """
+
+    def __init__(self, on: str = "") -> None:
+        if on:
+            self._on = tuple(map(_state_name, on.split(",")))
 
     def divisor_s(self, covered_s: Fraction) -> Fraction:
         return Fraction(1)
 
     def _carrier(self, hold_max_s: float) -> HeldValue:
         return _HeldCoverage(self, hold_max_s)
+
+
+def _state_name(state: Number | str) -> str:
+    """Normalize a state. A numeric code may arrive as 2 or as 2.0."""
+    return str(state).strip().casefold().removesuffix(".0")
 
 
 def carrier_of(aggregate: TimeWeighted, hold_max_s: float) -> HeldValue:
@@ -186,6 +222,10 @@ class HeldValue:
         self._aggregate = aggregate
         self._hold_max_s = hold_max_s
         self._latest: Span | None = None
+        self.coverage = 0.0
+        """The covered share of the latest window."""
+        self.incidents: list[Incident] = []
+        """What happened in the latest window."""
 
     def summarize(self, readings: SortedPoints) -> Any:
         """Reduce a window's readings to what `advance` needs, in a form that a row can hold."""
@@ -197,8 +237,10 @@ class HeldValue:
     def advance(self, period: Period, summary: Any) -> float | None:
         """Return the next window's result, from its summary, which may be None."""
         integral, covered_s = self._integrate(period, summary)
+        self.coverage = 0.0
         if not covered_s:
             return None
+        self.coverage = rounded(covered_s / Fraction(period.window_s))
         return rounded(integral / self._aggregate.divisor_s(covered_s))
 
     def _integrate(self, period: Period, packed_span: Any) -> tuple[Fraction, Fraction]:
@@ -229,10 +271,10 @@ class _HeldSwitch(HeldValue):
         return span_of(readings, self._hold_max_s, as_switch=True)
 
 
-class _HeldCoverage(HeldValue):
+class _HeldCoverage(_HeldSwitch):
     def advance(self, period: Period, summary: Any) -> float:
-        _, covered_s = self._integrate(period, summary)
-        return rounded(covered_s / Fraction(period.window_s)) if covered_s else 0.0
+        super().advance(period, summary)
+        return self.coverage
 
 
 def span_of(readings: SortedPoints, hold_max_s: float, *, as_switch: bool = False) -> Span | None:

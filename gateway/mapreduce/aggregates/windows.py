@@ -45,7 +45,7 @@ class Windows(msgspec.Struct, frozen=True, repr_omit_defaults=True):
     since_s: float = -inf
     """Earlier times share the window `EARLIER`, which tells a time-weighted job the value that holds."""
     until_s: float = inf
-    """Times from here on share the window `LATER`, which tells such a job that a series continues."""
+    """Times from here on share the window `LATER`, which tells such a job how a counter continues."""
     interval_s: float = 0
     """The length of the interval that each reading describes, or 0 if it holds until the next one."""
     lag_s: float = 0

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from functools import lru_cache, partial
+from functools import cached_property, lru_cache, partial, reduce
 from math import inf, nan
 from typing import Any, NamedTuple
 
@@ -128,8 +128,10 @@ class Readings:
         texts = [layout.device, *layout.tags, layout.kind]
         if layout.units:
             texts.append(layout.unit)
-        texts += [field.at for field in fields if not _has_numbers(field)]
-        numbers = [layout.sequence, layout.t_gen, *(field.at for field in fields if _has_numbers(field))]
+        # Only the whole row tells whether an empty cell is a gap.
+        loaded = dict.fromkeys([*fields, *layout.fields]) if layout.gaps else fields
+        texts += [field.at for field in loaded if not _has_numbers(field)]
+        numbers = [layout.sequence, layout.t_gen, *(field.at for field in loaded if _has_numbers(field))]
         self._text_names = {at: cells.ask(text_of(at)) for at in texts if at >= 0}
         self._fetch_numbers = {at: cells.ask_numbers(at, layout.decimal) for at in numbers if at >= 0}
         fetch_times = ask_times(cells, layout)
@@ -204,12 +206,20 @@ class Readings:
         return Values(np.where(has_field, values.numbers, nan), values.whole & has_field, texts)
 
     def _is_no_reading(self, field: Field) -> Mask:
-        """Which cells are empty cells of a wide table."""
+        """Which cells are empty cells of a wide table, in a row that has another value."""
         if not self._layout.gaps:
             return np.zeros(self._size, bool)
-        if _has_numbers(field):
-            return ~self._fetch_numbers[field.at]().present()
-        return ~self._texts(field.at).test(str.strip)
+        return ~self._is_filled(field) & self._has_any_value
+
+    @cached_property
+    def _has_any_value(self) -> Mask:
+        return reduce(np.logical_or, map(self._is_filled, self._layout.fields), np.zeros(self._size, bool))
+
+    def _is_filled(self, field: Field) -> Mask:
+        if not _has_numbers(field):
+            return self._texts(field.at).test(str.strip)
+        plain = self._fetch_numbers[field.at]()
+        return ~np.isnan(plain.numbers) | plain.texts.test(str.strip)
 
     def _units(self, column: Field | None, value_field: Field) -> tuple[list[tuple[str, str]], Integers]:
         """Pairs of a unit and its target, and each row's index among them."""

@@ -40,9 +40,9 @@ from gateway.mapreduce.compute.requests import (
 )
 from gateway.mapreduce.compute.scratch import Scratch, progress_buffer
 from gateway.mapreduce.model.counters import Counters
-from gateway.mapreduce.model.directions import without_direction_means
+from gateway.mapreduce.model.directions import noting_directions
 from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.facts import Facts
+from gateway.mapreduce.model.facts import Facts, Tally
 from gateway.mapreduce.model.inputs import BadFile, FileSplit
 from gateway.mapreduce.model.job import Job, JobSource
 from gateway.mapreduce.model.job_loading import load
@@ -122,6 +122,7 @@ def reduce_task(order: ReduceRequest, scratch: Scratch) -> Reduced:
         operator = job.does
         counters = Counters()
         warnings: dict[str, int] = {}
+        incidents: dict[str, Tally] = {}
         rows = 0
 
         def rows_of_pairs(pairs: Iterable[Pair]) -> Iterator[Pair]:
@@ -148,8 +149,8 @@ def reduce_task(order: ReduceRequest, scratch: Scratch) -> Reduced:
                 pairs = chain.from_iterable(rows_of_blocks(operator, pairs))
             else:
                 pairs = rows_of_pairs(pairs)
-            result = job.filling.apply(pairs, order.watermark_s) if job.filling else pairs
-            for pair in without_direction_means(order.job, job, result, warnings):
+            result = job.filling.apply(pairs, order.watermark_s, incidents) if job.filling else pairs
+            for pair in noting_directions(order.job, job, result, warnings):
                 yield pair
                 rows += 1
                 progress[0] = rows
@@ -160,7 +161,7 @@ def reduce_task(order: ReduceRequest, scratch: Scratch) -> Reduced:
             scratch.writing(order.output) as file,
         ):
             size_bytes = write_run(file, rows_with_progress())
-        facts = Facts(misuses=counters.misuses, suspect_series=warnings).or_none()
+        facts = Facts(misuses=counters.misuses, incidents=incidents, suspect_series=warnings).or_none()
         return Reduced(order.output, rows, size_bytes, counters.totals, facts=facts)
     except _TASK_ERRORS as error:
         return _failed(Reduced, order, error)

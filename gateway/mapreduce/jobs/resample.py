@@ -51,10 +51,15 @@ def job(
     offset: str = "0h",
     interval_start: str | None = None,
     interval_end: str | None = None,
+    on: str = "",
 ) -> Job:
     methods = METHODS | TIME_WEIGHTED
     if how not in methods:
         raise ValueError(f"how must be one of {', '.join(methods)}, not {how!r}")
+    if on:
+        if how != "time_on":
+            raise ValueError(f"on={on} needs how=time_on")
+        methods[how] = TimeOn(per="1h", on=on)
     if fill == "previous" and how != "sum":
         fill = "last"  # the previous reading, not the previous window's mean
     if how in TIME_WEIGHTED and fill not in ("empty", "last"):
@@ -72,5 +77,5 @@ def job(
         interval_end=interval_end,
     )
     if how in TIME_WEIGHTED:
-        return windows.aggregate(n=(value or "value", Count()), value=methods[how], coverage=Coverage())
+        return windows.aggregate(n=(value or "value", Count()), value=methods[how], coverage=Coverage(on))
     return windows.aggregate(n=(value or "value", Count()), value=methods[how])

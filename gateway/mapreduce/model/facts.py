@@ -11,12 +11,22 @@ from collections.abc import Iterable
 import msgspec
 
 from gateway.mapreduce.model.counters import sum_counters
-from gateway.mapreduce.model.inputs import BadFile
-from gateway.mapreduce.model.levels import LevelReport, level_problem
 from gateway.mapreduce.model.units import Targets, UnitReport
+from underlay.diagnostics import Diagnostic
 
 NO_VALUE = "some records have no value"
 """The only entry of `Facts.suspect_series` whose count is that of the affected readings."""
+_EXAMPLES_MAX = 3
+
+
+class Tally(msgspec.Struct, frozen=True):
+    """How often something happened, and the earliest cases as (time, series, detail)."""
+
+    total: int = 0
+    first: tuple[tuple[float, str, str], ...] = ()
+
+    def __add__(self, other: Tally) -> Tally:
+        return Tally(self.total + other.total, tuple(sorted(self.first + other.first)[:_EXAMPLES_MAX]))
 
 
 class Facts(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -31,17 +41,29 @@ class Facts(msgspec.Struct, frozen=True, omit_defaults=True):
     """Reasons for reading records one by one, and the number of such records."""
     headings: tuple[str, ...] = ()
     """The job's columns that an imported table has, even if all their cells are empty."""
-    levels: LevelReport | None = None
-    """Only in the facts of a single map task."""
+    levels: None = None
+    added_levels: tuple[str, ...] = ()
+    """The observation levels of the rows that the job may have added up (`levels`)."""
+    format_warnings: dict[str, Diagnostic] = {}
+    """By code, one example of what the input's format says against the result."""
+    incidents: dict[str, Tally] = {}
+    """What time-weighted columns met, by `Incident.what`."""
 
     @classmethod
     def merged(cls, of_tasks: Iterable[Facts | None]) -> Facts:
         parts = [facts for facts in of_tasks if facts is not None]
+        incidents: dict[str, Tally] = {}
+        for part in parts:
+            for what, tally in part.incidents.items():
+                incidents[what] = incidents.get(what, Tally()) + tally
         return cls(
+            incidents=dict(sorted(incidents.items())),
             units=UnitReport.merged([part.units for part in parts if part.units]),
             suspect_series=sum_counters(*(part.suspect_series for part in parts)),
             misuses=sum_counters(*(part.misuses for part in parts)),
             slow_reads=sum_counters(*(part.slow_reads for part in parts)),
+            added_levels=tuple(sorted({level for part in parts for level in part.added_levels})),
+            format_warnings=dict(item for part in parts for item in part.format_warnings.items()),
             headings=tuple(sorted({heading for part in parts for heading in part.headings})),
         )
 
@@ -60,10 +82,6 @@ class Facts(msgspec.Struct, frozen=True, omit_defaults=True):
 def unit_targets(job_name: str, of_maps: Iterable[Facts | None]) -> Targets:
     """Decide the units from the facts of all map tasks. Raises BadFile if they allow no valid result."""
     of_maps = list(of_maps)
-    levels = [facts.levels for facts in of_maps if facts and facts.levels]
-    problem = level_problem(levels)
-    if problem:
-        raise BadFile(problem, hint=levels[0].hint)
     report = Facts.merged(of_maps).units or UnitReport()
     # Check the targets without the `uses` first: those are valid only after all tasks have reported them. A
     # clash of units is an error only when no task has to be repeated.

@@ -15,15 +15,25 @@ from typing import Any, NamedTuple
 from zlib import crc32
 
 from gateway.mapreduce.aggregates.increase import Increase
-from gateway.mapreduce.aggregates.time_weighted import Period, Span, TimeWeighted, carrier_of
+from gateway.mapreduce.aggregates.time_weighted import (
+    Coverage,
+    Incident,
+    Period,
+    Span,
+    TimeWeighted,
+    carrier_of,
+)
 from gateway.mapreduce.aggregates.windows import EARLIER, LATER, Windows
 from gateway.mapreduce.model import keys
+from gateway.mapreduce.model.facts import Tally
 from gateway.mapreduce.model.operators import LAST_READINGS, BadValue, pack_value, unpack_value
 from gateway.mapreduce.model.sorted_runs import Pair
 
 METHODS = ("empty", "previous", "last", "linear")
 GAP_WINDOWS_MAX = 1_000_000
 """A longer gap usually comes from a wrong time, such as 1970, and would fill the disk."""
+_NAME_MAX = 100
+"""The most characters of a series' name in a report, which must fit in a message."""
 
 Row = dict[str, Any]
 
@@ -33,6 +43,7 @@ class _Window(NamedTuple):
     row: Row
     continues: bool
     """Whether the series has records after this window."""
+    incidents: tuple[Incident, ...] = ()
 
 
 def fill_method(given: str | float) -> str | float:
@@ -91,14 +102,32 @@ class Filling:
             return -inf
         return self.since_s - self.windows.gap_max_s
 
-    def apply(self, rows: Iterable[Pair], watermark_s: float) -> Iterator[Pair]:
-        """Yield a reducer's sorted rows and the added ones. Raises BadValue for too long a gap."""
+    @property
+    def needed_until_s(self) -> float:
+        """The time from which readings do not affect the time-weighted columns."""
+        # Later readings tell a counter's reset from a dip, and close windows that wait for late records.
+        if self.reads_counters or self.windows.lateness_s is not None:
+            return inf
+        return self.until_s + self.windows.lag_s
+
+    def apply(
+        self, rows: Iterable[Pair], watermark_s: float, tallies: dict[str, Tally] | None = None
+    ) -> Iterator[Pair]:
+        """Yield a reducer's sorted rows and the added ones. Raises BadValue for too long a gap.
+
+        The incidents of the time-weighted columns are added to `tallies`.
+        """
+        if tallies is None:
+            tallies = {}
         unpacked: Iterator[tuple[Any, Row]] = ((keys.unpack(key), unpack_value(row)) for key, row in rows)
         for series, keyed_rows in groupby(unpacked, _series_of):
             windows = self._all_windows(series, keyed_rows, watermark_s)
             if self.time_weighted:
                 windows = self._weighted(windows, watermark_s)
+            name = " ".join(map(str, series))[:_NAME_MAX]
             for window in windows:
+                for what, time_s, detail in window.incidents:
+                    tallies[what] = tallies.get(what, Tally()) + Tally(1, ((float(time_s), name, detail),))
                 yield keys.pack((*series, window.start)), pack_value(window.row)
 
     def _all_windows(
@@ -144,7 +173,10 @@ class Filling:
                 windows, ahead = tee(windows)
                 carrier.look_ahead(map(itemgetter(name), (window.row for window in ahead)))
                 del ahead  # a copy that nobody reads would keep all rows in memory
-        for start, row, continues in windows:
+        coverages = [name for name, aggregate in self.time_weighted if isinstance(aggregate, Coverage)]
+        counters = [name for name, aggregate in self.time_weighted if isinstance(aggregate, Increase)]
+        has_only_counters = bool(counters) and len(counters) + len(coverages) == len(carriers)
+        for start, row, continues, _ in windows:
             if start == LATER or self.windows.is_open(start, watermark_s):
                 return
             if start == EARLIER:
@@ -155,12 +187,20 @@ class Filling:
                     start_s=max(start, self.since_s) + lag_s,
                     end_s=min(end_s, self.until_s) + lag_s,
                     window_s=end_s - start,
-                    ends_data=not continues and not self.windows.interval_s,
+                    ends_data=not continues and self.until_s == inf and not self.windows.interval_s,
                     skipped_s=max(0, self.since_s - start),
                 )
             results = {name: carrier.advance(period, row[name]) for name, carrier in carriers.items()}
-            if start != EARLIER:
-                yield _Window(start, row | results, continues)
+            if start == EARLIER:
+                continue
+            if has_only_counters:  # a count does not hold as other values do
+                counted_share = max(carriers[name].coverage for name in counters)
+                results |= {name: min(carriers[name].coverage, counted_share) for name in coverages}
+            incidents = [incident for carrier in carriers.values() for incident in carrier.incidents]
+            coverage = min(carrier.coverage for carrier in carriers.values())
+            if coverage < 1:
+                incidents.append(Incident("partial", start, f"{int(100 * coverage)} %"))
+            yield _Window(start, row | results, continues, tuple(incidents))
 
     def _gap(
         self,

@@ -3,7 +3,8 @@
 In a long table, such a row is an ordinary record whose value is None. In a wide table, a cell without a value
 is no reading, and most jobs must neither count it nor compute with it. So a marker such as `unavailable`
 becomes a *gap record* there, which the store keeps, and which only time-weighted jobs get. An empty cell
-gives no record, because in a sparse table it only means that another sensor has reported.
+gives no record, because in a sparse table it only means that another sensor has reported. In a row
+without any value, no sensor has, so its empty cells are markers.
 """
 
 from __future__ import annotations

@@ -325,7 +325,7 @@ class Column:
     carries_last: bool = False
     """Whether windows without readings are filled with the last reading."""
     skips_directions: bool = False
-    """Whether this is a ready-made job's plain mean, which is left empty for a direction."""
+    """Whether this is a ready-made job's plain mean or percentile, which gets a warning for a direction."""
 
     @property
     def takes_kinds(self) -> bool:

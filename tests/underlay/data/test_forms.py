@@ -237,3 +237,14 @@ def test_times_of_day_get_the_date_in_each_files_name(hours):
         times_s = [row.t_event for row in readings(layout, blocks(path, layout), Reading, print)]
         assert times_s == [datetime.fromisoformat(f"{day}T0{hour}:00Z").timestamp() for hour in hours]
         assert any("no date" in note.message for note in layout.diagnostics) == (path.stem == "b")
+
+
+@pytest.mark.parametrize(
+    ("header", "second_day", "time"),
+    [("taken,time", 2, 0), ("taken,time", 1, 1), ("uploaded,time", 2, 1), ("taken,t_event", 2, 1)],
+)
+def test_changing_timestamps_win_over_a_duration_called_time(header, second_day, time):
+    path = Path("visits.csv")
+    path.write_text(f"{header},mass\n2025-03-01 21:10:00,3.5,7\n2025-03-0{second_day} 21:10:00,12.5,8\n")
+    assert sniff(path, TableOptions()).time == (time,)
+    assert sniff(path, TableOptions(time_format="s")).time == (1,)

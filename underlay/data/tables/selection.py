@@ -50,9 +50,7 @@ def layouts_for(
         layout = compatibility.with_released_devices(path, layout, missed, wanted)
         if wanted.time:
             layout = checked_clock(path, layout, needs_order=wanted.gaps)
-            layout = checked_year(
-                path, layout, needs_dates=wanted.dates, needs_order=wanted.gaps or wanted.order
-            )
+            layout = checked_year(path, layout)
         _check_questions(path, layout, options, missed, wanted)
         if layout.kind_name == EVENT_KIND and kind not in ("", EVENT_KIND) and not options.kind:
             with blaming(path):

@@ -14,6 +14,7 @@ from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.in_network import combinable
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.job_loading import load
+from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from tests.gateway.mapreduce.scene import Scene, observations, sequential
 
 pytestmark = pytest.mark.smoke
@@ -107,7 +108,35 @@ def resampled(folder, changes, **parameters):
             id="a vane turns the short way",
         ),
         pytest.param([(23, 10), (72, 0)], {"gap_max": "3h"}, [10, 20, None, None], id="a value expires"),
-        pytest.param([(0, 10), (2, 10)], {"until": "2025-01-12"}, [20, None], id="the log ends before until"),
+        pytest.param([(0, 10), (2, 10)], {"until": "2025-01-12"}, [240, 240], id="the last holds to until"),
+        pytest.param(
+            [(0, 10)], {"until": "2025-01-12", "gap_max": "3h"}, [30, None], id="it expires before until"
+        ),
+        pytest.param(
+            [(0, 1), (2, 3)],
+            {"how": "increase", "until": "2025-01-12"},
+            [2, None],
+            id="a count does not hold",
+        ),
+        pytest.param(
+            [(22, 4.8), (23, 5), (24, 0), (26, 4.6)],
+            {"how": "increase"},
+            [0.2, 4.6],
+            id="nearly the same rain",
+        ),
+        pytest.param(
+            [(0, 900), (1, 901), (25, 0), (26, 900), (49, 903)],
+            {"how": "increase"},
+            [1, 0, 2],
+            id="jitter after a reboot",
+        ),
+        pytest.param(
+            [(0, "idle"), (6, "Heating"), (8, "unknown"), (9, "cooling"), (10, "on"), (11, "idle")],
+            {"how": "time_on", "on": "heating, cooling"},
+            [3],
+            id="named states",
+        ),
+        pytest.param([(0, 1), (1, 2), (4, 0)], {"how": "time_on", "on": "2"}, [3], id="a numbered state"),
         pytest.param([(0, 10), (99, 0)], {"until": "2025-01-12"}, [240, 240], id="the log continues"),
         pytest.param([(99, 1)], {"until": "2025-01-12"}, [], id="the log starts after until"),
         pytest.param([(20, 1), (23, 2)], {"interval_start": "2h"}, [4, 2], id="intervals with a gap"),
@@ -142,26 +171,66 @@ def test_known_answers(tmp_path, monkeypatch, changes, parameters, expected, by_
     assert resampled(tmp_path, changes, **parameters) == expected
 
 
+@pytest.mark.parametrize(
+    ("counts", "message"),
+    [
+        ([41.2, 48.3, 41.4], "restart from 0: a power at 2025-01-10T02:00:00Z (from 48.3 to 41.4)"),
+        ([900, 901, 0, 902], "ignored 1 low value of a counter: a power at 2025-01-10T02:00:00Z (0)"),
+        ([0, 900, 901], "ignored 1 low value of a counter: a power at 2025-01-10T00:00:00Z (0)"),
+        ([99, 98, 97, 96, 95], "T03:00:00Z (from 97 to 96), ..."),
+    ],
+)
+def test_a_counter_reports_what_is_no_plain_rise(tmp_path, counts, message):
+    path = written(tmp_path, [("a", MIDNIGHT_S + hour * HOUR_S, count) for hour, count in enumerate(counts)])
+    result = run_local(ready_made("resample", {"how": "increase"}), [path])
+    (warning,) = (found for found in task_diagnostics(result) if found.code == "counter-steps")
+    assert warning.message.endswith(message)
+
+
+@pytest.mark.parametrize(("count", "silent_days"), [(140, [(None, 0)] * 3), (110, [(0, 0), (0, 0), (0, 1)])])
+def test_a_counter_does_not_cover_days_without_readings(tmp_path, count, silent_days):
+    counts = {0: 100, 1: 110, 4: count, 5: count + 10}
+    path = written(tmp_path, [("a", MIDNIGHT_S + day * 24 * HOUR_S, counts[day]) for day in counts])
+    result = run_local(ready_made("resample", {"how": "increase", "window": "1d"}), [path])
+    assert [(row["value"], row["coverage"]) for _, row in result.rows()] == [
+        (10, 1),
+        *silent_days,
+        (10, 1),
+        (None, 0),
+    ]
+    assert ("outage" in result.facts.incidents) == (count > 110)
+
+
+@pytest.mark.parametrize(("bounds", "codes"), [({}, ["partly-covered"]), ({"until": "2025-01-11"}, [])])
+def test_a_job_without_a_coverage_column_reports_partial_windows(tmp_path, bounds, codes):
+    path = written(tmp_path, [("a", MIDNIGHT_S, 0), ("a", MIDNIGHT_S + 18 * HOUR_S, 100)])
+    source = job("Observations('power', 'a').window('1d').aggregate(wh=Integral())", **bounds)
+    assert [found.code for found in task_diagnostics(run_local(source, [path]))] == codes
+
+
 def without_dropouts(numbers):
-    """Replace the zeros of a meter that returns to its count by that count."""
-    repaired, step = list(numbers), None
-    kept = [at for at, (_, value) in enumerate(numbers) if value or not at or numbers[at - 1][1] < 0]
-    for left, right in pairwise(kept):
-        before, after = numbers[left][1], numbers[right][1]
-        if right == left + 1:
-            step = after if 0 <= after < before * 9 / 10 else abs(after - before) or step
-        elif before * 9 / 10 <= after <= before * 10 / 9:
-            is_brief = numbers[right][0] - numbers[left + 1][0] <= 6 * HOUR_S
-            if is_brief if step is None else after > step * (10 if is_brief else 100):
-                repaired[left:right] = [(time_s, before) for time_s, _ in numbers[left:right]]
-        else:
-            step = abs(after)
-    return repaired
+    """Replace the low values of a meter that returns to its count by that count."""
+    times_s, values = map(list, zip(*numbers, strict=True))
+    step, back_at = 0, 0
+    for at in range(1, len(values)):
+        count, end = values[at - 1], at
+        while end < len(values) and 0 <= values[end] < count * 9 / 10:
+            end += 1
+        if at < end < len(values) and count * 9 / 10 <= values[end] <= count * 10 / 9:
+            is_brief = len(set(values[at:end])) == 1 and times_s[end] - times_s[at] <= 6 * HOUR_S
+            jump_min = 10 * step if is_brief and values[end] >= count else 100 * step or inf
+            if values[end] - values[end - 1] > jump_min:
+                while end < len(values) and count * 9 / 10 <= values[end] < count:
+                    end += 1
+                values[at:end], back_at = [count] * (end - at), end
+        if at > back_at:
+            step = (values[at] if end > at else abs(values[at] - count)) or step
+    return list(zip(times_s, values, strict=True))
 
 
 def exact_row(changes, start_s, end_s, hold_s):
     integral = covered_s = on_s = 0
-    for (time_s, value), (next_s, _) in pairwise(sorted(changes)):
+    for (time_s, value), (next_s, _) in pairwise([*sorted(changes), (inf, None)]):
         if value == "MM":
             continue
         until_s = min(next_s, end_s, Fraction(time_s) + hold_s)
@@ -178,12 +247,14 @@ def exact_row(changes, start_s, end_s, hold_s):
             steps.append(step)
         skips_window = ceil(time_s / HOUR_S) - ceil(before_s / HOUR_S) > 1
         if skips_window and before_s < end_s and time_s > start_s:
-            in_outage |= step > 10 * max(sizes[-10:], default=inf)
+            in_outage |= step >= 2 * max(sizes[-10:], default=inf)
         if step:
             sizes.append(abs(step))
+    last_s = max(time_s for time_s, _ in changes if time_s < end_s) if covered_s else -inf
+    is_counted = covered_s and (numbers[-1][0] >= end_s or last_s > start_s)
     row = {
         "n": sum(start_s <= time_s < end_s for time_s, _ in changes),
-        "use": float(sum(steps)) if (steps or covered_s) and not in_outage else None,
+        "use": float(sum(steps)) if (steps or is_counted) and not in_outage else None,
         "share": float(covered_s / HOUR_S),
     }
     if not covered_s:
@@ -219,7 +290,8 @@ def test_any_splits_and_order_give_the_exact_result(seed, tmp_path, monkeypatch)
     monkeypatch.setattr(ordered, "BLOCK_POINTS", 3)
     monkeypatch.setattr(ordered, "MEMORY_POINTS_MAX", 4)
     rng.shuffle(readings)
-    assert run_local(source, [written(tmp_path, readings)], split_bytes=3000).data == whole.data
+    split = run_local(source, [written(tmp_path, readings)], split_bytes=3000)
+    assert (split.data, split.facts.incidents) == (whole.data, whole.facts.incidents)
 
 
 def test_a_job_over_the_store_reads_the_value_from_before_since(tmp_path):
@@ -229,7 +301,9 @@ def test_a_job_over_the_store_reads_the_value_from_before_since(tmp_path):
     source = ready_made("resample", {"how": "integral", "since": since_s, "until": since_s + HOUR_S})
     state = scene.finished(scene.submit(source))
     assert state.rows > 0
-    assert scene.result(state.id).data == sequential(source, stored, tmp_path).data
+    expected = sequential(source, stored, tmp_path)
+    assert scene.result(state.id).data == expected.data
+    assert state.facts.incidents["partial"] == expected.facts.incidents["partial"]
 
 
 def test_moving_a_job_to_a_zone_moves_its_bounds():
@@ -278,12 +352,12 @@ def test_times_that_end_intervals_equal_times_that_start_them(seed, tmp_path, mo
     assert rows("resample", length_s, how="integral", **end) == from_starts
 
 
-def test_only_a_series_that_continues_holds_up_to_an_open_window(tmp_path):
+def test_the_last_value_holds_only_up_to_an_open_window(tmp_path):
     hours = [("dead", 0), ("dead", 2), ("live", 0), ("live", 50)]
     path = written(tmp_path, [(device, MIDNIGHT_S + hour * HOUR_S, 1) for device, hour in hours])
     query = "Observations('power', until='2025-01-13').key('device').window('1d', lateness='1h')"
     result = run_local(job(f"{query}.aggregate(i=Integral())"), [path])
-    assert [row["i"] for _, row in result.rows()] == [2, None, 24, 24]
+    assert [row["i"] for _, row in result.rows()] == [24, 24, 24, 24]
 
 
 def test_an_empty_window_covers_the_whole_input(tmp_path):

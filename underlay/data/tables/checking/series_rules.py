@@ -34,7 +34,7 @@ from underlay.data.tables.columns.roles import is_standard
 from underlay.data.tables.detecting.distinct import distinct_rows
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.parsing.cells import QUANTITY, number_of
+from underlay.data.tables.parsing.cells import QUANTITY, is_marker, number_of
 from underlay.data.tables.parsing.rows import time_cell
 from underlay.data.tables.parsing.times import time_parser
 from underlay.diagnostics import Diagnostic
@@ -207,7 +207,12 @@ class _Sample:
         return self.has_text(at) or not self.has_fractions(at)
 
     def has_text(self, at: int) -> bool:
-        return not all(QUANTITY.fullmatch(cell.strip()) for cell in self.column(at).values if cell.strip())
+        """Whether a column has names. Among numbers, `NA` or `***` only stands for a missing one."""
+        cells = [cell.strip() for cell in self.column(at).values if cell.strip()]
+        words = [cell for cell in cells if not QUANTITY.fullmatch(cell)]
+        if len(words) == len(cells):
+            return bool(words)
+        return any(re.search(r"\w", word) and not is_marker(word) for word in words)
 
     def has_fractions(self, at: int) -> bool:
         pattern = re.compile(re.escape(self.layout.decimal) + r"0*[1-9]")
@@ -332,6 +337,9 @@ def _about_conflicts(sample: _Sample, keys: list[int], *, stated: bool) -> Quest
         choices = _resolving(clashing, keys, names, left_max=len(rows) // 5)
         if not choices:
             choices = _resolving(clashing, keys, labels)
+            # Measurements differ between devices too, but divide the rows into more series than needed.
+            counts = {choice: sample.distinct(*choice) for choice in choices}
+            choices = [choice for choice in choices if counts[choice] == min(counts.values())]
     if not choices:
         return None
     problem = f"a series has several values at {time_cell(clashing.rows[0], layout)}"

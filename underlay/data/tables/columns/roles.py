@@ -217,7 +217,7 @@ class _Table:
         free = [at for at in range(len(names)) if at not in (*self.roles.values(), *self.kinds.values())]
         self.time = time or self.known_as("t_event")
         if timed and not self.time:
-            self.time = with_half_day(time_columns(names, sample, free), sample, free)
+            self.time = with_half_day(time_columns(names, sample, free, options.time_format), sample, free)
         self.free = [at for at in free if at not in (*self.time, *self.tags)]
         if self._platform:
             self.free = [at for at in self.free if names[at].startswith(self._platform.readings)]

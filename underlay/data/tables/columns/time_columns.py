@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from underlay.data.meaning import is_one_of
 from underlay.data.tables.columns.headings import by_spelling, heading_key, listed
-from underlay.data.tables.parsing.times import is_date
+from underlay.data.tables.parsing.times import PER_SECOND, format_of, is_date
 from underlay.errors import InputError, nearest
 
 _TIME_OF_DAY = re.compile(r"\d\d?(:\d|\.\d\d\.\d\d$)")
@@ -21,6 +21,8 @@ _OF_HANDLING = re.compile(
 )
 """Such a column says when a reading was handled, not when it was taken."""
 _UNIX_TIME = re.compile(r"time|epoch|unix|^ts?_", re.IGNORECASE)
+_SMALL_NUMBER = re.compile(r"\d{1,7}([.,]\d*)?")
+"""Too short for a Unix time or a date such as 20240501."""
 _TIME_PARTS = (
     "year yr yy yyyy",
     "month mon mo mm",
@@ -40,10 +42,13 @@ class NoTimeColumn(InputError):
     """Neither the header nor the options identify a column of times."""
 
 
-def time_columns(names: Sequence[str], sample: Columns, free: Sequence[int]) -> tuple[int, ...]:
+def time_columns(
+    names: Sequence[str], sample: Columns, free: Sequence[int], time_format: str = ""
+) -> tuple[int, ...]:
     """Find the columns that together hold a row's time, among the `free` ones. Raises NoTimeColumn.
 
-    A usual heading wins over the first column of dates. A date and a time of day are joined.
+    A usual heading wins over the first column of dates, unless it has small numbers, such as durations, and
+    another column has changing timestamps. A date and a time of day are joined.
     """
     cells = {at: _filled_cells(sample[at])[:_EXAMINED_CELLS] for at in free}
     clocks = [at for at in free if _has_times_of_day(cells[at])]
@@ -53,6 +58,13 @@ def time_columns(names: Sequence[str], sample: Columns, free: Sequence[int]) -> 
     unix = [at for at in free if _UNIX_TIME.search(names[at]) and _has_unix_times(cells[at])]
 
     best = by_spelling("t_event", names, [at for at in free if at not in clocks])
+    if dates and best >= 0 and names[best] != "t_event" and _may_be_durations(cells[best], time_format):
+        for at in dates:
+            is_complete = bool(clocks) or not _lacks_time_of_day(cells[at])
+            is_constant = len(set(cells[at])) == 1 < len(cells[at])  # such as the start of a recording
+            if is_complete and not is_constant and not _OF_HANDLING.search(names[at]):
+                best = at
+                break
     if best < 0:
         candidates = dates + compact + unix + clocks
         if not candidates:
@@ -85,6 +97,13 @@ def has_dates(cells: Sequence[str]) -> bool:
     """Whether the first cells are all dates or times of day."""
     first_cells = map(str.strip, cells[:_EXAMINED_CELLS])
     return all(is_date(cell) or _TIME_OF_DAY.match(cell) for cell in first_cells)
+
+
+def _may_be_durations(cells: Sequence[str], time_format: str) -> bool:
+    """Whether the cells are small numbers, and neither a spreadsheet's days nor stated to be times."""
+    if time_format in (*PER_SECOND, "excel") or not all(map(_SMALL_NUMBER.fullmatch, cells)):
+        return False
+    return format_of(cells, unix=False) != "excel"
 
 
 def _filled_cells(cells: Sequence[str]) -> list[str]:

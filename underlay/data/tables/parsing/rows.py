@@ -142,7 +142,8 @@ def readings(
             named: dict[str, Any] = {}
             if named_parsers:
                 named = {field: parse(cells[at]) for field, at, parse in named_parsers}
-            if gaps:
+            is_gap_row = gaps and not any(cells[field.at].strip() for field in layout.fields)
+            if gaps and not is_gap_row:
                 empty = [field.name for field in cell_fields if not cells[field.at].strip()]
                 if empty:
                     named[EMPTY_CELLS] = empty
@@ -154,7 +155,7 @@ def readings(
                         continue
                     value = parse(cells[at])
                     if value is None:
-                        if gaps and cells[at].strip():
+                        if is_gap_row or (gaps and cells[at].strip()):
                             reading = make(device, sequence, field, t_event, t_gen, GAP_FIELDS | named)
                             yield complete(reading, cells) if complete else reading
                         continue

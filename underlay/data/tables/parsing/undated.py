@@ -3,16 +3,11 @@
 from __future__ import annotations
 
 from collections import deque
-from datetime import UTC, datetime
 from pathlib import Path
 
-from msgspec.structs import replace
-
 from underlay.data import rules
-from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import blocks
-from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing.recording_times import lacks_date, pattern_and_day
 from underlay.data.tables.parsing.rows import Reading, readings
 from underlay.data.tables.parsing.yearless import lacks_month, lacks_year, pattern_and_start
@@ -41,48 +36,22 @@ def checked_clock(path: Path, layout: Layout, *, needs_order: bool) -> Layout:
     return layout.noting(rules.TIME_FORMAT_GUESSED(problem, "Name the file like oak_2025-05-01.csv."))
 
 
-def checked_year(path: Path, layout: Layout, *, needs_dates: bool, needs_order: bool) -> Layout:
-    """Note a year that is only assumed. Raises InputError if the job needs it, or if the dates wrap."""
-    if not lacks_year(layout.time_format):
-        return layout
-    _, start = pattern_and_start(layout.time_format)
-    if needs_dates and not start:
-        raise _year_question(path, layout, "the times have no year")
-    # Without a year, a mean by month or by hour of the day is right in any order.
-    if (start or needs_order) and _wraps(path, layout):
-        raise _year_question(path, layout, "the times have no year, and their dates start again")
+def checked_year(path: Path, layout: Layout) -> Layout:
+    """Add a warning if the year is only assumed, or if the dates do not fit the stated first month."""
+    pattern, start = pattern_and_start(layout.time_format)
+    if start and lacks_year(pattern) and _wraps(path, layout):
+        hint = f"State the month of the oldest row with --time-format '{pattern} from YYYY-MM'."
+        return layout.noting(rules.YEAR_GUESSED("the times have no year, and their dates start again", hint))
     return with_year_note(layout)
 
 
 def with_year_note(layout: Layout) -> Layout:
-    """Add a note if the year is only assumed."""
+    """Add a warning if the year is only assumed."""
     pattern, start = pattern_and_start(layout.time_format)
     if start or not lacks_year(pattern):
         return layout
     hint = f"State the first month with --time-format '{pattern} from YYYY-MM'."
-    return layout.noting(rules.TIME_FORMAT_GUESSED("the times have no year and are read as in 1900", hint))
-
-
-def _year_question(path: Path, layout: Layout, problem: str) -> InputError:
-    """Offer first months that fit the rows."""
-    pattern, start = pattern_and_start(layout.time_format)
-    this_year = datetime.now(UTC).year  # noqa: TID251 (only a suggestion in an error)
-    years = [start[0]] if start else [this_year, this_year - 1]
-    # The trial ignores the zone, whose skipped hours depend on the year.
-    layout = replace(layout, timezone="", time_format=f"{pattern} from 2000-01")
-    rows = readings(layout, blocks(path, layout), Reading, lambda *_: None)
-    months = [*dict.fromkeys(datetime.fromtimestamp(row.t_event, UTC).month for row in rows)]
-    for month in dict.fromkeys([1, *months[:1], *months[-1:]]):
-        if not _wraps(path, replace(layout, time_format=f"{pattern} from 2000-{month:02}")):
-            starts = [f"{year}-{month:02}" for year in years]
-            choices = [
-                Choice(f"from {text} on", TableOptions(time_format=f"{pattern} from {text}"))
-                for text in starts
-            ]
-            return Ambiguous(f"{problem}; state the year and month in which they begin", choices, file=path)
-    period = "month" if lacks_month(pattern) else "year"
-    hint = f"read each {period} separately, in order of time, with --time-format '{pattern} from YYYY-MM'"
-    return InputError(problem, file=path, hint=hint)
+    return layout.noting(rules.YEAR_GUESSED("the times have no year and are read as in 1900", hint))
 
 
 def _wraps(path: Path, layout: Layout) -> bool:
