@@ -77,10 +77,11 @@ class ChunkCells:
             self._check(self.texts(at))
         self._filled: dict[Field, Mask] = {}
         self.values = {field: self._values(field, numbers.get(field.at)) for field in columns}
+        self._is_empty_row: Mask = ~np.any(list(self._filled.values()), axis=0)
 
     def markers(self, field: Field) -> Mask:
-        """Which cells have no value, although they are not empty."""
-        return self._filled[field] & ~self.values[field].present()
+        """Which cells have no value, although they are not empty, or lie in a row without any value."""
+        return self._is_empty_row | (self._filled[field] & ~self.values[field].present())
 
     def texts(self, at: int) -> Texts:
         return self._cells.texts(self._names[at])

@@ -27,7 +27,6 @@ from gateway.mapreduce.compute.files import blocks_of, records_of_file
 from gateway.mapreduce.model.inputs import FileSplit, Selection
 from gateway.mapreduce.model.intervals import marked_series
 from gateway.mapreduce.model.records import Record, Row
-from gateway.mapreduce.output.unnamed_directions import stored_directions
 from gateway.observations.formats.reading import device_name, kind_name
 from gateway.observations.formats.values import unit_of
 from gateway.observations.readings import GAP_PAYLOAD, Notes, decode_reading, event_payload, with_notes
@@ -89,8 +88,6 @@ class TableReader:
             remainders.table.event_kinds = {
                 field.name: layout.columns[field.at].name for field in file.layout.fields
             }
-        if layout.shape == "readings":
-            remainders.table.directions = stored_directions(table)
         self._tables.append(remainders.table)
         convert = partial(self._of_row, layout=layout, times=times, notes=_notes(layout))
         note_series = partial(self._note_series, layout.units)

@@ -11,6 +11,7 @@ from gateway.mapreduce.output.released_counters import as_counters
 from gateway.mapreduce.output.results import Table
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.messages import DestinationState, HealthState, IgnoredTopic, OutcomeName, RouteState
+from gateway.rules import NO_MATCH
 from underlay.diagnostics import Diagnostic
 from underlay.faults import AnyFault
 
@@ -270,7 +271,10 @@ class JobState(messages.JobState, frozen=True):
     def of(cls, state: messages.JobState) -> JobState:
         fields = msgspec.structs.asdict(state)
         fields["counters"] = state.counters | as_counters(state.facts)
-        return cls(**fields, diagnostics=tuple(task_diagnostics(state.result(()))))
+        diagnostics = list(task_diagnostics(state.result(())))
+        if state.state == "done" and not state.records:
+            diagnostics.append(NO_MATCH("the job selects no record", "The job `devices` lists the names."))
+        return cls(**fields, diagnostics=tuple(diagnostics))
 
 
 class DashboardDevice(Device):

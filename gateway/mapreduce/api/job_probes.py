@@ -1,9 +1,10 @@
-"""Checks a doubtful result with a *probe*: a second job that counts records of the same input."""
+"""Finds out whether the store has a column, with a *probe*: a built-in job that counts its records."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 
+from gateway.mapreduce.model.inputs import Selection
 from gateway.mapreduce.model.job import JobSource, wanted_of
 from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.output.diagnosis import empty_fields
@@ -17,7 +18,10 @@ def check_stored_fields(source: JobSource, result: Result, stored: Series, execu
     """Raise InputError if a result is empty or 0 because no stored record has a field of the job."""
     job = load(source)
     fields = list(empty_fields(source, result))
-    if job.counts_rows and not result.records:
+    if not result.records:
+        # A kind, device or period without readings says nothing about the fields.
+        if not job.counts_rows or job.source != Selection():
+            return
         fields = list(wanted_of(source, job).columns)
     for field in fields:
         if field not in result.facts.headings:

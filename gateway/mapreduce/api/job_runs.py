@@ -19,22 +19,14 @@ from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.duplicates.planning import plan_job
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.model.errors import OBJECT_FILE, JobFailed
-from gateway.mapreduce.model.inputs import InputPlan, Inputs, plan_inputs
+from gateway.mapreduce.model.inputs import InputPlan, Inputs
 from gateway.mapreduce.model.job import SOURCE_BYTES_MAX, Job, JobSource, Plain, has_file_options, with_table
 from gateway.mapreduce.model.job_input import expected_input
 from gateway.mapreduce.model.job_loading import load
-from gateway.mapreduce.output.assumed_year import assumes_year, check_job_year
-from gateway.mapreduce.output.diagnosis import (
-    diagnose,
-    empty_fields,
-    explaining_no_output,
-    layouts_as_read,
-    with_sampled_directions,
-)
+from gateway.mapreduce.output.diagnosis import diagnose, empty_fields, explaining_no_output, layouts_as_read
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.mapreduce.output.unknown_names import Series
-from gateway.mapreduce.output.unnamed_directions import check_stored_mean
 from underlay.data.tables.compatibility import kind_instead_of_default
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing import times
@@ -146,13 +138,8 @@ def run(
     paths = plan.paths
     if not paths:
         _check_can_read_store(source, executor)
-    source = with_sampled_directions(source, plan)
     state = None
     with explaining_no_output(source, plan):
-        local_result = None
-        if assumes_year(source, plan):  # a gateway checks this too, but cannot offer commands
-            unmarked = plan_inputs(paths, expected_input(source))
-            local_result = check_job_year(source, unmarked, lambda dated: run_local(source, dated))
         if executor == "birdhouse":
             from gateway.mapreduce.executors.deployed import run_deployed
 
@@ -161,15 +148,13 @@ def run(
                 raise InputError(problem, key="job", hint="its functions refer to large variables")
             state, result = run_deployed(gateway(at), source, paths, on_progress)
         elif executor == "local":
-            result = local_result or run_local(source, plan)
+            result = run_local(source, plan)
         else:
             from gateway.mapreduce.executors.on_dask import run_on_dask  # Dask takes a second to import
 
             result = run_on_dask(source, plan, scheduler=scheduler, workers=workers)
     if plan.tables and not result.findings:
         result = msgspec.structs.replace(result, findings=examine(source, plan.splits()))
-    if not paths:
-        check_stored_mean(source, result)
     # If the store gave no records or values, fetch its series for the diagnostics.
     stored: Series = []
     if not paths and (not result.records or empty_fields(source, result)):

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Sequence
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -18,29 +17,26 @@ from gateway.api_client import ApiClient, ApiError
 from gateway.mapreduce.api.job_runs import Outcome, outcome_of, run
 from gateway.mapreduce.columnar.scan import obstacle
 from gateway.mapreduce.duplicates.planning import mark_copies
-from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.model.bounds import narrowed
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import BadFile, InputPlan, Selection, plan_inputs
 from gateway.mapreduce.model.job import UNIT_PARAMETER, JobSource, Plain, unit_rule, with_table
 from gateway.mapreduce.model.job_input import expected_input
 from gateway.mapreduce.model.units import UNIT_RULE_PARAMETER, Conversions
-from gateway.mapreduce.output.assumed_year import check_query_year, in_year, require_year
 from gateway.mapreduce.output.copies import dropped_copies
 from gateway.mapreduce.output.results import Result
-from gateway.mapreduce.output.unknown_names import unknown_kind
+from gateway.mapreduce.output.unknown_names import listed_names
 from gateway.mapreduce.sql.any_table import plan_source
 from gateway.mapreduce.sql.database import check_query, open_database, run_query, sql_zone
 from gateway.mapreduce.sql.export import export_source
-from gateway.mapreduce.sql.level_check import check_levels
+from gateway.mapreduce.sql.level_check import about_levels
 from gateway.mapreduce.sql.readings import readings_of_export, readings_of_files
 from gateway.mapreduce.sql.series_warnings import relevant_warnings
 from gateway.mapreduce.sql.source import FILE_COLUMN, source_of_files
 from gateway.mapreduce.sql.stored_readings import spell_as_in_query
 from gateway.mapreduce.sql.stored_source import views_of_store
-from gateway.mapreduce.sql.unit_check import check_conversion, check_units, may_convert, may_repeat_conversion
+from gateway.mapreduce.sql.unit_check import may_convert, needed_conversions
 from gateway.mapreduce.sql.usage import QueryUsage, without_comments
-from gateway.mapreduce.sql.written_units import series_source, written_rows
 from gateway.storage.import_records.catalogue import fetch_catalogue, tables_of
 from gateway.storage.import_records.tables import ImportedTable
 from underlay.data.tables.columns.time_columns import NoTimeColumn
@@ -66,13 +62,11 @@ def run_sql(
     casts: dict[str, str] | None = None,
     units: Conversions = (),
     parameters: dict[str, Plain] | None = None,
-    trial_year: str = "",
 ) -> Outcome:
     """Query files, or without `inputs` a snapshot of the store. Raises InputError or JobFailed.
 
     `casts` are those of `job_frames.sql_casts`, if the file was written from a DataFrame. `units` are the
     conversions that a trial of the query has shown to be necessary. `parameters` may state a unit rule.
-    `trial_year` is for `assumed_year`.
     """
     for name in parameters or ():
         if name != UNIT_RULE_PARAMETER:
@@ -85,7 +79,7 @@ def run_sql(
     except ValueError as error:
         raise InputError(str(error)) from error
     check_query(query)
-    usage = QueryUsage(without_comments(query), written=query)
+    usage = QueryUsage(without_comments(query))
     query = usage.query
     paths = input_files(inputs)
     needs_source = _needs_source(usage)
@@ -110,26 +104,16 @@ def run_sql(
     if not _adds_up_devices(usage):
         # The query cannot count a reading twice across devices, so each file may be a device of its own.
         plan = replace(plan, files_are_devices=True)
-    if selection != Selection():
-        require_year(plan)
-    plan = mark_copies(in_year(plan, trial_year) if trial_year else plan)
-    again = partial(
-        run_sql,
-        usage.written,
-        paths,
-        table,
-        since=since,
-        until=until,
-        at=at,
-        casts=casts,
-        parameters=parameters,
-    )
+    plan = mark_copies(plan)
 
     outcome = Outcome("sql", Result((), 0.0, ()), from_files=True, inputs=plan.paths)
     with open_database(table.timezone) as (database, folder):
         if needs_source and not paths:
             outcome = run(export, "birdhouse", plan, at=at)
-            chosen = views_of_store(database, folder, outcome.result, imported, usage, table.timezone)
+            chosen, warnings = views_of_store(
+                database, folder, outcome.result, imported, usage, table.timezone
+            )
+            outcome = replace(outcome, diagnostics=(*outcome.diagnostics, *warnings))
             if chosen:
                 outcome = replace(outcome, columns="from " + ", ".join(chosen))
         elif needs_readings:
@@ -148,29 +132,29 @@ def run_sql(
                 loaded = replace(loaded, records=len(database.view("source")))
         elif needs_source:
             loaded = replace(loaded, records=len(database.view("readings")))  # without the remainders
-        written = []
-        is_converted = has_converted_columns or any(layout.units for layout in plan.layouts if layout)
-        if is_converted and needs_readings and not rule and may_repeat_conversion(usage):
-            listing = series_source(selection)
-            series = run_local(listing, plan) if paths else run(listing, "birdhouse", at=at).result
-            written = written_rows(database, series)
         if reads_store:
             spell_as_in_query(database, imported, usage)
         if needs_readings and not needs_source and selection == Selection():
             diagnostics += _about_kind(database, usage)
-        needed_units = check_units(database, query, plan, loaded.facts.units, rule)
+        needed_units = needed_conversions(database, query, plan, loaded.facts.units, rule)
         if not set(needed_units).issubset(units):
             # The query mixes units, so load the data again with conversions.
-            return again(units=units + needed_units, trial_year=trial_year)
-        for of_kind in written:
-            check_conversion(database, usage, plan, of_kind)
+            units += needed_units
+            return run_sql(
+                query,
+                paths,
+                table,
+                since=since,
+                until=until,
+                at=at,
+                casts=casts,
+                units=units,
+                parameters=parameters,
+            )
         if needs_source:  # its columns have the units of their headings, not those of the readings
             loaded = replace(loaded, facts=replace(loaded.facts, units=None))
-        stored_headings = [name for stored in imported for name in stored.layout.names]
-        check_levels(database, usage, plan, [*_headings(plan), *stored_headings])
+        diagnostics += about_levels(database, usage, plan)
         result = run_query(database, query, loaded, table.timezone, _headings(plan))
-    if not trial_year:
-        check_query_year(query, plan, result, lambda year: again(units=units, trial_year=year).result)
     diagnostics += _about_query(usage, plan, loaded, table.timezone)
     return replace(outcome, result=result, diagnostics=tuple(diagnostics), source=None)
 
@@ -182,7 +166,7 @@ def _about_kind(database: Any, usage: QueryUsage) -> Iterator[Diagnostic]:
     kinds = [kind for (kind,) in database.sql("SELECT DISTINCT kind FROM readings ORDER BY 1").fetchall()]
     if kinds and usage.excludes("kind", kinds):
         unknown = next(name for name in usage.compared_with("kind") if name not in kinds)
-        yield rules.NO_MATCH(unknown_kind(unknown, kinds).problem)
+        yield rules.NO_MATCH(f"no record matches kind {unknown!r}; the input has {listed_names(kinds)}")
 
 
 def _needs_readings(query: str, usage: QueryUsage, *, from_files: bool) -> bool:

@@ -14,13 +14,11 @@ from gateway.mapreduce.compute.isolation import drop_privileges
 from gateway.mapreduce.duplicates.planning import plan_job
 from gateway.mapreduce.engine.job_state import JobLog
 from gateway.mapreduce.engine.messages import Submit
-from gateway.mapreduce.engine.year_check import check_year_in_process
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import BadFile, FileGroup, FileSplit, plan_inputs, split_files
 from gateway.mapreduce.model.job_input import expected_input
 from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.model.key_ranges import KeyRanges
-from gateway.mapreduce.output.assumed_year import assumes_year
 from underlay.data.tables.opening.locations import input_path
 from underlay.data.tables.opening.s3 import S3Path
 from underlay.kernel.users import NOBODY, User, is_mapped
@@ -65,8 +63,8 @@ def inspect_job(
     """Execute a job file and split its input files. This runs user code, so call it through `ctx.run`.
 
     With a `user`, the process must be a dedicated one, because it switches to that user. `is_urgent` means
-    that a client is waiting. An input of several large tables, or of times without a year, is then only
-    validated; a later call examines and splits the files. `is_isolated` allows limits on the process.
+    that a client is waiting. An input of several large tables is then only
+    validated; a later call examines and splits the files.
     """
     if not has_store and not submit.paths:
         return Loaded(number, "there is no storage tier here, so the job needs input files")
@@ -87,14 +85,11 @@ def inspect_job(
         splits = []
         if paths:
             plan = plan_inputs(paths, expected_input(submit.source))
-            lacks_year = assumes_year(submit.source, plan)
-            is_slow = lacks_year or (len(plan.tables) > 1 and plan.work_bytes > PROMPT_BYTES_MAX)
+            is_slow = len(plan.tables) > 1 and plan.work_bytes > PROMPT_BYTES_MAX
             split_later = is_urgent and is_slow
             if not split_later:
                 # `ctx.run` has closed uvloop's descriptors. A fork would close their numbers again.
                 plan = msgspec.structs.replace(plan, may_fork=False)
-                if lacks_year:
-                    check_year_in_process(submit.source, plan, is_isolated=is_isolated)
                 splits = split_files(plan_job(submit.source, plan), split_bytes)
     except JobFailed as error:
         return Loaded(number, str(error), bad_input=isinstance(error, BadFile))

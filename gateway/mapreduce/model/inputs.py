@@ -24,7 +24,7 @@ import msgspec
 from msgspec.structs import replace
 
 from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.intervals import reads_interval_ends, refusal, usual_step
+from gateway.mapreduce.model.intervals import about_interval_ends, reads_interval_ends, usual_step
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.row_kinds import with_common_aliases
@@ -269,6 +269,9 @@ class ExpectedInput(msgspec.Struct, frozen=True):
             layouts = layouts_for(tables, self.options, self.kind, self.missed_keys, self.wanted)
             by_path = with_common_aliases(dict(zip(tables, layouts, strict=True)), self.wanted)
         for path, layout in by_path.items():
+            with as_bad_file():
+                if self.wanted.holds_until_next and reads_interval_ends(path, layout, self.wanted):
+                    by_path[path] = layout.noting(about_interval_ends(usual_step(path, layout)))
             if self.needs_sequence and layout.sequence < 0 and not layout.native:
                 problem = "has no column of sequence numbers, so no gaps can be counted"
                 hint = "name it with --columns sequence=NAME; `birdhouse data look` shows gaps in time"
@@ -367,13 +370,6 @@ def plan_inputs(inputs: Inputs, expected: ExpectedInput | None = None) -> InputP
         if not paths_to_read:  # all are empty tables; the first is read anyway
             paths_to_read = paths[:1]
         layouts = expected.layouts_of(paths_to_read)
-        for path, layout in zip(paths_to_read, layouts, strict=True):
-            if (
-                expected.wanted.holds_until_next
-                and layout
-                and reads_interval_ends(path, layout, expected.wanted)
-            ):
-                raise BadFile(refusal(usual_step(path, layout)), file=path)
         views = [layout and view(layout, expected.wanted) for layout in layouts]
         files = (
             FileSplit(

@@ -1,6 +1,6 @@
-"""Refuses to hold or add up values if a table says that each describes the interval before its time.
+"""Warns a job that holds or adds up values, if each describes the interval before its time.
 
-The job must then state the interval's length, because missing rows look like longer intervals.
+Only the job can state the interval's length, because missing rows look like longer intervals.
 An export lacks the table's headings, so it marks each such reading with `MARK`.
 """
 
@@ -16,11 +16,13 @@ from pathlib import Path
 
 import msgspec
 
+from gateway import rules
 from gateway.observations.formats.reading import device_name
 from underlay.data.tables.columns.views import Wanted
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import BLOCK_BYTES, blocks, text_blocks
 from underlay.data.tables.parsing.rows import readings
+from underlay.diagnostics import Diagnostic
 
 MARK = "ends_interval"
 _INTERVAL = {"interval", "period", "hour"}
@@ -87,13 +89,10 @@ def usual_step(path: Path, layout: Layout) -> str:
     return f"{step_s:g}s" if step_s % 60 else f"{step_s / 60:g}min"
 
 
-def refusal(length: str = "") -> str:
-    """The error's text, with the setting that solves it."""
-    example = "" if length else ", such as 30min"
-    setting = f"interval_end={length or 'LENGTH'}"
-    return (
-        f"each time is the end of an interval, so the job needs its length{example}; "
-        f"add --set {setting}, or give interval_end to .window() in a job file"
+def about_interval_ends(length: str = "") -> Diagnostic:
+    return rules.INTERVAL_ENDS(
+        "each time is the end of an interval, but its value is counted from that time on",
+        f"Add --set interval_end={length or 'LENGTH'}, or give interval_end to .window() in a job file.",
     )
 
 

@@ -41,7 +41,7 @@ from gateway.mapreduce.aggregates.gaps import SharedGaps
 from gateway.mapreduce.aggregates.time_weighted import TimeWeighted
 from gateway.mapreduce.aggregates.windows import Windows
 from gateway.mapreduce.model.counters import report_misuse
-from gateway.mapreduce.model.directions import is_direction
+from gateway.mapreduce.model.directions import is_direction, names_radians
 from gateway.mapreduce.model.filling import Filling, fill_method, partition_by_series
 from gateway.mapreduce.model.inputs import Selection
 from gateway.mapreduce.model.job import REDUCES, Job, with_bounds
@@ -72,6 +72,7 @@ class Observations:
             the zone of the windows, by default UTC.
         table: how to read input files, such as which column is which.
         units: `"convert"` or `"keep"`, as in `Job`.
+        records: `"rows"` or `"readings"`, as in `Job`.
     """
 
     def __init__(
@@ -83,8 +84,10 @@ class Observations:
         until: float | str | None = None,
         table: TableOptions | None = None,
         units: str = "",
+        records: str = "",
     ) -> None:
         self._units = units
+        self._records = records
         self._table = table or TableOptions()
         self.selection = select(kind, device, since, until)
         self._span = since, until
@@ -213,6 +216,7 @@ class Observations:
             counts_rows=all(finds_gaps) and not may_use_kinds,
             in_zone=self._in_zone,
             units=self._units,
+            records=self._records,
         )
         return with_bounds(job, self.selection)
 
@@ -259,6 +263,7 @@ class Observations:
         types = {"time": "TIMESTAMP", left: "DOUBLE", right: "DOUBLE", "offset_s": "DOUBLE"}
         options.setdefault("table", other._table.updated(self._table))
         options.setdefault("units", self._units or other._units)
+        options.setdefault("records", self._records or other._records)
         return Job(join, join.reducer, key_names=key_names, column_types=types, **options)
 
     def map(self, mapper: Mapper, reducer: Reducer, combiner: Combiner | None = None, **options: Any) -> Job:
@@ -268,6 +273,7 @@ class Observations:
         """
         options.setdefault("table", self._table)
         options.setdefault("units", self._units)
+        options.setdefault("records", self._records)
         where = self._where
         has_ignored_steps = bool(self._keys or self._windows) or self._value is not VALUE
         if where is None and not has_ignored_steps:
@@ -299,10 +305,9 @@ class Observations:
             raise TypeError(f"{name} must be an aggregate such as Mean(), not {definition!r}")
         if name in dict(self._keys) or name == "window":
             raise TypeError(f"the column name {name!r} is reserved for the key; choose another")
-        if type(definition) is Mean and self._quantity and is_direction(self._quantity):
+        quantity = self._quantity or ""
+        if type(definition) is Mean and is_direction(quantity) and not names_radians(quantity):
             definition = MeanDirection()
-        if isinstance(definition, Quantile) and is_direction(self._quantity or ""):
-            raise ValueError("directions have no percentiles; use the job resample with how=mean_direction")
         skips_directions = self._quantity is not None and isinstance(
             definition, Mean | TimeWeightedMean | Quantile
         )

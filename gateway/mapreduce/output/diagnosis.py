@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import glob
 import shlex
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -19,7 +18,7 @@ from gateway.mapreduce.aggregates import Distinct, Gaps
 from gateway.mapreduce.aggregates.gaps import SharedGaps
 from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.compute.files import records_of_file
-from gateway.mapreduce.jobs import OF_EVENTS, WINDOWED
+from gateway.mapreduce.jobs import WINDOWED
 from gateway.mapreduce.model.errors import NoOutput
 from gateway.mapreduce.model.inputs import BadFile, FileSplit, InputPlan, Inputs, Selection, plan_inputs
 from gateway.mapreduce.model.job import JobSource, wanted_of
@@ -32,10 +31,8 @@ from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.output.input_rules import check_input
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
-from gateway.mapreduce.output.unknown_names import Series, all_series, check_device, check_kind, check_value
-from gateway.mapreduce.output.unnamed_directions import with_directions
+from gateway.mapreduce.output.unknown_names import Series, check_value, listed_names
 from gateway.observations.validation import EVENT_S_MAX
-from underlay.data.meaning import QUANTITIES, is_one_of
 from underlay.data.rules import AMBIGUOUS_ZONE, NON_NUMERIC, SENTINEL_VALUE, UTC_ASSUMED
 from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.detecting.headers import first_rows
@@ -52,7 +49,6 @@ SAMPLE_RECORDS = 10_000
 SAMPLE_FILES = 6
 """Files sampled among those with the same header. `check_input` covers the rows of all."""
 _SHOWN_MAX = 8
-_CHOICES_MAX = 20
 _PLAUSIBLE_YEARS = range(1970, 2100)
 _STORED_FIELDS = "`birdhouse job sql 'describe source'` lists the stored fields"
 _FLAGS = ("true", "false", "yes", "no")
@@ -70,7 +66,7 @@ def diagnose(
 ) -> tuple[Diagnostic, ...]:
     """Return the diagnostics of a result. `inputs` is empty if the job read the store, which has `stored`.
 
-    Raises InputError if the job uses a name that the input lacks, or if its files mix two series.
+    Raises InputError if the job uses a column that the input lacks, or if its files mix two series.
     """
     plan = plan_inputs(inputs, expected_input(source))
     tables = plan.tables
@@ -90,11 +86,12 @@ def diagnose(
         from_full_check = [
             diagnostic for diagnostic in from_full_check if diagnostic.code != SENTINEL_VALUE.code
         ]
+    reported = {diagnostic.problem for diagnostic in from_sample}
     return (
         *from_sample,
         *_about_times(source, tables),
         *_about_estimates(source),
-        *task_diagnostics(result),
+        *(diagnostic for diagnostic in task_diagnostics(result) if diagnostic.problem not in reported),
         *_about_names(source, tables, result, stored),
         *_about_asked_fields(source, tables),
         *from_full_check,
@@ -119,11 +116,6 @@ def layouts_as_read(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[
             kept = tuple(diagnostic for diagnostic in layout.diagnostics if diagnostic.key not in unread)
             layout = replace(layout, wide=True, fields=values, named=tuple(named.values()), diagnostics=kept)
         yield layout
-
-
-def with_sampled_directions(source: JobSource, plan: InputPlan) -> JobSource:
-    """Apply `with_directions` to the first records of the job's tables and exports."""
-    return with_directions(source, _sample([file for file in plan.files if file.layout]))
 
 
 @contextmanager
@@ -237,23 +229,19 @@ def _about_names(
 ) -> Iterator[Diagnostic]:
     job = load(source)
     if not result.records:
-        if job.counts_rows and not tables:
+        if job.counts_rows and not tables and job.source == Selection():
             columns = wanted_of(source, job).columns
             if columns:
                 yield rules.NO_MATCH(
                     f"no selected record has the field {_listed(columns)} ({_STORED_FIELDS})"
                 )
                 return
-        if job.source.kind != "*" or job.source.device != "*":
-            _check_selection(source, stored or all_series(tables), is_store=not tables)
         yield rules.NO_MATCH(_no_match(job.source, tables, _kind_parameter(source), stored))
     elif isinstance(job.mapper, NearestJoin):
         join = job.mapper
         if not any(result.parts):
-            check_kind(join.left.selection, all_series(tables), "left", is_store=False)
             yield rules.NO_MATCH(_no_match(join.left.selection, tables, "left"))
         elif all(row["offset_s"] is None for _, row in result.rows()):
-            check_kind(join.right.selection, all_series(tables), "right", is_store=False)
             problem = _no_match(join.right.selection, tables, "right")
             yield rules.NO_MATCH(f"with the same key and near enough in time, {problem}")
     elif isinstance(job.operator, Grouping):
@@ -262,35 +250,6 @@ def _about_names(
         for problem in _sequence_problems(grouping, tables, result):
             yield rules.UNRELIABLE_GAPS(problem)
         yield from _missing_fields(source, grouping, tables, result, stored)
-
-
-def _check_selection(source: JobSource, series: Series, *, is_store: bool) -> None:
-    """Raise InputError if the input lacks the kind or the device that the user has chosen."""
-    selection = load(source).source
-    _check_default_kind(source, series)
-    if source.name not in OF_EVENTS or "kind" in source.parameters:
-        check_kind(selection, series, _kind_parameter(source), is_store=is_store)
-    check_device(selection, series)
-
-
-def _check_default_kind(source: JobSource, series: Series) -> None:
-    """Raises Ambiguous if the user chose no kind, and the input lacks the job's default.
-
-    A job that counts events, such as motion, only warns: that there were none may be the right answer.
-    """
-    default = load(source).source.kind
-    if not is_one_of(default, QUANTITIES):
-        return
-    if not _kind_parameter(source) or "kind" in source.parameters:
-        return
-    kinds = list(dict.fromkeys(kind for kind, _ in series))
-    if not kinds or default in kinds:
-        return
-    # Kinds that resemble the default are offered first, such as `air_temp` for `temperature`.
-    kinds.sort(key=lambda kind: default[:4] not in kind.lower())
-    choices = [Choice(f"the kind {kind!r}", parameters={"kind": glob.escape(kind)}) for kind in kinds]
-    problem = f"{source.name} reads the kind {default!r} by default, but the input has {_listed(kinds)}"
-    raise Ambiguous(problem, choices[:_CHOICES_MAX])
 
 
 def _check_key(source: JobSource, grouping: Grouping, tables: Sequence[FileSplit], result: Result) -> None:
@@ -439,6 +398,8 @@ def _no_match(selection: Selection, tables: Sequence[FileSplit], parameter: str,
             return text
         return f"{text} (choose another kind with --set {parameter}=NAME)"
     kinds = [kind for kind, _ in series]
+    # Similar kinds come first, such as `air_temp` for `temperature`.
+    kinds.sort(key=lambda kind: selection.kind[:4] not in kind.lower())
     devices = [device for _, device in series]
     if not any(fnmatchcase(kind, selection.kind) for kind in kinds):
         closest = nearest(selection.kind, kinds)
@@ -448,7 +409,8 @@ def _no_match(selection: Selection, tables: Sequence[FileSplit], parameter: str,
             text += f" (did you mean {_choice(parameter, closest)}?)"
         else:
             text += f" (choose another, as with {_choice(parameter, kinds[0])})"
-    return f"{text}; the input has kinds such as {_listed(kinds)} and devices such as {_listed(devices)}"
+    text += f"; the input has kinds such as {listed_names(kinds)}"
+    return f"{text} and devices such as {listed_names(devices)}"
 
 
 def _series_in(tables: Sequence[FileSplit]) -> Series:

@@ -8,6 +8,5 @@ Start with `gateway.mapreduce.api.job_sql`, which calls the steps in order.
 - How do imported tables get their names and rows back? `stored_readings`, `stored_source` and `plain_rows`.
 - Which of them does `source` mean? `table_choice`.
 - How do the rows of a query become a `Result`? `result_rows`.
-- In which units did the tables have their readings? `written_units`.
 - What is checked? `unit_check`, `level_check`, `zone_rules`, `bad_rows` and `series_warnings`.
 """

@@ -31,11 +31,12 @@ from gateway.mapreduce.sql.database import distinct_names, load_on_disk
 from gateway.mapreduce.sql.export import write_export
 from gateway.mapreduce.sql.plain_rows import create_templates, rebuild_plain
 from gateway.mapreduce.sql.readings import field_columns, readings_of_export
-from gateway.mapreduce.sql.table_choice import LIVE, KeyColumns, create_source, question, related, tells_apart
+from gateway.mapreduce.sql.table_choice import LIVE, about_union, create_source, related
 from gateway.mapreduce.sql.usage import QueryUsage
 from gateway.storage.import_records.tables import REMAINDER_KIND, ImportedTable
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
+from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 from underlay.wording import abridged_list
 
@@ -62,10 +63,10 @@ def views_of_store(
     tables: Sequence[ImportedTable],
     usage: QueryUsage,
     timezone: str,
-) -> list[str]:
-    """Create `readings` and `source`, and describe the tables that were chosen for `source`."""
+) -> tuple[list[str], list[Diagnostic]]:
+    """Create `readings` and `source`. Return descriptions of the tables in `source`, and warnings."""
 
-    def load() -> list[str]:
+    def load() -> tuple[list[str], list[Diagnostic]]:
         readings_of_export(database, folder, exported)
         return source_of_store(database, folder, exported, tables, usage, timezone)
 
@@ -81,19 +82,16 @@ def source_of_store(
     tables: Sequence[ImportedTable],
     usage: QueryUsage,
     timezone: str,
-) -> list[str]:
-    """Create `source` after `readings`, and describe the tables that were chosen for it."""
+) -> tuple[list[str], list[Diagnostic]]:
+    """Create `source` after `readings`. Return descriptions of its tables, and warnings."""
     database.execute(f"DELETE FROM exported WHERE kind = '{REMAINDER_KIND}'")
     groups = related(tables)
     # Try the stored records first. Rows are rebuilt only if the query has a name that those lack.
     may_mean_records = not tables or any(_asks_for_records(usage, table) for table in tables)
     if may_mean_records and not any(usage.source_tables()):
         database.execute(f"CREATE VIEW source AS {_records(database, 'exported', timezone)}")
-        if not tables:
-            return []
-        if not usage.fails_to_bind(database):
-            _check_means_records(database, tables, groups, usage)
-            return []
+        if not tables or not usage.fails_to_bind(database):
+            return [], about_union(list(groups))
     uncertain_rows = _rebuild(database, folder, exported, tables, usage)
     selects = {
         name: [_rows(database, number, tables[number], usage) for number in numbers]
@@ -101,12 +99,14 @@ def source_of_store(
     }
     if len(database.table("other_records")) or not tables:
         selects[LIVE] = [_records(database, "other_records", timezone)]
-    chosen = sorted({table.name for table in create_source(database, selects, usage, KeyColumns.of(tables))})
+    used, warnings = create_source(database, selects, usage, tables)
+    chosen = sorted({table.name for table in used})
     for number, row in uncertain_rows.items():
         is_chosen = any(number in groups.get(name, ()) for name in chosen)
         if is_chosen and _reads_several_values(usage, tables[number]):
             raise InputError(row.uncertainty())
-    return [_described(name, [tables[number] for number in groups.get(name, ())]) for name in chosen]
+    described = [_described(name, [tables[number] for number in groups.get(name, ())]) for name in chosen]
+    return described, warnings
 
 
 def _described(name: str, tables: list[ImportedTable]) -> str:
@@ -115,20 +115,6 @@ def _described(name: str, tables: list[ImportedTable]) -> str:
     if len(devices) < 2:
         return f"source.{name}"
     return f"source.{name} ({len(devices)} devices: {abridged_list(devices, 8)})"
-
-
-def _check_means_records(
-    database: Any, tables: Sequence[ImportedTable], groups: dict[str, list[int]], usage: QueryUsage
-) -> None:
-    """Raise InputError if the stored names in a query, such as `value`, are also the headings of a table."""
-    stored_names = {name for name in ("kind", *VALUE_FIELDS) if usage.refers_to(name)}
-    owners = [
-        name
-        for name, numbers in groups.items()
-        if any(stored_names.issubset(map(str.lower, tables[number].headings())) for number in numbers)
-    ]
-    if stored_names and owners and not tells_apart(database, usage, {"device", "kind"}):
-        raise question(usage, owners, together="readings")
 
 
 def _asks_for_records(usage: QueryUsage, table: ImportedTable) -> bool:

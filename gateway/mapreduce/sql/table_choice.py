@@ -1,29 +1,30 @@
 """Decides which of the store's tables `source` means in a query.
 
-An import must not change the answer to a query about other data. So a table qualifies only if it has all the
-columns that the query reads. If several do, the query must name one, as in `source.hive`, or select or
-separate the rows itself. DuckDB's binder says which names are columns, so aliases and subqueries need no
-rules here.
+It unites the tables that have any of the columns that the query reads. `source.NAME` is a single table.
+DuckDB's binder says which names are columns, so aliases and subqueries need no rules here.
 """
 
 from __future__ import annotations
 
-import json
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Any, NamedTuple
 
+from gateway import rules
+from gateway.mapreduce.model.stored.imported_rows import VALUE_FIELDS
 from gateway.mapreduce.output.parquet import quoted
 from gateway.mapreduce.sql.database import distinct_names
 from gateway.mapreduce.sql.source import united
 from gateway.mapreduce.sql.usage import QueryUsage
 from gateway.storage.import_records.tables import ImportedTable
-from underlay.data.tables.ambiguity import Ambiguous, Choice
-from underlay.errors import InputError, unknown
+from underlay.diagnostics import Diagnostic
+from underlay.errors import unknown
 
 ALL = "all"
 LIVE = "live"
 """The table of the records that belong to no import."""
+_RECORD_COLUMNS = {"device", "kind", "t_event", *VALUE_FIELDS}
+"""Any stored reading may have these, so they choose no table."""
 
 
 class SourceTable(NamedTuple):
@@ -33,24 +34,6 @@ class SourceTable(NamedTuple):
     selects: list[str]
     columns: set[str]
     """In lower case."""
-
-
-class KeyColumns(NamedTuple):
-    """The names, in lower case, of the columns that say where and when a row was recorded."""
-
-    devices: set[str]
-    times: set[str]
-
-    @classmethod
-    def of(cls, tables: Sequence[ImportedTable]) -> KeyColumns:
-        keys = cls({"device"}, {"t_event"})
-        for table in tables:
-            for at, heading in enumerate(table.headings()):
-                if at in table.layout.time:
-                    keys.times.add(heading.lower())
-                elif at == table.layout.device:
-                    keys.devices.add(heading.lower())
-        return keys
 
 
 def related(tables: Sequence[ImportedTable]) -> dict[str, list[int]]:
@@ -67,14 +50,15 @@ def related(tables: Sequence[ImportedTable]) -> dict[str, list[int]]:
 
 
 def create_source(
-    database: Any, selects: dict[str, list[str]], usage: QueryUsage, keys: KeyColumns
-) -> list[SourceTable]:
-    """Create `source` and the query's `source.NAME` views. Return the tables in them, or raise InputError."""
+    database: Any, selects: dict[str, list[str]], usage: QueryUsage, imports: Sequence[ImportedTable]
+) -> tuple[list[SourceTable], list[Diagnostic]]:
+    """Create `source` and the query's `source.NAME` views. Return their tables, and any warning."""
     tables = [
         SourceTable(name, parts, {column.lower() for column in database.sql(united(parts)).columns})
         for name, parts in selects.items()
     ]
     used = []
+    chosen = []
     references = usage.source_tables()
     database.execute("CREATE SCHEMA source")
     for name in filter(None, references):
@@ -84,88 +68,50 @@ def create_source(
         database.execute(f"CREATE VIEW source.{quoted(name)} AS {_union(named)}")
         used += named
     if "" in references or not references:
-        chosen = _choose(database, tables, usage, keys)
+        chosen = _choose(database, tables, usage, imports)
         database.execute(f"CREATE OR REPLACE VIEW source AS {_union(chosen)}")
-        used += chosen
-    return used
+    return used + chosen, about_union([table.name for table in chosen])
 
 
-def tells_apart(database: Any, usage: QueryUsage, columns: set[str]) -> bool:
-    """Whether the query filters, groups or labels its rows by one of these columns."""
-    (text,) = database.execute("SELECT json_serialize_sql(?)", [usage.query]).fetchone()
-    tree = json.loads(text)
-    if tree["error"]:  # only a plain SELECT has a syntax tree
-        return any(map(usage.refers_to, sorted(columns)))
-    (statement, *_) = reversed(tree["statements"])
-    expressions = list(statement["node"].get("select_list", ()))
-    for node in _nodes(statement):
-        expressions += _nodes([node.get("where_clause"), node.get("filter"), node.get("group_expressions")])
-        if node.get("group_expressions") or node.get("aggregate_handling") == "FORCE_AGGREGATES":
-            expressions += node["select_list"]  # for GROUP BY 1 and GROUP BY ALL
-    return any(
-        node["column_names"][-1].lower() in columns
-        for node in expressions
-        if node.get("type") == "COLUMN_REF"
-    )
-
-
-def question(usage: QueryUsage, names: Sequence[str], together: str = f"source.{ALL}") -> InputError:
-    """The error that offers the query for each table, and for all of them together."""
-    choices = [_choice(f"only {name}", usage, f"source.{name}") for name in names]
-    choices.append(_choice("all tables", usage, together))
-    return Ambiguous("`source` could mean several unrelated tables", choices)
-
-
-def _choice(description: str, usage: QueryUsage, view: str) -> Choice:
-    return Choice(description, replaces_job=(usage.written, usage.with_source(view)))
+def about_union(names: Sequence[str]) -> list[Diagnostic]:
+    if len(names) < 2:
+        return []
+    views = ", ".join(f"source.{name}" for name in names)
+    hint = f"Select from one of them, or from source.{ALL} for all tables."
+    return [rules.TABLES_UNITED(f"`source` unites tables with different columns: {views}", hint)]
 
 
 def _choose(
-    database: Any, tables: list[SourceTable], usage: QueryUsage, keys: KeyColumns
+    database: Any, tables: list[SourceTable], usage: QueryUsage, imports: Sequence[ImportedTable]
 ) -> list[SourceTable]:
-    if len(tables) == 1 or usage.first in ("describe", "desc", "show"):
+    if len(tables) == 1:
         return tables
     everything = _union(tables)
     named = {column for table in tables for column in table.columns if usage.refers_to(column)}
-    if not _binds(database, usage, everything):
-        # A column has different types in two tables. Or the query is wrong, which running it reports.
-        qualified = [table for table in tables if _binds(database, usage, _union([table]))]
-        if not qualified:
-            return tables
-    else:
-        read = [column for column in sorted(named) if _reads(database, usage, everything, column)]
-        qualified = [_with_values(table, read) for table in tables if table.columns.issuperset(read)]
-        if not qualified:
-            shared = set(read) if tells_apart(database, usage, keys.devices) else keys.devices | keys.times
-            return _owners(tables, read, shared, usage)
-    if len(qualified) > 1 and not tells_apart(database, usage, keys.devices):
-        raise question(usage, [table.name for table in qualified])
-    return qualified
+    read = {column for column in named - _RECORD_COLUMNS if _reads(database, usage, everything, column)}
+    columns = _distinctive(read, imports)
+    chosen = [_with_values(table, columns) for table in tables if table.columns & columns]
+    return chosen if chosen and _binds(database, usage, _union(chosen)) else tables
 
 
-def _owners(
-    tables: list[SourceTable], columns: list[str], shared: set[str], usage: QueryUsage
-) -> list[SourceTable]:
-    """The tables of a query that spans several: those that alone have one of its columns.
-
-    Only the columns in `shared` may come from several of them.
-    """
-    having = [[table for table in tables if column in table.columns] for column in columns]
-    owners = [table for table in tables if [table] in having]
-    counts = {column: sum(column in table.columns for table in owners) for column in columns}
-    if any(count == 0 or (count > 1 and column not in shared) for column, count in counts.items()):
-        names = ", ".join(f"source.{table.name}" for table in tables if table.columns & set(columns))
-        choice = _choice(f"all tables (or write one of {names} for each `source`)", usage, f"source.{ALL}")
-        raise Ambiguous(f"no table has all of the columns {', '.join(columns)}", [choice])
-    return [_with_values(table, columns) for table in owners]
+def _distinctive(columns: set[str], imports: Sequence[ImportedTable]) -> set[str]:
+    """Unrelated tables share the headings of times and devices, so other columns take precedence."""
+    times = set()
+    devices = set()
+    for table in imports:
+        for at, heading in enumerate(table.headings()):
+            if at in table.layout.time:
+                times.add(heading.lower())
+            elif at == table.layout.device:
+                devices.add(heading.lower())
+    return (columns - times - devices) or (columns - times) or columns
 
 
-def _with_values(table: SourceTable, columns: list[str]) -> SourceTable:
-    """Leave out the live records that have none of the fields that the query reads."""
-    fields = sorted(table.columns.intersection(columns) - {"device", "kind", "t_event"})
-    if table.name != LIVE or not fields:
+def _with_values(table: SourceTable, columns: set[str]) -> SourceTable:
+    """Leave out the live records that have none of these fields."""
+    if table.name != LIVE:
         return table
-    has_value = " OR ".join(f"{quoted(name)} IS NOT NULL" for name in fields)
+    has_value = " OR ".join(f"{quoted(name)} IS NOT NULL" for name in sorted(table.columns & columns))
     return table._replace(selects=[f"SELECT * FROM ({_union([table])}) WHERE {has_value}"])
 
 
@@ -199,15 +145,3 @@ def _identifier(device: str) -> str:
     ('site_1', '_007')
     """
     return re.sub(r"\W|^(?=\d)", "_", device.lower())
-
-
-def _nodes(tree: Any) -> Iterator[dict[str, Any]]:
-    """The nodes of a syntax tree, without the tests for NULL, which choose no table."""
-    if isinstance(tree, dict):
-        if tree.get("type") in ("OPERATOR_IS_NULL", "OPERATOR_IS_NOT_NULL"):
-            return
-        yield tree
-        tree = list(tree.values())
-    if isinstance(tree, list):
-        for child in tree:
-            yield from _nodes(child)

@@ -29,7 +29,6 @@ _BEFORE_COLUMNS = ("select", "where", "by")
 _BEFORE_ITEMS = ("select", "distinct", "by", ",", ".")
 _ARITHMETIC = ("*", "/", "//", "+", "-", "<", "<=", ">", ">=", "between")
 _EQUALITY = ("=", "==", "!=", "<>", "in")
-_AFTER_ITEMS = (",", "from", "order", "having", "limit", ";")
 _CHOOSING = ("case", "if", "nullif", "least", "greatest")
 _OPERATOR_FUNCTIONS = ("add", "subtract", "multiply", "divide", "fdiv")
 
@@ -37,10 +36,8 @@ _OPERATOR_FUNCTIONS = ("add", "subtract", "multiply", "divide", "fdiv")
 class QueryUsage:
     """The names, string constants and function calls of a query."""
 
-    def __init__(self, query: str, written: str = "") -> None:
+    def __init__(self, query: str) -> None:
         self.query = query
-        self.written = written or query
-        """The query as the user wrote it, with its comments."""
         self._tokens = list(_tokens(query))
         self.names = {token.text for token in self._tokens if token.kind == "name"}
         self.strings = {token.text for token in self._tokens if token.kind == "string"}
@@ -57,43 +54,6 @@ class QueryUsage:
     def source_tables(self) -> list[str]:
         """Each NAME of a table `source.NAME`, and the empty name if the query reads `source` itself."""
         return sorted({self._name_after_dot(at) for at in self._places_of("source")})
-
-    def with_source(self, view: str) -> str:
-        """The query with another view in place of `source`.
-
-        >>> QueryUsage("select source.a, source from source s").with_source("source.hive")
-        'select "hive".a, source from source.hive s'
-        """
-        texts = [text for kind, text in _raw_tokens(self.query) if kind != "comment"]
-        places = list(self._places_of("source"))
-        for at, token in enumerate(self._tokens):
-            if at in places and not self._name_after_dot(at):
-                texts[at] = texts[at].replace(texts[at].strip(), view)
-            elif at not in places and token == _Token("name", "source") and self._name_after_dot(at):
-                texts[at] = f'"{view.removeprefix("source.")}"'
-        return "".join(texts)
-
-    def filtered(self, condition: str) -> str:
-        """The query over only those rows of `source` and `readings` that meet a condition.
-
-        >>> QueryUsage("select hive.a from source.hive").filtered("b")
-        'select hive.a from (from source.hive where b) "hive"'
-        """
-        texts = [text for kind, text in _raw_tokens(self.query) if kind != "comment"]
-        places = [*self._places_of("source"), *self._places_of("readings")]
-        qualifiers = {
-            token.text
-            for at, token in enumerate(self._tokens)
-            if at not in places and self._name_after_dot(at)
-        }
-        for at in places:
-            last = at + 2 if self._name_after_dot(at) else at
-            name = self._tokens[last].text
-            texts[at] = f"(from {texts[at]}"
-            texts[last] = f"{texts[last].rstrip()} where {condition}) "
-            if name in qualifiers:
-                texts[last] += f'"{name}" '
-        return "".join(texts).strip()
 
     def adds_up(self) -> bool:
         """Whether the query has a count or a sum that a repeated row would change."""
@@ -196,22 +156,6 @@ class QueryUsage:
             or (one.text in _EQUALITY and other.text == column)
             for one, other in pairwise(self._tokens)
         )
-
-    def only_lists_or_matches(self, column: str) -> bool:
-        """Whether a column is only selected, grouped by, or tested for equality with string constants.
-
-        >>> [QueryUsage(f"select a, a {test} 'x'").only_lists_or_matches("a") for test in ("=", "like")]
-        [True, False]
-        """
-        tokens = [*self._tokens, *[_Token("other", ";")] * 3]
-        for at, token in enumerate(tokens):
-            if token == _Token("name", column):
-                following, first, second = tokens[at + 1 : at + 4]
-                operand = second if first == _OPEN else first
-                is_listed = tokens[at - 1].text in _BEFORE_ITEMS and following.text in _AFTER_ITEMS
-                if not is_listed and not (following.text in _EQUALITY and operand.kind == "string"):
-                    return False
-        return "natural" not in self.names and _Token("other", "||") not in tokens
 
     def may_select_all(self) -> bool:
         """Whether the query may read columns that it does not name. `count(*)` reads none."""

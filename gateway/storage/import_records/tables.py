@@ -53,8 +53,6 @@ class ImportedTable(msgspec.Struct, omit_defaults=True):
     """The kinds that a job may select from a log's columns of numbers, and the fields that hold them."""
     first_s: float = inf
     last_s: float = 0.0
-    directions: tuple[str, ...] = ()
-    """The kinds whose values look like directions, although their names do not."""
 
     def headings(self) -> list[str]:
         """A distinct name for each column."""
@@ -108,7 +106,6 @@ def merged(tables: Iterable[ImportedTable]) -> tuple[ImportedTable, ...]:
             devices=earlier.devices | table.devices | earlier.devices,
             kinds=table.kinds | earlier.kinds,
             event_kinds=table.event_kinds | earlier.event_kinds,
-            directions=tuple(sorted({*table.directions, *earlier.directions})),
             first_s=min(table.first_s, earlier.first_s),
             last_s=max(table.last_s, earlier.last_s),
         )

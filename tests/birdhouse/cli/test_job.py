@@ -87,7 +87,7 @@ def test_a_result_is_printed() -> None:
     [
         ('Observations().key("devise")', 2, "no record has the field 'devise' (did you mean 'device'?)"),
         ('Observations().key("device").value("valeu")', 2, "(did you mean 'value'?)"),
-        ('Observations("temperatur").key("device")', 2, "the input has 'temperature'"),
+        ('Observations("temperatur").key("device")', 0, "kinds such as 'temperature'"),
     ],
 )
 def test_a_misspelled_name_is_pointed_out(query: str, exit_code: int, hint: str) -> None:

@@ -2,16 +2,11 @@
 
 import re
 import shlex
-from itertools import accumulate
-from random import Random
 
 import pytest
 from typer.testing import CliRunner
 
 from birdhouse.cli import app
-from gateway.mapreduce.executors.local import run_local
-from gateway.mapreduce.jobs import ready_made
-from gateway.mapreduce.output.unnamed_directions import wraps_around
 
 pytestmark = pytest.mark.integration
 
@@ -30,8 +25,6 @@ def table(tmp_path, heading, cells):
 @pytest.mark.parametrize(
     ("job", "cells", "answers"),
     [
-        ("hourly", [340, 40], [10, 190]),
-        ("hourly", ["NW", "---", "E"], [22.5]),
         ("percentiles --set q=95 --set window=1h", [0, 200], [190]),
     ],
 )
@@ -62,25 +55,6 @@ def test_a_table_without_a_header_gets_its_own_column_numbers(tmp_path):
     assert "t_event=2,value=4" in run(["job", "run", "hourly", "--input", str(path)]).stderr
 
 
-@pytest.mark.parametrize("name", ["har_dir", "harDir", "heading"])
-def test_a_suggestive_name_needs_no_crossing_of_north(name):
-    series = ([90, 100, 250], [1, 2, 1], [90, 700])
-    assert [wraps_around(name, [values]) for values in series] == [True, False, False]
-
-
-def test_only_a_vane_wraps_around():
-    rng = Random(1)
-    walk = list(accumulate(rng.gauss(0, 20) for _ in range(2000)))
-    series = {
-        "vane": [value % 360 for value in walk],
-        "light": [abs(value % 720 - 360) for value in walk],
-        "noise": [rng.uniform(0, 360) for _ in walk],
-        "load": [rng.choice([5, 5, 350, 350, rng.uniform(5, 350)]) for _ in walk],
-        "counter": [7 * step % 360 for step in range(2000)],
-    }
-    assert [name for name, values in series.items() if wraps_around("x", [values])] == ["vane"]
-
-
 def test_a_short_name_does_not_join_unknown_units(tmp_path):
     for unit in ("FTU", "XYZ"):
         (tmp_path / f"{unit}.csv").write_text(f"time,Haze ({unit}),temp\n2025-05-01T10:00Z,1,2\n")
@@ -99,16 +73,6 @@ def test_an_upper_heading_may_be_wider_than_the_lower_one(tmp_path):
     path.write_text("\n".join([*lines, "2025-05-01 10:10   8.2      800\n"]))
     result = run(["job", "run", "resample", "--input", str(path), "--set", "value=Hi Solar Rad."])
     assert result.stdout.endswith(",750.0\n")
-
-
-@pytest.mark.parametrize(("job", "column"), [("hourly", "mean"), ("resample", "value")])
-@pytest.mark.parametrize(
-    ("kind", "cells", "mean"),
-    [("mast_dir", [340, 20], None), ("rad_dir", [340, 20], 180), ("dir", [1, 2], 1.5)],
-)
-def test_a_series_that_was_not_sampled_is_judged_by_its_row(tmp_path, job, column, kind, cells, mean):
-    result = run_local(ready_made(job, {"kind": kind}), [tmp_path / table(tmp_path, kind, cells)])
-    assert [row[column] for _, row in result.rows()] == [mean]
 
 
 @pytest.mark.parametrize(
@@ -131,20 +95,24 @@ def yearless(tmp_path, job, pattern, cells):
 @pytest.mark.parametrize(
     ("pattern", "cells", "days"),
     [
-        ("%d.%m. %H:%M", ["01.05. 10:00", "02.05. 10:00"], ["2023-05-01", "2023-05-02"]),
-        ("%b %d %H:%M", ["Dec 31 23:00", "Feb 29 01:00"], ["2023-12-31", "2024-02-29"]),
-        ("%b %d %H:%M from 2023-01", ["Jan  1 01:00", "Dec 31 23:00"], ["2023-12-31", "2024-01-01"]),
-        ("%j %H:%M", ["059 10:00", "060 10:00"], ["2023-02-28", "2023-03-01"]),
-        ("%d %H:%M", ["03 10:00", "04 10:00"], ["2023-01-03", "2023-01-04"]),
+        ("%d.%m. %H:%M from 2023-01", ["01.05. 10:00", "02.05. 10:00"], ["2023-05-01", "2023-05-02"]),
+        ("%b %d %H:%M from 2023-12", ["Dec 31 23:00", "Feb 29 01:00"], ["2023-12-31", "2024-02-29"]),
+        ("%b %d %H:%M from 2023-12", ["Jan  1 01:00", "Dec 31 23:00"], ["2023-12-31", "2024-01-01"]),
+        ("%j %H:%M from 2023-01", ["059 10:00", "060 10:00"], ["2023-02-28", "2023-03-01"]),
+        ("%d %H:%M", ["03 10:00", "04 10:00"], ["1900-01-03", "1900-01-04"]),
     ],
 )
-def test_windows_ask_for_a_missing_year(tmp_path, pattern, cells, days):
-    refusal = yearless(tmp_path, "resample", pattern, cells)
-    assert refusal.exit_code == 2
-    command = next(line for line in refusal.stderr.splitlines() if line.startswith("  birdhouse"))
-    result = run(shlex.split(re.sub(r"from \d{4}", "from 2023", command))[1:])
+def test_windows_are_in_the_stated_year_or_in_1900(tmp_path, pattern, cells, days):
+    result = yearless(tmp_path, "resample", pattern, cells)
+    assert ("warning[year-guessed]" in result.stderr) == ("from" not in pattern)
     dates = re.findall(r"\d{4}-\d\d-\d\d", result.stdout)
     assert [dates[0], dates[-1]] == days
+
+
+def test_dates_that_do_not_fit_the_first_month_get_a_warning(tmp_path):
+    result = yearless(tmp_path, "resample", "%b %d %H:%M from 2023-01", ["Dec 31 23:00", "Jan 01 23:00"])
+    assert result.exit_code == 0
+    assert "dates start again" in result.stderr
 
 
 def test_a_job_by_hour_of_the_day_needs_no_year(tmp_path):
@@ -165,31 +133,14 @@ def test_a_job_by_hour_of_the_day_needs_no_year(tmp_path):
     [
         ("job sql 'select hour(time), month(time) from readings' --input", "10,5"),
         ("job sql 'select hour(time), month(time) from source' --timezone Europe/Berlin --input", "10,5"),
-        ("job run count --input", ",1"),
-        ("job sql 'select dayname(time) from readings' --input", None),
-        ("job sql 'select count(*) from source where isodow(time) > 5' --input", None),
-        ("job sql 'select count(*) from readings' --since 2024-01-01 --until 2024-12-01 --input", None),
-        ("job sql 'select count(*) from readings where isodow(time) = 3' --input", None),
-        ("job sql 'select count(*) from readings where year(time) = 2023' --input", None),
-        ("job sql 'select count(*) from source where year(time) = year(now())' --input", None),
-        ("job run weekdays.py --input", None),
-        ("job run count --set since=2024-01-01 --input", None),
-        ("job run nearest --set left=power --set right=light --input", None),
-        ("job run join --set events=power --set readings=light --input", None),
+        ("job sql 'select year(time) from readings' --input", "1900"),
+        ("job sql 'select count(*) from readings' --since 2024-01-01 --input", "0"),
+        ("job run nearest --set left=power --set right=light --input", "0.0"),
     ],
 )
-def test_only_a_result_that_depends_on_the_year_asks_for_it(tmp_path, monkeypatch, command, expected):
+def test_a_missing_year_gets_one_warning(tmp_path, monkeypatch, command, expected):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "log.csv").write_text("time,power,light\nMay 01 10:00,5,7\n")
-    (tmp_path / "weekdays.py").write_text(
-        "from gateway.mapreduce import Observations\n"
-        "job = Observations('power').map(lambda r: [(r.t_event // 86400 % 7, 1)], lambda k, v: sum(v))"
-    )
     result = run([*shlex.split(command), "log.csv", "--time-format", "%b %d %H:%M"])
-    if expected:
-        assert result.stdout.endswith(f"{expected}\n"), result.output
-        return
-    assert result.exit_code == 2
-    assert "the times have no year" in result.stderr
-    offered = next(line for line in result.stderr.splitlines() if line.startswith("  birdhouse"))
-    assert run(shlex.split(re.sub(r"from \d{4}", "from 2024", offered))[1:]).exit_code == 0
+    assert result.stdout.endswith(f"{expected}\n"), result.output
+    assert result.stderr.count("--time-format '%b %d %H:%M from YYYY-MM'") == 1

@@ -481,9 +481,9 @@ def test_an_export_and_its_import_know_that_times_end_intervals(service, tmp_pat
         settings |= {"how": "integral", "window": "1d", "kind": heading, "device": device}
         source = ready_made("resample", settings)
         result = run_local(source, paths) if paths else run_deployed(gateway, source)[1]
+        assert ("interval-ends" in result.facts.format_warnings) == ("interval_end" not in settings)
         return [row["value"] for _, row in result.rows()]
 
     for device, paths in [(meter, [table]), (meter, []), (copy, [exported]), (copy, [])]:
-        with pytest.raises(InputError, match="interval_end=30min" if paths else "interval_end="):
-            integrals(device, paths)
+        assert integrals(device, paths) != [3]
         assert integrals(device, paths, interval_end="30min") == [3]

@@ -8,24 +8,17 @@ import pytest
 from gateway.delivery.routing.routes import Route, Table
 from gateway.devices.registry import Registry
 from gateway.imports.client import usual_rows
-from gateway.mapreduce.api.job_runs import run
 from gateway.mapreduce.compute import map_attempt
 from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
-from gateway.mapreduce.model.directions import about_empty_mean
-from gateway.mapreduce.model.facts import Facts
 from gateway.mapreduce.model.job import JobSource, with_table
-from gateway.mapreduce.model.job_input import with_imported
-from gateway.mapreduce.model.job_loading import load
-from gateway.mapreduce.output.unnamed_directions import check_stored_mean
 from gateway.observations.formats.decoder import Decoder
 from gateway.observations.formats.source import Source
 from gateway.observations.readings import json_value
 from tests.gateway.imports.client.list_store import Store, rows_of, written
 from tests.gateway.mapreduce.scene import IMPORT
 from underlay.data.tables.options import TableOptions
-from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration
 
@@ -34,6 +27,8 @@ CELLS = [10, "", "unavailable", 20, "MM", 30, -999, 40, 50]
 ROWS = [f"2025-01-10T0{hour}:00Z,{cell}" for hour, cell in enumerate(CELLS)]
 WIDE = "time,power,level,note\n" + "".join(f"{row},1.5,dry\n" for row in ROWS)
 LONG = "time,value,kind\n" + "".join(f"{row},power\n" for row in ROWS if not row.endswith(","))
+EMPTY_ROW = WIDE.replace(",note", "").replace(",dry", "").replace("unavailable,1.5", ",")
+ONE_COLUMN = "time,power\n" + "".join(f"{row.removesuffix('MM')}\n" for row in ROWS if not row.endswith(","))
 INTEGRAL = {"how": "integral", "window": "1d"}
 OWN_CODE = """job = (Observations("power").where(lambda r: r.value > 0).value(lambda r: r.value / 10)
     .key("device").window("1d").aggregate(i=Integral()))"""
@@ -81,7 +76,16 @@ def assert_ends_with(rows, expected):
 
 
 @pytest.mark.parametrize("by_columns", [False, True])
-@pytest.mark.parametrize(("table", "jobs"), [(WIDE, JOBS + WIDE_JOBS), (LONG, JOBS)], ids=["wide", "long"])
+@pytest.mark.parametrize(
+    ("table", "jobs"),
+    [
+        (WIDE, JOBS + WIDE_JOBS),
+        (LONG, JOBS),
+        (EMPTY_ROW, JOBS + WIDE_JOBS[1:]),
+        (ONE_COLUMN, JOBS + WIDE_JOBS[1:]),
+    ],
+    ids=["wide", "long", "an empty row", "one column"],
+)
 def test_a_file_its_import_and_their_export_agree(store, monkeypatch, table, jobs, by_columns):
     if by_columns:
         monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
@@ -111,12 +115,10 @@ def test_times_that_end_intervals_need_their_length(store):
     rows = "".join(f"12345678901,2,2025-03-{time}Z\n" for time in ("01T23:00", "01T23:30", "02T00:00"))
     path = Path(written("Account,Load (kW),Interval End Time\n" + rows))
     store.add(path)
-    with pytest.raises(InputError, match="--set interval_end=30min"):
-        run_local(ready_made("resample", INTEGRAL), [path])
-    with pytest.raises(InputError, match="--set interval_end=30min"):
-        run_local(ready_made("resample", {"how": "sum"}), [path])
-    with pytest.raises(InputError, match="--set interval_end="):
-        load(with_imported(ready_made("resample", INTEGRAL), store.tables))
+    for settings in (INTEGRAL, {"how": "sum"}):
+        source = ready_made("resample", settings)
+        assert "interval_end=30min" in run_local(source, [path]).facts.format_warnings["interval-ends"].hint
+        assert "interval-ends" in store.result(source).facts.format_warnings
     source = ready_made("resample", INTEGRAL | {"interval_end": "30min"})
     assert_ends_with(rows_of(run_local(source, [path])), (3, 3, 1.5 / 24))
     assert_ends_with(stored_rows(store, source), (3, 3, 1.5 / 24))
@@ -136,21 +138,3 @@ def test_a_gap_reaches_only_stores_and_keeps_the_latest_reading():
     table = Table(msgspec.convert(routes, tuple[Route, ...]), webhooks=["phone"], gateways=["hub"])
     assert {route.to for route in table.match(gap, 50, 0)} == {"store", "hub"}
     assert [len(table.match_alerts(observation, 50, 0)) for observation in (reading, gap)] == [1, 0]
-
-
-def test_an_unnamed_direction_has_no_plain_mean_on_any_route(store):
-    path = Path(written("time,DD,power\n2025-05-01T10:00Z,340,1\n2025-05-01T10:10Z,40,2\n"))
-    store.add(path)
-    source = ready_made("hourly", {"kind": "*"})
-    results = [run(source, "local", [file]).result for file in (path, exported(store))]
-    for result in (*results, store.result(source)):
-        assert {key[1]: row["mean"] for key, row in result.rows()} == {"dd": None, "power": 1.5}
-    for choice in ({"kind": "DD"}, {"value": "DD"}):
-        assert_ends_with(store.job(ready_made("resample", choice)), (2, None))
-        assert_ends_with(store.job(ready_made("resample", choice | {"how": "mean"})), (2, 190))
-        with pytest.raises(InputError, match="wraps around"):
-            run(ready_made("resample", choice), "local", [exported(store)])
-    source = ready_made("hourly", {"kind": "dd"})
-    facts = Facts(suspect_series={about_empty_mean("kind=dd"): 1})  # `Store` drops the reducer's warnings
-    with pytest.raises(InputError, match="wraps around"):
-        check_stored_mean(source, msgspec.structs.replace(store.result(source), facts=facts))

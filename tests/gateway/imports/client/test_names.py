@@ -1,7 +1,6 @@
 """A name means the same readings in a file, in the store after its import, and in the store's exports."""
 
 import json
-from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -95,17 +94,22 @@ def test_a_value_of_an_export_is_converted_like_its_kind(imports):
     assert figures(hourly(written("".join(lines), "a.ndjson"), value="power").result.rows()) == [(2, 750)]
 
 
-@pytest.mark.parametrize(("parameter", "listed"), [("kind", "level"), ("value", "level"), ("device", "Site")])
-def test_an_unknown_name_is_an_error_that_lists_the_known_ones(imports, parameter, listed):
+@pytest.mark.parametrize("parameters", [{"kind": "wind"}, {"kind": "level", "device": "b"}, {}])
+def test_a_series_without_readings_gets_a_warning_with_the_known_names(imports, rows_of, parameters):
+    imports.add(written(long("level")))
+    for paths in ([], ["a.csv"], [exported(imports.records, "ndjson")]):
+        outcome = job_runs.run(ready_made("hourly", parameters), "local" if paths else "birdhouse", paths)
+        assert not outcome.result.row_count
+        (warning,) = (warning for warning in outcome.diagnostics if warning.code == "no-matching-records")
+        assert all(name in warning.message for name in ("'level'", "'other'", "'a'"))
+        assert rows_of("hourly", *paths, kind="leak", value="litres") == []
+
+
+def test_an_unknown_column_is_an_error_that_lists_the_known_ones(imports, rows_of):
     imports.add(written(wide("level", "temperature")))
-    for path in ("a.csv", exported(imports.records, "ndjson")):
-        with pytest.raises(InputError, match=f"'wind'; the input has .*{listed}"):
-            hourly(path, **{parameter: "wind"})
-    source = ready_made("hourly", {parameter: "wind"})
-    result = job_runs.run_local(source, [Path("a.csv")])
-    with pytest.raises(InputError, match=f"'wind'; the input has .*{listed}"):
-        diagnose(source, (), result, stored=[("level", "Site"), ("temperature", "Site")])
-    assert diagnose(source, (), result, stored=[])
+    for paths in ([], ["a.csv"], [exported(imports.records, "ndjson")]):
+        with pytest.raises(InputError, match=r"'wind'; the input has .*level"):
+            rows_of("hourly", *paths, value="wind")
 
 
 def test_an_empty_period_is_no_error(imports):
@@ -172,24 +176,18 @@ def test_an_offset_without_a_sign_is_a_question(imports):
 
 
 @pytest.mark.parametrize("paths", [[], ["a.csv"]])
-def test_camtrap_levels_are_kept_but_not_added_up(imports, rows_of, paths):
+def test_camtrap_totals_in_sql_get_a_warning(imports, paths):
     header = "deploymentID,eventStart,observationLevel,observationType,scientificName,count\n"
     levels = enumerate(["event", "media", "media"])
     imports.add(
         written(header + "".join(f"a,2025-05-01T05:0{n}Z,{level},animal,fox,1\n" for n, level in levels))
     )
-    assert answer("select count(*) from source where observationLevel = 'media'", *paths)[1] == [(2,)]
-    assert answer("select count(distinct scientificName) from source", *paths)[1] == [(1,)]
-    assert answer("select count(*) from source group by eventStart", *paths)[1] == [(1,)] * 3
-    for query in ("select sum(count) from source", "select count(*) from readings"):
-        with pytest.raises(InputError, match="too high") as raised:
-            answer(query, *paths)
-        assert answer(raised.value.choices[0].replaces_job[1], *paths)[1][0][-1] == 1
-    for job, parameters in [("count", {"sum": "count"}), ("hourly", {"kind": "count"})]:
-        with pytest.raises(InputError, match="by=device,observationLevel"):
-            rows_of(job, *paths, **parameters)
-        assert [row["n"] for _, row in rows_of(job, *paths, by="device,observationLevel", **parameters)] == [
-            1,
-            2,
-        ]
-    assert rows_of("count", *paths, since="2025-05-01T05:01Z") == [(("a",), {"n": 2})]
+    for query, total, warns in [
+        ("select count(*) from source where observationLevel = 'media'", 2, False),
+        ("select count(distinct scientificName) from source", 1, False),
+        ("select sum(count) from source", 3, True),
+        ("select count(*) from readings", 3, True),
+    ]:
+        outcome = job_sql.run_sql(query, paths, TableOptions(), at="store")
+        assert list(outcome.result.table().rows) == [(total,)]
+        assert ("mixed-levels" in [warning.code for warning in outcome.diagnostics]) == warns

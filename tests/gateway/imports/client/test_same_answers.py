@@ -8,7 +8,6 @@ import duckdb
 import msgspec
 import pytest
 
-from birdhouse.cli.choices import with_commands
 from edge.observation import Observation, ObservationId
 from gateway.mapreduce.api import job_sql
 from gateway.mapreduce.executors.local import run_local
@@ -308,33 +307,24 @@ YARD = "time,temperature,wind\n2024-05-01T10:00Z,14,3\n2024-05-01T11:00Z,16,5\n"
 
 
 @pytest.mark.parametrize(
-    ("query", "asks"),
+    ("query", "rows", "warns"),
     [
-        ("select avg(temperature) as wind, max(weight) from source order by wind", False),
-        ("with t as (from source) select count(*), avg(s.temperature), max(s.weight) from t s", False),
-        ("select weight from source where temperature > (select avg(temperature) from source)", False),
-        ("select avg(temperature) from source where device = 'hive'", False),
-        ("pivot (select weight, temperature from source) on temperature using max(weight)", False),
-        ("select avg(source.temperature) as t, count(distinct device) from source", True),
-        ("select count(*) from source", True),
-        ("select sum(value) from source", True),
-        ("from source", True),
-        ("select avg(temperature) from source where device is not null", True),
+        ("select min(temperature) from source", [(14,)], True),
+        ("select min(temperature), min(weight) from source", [(14, 40)], True),
+        ("select min(temperature), min(weight) from source group by device", [(14, None), (34, 40)], True),
+        ("select count(*) from source where temperature < 15 or weight < 41", [(2,)], True),
+        ("select count(*) from source", [(4,)], True),
+        ("select count(time) as wind, max(weight) from source order by wind", [(2, 41)], False),
+        ("select min(temperature) from source.hive", [(34,)], False),
+        ("select count(*), max(weight) from source.all", [(4, 41)], False),
     ],
 )
-def test_an_unrelated_import_changes_no_answer(store, query, asks):
+def test_source_unites_the_tables_with_any_of_the_columns(store, query, rows, warns):
     store.add(written(HIVE, "hive.csv"))
-    before = answer(query)
     store.add(written(YARD, "yard.csv"))
-    if asks:
-        with pytest.raises(InputError, match="unrelated tables") as raised:
-            answer(query + " -- why")
-        message = with_commands(raised.value, ["job", "sql", query + " -- why", "--dir", "st"])
-        commands = [shlex.split(line) for line in message.splitlines()[2::2]]
-        assert all(words[4:] == ["--dir", "st"] for words in commands)
-        query, *others = (words[3] for words in commands)
-        assert all(answer(other)[1] for other in others)
-    assert answer(query) == before
+    outcome = job_sql.run_sql(query, (), TableOptions(), at="store")
+    assert sorted(outcome.result.table().rows) == rows
+    assert any("source.hive, source.yard" in warning.message for warning in outcome.diagnostics) == warns
 
 
 def test_a_query_may_span_tables_and_the_outcome_names_them(store):
@@ -345,7 +335,5 @@ def test_a_query_may_span_tables_and_the_outcome_names_them(store):
     outcome = job_sql.run_sql("select max(weight), sum(wind) from source", (), TableOptions(), at="store")
     assert list(outcome.result.table().rows) == [(41, 16)]
     assert outcome.columns == "from source.hive, source.yard (2 devices: yard, another)"
-    with pytest.raises(InputError, match="no table has all"):
-        answer("select avg(temperature), max(weight), max(wind) from source")
     joined = "select avg(hive.temperature - yard.temperature) from source.hive join source.yard using (time)"
     assert answer(joined)[1] == [(20,)]

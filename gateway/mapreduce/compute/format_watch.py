@@ -1,0 +1,100 @@
+"""Finds what the format of a map task's input says against the job's result. It never calls the job's code.
+
+Tasks report this, so that it reaches every client, also one that cannot see the files.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from fnmatch import fnmatchcase
+from typing import cast
+
+from msgspec.structs import replace
+
+from gateway import rules
+from gateway.mapreduce.aggregates import Count, Sum
+from gateway.mapreduce.compute.files import blocks_of, records_of_file
+from gateway.mapreduce.compute.scratch import Scratch
+from gateway.mapreduce.model.directions import about_degrees
+from gateway.mapreduce.model.facts import Facts
+from gateway.mapreduce.model.inputs import FileSplit
+from gateway.mapreduce.model.intervals import about_interval_ends
+from gateway.mapreduce.model.job import Job
+from gateway.mapreduce.model.levels import LEVELS, level_column
+from gateway.mapreduce.model.operators import Grouping
+from gateway.mapreduce.model.records import Record
+from gateway.mapreduce.model.split_file import observations_in
+from gateway.mapreduce.model.stored.lookups import Lookups
+from gateway.mapreduce.model.stored.stored_view import StoredView
+from underlay.data.rules import YEAR_GUESSED
+from underlay.data.tables.columns.event_logs import EVENT_KIND
+from underlay.data.tables.columns.views import Wanted
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.opening.blocks import text_blocks
+
+_LEVEL_NAME = re.compile(rb"observation[ _]?level")
+_REPORTED_CODES = (YEAR_GUESSED.code, rules.INTERVAL_ENDS.code)
+
+
+def with_format_facts(
+    facts: Facts, split: FileSplit | str, job: Job, wanted: Wanted, view: StoredView, scratch: Scratch
+) -> Facts:
+    """Add the warnings and observation levels of some files, or of a scratch file of stored readings."""
+    warnings = list(about_degrees(job, facts.units))
+    if isinstance(split, str):
+        if wanted.holds_until_next and job.imported.selects_interval_ends(wanted):
+            warnings.append(about_interval_ends())
+        levels = _stored_levels(split, job, view, scratch)
+    else:
+        for layout in filter(None, (file.layout for file in split.files)):
+            warnings += [warning for warning in layout.diagnostics if warning.code in _REPORTED_CODES]
+        levels = _levels_in_files(split, job, wanted)
+    if _may_add_up_levels(job, wanted):  # only then is the split read again
+        facts = replace(facts, added_levels=tuple(sorted(set(LEVELS).intersection(levels))))
+    return replace(facts, format_warnings={warning.code: warning for warning in warnings})
+
+
+def _may_add_up_levels(job: Job, wanted: Wanted) -> bool:
+    if not isinstance(job.operator, Grouping) or level_column([*wanted.columns, *wanted.words]):
+        return False
+    return any(isinstance(column.aggregate, Count | Sum) for column in job.operator.columns)
+
+
+def _levels_in_files(split: FileSplit, job: Job, wanted: Wanted) -> Iterator[str]:
+    for file in split.files:
+        layout = file.layout
+        if layout is None:
+            continue
+        column = level_column(layout.names)
+        if column or _may_export_levels(file, layout, job):
+            records = records_of_file(file, job.source, lookups=Lookups(wanted))
+            for record in cast("Iterator[Record]", records):
+                yield _level_of(record, column)
+
+
+def _may_export_levels(file: FileSplit, layout: Layout, job: Job) -> bool:
+    """Search an export's text, which is much faster than decoding its payloads."""
+    if not layout.has_payloads or not fnmatchcase(EVENT_KIND, job.source.kind):
+        return False
+    if layout.native:
+        blocks = text_blocks(file.file, layout, file.start, file.end, file.line)
+    else:
+        blocks = blocks_of(file)
+    return any(_LEVEL_NAME.search(data.lower()) for _, data in blocks)
+
+
+def _stored_levels(name: str, job: Job, view: StoredView, scratch: Scratch) -> Iterator[str]:
+    pattern = job.source.kind
+    aliased = {alias.kind for alias in job.imported.kinds if alias.name == pattern}
+    kinds = [kind for kind in job.imported.level_kinds if kind in aliased or fnmatchcase(kind, pattern)]
+    if not kinds:
+        return
+    with scratch.reading(name) as file:
+        events = (observation for observation in observations_in(file) if observation.kind in kinds)
+        for record in view.selected(events, job.source.takes()):
+            yield _level_of(record)
+
+
+def _level_of(record: Record, column: str = "") -> str:
+    return str(record.fields.get(column or level_column(map(str, record.fields))))
