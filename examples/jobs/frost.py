@@ -8,5 +8,6 @@ from gateway.mapreduce import Count, Job, Min, Observations
 
 
 def job(below: float = 0.0) -> Job:
-    freezing = Observations("temperature", units="convert").where(lambda record: record.value < below)
+    temperatures = Observations("temperature", units="convert", records="readings")
+    freezing = temperatures.where(lambda record: record.value < below)
     return freezing.key("device").window("1d").aggregate(readings=Count(), coldest=Min())

@@ -18,7 +18,6 @@ from gateway.mapreduce.jobs import names, ready_made
 from gateway.mapreduce.model.job import IMPORTED_PARAMETER
 from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.model.objects import object_source
-from tests.gateway.imports.client.list_store import LEVELS_TABLE
 from tests.matrix.servers import Servers
 from underlay.errors import BirdhouseError
 
@@ -99,6 +98,8 @@ def test_rewriting_a_job_changes_no_result(data, tmp_path, case):
         "plain": f"def f(r): return {plain}",
         "moved": f"from moved_{case} import f",
         "computed": f"def f(r): return {body.format(f'{column.upper()!r}.lower()')}",
+        "other_object": "class Site: kind = value = 1\n"
+        f"def f(r, site=Site): return site.kind and site.value and ({plain})",
         "logged": f"def f(r):\n    print(r.kind, r.value, r.device, r.fields['sky'])\n    return {plain}",
     }
     path = tmp_path / "job.py"
@@ -106,6 +107,19 @@ def test_rewriting_a_job_changes_no_result(data, tmp_path, case):
         path.write_text(f"from birdhouse import Mean, Observations, Sum\n{function}\njob = {job}\n")
         for file_or_object in (str(path), runpy.run_path(str(path))["job"]):
             assert [row["x"] for row in rows_of(file_or_object, data)] == [expected], form
+
+
+@pytest.mark.parametrize("data", ["file", "store"], indirect=True)
+@pytest.mark.parametrize(("records", "expected"), [("rows", 130), ("readings", 260)])
+def test_a_job_states_rows_or_readings(data, tmp_path, records, expected):
+    path = tmp_path / "job.py"
+    for condition in ("1", "r.kind", "getattr(r, 'kind')"):
+        path.write_text(
+            "from birdhouse import Observations, Sum\n"
+            f"def f(r): return {condition} and r.fields.get('humidity')\n"
+            f"job = Observations(records={records!r}).value(f).aggregate(x=Sum())\n"
+        )
+        assert [row["x"] for row in rows_of(str(path), data)] == [expected], condition
 
 
 POND = "time,device,Water Temp (°F),depth\n2024-05-01T00:00:00Z,p,50,3\n2024-05-01T01:00:00Z,p,68,4\n"
@@ -254,15 +268,6 @@ def test_a_computed_kind_needs_no_help_from_the_client(store, tmp_path, monkeypa
     path = tmp_path / "job.py"
     path.write_text(f"{HEAD}job = {job}\n")
     assert [row["x"] for row in rows_after_advice(path, store)] == [expected]
-
-
-def test_a_gateway_refuses_a_total_of_two_levels(modules):
-    path = modules / "observations.csv"
-    path.write_text(LEVELS_TABLE)
-    with closing(Servers("off")) as servers:
-        birdhouse.import_files(path, servers.service.folder)
-        with pytest.raises(BirdhouseError, match="by=device,observationLevel"):
-            birdhouse.query("count", servers.service.folder)
 
 
 def test_sql_keeps_the_units_of_imported_tables(store):

@@ -7,7 +7,10 @@ adds floats passes although its last digits depend on the splits (`Sum` is exact
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from copy import copy, deepcopy
+from functools import partial
 from typing import Any
 
 from gateway.mapreduce.aggregates import is_built_in
@@ -16,44 +19,82 @@ from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.operators import (
     Functions,
     Grouping,
+    Mapper,
+    Operator,
     UserCodeError,
     alike,
     pack_value,
     unpack_value,
 )
 from gateway.mapreduce.model.records import AnyRecord
-from gateway.mapreduce.model.sorted_runs import grouped
+from gateway.mapreduce.model.sorted_runs import Pair, grouped
 
 SAMPLE_RECORDS = 200
 SEED = 1
 
 
-def find_violation(job: Any, records: Iterator[AnyRecord], file: str) -> str:
-    """Describe the first violation that `records` reveal, or return an empty string.
+class Sample:
+    """Keeps what a job computes for its first records, so that the check does not map them again.
 
-    Pass at most `SAMPLE_RECORDS`, since each costs several calls. `file` names the job file in errors.
+    The task must collect its records with `operator`.
     """
-    operator = job.operator or job.does
-    if isinstance(operator, Grouping):
-        built_in = all(is_built_in(column.aggregate) for column in operator.columns)
-        return "" if built_in else _check_aggregates(operator, records)
-    if isinstance(operator, Functions) and operator.combiner is not None:
-        return _check_combiner(operator, records, file)
-    return ""
+
+    def __init__(self, operator: Operator) -> None:
+        self.operator = operator
+        self._records = 0
+        self._pairs: list[Pair] = []
+        self._operands: list[list[Any]] = []
+        """The values of each stateful column."""
+        if isinstance(operator, Functions) and operator.combiner is not None:
+            self.operator = Functions(
+                partial(self._map, operator.mapper), operator.reducer, operator.combiner
+            )
+        elif isinstance(operator, Grouping):
+            self.operator = grouping = copy(operator)
+            grouping.operands = list(operator.operands)
+            for at, column in enumerate(operator.stateful):
+                self._operands.append([])
+                if not is_built_in(column.aggregate):
+                    grouping.operands[at] = partial(_sampled, operator.operands[at], self._operands[at])
+
+    def violation(self, file: str) -> str:
+        """Describe the first violation, or return an empty string. `file` names the job file in errors."""
+        if isinstance(self.operator, Grouping):
+            return _check_aggregates(self.operator, self._operands)
+        if isinstance(self.operator, Functions):
+            return _check_combiner(self.operator, self._pairs, file)
+        return ""
+
+    def _map(self, mapper: Mapper, record: AnyRecord) -> Any:
+        pairs = mapper(record)
+        self._records += 1
+        if pairs is None or self._records > SAMPLE_RECORDS:
+            return pairs
+        return self._kept(pairs)
+
+    def _kept(self, pairs: Iterable[tuple[Any, Any]]) -> Iterator[tuple[Any, Any]]:
+        packed = []
+        for key, value in pairs:
+            yield key, value
+            packed.append((keys.pack(key), pack_value(value)))
+        self._pairs += packed  # not reached for a bad record
 
 
-def _check_aggregates(grouping: Grouping, sample: Iterator[AnyRecord]) -> str:
-    values: list[list[Any]] = [[] for _ in grouping.columns]
-    for record in sample:
-        for column, column_values in zip(grouping.columns, values, strict=True):
-            try:
-                value = column.operand(record)
-                if value is not None:
-                    column.aggregate.add(column.aggregate.zero(), value)
-                    column_values.append(value)
-            except Exception:  # the map task reports bad records
-                continue
-    for column, column_values in zip(grouping.columns, values, strict=True):
+def _sampled(operand: Callable[[Any], Any], values: list[Any], record: AnyRecord) -> Any:
+    value = operand(record)
+    if value is not None and len(values) < SAMPLE_RECORDS:
+        with suppress(TypeError):  # a value that cannot be copied is not checked
+            values.append(deepcopy(value))  # the aggregate may change it
+    return value
+
+
+def _check_aggregates(grouping: Grouping, operands: list[list[Any]]) -> str:
+    for column, values in zip(grouping.stateful, operands, strict=True):
+        column_values = []
+        for value in values:
+            with suppress(Exception):  # the map task reports bad records
+                column.aggregate.add(column.aggregate.zero(), value)
+                column_values.append(value)
         problems = violations(column.aggregate, column_values, SEED) if column_values else []
         if problems:
             return f"the column {column.name} cannot be combined: {problems[0]}"
@@ -69,14 +110,8 @@ def _key_hint(key: bytes, combined: list[bytes]) -> str:
     return ""
 
 
-def _check_combiner(functions: Functions, sample: Iterator[AnyRecord], file: str) -> str:
-    collector = Functions(functions.mapper, functions.reducer).collector()
-    for record in sample:
-        try:
-            collector.take(record)
-        except Exception:  # the map task reports bad records
-            continue
-    for key, values in grouped(collector.drain()):
+def _check_combiner(functions: Functions, pairs: list[Pair], file: str) -> str:
+    for key, values in grouped(sorted(pairs)):
         all_values = list(values)
         if len(all_values) < 2:
             continue

@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, MutableSequence
 from contextlib import contextmanager, suppress
-from itertools import chain, islice
+from itertools import chain
 from math import inf
 from typing import Any, cast
 
@@ -34,10 +34,10 @@ from gateway.mapreduce.columnar.grouping import (
 from gateway.mapreduce.columnar.scan import Wanted, obstacle, scan
 from gateway.mapreduce.columnar.stored import StoredPiece, TakesPieces, scan_stored
 from gateway.mapreduce.columnar.summary import Summarizer, Summary
-from gateway.mapreduce.compute.check import SAMPLE_RECORDS, find_violation
+from gateway.mapreduce.compute.check import Sample
 from gateway.mapreduce.compute.files import OnSkipped, records_of_file
+from gateway.mapreduce.compute.format_watch import with_format_facts
 from gateway.mapreduce.compute.job_globals import JobGlobals
-from gateway.mapreduce.compute.level_watch import level_report
 from gateway.mapreduce.compute.map_output import MapOutput
 from gateway.mapreduce.compute.profiling import Profiler, profiling
 from gateway.mapreduce.compute.requests import SAMPLES_MAX, BadRecord, Mapped, MapRequest
@@ -51,6 +51,7 @@ from gateway.mapreduce.model.inputs import FOLLOWING, TABLES, BadFile, FileSplit
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, target_units, wanted_of
 from gateway.mapreduce.model.keys import BadKey
 from gateway.mapreduce.model.operators import Collector, Grouping, UserCodeError
+from gateway.mapreduce.model.outputs import outputs_of
 from gateway.mapreduce.model.payload_units import Converter, unit_in_name
 from gateway.mapreduce.model.query import TIMED, VALUE, reading
 from gateway.mapreduce.model.records import AnyRecord, Record
@@ -59,8 +60,8 @@ from gateway.mapreduce.model.split_file import unpacks_to
 from gateway.mapreduce.model.stored.imported_columns import RowView
 from gateway.mapreduce.model.stored.lookups import Lookups
 from gateway.mapreduce.model.stored.stored_view import StoredView
-from gateway.mapreduce.model.usage import DeclaresUsage, find_usage
-from gateway.mapreduce.unit_trials.value_trials import outputs_of
+from gateway.mapreduce.model.usage import DeclaresUsage, find_usage, may_only_read_columns
+from gateway.mapreduce.unit_trials import once_per_row
 from gateway.storage.import_records.tables import REMAINDER_KIND, ImportedTable
 from underlay.data.database import connect, has_duckdb
 
@@ -85,11 +86,13 @@ class MapAttempt:
         self._order = order
         self._job = job
         self._operator = job.does
-        self._may_read_fields = find_usage(job.does, order.job.text).may_read_fields
+        usage = find_usage(job.does, order.job.text)
+        self._may_read_fields = usage.may_read_fields
         self._globals = JobGlobals(order.job)
         self._convert = Converter((*target_units(order.job), *order.units))
         self._wanted = wanted = wanted_of(order.job, job)
-        self._lookups = Lookups(wanted)
+        self._may_need_rows = not job.records and may_only_read_columns(job.does, usage, wanted)
+        self._lookups = Lookups(wanted, states_records=bool(job.records))
         self._view = StoredView(
             wanted,
             self._convert,
@@ -102,7 +105,9 @@ class MapAttempt:
         if job.rebuilds_rows and isinstance(order.given, str):
             with scratch.reading(order.given + TABLES) as file:
                 tables = msgspec.msgpack.decode(file.read(), type=list[ImportedTable])
-            self._lookups = Lookups(wanted, [table.layout for table in tables])
+            self._lookups = Lookups(
+                wanted, [table.layout for table in tables], states_records=bool(job.records)
+            )
             self._lookups.check_kinds(tables, job.imported)
             tables = [table for table in tables if table.devices]
             if tables or self._may_read_fields:
@@ -132,12 +137,6 @@ class MapAttempt:
         split = self._order.given
         files = split.files if isinstance(split, FileSplit) else ()
         files_bytes = sum(map(_file_bytes, files))
-        if self._order.checks:
-            problem = self._check_on_sample()
-            self._lookups.check()
-            if problem:
-                raise JobFailed(f"job {self._order.job.name}: {problem}")
-        self._units = UnitWatch(self._order.job, self._job, self._order.units)  # forget the sample
         if isinstance(self._operator, TakesPieces) and isinstance(split, str):
             return self._by_pieces(self._operator, split)
         needs_single_records = self._units.watches_keys or self._drops_stored_copies or self._rows
@@ -171,7 +170,8 @@ class MapAttempt:
 
     def _by_records(self) -> Mapped:
         counters = Counters()
-        collector = self._units.collector()
+        sample = Sample(self._operator)
+        collector = self._units.collector(sample.operator if self._order.checks else self._operator)
         with (
             suppress(_TooManyBadRecords),
             counters,
@@ -180,13 +180,18 @@ class MapAttempt:
         ):
             if _has_stored_readings(self._order.given):
                 records = self._series.watched(records)
-            records = self._units.sampled(records, self._order.given)
+            if self._may_need_rows:
+                records = once_per_row(records, self._lookups)
             self._take_all(records, collector, counters)
+        self._progress[0] = NO_RECORD  # a later crash is not caused by a record
+        problem = sample.violation(self._order.job.file)
+        if problem:
+            raise JobFailed(f"job {self._order.job.name}: {problem}")
         return self._outcome(collector, counters)
 
     def _by_pieces(self, operator: TakesPieces, name: str) -> Mapped:
         counters = Counters()
-        collector = self._units.collector()
+        collector = self._units.collector(self._operator)
         batch_sizes = []
 
         def other_records() -> Iterator[AnyRecord]:
@@ -350,13 +355,13 @@ class MapAttempt:
     def _facts(self, counters: Counters) -> Facts:
         split = self._order.given
         files = split.files if isinstance(split, FileSplit) else ()
-        return Facts(
+        facts = Facts(
             units=self._units.report(files, tuple(sorted(self._convert.applied))),
             suspect_series=self._series.warnings(),
             misuses=counters.misuses | self._globals.misuses(),
             headings=self._job.imported.headings,
-            levels=level_report(self._order, self._job, self._wanted, self._view, self._scratch),
         )
+        return with_format_facts(facts, split, self._job, self._wanted, self._view, self._scratch)
 
     def _take_all(self, records: Iterator[AnyRecord], collector: Collector, counters: Counters) -> None:
         # The loop runs for every record, so attributes are looked up before it.
@@ -433,9 +438,7 @@ class MapAttempt:
             raise _TooManyBadRecords
 
     @contextmanager
-    def _opened(
-        self, left_out: OnSkipped = lambda where, why: None, profiler: Profiler | None = None
-    ) -> Iterator[Iterator[AnyRecord]]:
+    def _opened(self, left_out: OnSkipped, profiler: Profiler | None) -> Iterator[Iterator[AnyRecord]]:
         split, selection = self._order.given, self._job.source
         if isinstance(split, FileSplit):
             yield chain.from_iterable(
@@ -480,20 +483,6 @@ class MapAttempt:
         if file.layout and file.layout.has_payloads:
             return self._units.watched(map(self._convert, cast("Iterator[Record]", records)))
         return records
-
-    def _check_on_sample(self) -> str:
-        """Check the job on a sample. Progress is recorded, since a record may kill the process here too."""
-        order, progress = self._order, self._progress
-
-        def sample_without_suspects(records: Iterator[AnyRecord]) -> Iterator[AnyRecord]:
-            for index, record in enumerate(islice(records, SAMPLE_RECORDS)):
-                progress[0] = index
-                if index not in order.suspects and index not in order.skip:
-                    yield record
-            progress[0] = NO_RECORD  # a later crash is not caused by a record
-
-        with self._opened() as records:
-            return find_violation(self._job, sample_without_suspects(records), order.job.file)
 
 
 def profiled(split: FileSplit, profiler: Profiler, left_out: OnSkipped) -> Iterator[AnyRecord]:

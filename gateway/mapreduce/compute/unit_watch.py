@@ -26,13 +26,14 @@ from gateway.mapreduce.aggregates import (
     takes_numbers,
 )
 from gateway.mapreduce.columnar.batch import Batch
+from gateway.mapreduce.compute.key_watch import KeyWatch, column_units
 from gateway.mapreduce.compute.profiling import series_of
 from gateway.mapreduce.model.directions import is_direction, names_radians
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import FileSplit
 from gateway.mapreduce.model.job import Job, JobSource, unit_rule, wanted_of
 from gateway.mapreduce.model.joining import NearestJoin
-from gateway.mapreduce.model.operators import Collector, Column, Field, Functions, Grouping
+from gateway.mapreduce.model.operators import Collector, Column, Field, Functions, Grouping, Operator
 from gateway.mapreduce.model.payload_units import stated_unit
 from gateway.mapreduce.model.query import ATTRIBUTES, TIMED, VALUE
 from gateway.mapreduce.model.records import AnyRecord, Record
@@ -40,16 +41,12 @@ from gateway.mapreduce.model.stored.stored_view import StoredView
 from gateway.mapreduce.model.units import (
     Conversion,
     Conversions,
-    Origin,
     Separation,
     Targets,
     UnitReport,
     Watch,
 )
 from gateway.mapreduce.model.usage import DeclaresUsage, find_usage, may_read_payloads
-from gateway.mapreduce.unit_trials.key_watch import KeyWatch, column_units
-from gateway.mapreduce.unit_trials.table_watch import TableWatch
-from gateway.mapreduce.unit_trials.value_trials import origin_of
 from underlay.data.meaning import names_a_unit, unit_name
 from underlay.data.tables.checking.units import units_as_read
 from underlay.data.tables.layout import Layout
@@ -57,7 +54,6 @@ from underlay.data.tables.layout import Layout
 _REPORT_BYTES_MAX = 768 * 1024
 """The size limit for the names of kinds and units, so that the report fits in a value of the store."""
 _UNIT_LENGTH_MAX = 20
-_EXAMPLES_MAX = 50
 KEEP_THE_UNIT = (First, Increase, Last, Max, Mean, MeanDirection, Min, Quantile, Sum, TimeWeightedMean)
 
 
@@ -88,33 +84,18 @@ class UnitWatch:
         """The units of the fields that the job aggregates."""
         self._column_units = defaultdict[str, set[str]](set)
         """By kind, the units of the columns that the job names."""
-        self._examples = defaultdict[str, dict[str, Origin]](dict)
-        watches = [(kind, target) for kind, target in targets if isinstance(target, Watch)]
-        self._tables = TableWatch(job.does, {kind: watch.written for kind, watch in watches if watch.written})
-        is_export = isinstance(job.does, DeclaresUsage)
-        self._tries_tables = self._is_needed and self._has_code and not is_export and not job.units
-        self._is_repeated = bool(watches)
-        watched_kinds = {kind: watch for kind, watch in watches if not watch.written}
-        self._keys = KeyWatch(job, watched_kinds)
+        watched_kinds = list(dict.fromkeys(kind for kind, target in targets if isinstance(target, Watch)))
+        self._keys = KeyWatch(job, watched_kinds, with_trials=self._conversion() == "if-alike")
         self.watches_keys = bool(watched_kinds)
         """Whether a `KeyWatch` is active. Every record must then go through `collector`."""
 
-    def collector(self) -> Collector:
+    def collector(self, operator: Operator) -> Collector:
         if self.watches_keys:
-            return self._keys.collector()
-        return self._job.does.collector()
+            return self._keys.watching(operator.collector())
+        return operator.collector()
 
     def begin_file(self, file: FileSplit) -> None:
         self._keys.begin_file(file.layout, self._wanted.columns)
-
-    def sampled(self, records: Iterator[AnyRecord], split: str | FileSplit) -> Iterator[AnyRecord]:
-        """The records. Some are kept for trials if the job's code could repeat a table's conversion."""
-        may_be_converted = self._job.rebuilds_rows
-        if isinstance(split, FileSplit):
-            may_be_converted = any(file.layout.units for file in split.files if file.layout)
-        if self._tries_tables and (may_be_converted or self._is_repeated):
-            return self._tables.watched(records, from_store=not isinstance(split, FileSplit))
-        return records
 
     def watched(self, records: Iterable[AnyRecord]) -> Iterator[AnyRecord]:
         """Yield the records, and note the unit of each one afterwards if the job has decoded its payload."""
@@ -151,6 +132,12 @@ class UnitWatch:
         self._check_degrees(value_units)
         if not value_units and not tables and not self._field_units:
             return None
+        imported: tuple[str, ...] = ()
+        if self._job.units != "keep":
+            imported = tuple(filter(self._job.imported.is_converted, self._readings))
+        is_converted = bool(imported) or any(file.layout.units for file in files if file.layout)
+        is_query = isinstance(self._job.does, DeclaresUsage)  # it sets `keep` for its own purposes
+        uses = self._keys.report()
         return UnitReport(
             payloads=self._bounded_readings(),
             tables={kind: tuple(sorted(units)) for kind, units in tables.items()},
@@ -159,11 +146,10 @@ class UnitWatch:
             converted=converted,
             separates=self._separation(),
             converts=self._conversion(),
-            uses=self._keys.report(),
-            operands=self._keys.operands(),
-            written=self._tables.series(),
-            verdicts=self._tables.verdicts(),
-            examples={kind: tuple(by_unit.values()) for kind, by_unit in self._examples.items()},
+            uses=uses,
+            imported=imported,
+            converts_despite_keep=self._keeps_units and is_converted and not is_query,
+            verdicts=dict.fromkeys(uses, ()),
         )
 
     def _check_degrees(self, value_units: list[tuple[str, str]]) -> None:
@@ -188,19 +174,8 @@ class UnitWatch:
         if unit is None:
             return
         self._readings[record.kind][unit[:_UNIT_LENGTH_MAX]] += 1
-        if self._needs_example(record.kind, unit, record.device):
-            self._examples[record.kind][unit] = origin_of(record, unit)
         if self.watches_keys and record.added_fields:
             self._keys.add(record)  # it may reach the collector only as a cell of an imported row
-
-    def _needs_example(self, kind: str, unit: str, device: str) -> bool:
-        if not (self._has_code and device and 0 < len(unit) <= _UNIT_LENGTH_MAX):
-            return False
-        example = self._examples.get(kind, {}).get(unit)
-        if example is None:
-            return sum(map(len, self._examples.values())) < _EXAMPLES_MAX
-        # Keep the device whose name sorts first, whatever the order of the records.
-        return device < example.device
 
     def _add_table(self, layout: Layout, tables: dict[str, set[str]]) -> None:
         """Record the units of what the job reads from a table. `tables` collects them by kind."""
@@ -231,8 +206,6 @@ class UnitWatch:
             if _is_selected(device, selection.device) and _is_selected(kind, selection.kind):
                 kind = kind or selection.kind
                 tables[kind].add(unit)
-                if self._needs_example(kind, unit, device):
-                    self._examples[kind][unit] = Origin(unit, device)
 
     def _bounded_readings(self) -> dict[str, dict[str, int]]:
         """Return the counts by kind and unit, within the size limit. Raises JobFailed.

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
-from math import inf
 from typing import Any
 from zlib import crc32
 
@@ -45,8 +44,6 @@ SAME_INSTANT_PARAMETER = "input.same_instant"
 copy of a reading counts. With `once`, equal readings count once even within a file. See `duplicates`."""
 IMPORTED_PARAMETER = "input.imported"
 """`Job.imported` as JSON. The gateway adds it from its catalogue."""
-DIRECTIONS_PARAMETER = "input.directions"
-"""The kinds in the job's files whose values look like directions, as JSON."""
 UNIT_PARAMETER = "input.unit."
 """Followed by a kind: the unit to which its stored readings are converted."""
 
@@ -82,6 +79,8 @@ class Job:
         rebuilds_rows: whether tasks join imported readings to rows. It follows from `imported`.
         units: `"convert"` gives the job each kind in one unit. With `"keep"`, each reading has the unit
             in which it was written.
+        records: whether a table with a column for each kind gives a record for each of its `"rows"`, or for
+            each of its `"readings"`. By default, that follows from what the job reads.
     """
 
     mapper: Mapper | None = None
@@ -106,6 +105,7 @@ class Job:
     imported: ImportedNames = field(default_factory=ImportedNames, repr=False, hash=False)
     rebuilds_rows: bool = field(default=False, repr=False)
     units: str = ""
+    records: str = ""
 
     def __post_init__(self) -> None:
         has_functions = self.mapper is not None and self.reducer is not None
@@ -118,6 +118,10 @@ class Job:
                 raise TypeError(f"{name} must be a function, not {function!r}")
         if self.units not in ("", *UNIT_RULES):
             raise ValueError(f'units must be "convert" or "keep", not {self.units!r}')
+        if self.records not in ("", "rows", "readings"):
+            raise ValueError(f'records must be "rows" or "readings", not {self.records!r}')
+        if self.records == "rows" and self.source.kind != "*":
+            raise ValueError('records="rows" cannot select a kind; read its column from record.fields')
         if not 1 <= self.reduces <= 1000:
             raise ValueError(f"reduces must be between 1 and 1000, not {self.reduces}")
         if not 0 <= self.bad_records_max <= 1000:
@@ -209,7 +213,9 @@ def with_bounds(job: Job, selection: Selection) -> Job:
     windows = msgspec.structs.replace(filling.windows, since_s=since_s, until_s=until_s)
     return replace(
         job,
-        source=msgspec.structs.replace(selection, since_s=filling.first_needed_s, until_s=inf),
+        source=msgspec.structs.replace(
+            selection, since_s=filling.first_needed_s, until_s=filling.needed_until_s
+        ),
         operator=Grouping(grouping.key_parts, grouping.columns, grouping.where, windows),
         filling=filling,
     )
@@ -258,10 +264,17 @@ def wanted_of(source: JobSource, job: Job) -> Wanted:
     wanted = find_wanted(job.operator or job.does, job.source, source.text, parameters)
     uses_kinds = bool(wanted.kinds) or "kind" in wanted.attributes
     counts_by_kind = is_count(job) and uses_kinds
+    rows = wanted.rows or (job.counts_rows and not counts_by_kind)
+    attributes = wanted.attributes
+    if job.records:
+        rows = job.records == "rows"
+    if job.records == "readings":
+        attributes = tuple(sorted({*attributes, "kind", "value"}))
     gaps = bool(job.filling and job.filling.time_weighted)
     return msgspec.structs.replace(
         wanted,
-        rows=wanted.rows or (job.counts_rows and not counts_by_kind),
+        rows=rows,
+        attributes=attributes,
         gaps=gaps,
         keeps_units=job.units == "keep",
         holds_until_next=bool(job.filling and job.filling.holds_until_next),

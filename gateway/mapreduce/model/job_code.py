@@ -14,7 +14,18 @@ from pathlib import Path
 from types import CodeType
 
 _OWN_PACKAGES = ("birdhouse", "edge", "gateway", "kv", "topologies", "underlay")
-LOG_FUNCTIONS = ("print", "pprint", "debug", "info", "warn", "warning", "error", "critical")
+LOG_FUNCTIONS = (
+    "print",
+    "pprint",
+    "debug",
+    "info",
+    "warn",
+    "warning",
+    "error",
+    "exception",
+    "log",
+    "critical",
+)
 """A statement that only calls one of these is a log line."""
 
 

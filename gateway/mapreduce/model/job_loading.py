@@ -21,10 +21,8 @@ import msgspec
 
 from gateway.mapreduce.model.bounds import BOUNDS, narrowed
 from gateway.mapreduce.model.errors import OBJECT_FILE, JobFailed, describe_error
-from gateway.mapreduce.model.inputs import BadFile, as_bad_file
-from gateway.mapreduce.model.intervals import refusal
+from gateway.mapreduce.model.inputs import as_bad_file
 from gateway.mapreduce.model.job import (
-    DIRECTIONS_PARAMETER,
     IMPORTED_PARAMETER,
     SAME_INSTANT_PARAMETER,
     SOURCE_BYTES_MAX,
@@ -41,7 +39,7 @@ from gateway.mapreduce.model.operators import Grouping, lag_of
 from gateway.mapreduce.model.printing import printing_to_stderr
 from gateway.mapreduce.model.stored.imported_kinds import ImportedNames
 from gateway.mapreduce.model.units import AS_WRITTEN, UNIT_RULE_PARAMETER
-from gateway.mapreduce.model.usage import DeclaresUsage, find_usage, may_read_payloads
+from gateway.mapreduce.model.usage import find_usage
 from underlay.data.tables.options import TableOptions
 from underlay.errors import suggestion
 from underlay.support.bounded import BoundedMap
@@ -67,7 +65,7 @@ def _load_uncached(source: JobSource) -> Job:
         name: value for name, value in source.parameters.items() if not name.startswith(UNIT_PARAMETER)
     }
     parameters.pop("input.copy_minutes", None)  # a hint that clients of release 0.3.0 send
-    parameters.pop(DIRECTIONS_PARAMETER, None)
+    parameters.pop("input.directions", None)  # and one of release 0.5.0
     same_instant = parameters.pop(SAME_INSTANT_PARAMETER, "keep")
     table_json = str(parameters.pop(TABLE_PARAMETER, "{}"))
     imported_json = str(parameters.pop(IMPORTED_PARAMETER, "{}"))
@@ -92,12 +90,6 @@ def _load_uncached(source: JobSource) -> Job:
 
     with as_bad_file():
         job = replace(job, table=TableOptions.updated(job.table, table), imported=imported)
-    if (
-        job.filling
-        and job.filling.holds_until_next
-        and imported.selects_interval_ends(wanted_of(source, job))
-    ):
-        raise BadFile(f"job {source.name}: in an imported table, {refusal()}")
     # As a parameter, `keep` leaves tables converted, because jobs of release 0.4.0 rely on that.
     if unit_rule(source.parameters) == "convert":
         job = replace(job, units="convert")
@@ -110,10 +102,8 @@ def _load_uncached(source: JobSource) -> Job:
         hides_kinds = source.file != OBJECT_FILE and not shown.issuperset(wanted.kinds)
         job = replace(job, rebuilds_rows=hides_kinds or imported.needs_rows(wanted))
         # The job may ask for any cell of a row, or needs the cell with the row's unit.
-        is_tried = (
-            not job.units and imported.selects_converted(job.source.kind) and _has_own_code(source, job)
-        )
-        if find_usage(job.does, source.text).may_read_fields or job.units == "keep" or is_tried:
+        usage = find_usage(job.does, source.text)
+        if usage.may_read_fields or job.units == "keep" or "conversion" in usage.attributes:
             job = replace(
                 job, rebuilds_rows=True, imported=msgspec.structs.replace(imported, row_kinds=("*",))
             )
@@ -136,13 +126,6 @@ def strings_in(text: str) -> list[str]:
         for constant in constants
         if isinstance(constant, str) and 0 < len(constant) <= NAME_LENGTH_MAX
     ]
-
-
-def _has_own_code(source: JobSource, job: Job) -> bool:
-    """Whether the user's functions get the records, and so could convert their units."""
-    if isinstance(job.does, DeclaresUsage):
-        return False
-    return may_read_payloads(job.does) and bool(find_usage(job.does, source.text).attributes)
 
 
 def takes_parameter(source: JobSource, name: str) -> bool:

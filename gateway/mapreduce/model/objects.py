@@ -116,10 +116,10 @@ def _bound_values(function: Any) -> list[Any]:
 
 
 def _reads(code: CodeType, variables: dict[str, Any]) -> Iterator[str]:
-    """Expressions for the attributes, fields and strings that the code uses.
+    """Expressions for the attributes, fields and strings that the code uses. `record[name]` is a variable.
 
     >>> list(_reads((lambda r: r.fields["tag"] * sys.maxsize + r.value).__code__, {}))
-    ["record.fields['tag']", "'tag'", 'record.value']
+    ["record['r'].fields['tag']", "'tag'", "record['r'].value"]
     """
     chain = ""  # attributes of a local variable, such as `record.fields.get`
     steps = [step for step in dis.get_instructions(code) if step.offset not in log_offsets(code)]
@@ -137,7 +137,7 @@ def _reads(code: CodeType, variables: dict[str, Any]) -> Iterator[str]:
         elif (chain.endswith(".fields") and step.opname == "GET_ITER") or chain.endswith(".fields.keys"):
             yield "list(record.fields)"
         elif chain.endswith(".fields.get") or (chain.endswith(".fields") and _is_indexed(steps, index)):
-            yield "record.fields[computed]"
+            yield chain.removesuffix(".get") + "[computed]"
         elif "." in chain:
             yield chain
         if isinstance(value, CodeType):
@@ -147,6 +147,9 @@ def _reads(code: CodeType, variables: dict[str, Any]) -> Iterator[str]:
         # Attributes of a global or of `self` are ignored. Any other value may be the record.
         may_be_record = step.opname != "LOAD_GLOBAL" and step.argval != "self"
         chain = "record" if may_be_record else ""
+        if may_be_record and ("LOAD_FAST" in step.opname or step.opname == "LOAD_DEREF"):
+            variable = value[-1] if isinstance(value, tuple) else value  # one instruction may name two
+            chain += f"[{str(variable).lstrip('.')!r}]"
 
 
 def _next_around(steps: list[dis.Instruction], index: int) -> dis.Instruction | None:

@@ -62,6 +62,8 @@ class Usage:
     """Whether it looks up a computed name that does not come from iterating over the fields."""
     may_read_fields: bool = False
     """Whether its own code could ask for a column. If not, the rest of a row need not be kept."""
+    reads_readings: bool = False
+    """Whether it reads `kind` or `value` of the variable whose `fields` it reads, which must be a record."""
 
 
 @runtime_checkable
@@ -142,8 +144,6 @@ def find_wanted(operator: Operator, selection: Selection, text: str, parameters:
         rows=usage.selects_computed_fields and not uses_readings,
         devices=tuple(device for device in devices if device != "*"),
         time=_uses_time(operator, selection, attributes | usage.strings),
-        dates=_uses_dates(operator, selection),
-        order=any(column.takes_times for column in aggregated),
         kinds=tuple(kind for kind in kinds if kind != "*"),
         columns=tuple(sorted(columns - {"value"})),
         numbers=_names_of_fields(column.value for column in numeric),
@@ -155,6 +155,21 @@ def find_wanted(operator: Operator, selection: Selection, text: str, parameters:
         separable=_separable(operator, inspected),
         inspected=tuple(sorted(inspected)),
     )
+
+
+def may_only_read_columns(operator: Operator, usage: Usage, wanted: Wanted) -> bool:
+    """Whether the job gets readings only because of a `kind` or `value` that may not be a record's."""
+    if usage.reads_readings or wanted.kinds or not _user_functions(operator):
+        return False
+    names = {"kind", "value"}
+    if names & _attributes(_getters(operator)) or "value" in (*wanted.inspected, *wanted.aggregated):
+        return False
+    return bool(names & usage.attributes)
+
+
+def fields_read_by(getter: object) -> tuple[str, ...]:
+    """The fields that a built-in getter names."""
+    return _names_of_fields(_unwrapped(getter))
 
 
 def _names_of_fields(getters: Iterable[object]) -> tuple[str, ...]:
@@ -261,6 +276,8 @@ def _usage_of_code(text: str, packages: frozenset[str]) -> Usage:
     required: set[str] = set()
     optional: set[str] = set()
     field_uses = [node for node in nodes if isinstance(node, ast.Attribute) and node.attr == "fields"]
+    records = {ast.dump(node.value) for node in field_uses}
+    reads_readings = False
     understood_field_uses = 0
     for node in nodes:
         match node:
@@ -270,6 +287,8 @@ def _usage_of_code(text: str, packages: frozenset[str]) -> Usage:
                 attributes.update(_formatted_attributes(template))
             case ast.Attribute(attr=name, ctx=ast.Load()) if node not in methods:
                 attributes.add(name)
+                if name in ("kind", "value") and ast.dump(node.value) in records:
+                    reads_readings = True
             case ast.Subscript(value=ast.Attribute(attr="fields"), slice=ast.Constant(value=str(name))):
                 required.add(name)
                 understood_field_uses += 1
@@ -292,6 +311,7 @@ def _usage_of_code(text: str, packages: frozenset[str]) -> Usage:
         computes_field_names=len(field_uses) > understood_field_uses,
         selects_computed_fields=_selects_computed_fields(nodes),
         may_read_fields=may_hide_lookups(text),
+        reads_readings=reads_readings,
     )
 
 

@@ -15,43 +15,27 @@ Each *trial* changes `exported`, the DuckDB table behind the view `readings`, an
 from __future__ import annotations
 
 import re
-from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
-from functools import cache, cached_property, partial, reduce
-from itertools import combinations, islice, pairwise, permutations
+from functools import cached_property, reduce
+from itertools import islice, pairwise, permutations
 from typing import Any, NamedTuple, Protocol
 
-import duckdb
 import numpy as np
-from msgspec.structs import replace
 from numpy.typing import NDArray
 from xxhash import xxh3_64_intdigest
 
 from gateway.mapreduce.model.inputs import InputPlan
 from gateway.mapreduce.model.payload_units import unit_in_name
-from gateway.mapreduce.model.unit_evidence import UnitUse, Verdict
-from gateway.mapreduce.model.units import OPERANDS_MAX
-from gateway.mapreduce.unit_trials.expectation import (
-    compare_operands,
-    compare_series,
-    outline_of,
-    repeats_conversion,
-    trial_quantities,
-)
-from gateway.mapreduce.unit_trials.proofs import converts_formula, converts_operands, differ_by_calibration
-from gateway.mapreduce.unit_trials.query_thresholds import AS_NUMBER, QueryThresholds, mean_of
+from gateway.mapreduce.model.unit_evidence import UnitUse
 from underlay.data.meaning import UNIT_NAMES, base_unit, convert, is_one_of, names_a_unit, unit_name
 from underlay.data.tables.checking.units import units_as_read
 
-_SIZES = ("value", "value * (1.01 + rowid % 7 / 100)", "value * 1000", "value / 1000")
-_VALUES = (*_SIZES, "-value - 1000")
+_VALUES = ("value", "value * (1.01 + rowid % 7 / 100)", "value * 1000", "value / 1000", "-value - 1000")
 _TRIED_MAX = 50
 """The most series of one unit that are tried."""
 _COMPARED_MAX = 4
 """The most series of one unit that are compared, among those that the query selects."""
-_ROWS_MAX = 5000
-"""About this many rows of a converted table are tried."""
 _ROW_COUNT_COLUMN = -1
 """Stands for the number of rows, as if that were a column of the result."""
 
@@ -68,19 +52,9 @@ class Words(Protocol):
     @property
     def strings(self) -> Collection[str]: ...
 
-    def only_lists_or_matches(self, column: str) -> bool: ...
-
 
 def names_unit(query: str) -> bool:
     return any(map(names_a_unit, re.findall(r"\w+", query)))
-
-
-class WrittenRow(NamedTuple):
-    """The first row in `exported` of a series that a table has in `unit`, and the query gets in `target`."""
-
-    row: int
-    unit: str
-    target: str
 
 
 class _Series(NamedTuple):
@@ -112,8 +86,7 @@ class QueryTrials:
         """What the query does with each unit. Empty if it is known to handle them."""
         if len(self._units) < 2 or any(map(unit_in_name, self._named_fields)) or self._converts_by_time():
             return {}
-        combined = self._combined_columns()
-        if not combined and names_unit(self._query):
+        if names_unit(self._query) and not self._combined_columns():
             return {}
         uses = {}
         for unit in self._units:
@@ -121,199 +94,11 @@ class QueryTrials:
             # Devices that the query names are tried first.
             unit_series.sort(key=lambda series: series.device not in self._usage.strings)
             changes = dict.fromkeys(map(self._attribution, unit_series[:_TRIED_MAX]))
-            tried = (self._use(change, combined, unit) for change in changes)
+            tried = map(self._use, changes)
             # A trial without scales shows that the query ignores that series, so it is not compared.
             selected_uses = (use for use in tried if use.scales)
             uses[unit] = sum(islice(selected_uses, _COMPARED_MAX), UnitUse())
-            if len(unit_series) > _COMPARED_MAX:
-                for change, _ in list(self._cases(unit_series, unit))[1:]:
-                    use = self._use(change, combined, unit)
-                    if use.scales:
-                        uses[unit] += use
-        if not any(use.scales for use in uses.values()):  # no unit gives a result alone, as in a ratio
-            uses = dict.fromkeys(uses, UnitUse(reached=tuple(combined), unproven_at=tuple(combined)))
-        is_in_doubt = any(one.is_in_doubt_with(other) for one, other in permutations(uses.values(), 2))
-        is_convertible = len(set(map(base_unit, self._units))) == 1
-        if (
-            is_in_doubt
-            and is_convertible
-            and (
-                self._converts_operands(combined)
-                or self._calibrates(combined)
-                or self._converts_formula(combined)
-            )
-        ):
-            return {unit: replace(use, unproven_at=()) for unit, use in uses.items()}
         return uses
-
-    def verdicts(self, written: Sequence[WrittenRow]) -> Iterator[Verdict]:
-        """Whether the query expects the conversion that these series have had. See `expectation`."""
-        target = written[0].target
-        is_first = _among([one.row for one in written])
-        firsts = self._database.execute(
-            f"SELECT rowid, device, value FROM exported WHERE {is_first} ORDER BY 1"
-        ).fetchall()
-        devices = {row: device for row, device, _ in firsts}
-        series = [_Series(devices[one.row], one.unit, [one.row]) for one in written]
-        quantities = trial_quantities(target, firsts[0][2])
-        step = 1 + len(self._database.table("exported")) // _ROWS_MAX
-        thinning = (
-            f"DELETE FROM exported WHERE {self._of_kind} AND hash(t_event) % {step} > 0 AND NOT {is_first}"
-        )
-
-        @cache
-        def results(change: str, unit: str) -> list[list[float]]:
-            values = (
-                _in_unit(f"{value!r}::DOUBLE * (1 + rowid % 7 / 1000)", target, unit) for value in quantities
-            )
-            return [self._means(thinning, change, _set_value(value, self._of_kind)) for value in values]
-
-        responding: dict[str, set[int]] = {}
-        # A narrow filter on the time may accept nothing of the sample.
-        if step > 1 and list(map(bool, self._means(thinning))) != list(map(bool, self._means())):
-            thinning = "SELECT 1"
-        cases = self._cases(series, target, thinning)
-        if len(cases) > 1 and len({change for change, _ in cases}) == 1:
-            return  # the query cannot tell the units apart
-        unnamed = {one.device for one in series if one.device not in self._usage.strings}
-        may_single_out = not self._by_name_only or len(unnamed) < len(series)
-        for (change, unit), alike in cases.items():
-            rows = results(change, target)
-            others = [other for other, other_unit in cases if other_unit != unit]
-            if unit != target and others and may_single_out:
-                is_own = f"device IN ({', '.join(map(_literal, alike))})"
-                thresholds = QueryThresholds(self._run, self._of_kind, is_own, unit, target)
-                if thresholds.has_lone(change, others, thinning):
-                    yield "doubt"
-            if repeats_conversion(rows, quantities, unit, target):
-                yield "repeats"
-            curves = enumerate(zip(*filter(None, rows), strict=False))
-            responding.setdefault(unit, set()).update(at for at, curve in curves if len(set(curve)) > 1)
-        for (one, unit), (other, other_unit) in combinations(cases, 2):
-            if unit != other_unit:
-                yield from sorted(
-                    compare_series(partial(results, one), unit, partial(results, other), other_unit, target)
-                )
-
-        def formula(unit: str, other_unit: str, value: float, other_value: float) -> list[float]:
-            others = ", ".join(_literal(one.device) for one in series if one.unit == other_unit)
-            # Sums of single-precision values are exact, so that no value differs from their mean.
-            change = _set_value(
-                f"if(device IN ({others}), {other_value!r}::DOUBLE, {value!r})::FLOAT", self._of_kind
-            )
-            compared = responding[unit] & responding[other_unit]
-            return [mean for at, mean in enumerate(self._means(change)) if at not in compared]
-
-        for unit, other_unit in combinations(responding, 2):
-            yield from sorted(
-                compare_operands(cache(partial(formula, unit, other_unit)), unit, other_unit, target)
-            )
-
-    def _cases(self, series: Sequence[_Series], target: str, *setup: str) -> dict[tuple[str, str], list[str]]:
-        """An attribution and a unit for each group of devices that the query treats about alike."""
-        unit_counts = Counter(device for device, _ in dict.fromkeys(one[:2] for one in series))
-        distinct: dict[tuple[str, str], list[str]] = {}
-        unnamed: dict[str, _Series] = {}
-        attributions: dict[int, str] = {}
-        for one in series:
-            example = one
-            if self._by_name_only and one.device not in self._usage.strings and unit_counts[one.device] == 1:
-                example = unnamed.setdefault(one.unit, one)
-            if example is one:
-                attributions[one.rows[0]] = self._attribution(one)
-            change = attributions[example.rows[0]]
-            if unit_counts[one.device] > 1:  # only the time tells the units of one device apart
-                time = f"(SELECT t_event FROM exported WHERE rowid = {one.rows[0]})"
-                change += f"; UPDATE exported SET t_event = {time} WHERE {self._of_kind}"
-            distinct.setdefault((change, one.unit), []).append(one.device)
-        if len(distinct) <= _COMPARED_MAX:
-            return distinct
-        cases: dict[tuple[str, str], list[str]] = {}
-        firsts: dict[object, tuple[str, str]] = {}
-        values = [f"{value!r}::DOUBLE * (1 + rowid % 7 / 1000)" for value in trial_quantities(target, 1)[::3]]
-        for (change, unit), devices in distinct.items():
-            outline = outline_of(self._probe(values, *setup, change))
-            cases.setdefault(firsts.setdefault((outline, unit), (change, unit)), []).extend(devices)
-        return cases
-
-    def _probe(self, values: Sequence[float | str], *changes: str) -> list[list[float]]:
-        return [self._means(*changes, _set_value(str(value), self._of_kind)) for value in values]
-
-    def _means(self, *changes: str) -> list[float]:
-        """The mean of each column after the changes."""
-        return list(map(mean_of, self._run(*changes, shown=AS_NUMBER)))
-
-    @cached_property
-    def _by_name_only(self) -> bool:
-        """Whether the query can single out a device only by having its name as a string."""
-        return self._labels == "json_object()" and self._usage.only_lists_or_matches("device")
-
-    def units_read(self) -> int:
-        """The number of units without whose readings the result differs. This changes no value."""
-
-        def result(*changes: str) -> list[bytes]:
-            return [np.sort(cells).tobytes() for cells in self._run(*changes)]
-
-        complete = result()
-        count = 0
-        for unit in self._units:
-            rows = [row for series in self._series if series.unit == unit for row in series.rows]
-            if result(f"DELETE FROM exported WHERE {_among(rows)}") != complete:
-                count += 1
-        return count
-
-    def _converts_operands(self, combined: Sequence[int]) -> bool:
-        if len(self._units) != 2:
-            return False
-        unit, other_unit = self._units
-        rows = [row for series in self._series if series.unit == unit for row in series.rows]
-
-        def formula(value: float, other_value: float) -> list[float]:
-            return self._numbers(
-                combined,
-                _set_value(repr(other_value), self._of_kind),
-                _set_value(repr(value), _among(rows)),
-            )
-
-        return converts_operands(formula, unit, other_unit)
-
-    def _converts_formula(self, combined: Sequence[int]) -> bool:
-        if len(self._series) > OPERANDS_MAX:
-            return False
-        conditions = [_among(series.rows) for series in self._series]
-
-        def formula(values: Sequence[float]) -> list[float]:
-            return self._numbers(combined, *map(_set_value, map(repr, values), conditions))
-
-        return converts_formula(formula, [series.unit for series in self._series])
-
-    def _calibrates(self, combined: Sequence[int]) -> bool:
-        """Whether equal quantities give the same results for all series, apart from a calibration."""
-        if len(self._series) > _TRIED_MAX:
-            return False
-
-        @cache
-        def results(attribution: str, unit: str) -> list[list[float]]:
-            quantities = (_in_unit(f"({value})", base_unit(unit), unit) for value in _SIZES)
-            return [
-                self._numbers(combined, attribution, _set_value(value, self._of_kind)) for value in quantities
-            ]
-
-        cases = dict.fromkeys((self._attribution(series), series.unit) for series in self._series)
-        for (one, unit), (other, other_unit) in permutations(cases, 2):
-            rows = results(one, unit)
-            if all(row == rows[0] for row in rows):
-                return False
-            if unit != other_unit and not differ_by_calibration(
-                rows, results(other, other_unit), unit, other_unit
-            ):
-                return False
-        return True
-
-    def _numbers(self, columns: Sequence[int], *changes: str) -> list[float]:
-        """The cells of some columns after the changes. Each column is sorted."""
-        result = self._run(*changes, shown="coalesce(try_cast({} AS DOUBLE), 0)")
-        return [float(cell) for at in columns if at < len(result) for cell in np.sort(result[at])]
 
     def _names(self, field: str) -> bool:
         """Whether the query mentions a field, as a name or inside a string."""
@@ -382,26 +167,12 @@ class QueryTrials:
             change += f", device = {_literal(series.device)}"
         return f"UPDATE exported SET {change} WHERE {self._of_kind}"
 
-    def _use(self, attribution: str, combined: Sequence[int], unit: str) -> UnitUse:
+    def _use(self, attribution: str) -> UnitUse:
         trials = [
             self._run(attribution, _set_value(value, self._of_kind))
             for value in (*_VALUES, *self._converted())
         ]
-        responses = _responses(trials)
-        by_size = _responses(trials[: len(_SIZES)])  # `value > 0` means the same in W and in VA
-        # Take the numbers as quantities in the base unit, and express them in this unit.
-        quantities = (_in_unit(f"({value}) * 1.000037", base_unit(unit), unit) for value in _SIZES)
-        by_quantity = _responses(
-            [self._run(attribution, _set_value(value, self._of_kind)) for value in quantities]
-        )
-        reached = tuple(at for at in combined if at in by_size or at in by_quantity)
-        return UnitUse(
-            quantities=tuple(by_quantity[at] for at in combined if at in by_quantity),
-            reached=reached,
-            unproven_at=reached,
-            scales=tuple(responses.values()),
-            destinations=tuple(by_size[at] for at in combined if at in by_size),
-        )
+        return UnitUse(scales=tuple(_responses(trials).values()))
 
     def _converted(self) -> Iterator[str]:
         """The values in the other units. A narrow filter may accept only those."""
@@ -437,8 +208,10 @@ class QueryTrials:
         delete = f"DELETE FROM exported WHERE {self._of_kind} AND rowid <> {row}"
         return _responses([self._run(delete, _set_value(str(value), self._of_kind)) for value in values])
 
-    def _run(self, *changes: str, shown: str = "hash({})") -> Columns:
-        """Apply the changes, run the query and roll back. Return the SQL `shown` of each cell."""
+    def _run(self, *changes: str) -> Columns:
+        """Apply the changes, run the query and roll back. Return the hash of each cell."""
+        import duckdb  # noqa: PLC0415 (workers import this package, and may lack DuckDB)
+
         self._database.begin()
         try:
             for change in changes:
@@ -451,7 +224,7 @@ class QueryTrials:
                 for at, type_ in enumerate(result.types, start=1):
                     # The last digits of a sum depend on the order of its terms.
                     cell = f"try_cast(#{at} AS FLOAT)" if type_.id == "double" else f"#{at}"
-                    hashes.append(f"{shown.format(cell)} AS c{at}")
+                    hashes.append(f"hash({cell}) AS c{at}")
                 if hashes:
                     return list(result.project(", ".join(hashes)).fetchnumpy().values())
             return []
@@ -469,7 +242,7 @@ def _among(rows: list[int]) -> str:
 
 
 def _literal(text: str) -> str:
-    return str(duckdb.ConstantExpression(text.replace("\0", "\ufffd")))
+    return "'" + text.replace("\0", "\ufffd").replace("'", "''") + "'"
 
 
 def _set_value(value: str, condition: str) -> str:

@@ -12,19 +12,18 @@ from __future__ import annotations
 
 import dis
 import re
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from copy import copy
 from inspect import isgenerator
-from itertools import islice
 from types import FunctionType
-from typing import Any, NamedTuple
+from typing import Any
 
-from xxhash import xxh3_64_intdigest
-
-from gateway.mapreduce.model.operators import Functions, Grouping, Operator, pack_value, unpack_value
+from gateway.mapreduce.model.operators import Functions, Operator, pack_value, unpack_value
+from gateway.mapreduce.model.outputs import Outputs, hash_of, outputs_of
 from gateway.mapreduce.model.payload_units import value_field
 from gateway.mapreduce.model.records import Record
-from gateway.mapreduce.model.units import Origin
+from gateway.mapreduce.model.unit_evidence import UnitUse
 from gateway.mapreduce.model.values import Values
 from underlay.data.meaning import unit_name
 
@@ -35,34 +34,54 @@ _GROWTH = (1, 1.01, 1.03)
 """A trial is a short series with a reading every second, so that a difference or an integral responds too."""
 _WORD = re.compile(r"""[^\s'"()\[\]{},;:|=_]+""")
 _PREFIX_FACTORS = (0.001, 1000)
-_PAIRS_MAX = 32
-"""The most pairs that are examined for one record. A mapper may emit more pairs for a larger value."""
+_OUTLINES_MAX = 50
+"""Per series. Without a limit, a factor that changes with every record would need trials for every record."""
+_SCALES_MAX = 20_000
+"""Per task, so that its report fits in a value of the store."""
 _MANY_COPIES = 50
 """How often the trial values are repeated for a reducer that ignores keys with few values."""
-_NEARBY = (1, 1 - 1e-6, 1 + 1e-6, 1000)
-"""Factors that turn a real value into trial values.
 
-A narrow filter that accepts the real value also accepts a close one, but not one 1000 times as large.
-"""
-_LABELS_LENGTH_MAX = 400
-UNKNOWN_ORIGIN = Origin(unit="", device="?")
-
-Outputs = dict[int, tuple[Any, Any]]
-"""Keys and values by *place*, which is the number of the mapper's pair or of the grouping's column."""
 Leaves = dict[tuple[Any, ...], list[str]]
 """The scalars of a nested value, by their path. Text is split into words, as a number may be part of it."""
 
 
-class Treatment(NamedTuple):
-    """Hashes that describe how one output of a job depends on a number."""
+class JobTrials:
+    """Collects the treatments of each kind and unit in one map task."""
 
-    scale: int
-    """Equal for two units if the code does nothing about their difference."""
-    role: int | None
-    """Equal for two units if the reducer cannot tell their values apart.
+    def __init__(self, operator: Operator) -> None:
+        self._operator = operator
+        self._treatments = defaultdict[object, dict[object, dict[int, int]]](dict)
+        """By series, outline and output."""
+        self._scales = defaultdict[tuple[str, str], set[int]](set)
+        self._varying: set[tuple[str, str]] = set()
+        self._needs_origin: set[tuple[str, str]] = set()
 
-    None if the magnitude of a value does not affect the result.
-    """
+    def add(self, record: Record, names: tuple[str, ...], kind: str, unit: str) -> None:
+        """Try the number that the record has in the fields `names`."""
+        trials = Trials(self._operator, record, names)
+        outline = trials.outline()
+        if (kind, unit) not in self._needs_origin and trials.needs_origin(unit):
+            self._needs_origin.add((kind, unit))
+        # The true value comes last, in case the code remembers the previous one.
+        case = (outline, *trials.true_outputs())
+        by_case = self._treatments[record.device, record.kind, names, unit]
+        if case not in by_case and len(by_case) < _OUTLINES_MAX:
+            treatments = by_case[case] = trials.treatments(unit)
+            self._scales[kind, unit].update(treatments.values())
+            if treatments and any(other != treatments for other in by_case.values() if other):
+                self._varying.add((kind, unit))
+            trials.true_outputs()
+
+    def uses(self) -> dict[tuple[str, str], UnitUse]:
+        """The findings, by kind and unit."""
+        return {
+            group: UnitUse(
+                scales=tuple(sorted(scales)[: _SCALES_MAX // len(self._scales)]),
+                varies=group in self._varying,
+                needs_origin=group in self._needs_origin,
+            )
+            for group, scales in self._scales.items()
+        }
 
 
 class Trials:
@@ -78,7 +97,7 @@ class Trials:
         results = [_leaves(self.outputs(value)) for value in (10.0, 1000.0)]
         return hash_of(response_of(results))
 
-    def treatments(self, unit: str) -> dict[int, Treatment]:
+    def treatments(self, unit: str) -> dict[int, int]:
         """The treatment in each output that depends on the number."""
         trials = [self._trial_series(value) for value in _VALUES]
         places = sorted({place for series in trials for place in series[0]})
@@ -90,91 +109,35 @@ class Trials:
         if isinstance(self._operator, Functions) and _may_read_key(self._operator.reducer):
             return True
         # Run the job on the record as it is, and without its device, labels and time, and compare.
-        original = copy(self._record)
-        anonymous = self._attributed_to(UNKNOWN_ORIGIN)
-        original.fields = original.fields.copy()
+        anonymous = self._anonymous()
         anonymous.t_event = 0.0
-        outputs = outputs_of(self._operator, original).values()
+        outputs = self.true_outputs().values()
         # A key that names the unit shows that the job knows it.
         if any(_names_unit(_leaves(key), unit) for key, _ in outputs):
             return True
         anonymous_outputs = outputs_of(self._operator, anonymous).values()
         return [value for _, value in outputs] != [value for _, value in anonymous_outputs]
 
-    def is_interchangeable(self, value: float, place: int, origins: Sequence[Origin]) -> bool | None:
-        """Whether an output is combined in the same way if the value has one of these origins.
-
-        The record keeps its time and its other numbers, and so any weight. None if the value has no effect.
-        """
-        baseline = self._combined_with(self, value, place)
-        if not baseline:
-            return None
-        others = map(self.with_origin, origins)
-        return any(self._combined_with(other, value, place) == baseline for other in others)
-
-    def with_origin(self, origin: Origin, factors: Sequence[tuple[str, float]] | None = None) -> Trials:
-        """With the origin's `factors`, the record's other numbers stay as they are."""
-        record = self._attributed_to(origin)
-        if factors is not None:
-            numbers = {name: cell for name, cell in self._record.fields.items() if not isinstance(cell, str)}
-            record.fields.update(numbers | {name: cell for name, cell in factors if name in numbers})
-        return Trials(self._operator, record, self._names)
-
-    def results(self, trials: Sequence[Sequence[float]], place: int) -> list[Leaves]:
-        """The reducer's result for each series of values, or the first output if it does not respond."""
-        outputs = [[self.outputs(value, step) for step, value in enumerate(series)] for series in trials]
-        if isinstance(self._operator, Functions):
-            for copies in (1, _MANY_COPIES):
-                results = [_reduced(self._operator, series, place, copies) for series in outputs]
-                shapes = {tuple(result) for result in results if result}  # it may yield a row or none
-                if _varying(results) or len(shapes) > 1:
-                    return results
-        return [_leaves(series[0].get(place, ())) for series in outputs]
-
-    def joint_result(self, value: float, others: Sequence[tuple[Trials, float]], place: int) -> Leaves:
-        """The reducer's result for one value of this record and one of each other record."""
-        if not isinstance(self._operator, Functions):
-            return {}
-        outputs = [trials.outputs(number) for trials, number in ((self, value), *others)]
-        return _reduced(self._operator, outputs, place, copies=1)
-
-    def reduces_alone(self, value: float, place: int) -> bool:
-        """Whether the reducer's result changes with the value if it gets only this series."""
-        assert isinstance(self._operator, Functions)
-        trials = [self._trial_series(size) for size in (value, 10.0, 1000.0)]
-        return any(
-            _varying([_reduced(self._operator, series, place, copies) for series in trials])
-            for copies in (1, _MANY_COPIES)
-        )
+    def true_outputs(self) -> Outputs:
+        """What the job emits for the record as it is."""
+        record = copy(self._record)
+        record.fields = record.fields.copy()
+        return outputs_of(self._operator, record)
 
     def _trial_series(self, value: float) -> list[Outputs]:
         """The outputs for a few readings that start at `value`."""
         return [self.outputs(value * growth, step) for step, growth in enumerate(_GROWTH)]
 
-    def _combined_with(self, other: Trials, value: float, place: int) -> list[Leaves]:
-        """Combine this record with `other`, and return how the result changes with the value of `other`."""
-        results = []
-        for factor in _NEARBY:
-            other_outputs = other.outputs(value * factor)
-            if isinstance(self._operator, Functions):
-                results.append(
-                    _reduced(self._operator, [self.outputs(value), other_outputs], place, copies=1)
-                )
-            else:
-                results.append(_leaves(other_outputs.get(place, ())))
-        return response_of(results)
-
-    def _attributed_to(self, origin: Origin) -> Record:
+    def _anonymous(self) -> Record:
         record = copy(self._record)
-        record.device = origin.device
+        record.device = "?"
         record.fields = record.fields.copy()
-        labels = dict(origin.labels)
         for name, cell in self._record.fields.items():
             if name in self._names:
                 continue
             # Replace the cells that could reveal the unit: text, and factors such as 1000.
             if isinstance(cell, str) or cell in _PREFIX_FACTORS:
-                record.fields[name] = labels.get(name, "?")
+                record.fields[name] = "?"
         return record
 
     def outputs(self, value: float, step: int = 0) -> Outputs:
@@ -189,7 +152,7 @@ class Trials:
         record.sequence += step
         return outputs_of(self._operator, record)
 
-    def _treatment(self, trials: list[list[Outputs]], place: int, unit: str) -> Treatment | None:
+    def _treatment(self, trials: list[list[Outputs]], place: int, unit: str) -> int | None:
         results = [_leaves(series[0].get(place, ())) for series in trials]
         map_response = response_of(results)
         if not map_response:
@@ -209,43 +172,7 @@ class Trials:
                 readable_key = key_constants if _may_read_key(self._operator.reducer) else None
                 reduce_response = (value_constants, readable_key)
         label = unit if _names_unit(key_constants, unit) else ""
-        size_matters = _varying(results[: len(_POSITIVE)])
-        return Treatment(
-            scale=hash_of((map_response, reduce_response, label)),
-            role=hash_of((map_response, value_constants)) if size_matters else None,
-        )
-
-
-def origin_of(record: Record, unit: str) -> Origin:
-    labels: list[tuple[str, str]] = []
-    length = 0
-    for name, cell in record.fields.items():
-        if type(name) is str and type(cell) is str:
-            length += len(name) + len(cell)
-            if length <= _LABELS_LENGTH_MAX:
-                labels.append((name, cell))
-    return Origin(unit, record.device, tuple(labels))
-
-
-def outputs_of(operator: Operator, record: Record) -> Outputs:
-    """What a job emits for a record. Nothing if its code rejects the record."""
-    try:
-        if isinstance(operator, Functions):
-            pairs = islice(operator.mapper(record) or (), _PAIRS_MAX)
-            return {place: (key, value) for place, (key, value) in enumerate(pairs)}
-        if not isinstance(operator, Grouping):
-            return {}
-        if operator.where and not operator.where(record):
-            return {}
-        key = operator.key(record)
-        values = [column.value(record) for column in operator.columns]
-        return {place: (key, value) for place, value in enumerate(values) if value is not None}
-    except Exception:
-        return {}
-
-
-def hash_of(value: object) -> int:
-    return xxh3_64_intdigest(ascii(value).encode())
+        return hash_of((map_response, reduce_response, label))
 
 
 def _names_unit(leaves: Leaves, unit: str) -> bool:

@@ -18,11 +18,11 @@ from gateway.mapreduce import JobSource
 from gateway.mapreduce.api.job_outputs import summary_lines
 from gateway.mapreduce.api.job_runs import run
 from gateway.mapreduce.api.job_sql import run_sql
+from gateway.mapreduce.compute import key_watch
 from gateway.mapreduce.engine.worker import WorkerConfig
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.jobs import ready_made
-from gateway.mapreduce.unit_trials import key_watch
 from tests.gateway.mapreduce.scene import IMPORT, Scene
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
@@ -84,14 +84,25 @@ def result_of(query, path):
     return run_local(job(query), [path])
 
 
+def warns_about_units(query, path, parameters=()):
+    if query.startswith("select"):
+        outcome = run_sql(query, [path], TableOptions(), parameters=dict(parameters))
+    else:
+        outcome = run(job(query, parameters), "local", [path])
+    return "mixed-units" in [diagnostic.code for diagnostic in outcome.diagnostics]
+
+
 @pytest.mark.parametrize("write", [table, export])
 @pytest.mark.parametrize("query", [MEAN, MAPPER, SQL], ids=["aggregate", "mapper", "sql"])
-def test_units_in_a_file_are_converted_or_refused(tmp_path, write, query):
+def test_units_in_a_file_are_converted_or_reported(tmp_path, write, query):
     result = result_of(query, write(tmp_path, [("a", 1000, "W"), ("a", 1, "kW"), ("b", 1, "kW")]))
     assert (means(result), result.kind_units) == ([1000], {"power": "W"})
-    for other in "ab":
+    path = write(tmp_path, [("a", 1000, "W"), ("b", 1, "VA")])
+    if query == MEAN:
         with pytest.raises(InputError, match="is in VA and in W"):
-            result_of(query, write(tmp_path, [("a", 1000, "W"), (other, 1, "VA")]))
+            result_of(query, path)
+    else:
+        assert warns_about_units(query, path)
 
 
 def test_an_export_takes_the_unit_of_a_table_beside_it(tmp_path):
@@ -172,42 +183,14 @@ def mapper(pairs, reduced="fmean(list(values))"):
 @pytest.mark.parametrize(
     ("query", "expected"),
     [
-        (f"{SQL} where device <> 'c'", None),
-        (f"select avg(mean) from ({SQL} group by unit)", None),
-        (f"{SQL} where device = 'a'", [1000]),
         (f"{SQL} group by unit order by 1", [2, 1000]),
-        (mapper("[(len(r.device), r.value)]"), None),
-        (mapper("[(0, r.value)] if r.fields['unit'] else []"), None),
-        (mapper("[(r.device.upper(), r.value)]"), [1000, 2]),
-        (mapper("[(0, r.value)] if r.device == 'a' else []"), [1000]),
-        (mapper("[(0, r.value * 2)] if r.device != 'c' else []"), None),
         (mapper("[(0, r.value * (500 if r.fields['unit'] == 'VA' else 1))]"), [1000]),
-        (MEAN.replace(".key", ".where(lambda r: r.device != 'c').key"), None),
         (MEAN.replace(".key", ".where(lambda r: r.device != 'b').key"), [1000]),
         (MEAN.replace('"kind"', '"site"'), None),
         (MEAN.replace('"kind"', '"room"'), [1000, 2]),
-        (mapper("[(r.value // 5000, 1)]"), None),
-        (mapper("[(0, (r.t_event, r.value))]").replace("list(values)", "dict(values).values()"), None),
-        (
-            mapper("[(0, (r.device, r.value))]").replace(
-                "fmean(list(values))", "(v := dict(values))['a'] / v['b']"
-            ),
-            [500],
-        ),
-        (
-            "select max(value) filter (device = 'a') / max(value) filter (device = 'b') mean from readings",
-            [500],
-        ),
-        ("select avg(value) / 1000, count(distinct device) from readings where device in ('a', 'b')", None),
-        ("select max(if(device = 'c', 0, value))::int from readings join (select 1) on true", None),
-        ("select avg(value), max(case when device = 'a' then 1 + 1 end) from readings", None),
-        (f"{SQL} where unit in ('W', 'VA')", None),
-        ("select avg(value) as mean, 'W' as result_unit from readings", [501]),
-        (mapper("[(0, r.value)]", "sum(v) if len(v := list(values)) > 20 else None"), None),
-        (mapper("[(0, r.value * (500 if r.device == 'b' else 1))]"), [1000]),
     ],
 )
-def test_naming_the_device_or_the_unit_does_not_excuse_mixing(tmp_path, write, query, expected):
+def test_units_that_do_not_convert_may_be_kept_apart(tmp_path, write, query, expected):
     path = write(tmp_path, [("a", 1000, "W"), ("b", 2, "VA")])
     if expected:
         assert means(result_of(query, path)) == expected
@@ -244,9 +227,8 @@ def test_code_that_treats_units_alike_gets_them_converted(tmp_path, query, expec
         "select avg(value * if(device = 'm1', 1000, 1)) from readings",
     ],
 )
-def test_a_conversion_that_misses_a_device_stops(tmp_path, query):
-    with pytest.raises(InputError, match="may combine some of them unconverted"):
-        result_of(query, export(tmp_path, METERS[:3]))
+def test_a_conversion_that_misses_a_device_warns(tmp_path, query):
+    assert warns_about_units(query, export(tmp_path, METERS[:3]))
 
 
 @pytest.mark.parametrize("parameters", [{"fill": "linear"}, {"how": "integral"}])
@@ -259,8 +241,11 @@ def test_values_may_not_be_carried_across_a_change_of_unit(tmp_path, parameters)
 def test_more_keys_than_a_task_reports_stop_only_if_they_mix(monkeypatch):
     monkeypatch.setattr(key_watch, "KEYS_MAX", 4)
     scene = stored([("a", 1, "W")] * 31 + [("a", 1, "VA")] * 31)
-    for key, state in (("r.sequence", "done"), ("r.sequence // 2", "failed")):
-        assert scene.finished(scene.submit(job(mapper(f"[({key}, r.value)]")))).state == state
+    for window, state in (("1s", "done"), ("2s", "failed")):
+        assert (
+            scene.finished(scene.submit(ready_made("hourly", {"kind": "power", "window": window}))).state
+            == state
+        )
 
 
 @pytest.mark.slow
@@ -280,7 +265,7 @@ def test_dask_watches_converts_and_stops(tmp_path):
         for query in (MAPPER, own):
             assert means(on_dask(job(query), [export(tmp_path, METERS[:2])])) == [1000]
         with pytest.raises(InputError, match="is in VA and in W"):
-            on_dask(job(MAPPER), [export(tmp_path, [("a", 1000, "W"), ("b", 1, "VA")])])
+            on_dask(job(MEAN), [export(tmp_path, [("a", 1000, "W"), ("b", 1, "VA")])])
 
 
 def test_a_conversion_in_a_module_is_applied_once(tmp_path, monkeypatch):
@@ -328,27 +313,12 @@ TWO_METERS = [("a", 1100, "W"), ("a", 1120, "W"), ("b", 1.14, "kW"), ("b", 2, "k
         (f"[(0, r.value * {PRICE})] if 1050 < r.value < 1150 else []", 11260 / 3),
     ],
 )
-def test_weighted_values_are_converted_or_refused(tmp_path, pairs, expected):
+def test_weighted_values_warn_unless_a_unit_is_chosen(tmp_path, pairs, expected):
     path = export(tmp_path, TWO_METERS)
-    with pytest.raises(InputError, match="converts them to W"):
-        run_local(job(mapper(pairs)), [path])
+    assert warns_about_units(mapper(pairs), path)
     assert means(run_local(job(mapper(pairs), {"input.unit.power": "W"}), [path])) == [expected]
     converting = pairs.replace("r.value", "(r.value * {'a': 1, 'b': 1000}[r.device])")
     assert means(run_local(job(mapper(converting)), [path])) == [expected]
-
-
-def test_weighted_values_of_different_splits_are_compared():
-    scene = stored([(device, value, unit) for device, value, unit in METERS for _ in range(2)])
-    state = scene.finished(scene.submit(job(mapper("[(int(r.device[1:]) // 99, r.value * r.t_event)]"))))
-    assert "converts them to W" in state.problem
-
-
-@pytest.mark.parametrize("write", [export, table])
-def test_tags_that_the_reducer_ignores_do_not_separate_units(tmp_path, write):
-    path = write(tmp_path, [("a", 800, "W"), ("b", 1000, "VA")])
-    total = "map(lambda r: [(0, (r.device, r.value))], lambda _, pairs: sum(v for _, v in pairs))"
-    with pytest.raises(InputError, match="is in VA and in W"):
-        run_local(job(f'Observations("power").{total}'), [path])
 
 
 def test_a_named_column_has_the_unit_of_its_heading(tmp_path):
@@ -369,9 +339,9 @@ def test_a_job_object_can_keep_its_own_conversion(tmp_path):
     assert birdhouse.query(total, path, parameters={"input.unit.*": "keep"}).rows[0]["value"] == 1001
 
 
-def test_a_mapper_may_not_mix_the_units_of_different_splits():
+def test_an_aggregate_may_not_mix_the_units_of_different_splits():
     scene = stored([(device, value, unit.replace("kW", "VA")) for device, value, unit in METERS])
-    state = scene.finished(scene.submit(job(mapper("[(r.device[0], r.value)]"))))
+    state = scene.finished(scene.submit(job(MEAN)))
     assert "is in VA and in W" in state.problem
 
 
@@ -393,30 +363,16 @@ CALIBRATED = "r.value * {'m0': 1, 'm1': 1.01}[r.device]"
         "select avg(value * if(device = 'm1', 1.01, 1)) as mean from readings",
     ],
 )
-def test_a_calibration_stops_with_two_commands_that_work(tmp_path, query):
+def test_a_calibration_warns_with_a_flag_that_works(tmp_path, query):
     command = ["sql", query]
     if not query.startswith("select"):
         (tmp_path / "j.py").write_text(job(query).text)
         command = ["run", str(tmp_path / "j.py")]
-    refusal = CliRunner().invoke(
-        app, ["job", *command, "--input", str(export(tmp_path, METERS[:2])), "--format", "csv"]
-    )
-    assert refusal.exit_code == 2
-    offers = [shlex.split(line)[1:] for line in refusal.stderr.splitlines() if line.startswith("  birdhouse")]
-    last_rows = [CliRunner().invoke(app, offer).stdout.split()[-1] for offer in offers]
-    assert [float(row.split(",")[-1]) for row in last_rows] == [1005, 500.505]
-
-
-def test_a_random_sample_is_no_conversion():
-    scene = stored(METERS[:2] * 20)
-    sample = (
-        mapper("[(0, r.value)] if coin() < 0.5 else []") + "\nimport random\ncoin = random.Random(1).random"
-    )
-    state = scene.finished(scene.submit(job(sample)))
-    with pytest.raises(InputError, match="may combine some"):
-        state.facts.units.check("job j")
-    state = scene.finished(scene.submit(job(sample, {"input.unit.*": "convert"})))
-    assert means(scene.result(state.id)) == [1000]
+    command = ["job", *command, "--input", str(export(tmp_path, METERS[:2])), "--format", "csv"]
+    flag = "--set 'input.unit.*=convert'"
+    assert flag in " ".join(CliRunner().invoke(app, command).stderr.split())
+    last_row = CliRunner().invoke(app, [*command, *shlex.split(flag)]).stdout.split()[-1]
+    assert float(last_row.split(",")[-1]) == 1005
 
 
 @pytest.mark.parametrize(
@@ -438,8 +394,11 @@ def test_a_rule_that_cannot_be_followed_is_refused(tmp_path, rule, problem):
     path, parameters = export(tmp_path, [("a", 7, "W"), ("b", 3, "VA")]), {"input.unit.*": rule}
     with pytest.raises(InputError, match=problem):
         run_local(job(MAPPER, parameters), [path])
-    with pytest.raises(InputError, match=problem):
-        run_sql(SQL, [path], TableOptions(), parameters=parameters)
+    if rule == "convert":  # the query may select one unit
+        assert warns_about_units(SQL, path, parameters)
+    else:
+        with pytest.raises(InputError, match=problem):
+            run_sql(SQL, [path], TableOptions(), parameters=parameters)
 
 
 @pytest.mark.parametrize(
@@ -449,24 +408,16 @@ def test_a_rule_that_cannot_be_followed_is_refused(tmp_path, rule, problem):
         ("A / B / 10", 25),
         ("A / 1000 - B", -1.5),
         ("A + B * 1000", 2500),
-        ("A / B", None),
-        ("A - B", None),
-        ("A * B", None),
-        ("1 - B / A", None),
     ],
 )
-def test_a_formula_of_two_devices_runs_only_if_it_converts(tmp_path, formula, expected):
+def test_a_formula_of_two_devices_may_convert_units_itself(tmp_path, formula, expected):
     path = export(tmp_path, [("a", 500, "W"), ("b", 2, "kW")])
     operands = "max(value) filter (device = 'a') A, max(value) filter (device = 'b') B"
     for query in (
         mapper("[(0, (r.device.upper(), r.value))]", f"(lambda A, B: {formula})(**dict(values))"),
         f"select {formula} as mean from (select {operands} from readings)",
     ):
-        if expected:
-            assert means(result_of(query, path)) == [expected]
-        else:
-            with pytest.raises(InputError, match="unconverted"):
-                result_of(query, path)
+        assert means(result_of(query, path)) == [expected]
 
 
 @pytest.mark.parametrize(
@@ -492,24 +443,14 @@ def test_keep_as_a_parameter_converts_a_table_only_for_jobs_as_released(tmp_path
         ("B * 1000 - A - C", 1200),
         ("100 * (A + C) / (B * 1000)", 40),
         ("A * B * 1000", 1e6),
-        ("B - A - C", None),
-        ("B - A / 1000 - C", None),
-        ("(A + B) / C", None),
-        ("(A + C) / B", None),
-        ("A * B * C", None),
     ],
 )
-def test_a_formula_of_three_devices_runs_only_if_it_converts(tmp_path, formula, expected):
+def test_a_formula_of_three_devices_may_convert_units_itself(tmp_path, formula, expected):
     readings = [("A", 500, "W"), ("B", 2, "kW"), ("C", 300, "W")]
     scene, path = stored(readings), export(tmp_path, readings)
     code = mapper("[(0, (r.device, r.value))]", f"(lambda A, B, C: {formula})(**dict(values))")
     operands = ", ".join(f"max(value) filter (device = '{name}') {name}" for name in "ABC")
     query = f"select {formula} as mean from (select {operands} from readings)"
     state = scene.finished(scene.submit(job(code)))
-    if expected:
-        for result in (scene.result(state.id), result_of(code, path), result_of(query, path)):
-            assert means(result) == [expected]
-    else:
-        assert "unconverted" in state.problem
-        with pytest.raises(InputError, match="unconverted"):
-            result_of(query, path)
+    for result in (scene.result(state.id), result_of(code, path), result_of(query, path)):
+        assert means(result) == [expected]

@@ -9,7 +9,6 @@ An import stores each reading of a row as a separate record. A job that needs se
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from fnmatch import fnmatchcase
 
 import msgspec
 
@@ -61,8 +60,6 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
     has_wide_tables: bool = False
     intervals: tuple[tuple[tuple[str, ...], tuple[str, ...]], ...] = ()
     """For each table whose times end intervals: its kinds, and its devices (none: all)."""
-    directions: tuple[ImportedKind, ...] = ()
-    """The series whose values look like directions, although their names do not."""
     level_kinds: tuple[str, ...] = ()
     """The stored kinds of the tables that have observation levels (`levels`)."""
     converted_kinds: tuple[str, ...] = ()
@@ -104,7 +101,7 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
             if field.at in table.is_whole
         }
         return cls(
-            converted_kinds=tuple(sorted(converted)) if len(converted) <= _KINDS_MAX else ("*",),
+            converted_kinds=tuple(sorted(converted)[:_KINDS_MAX]),
             kinds=tuple(imported_kinds(tables, kinds)),
             headings=tuple(sorted(headings)),
             kind_columns=tuple(sorted(kind_columns)),
@@ -116,11 +113,6 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
                 (tuple(table.kinds), _listed(table.devices))
                 for table in tables
                 if ends_intervals(table.layout)
-            ),
-            directions=tuple(
-                ImportedKind(kind, kind, _listed(table.devices))
-                for table in tables
-                for kind in table.directions
             ),
         )
 
@@ -137,12 +129,10 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
         aliases = [(alias.name, alias.kind) for alias in self.kinds]
         return any(selects(wanted, aliases, kinds, devices) for kinds, devices in self.intervals)
 
-    def selects_converted(self, pattern: str) -> bool:
-        """Whether a pattern of kinds selects values that an import has converted."""
-        if self.converted_kinds in ((), ("*",)):
-            return bool(self.converted_kinds)
-        aliases = [alias.kind for alias in self.kinds if alias.name == pattern]
-        return any(fnmatchcase(kind, pattern) or kind in aliases for kind in self.converted_kinds)
+    def is_converted(self, name: str) -> bool:
+        """Whether an import has converted values of the kind that the job calls `name`."""
+        kinds = {name, *(alias.kind for alias in self.kinds if alias.name == name)}
+        return not kinds.isdisjoint(self.converted_kinds)
 
     def needs_rows(self, wanted: Wanted) -> bool:
         """Whether the job needs rebuilt rows. Aggregates of single columns do not need them."""

@@ -31,7 +31,10 @@ _ROW_OR_READING = "whether a record is a row or a reading"
 class Lookups:
     """Watches one map task. `imported` has the layouts of all tables in the store."""
 
-    def __init__(self, wanted: Wanted, imported: Sequence[Layout] = ()) -> None:
+    def __init__(
+        self, wanted: Wanted, imported: Sequence[Layout] = (), *, states_records: bool = False
+    ) -> None:
+        self._states_records = states_records
         self._wanted = wanted
         self._imported = imported
         self._selects_tables = lru_cache(maxsize=1024)(self._would_select_tables)
@@ -40,14 +43,14 @@ class Lookups:
         self._absent = ""
         self._unlisted = ""
         """A column that was supplied on request. Had the job named it, `fields` would list it."""
-        self._lists_fields = False
+        self.lists_fields = False
 
     def deciding_attributes(self, layout: Layout) -> dict[str, str]:
         """The attributes that the plan takes for unused, and what reading each would decide in this view."""
         wanted = self._wanted
         decisions = {}
         is_by_row = layout.kind_name in ("row", EVENT_KIND) and layout.kind < 0 and not layout.wide
-        if is_by_row and any(field.numeric for field in layout.fields):
+        if is_by_row and not self._states_records and any(field.numeric for field in layout.fields):
             for name in ("kind", "value"):
                 reading_it = replace(wanted, rows=False, attributes=(*wanted.attributes, name))
                 if not needs_rows(layout.shape, reading_it, names_columns=True):
@@ -59,27 +62,27 @@ class Lookups:
 
     def on_attribute(self, name: str, decision: str, caller: FrameType) -> None:
         """`caller` has read one of the `deciding_attributes`."""
-        if not self._contradiction and not _is_engine(caller) and _is_used_by_job():
+        if not self._contradiction and not _is_engine(caller) and is_used_by_job():
             self._contradiction = f"record.{name}", decision
 
     def on_listing(self, caller: FrameType) -> None:
         """`caller` has counted a record's fields, or iterated over them."""
-        if not self._lists_fields and not _is_engine(caller):
-            self._lists_fields = _is_used_by_job()
+        if not self.lists_fields and not _is_engine(caller):
+            self.lists_fields = is_used_by_job()
 
     def on_column(self, layout: Layout, field: Field) -> None:
         """The job has asked for a column that its record did not have. `layout` is the job's view."""
         wanted = self._wanted
         if layout.wide and needs_rows(layout.shape, wanted, names_columns=True):
             self.contradict(field.name, _ROW_OR_READING)
-        if not self._unlisted and field.name not in wanted.columns and _is_used_by_job():
+        if not self._unlisted and field.name not in wanted.columns and is_used_by_job():
             self._unlisted = field.name
         if "device" in wanted.attributes and self._may_merge_series(layout, field.at):
             self.contradict(field.name, "the names of the devices")
 
     def on_absent(self, name: str) -> None:
         """The job has asked for a name that neither its record nor the record's table has."""
-        if self._selects_tables(name) and _is_used_by_job():
+        if self._selects_tables(name) and is_used_by_job():
             self._absent = name
 
     def watched(self, records: Iterable[Record], matters: Callable[[Record], bool]) -> Iterator[Record]:
@@ -92,12 +95,12 @@ class Lookups:
 
     def contradict(self, name: str, decision: str) -> None:
         """Note that a lookup changes a decision. An exception here could be caught by the job's code."""
-        if not self._contradiction and name not in self._wanted.columns and _is_used_by_job():
+        if not self._contradiction and name not in self._wanted.columns and is_used_by_job():
             self._contradiction = _lookup(name), decision
 
     def check(self) -> None:
         """Raise BadFile if the job must state what it reads."""
-        if not self._contradiction and self._lists_fields and self._unlisted:
+        if not self._contradiction and self.lists_fields and self._unlisted:
             self._contradiction = _lookup(self._unlisted), "which fields a record lists"
         if self._contradiction:
             expression, decision = self._contradiction
@@ -143,7 +146,7 @@ def _is_engine(frame: FrameType) -> bool:
     return str(frame.f_globals.get("__name__")).startswith(_ENGINE)
 
 
-def _is_used_by_job() -> bool:
+def is_used_by_job() -> bool:
     """Whether the current lookup comes from the job's code, and not from a log line or the engine."""
     is_in_job = False
     frame = currentframe()

@@ -27,6 +27,8 @@ class Columns:
         self._layout = layout
         self._viewed = viewed
         self.lookups = lookups
+        self.repeats_cells = viewed.wide and bool(viewed.named)
+        """Whether each reading of a row comes with the same named cells."""
         self._deciding = lookups.deciding_attributes(viewed)
         self._watching: Callable[[type], type[Record]] = lru_cache(self._subclass)
         self._called = lru_cache(maxsize=1024)(self._find)
@@ -95,6 +97,11 @@ class RowFields(dict[str, Any]):
     items = _listing(dict.items)
     keys = _listing(dict.keys)
     values = _listing(dict.values)
+
+    @property
+    def shared_row(self) -> object | None:
+        """An object that identifies the row, if its other readings have the same named cells."""
+        return self._cells if self._columns.repeats_cells else None
 
     def __bool__(self) -> bool:
         return dict.__len__(self) > 0
