@@ -278,7 +278,7 @@ def test_a_heading_selects_the_tables_and_records_that_have_it(store):
     store.add(written(SITES))
     store.records += [live("pond", "song", {"value": 1, "Species": "Wren"}), live("pond", "light", 6)]
     by_species = answer("select Species, count(*), count(time) from source group by 1")[1]
-    assert by_species == [("Robin", 1, 1), (None, 1, 1)]
+    assert by_species == [("Robin", 1, 1), ("Wren", 1, 0), (None, 1, 1)]
     by_device = answer("select device, Species from source")[1]
     assert by_device == [("a", "Robin"), ("a", None), ("pond", "Wren")]
     assert answer("select count(*) as a from source.all order by a")[1] == [(6,)]
