@@ -7,7 +7,7 @@ Start with `api.job_runs`, which follows a job from its file to its result:
 - `executors` run the tasks on this machine, on Dask, or on a deployment's `engine`.
 - `compute` runs a single task, with `columnar` as its fast path.
 - `output` formats the result and its warnings.
-- `unit_trials` keeps code working that reads mixed units without stating a rule.
+- `legacy` keeps the results of released jobs that do not state their rules.
 
 `sql` answers queries instead of jobs, and `in_network` aggregates on the devices themselves.
 

@@ -17,6 +17,7 @@ from itertools import combinations
 import numpy as np
 
 from gateway.mapreduce.aggregates import takes_numbers
+from gateway.mapreduce.legacy import JobTrials
 from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.counters import Counters
 from gateway.mapreduce.model.job import Job
@@ -28,7 +29,6 @@ from gateway.mapreduce.model.records import AnyRecord, Record
 from gateway.mapreduce.model.sorted_runs import Pair
 from gateway.mapreduce.model.unit_evidence import UnitUse
 from gateway.mapreduce.model.usage import fields_read_by
-from gateway.mapreduce.unit_trials import JobTrials
 from underlay.data.meaning import unit_name
 from underlay.data.tables.checking.units import units_as_read
 from underlay.data.tables.columns.headings import heading_of

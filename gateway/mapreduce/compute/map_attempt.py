@@ -44,6 +44,7 @@ from gateway.mapreduce.compute.requests import SAMPLES_MAX, BadRecord, Mapped, M
 from gateway.mapreduce.compute.scratch import NO_RECORD, Scratch
 from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.compute.unit_watch import UnitWatch
+from gateway.mapreduce.legacy import once_per_row
 from gateway.mapreduce.model.counters import Counters
 from gateway.mapreduce.model.errors import JobFailed, describe_error
 from gateway.mapreduce.model.facts import Facts
@@ -61,7 +62,6 @@ from gateway.mapreduce.model.stored.imported_columns import RowView
 from gateway.mapreduce.model.stored.lookups import Lookups
 from gateway.mapreduce.model.stored.stored_view import StoredView
 from gateway.mapreduce.model.usage import DeclaresUsage, find_usage, may_only_read_columns
-from gateway.mapreduce.unit_trials import once_per_row
 from gateway.storage.import_records.tables import REMAINDER_KIND, ImportedTable
 from underlay.data.database import connect, has_duckdb
 

@@ -6,12 +6,12 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from gateway.mapreduce.legacy import QueryTrials, names_unit
 from gateway.mapreduce.model.inputs import InputPlan
 from gateway.mapreduce.model.units import Conversions, UnitReport
 from gateway.mapreduce.output.parquet import literal
 from gateway.mapreduce.sql.readings import field_columns
 from gateway.mapreduce.sql.usage import QueryUsage
-from gateway.mapreduce.unit_trials import QueryTrials, names_unit
 
 
 def may_convert(query: str) -> bool:

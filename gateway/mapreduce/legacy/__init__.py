@@ -11,8 +11,8 @@ Running their code on trial values tells them apart. No other package invents va
 - Does a job really tell the readings of a row apart? `row_readers`.
 """
 
-from gateway.mapreduce.unit_trials.queries import QueryTrials, names_unit
-from gateway.mapreduce.unit_trials.row_readers import once_per_row
-from gateway.mapreduce.unit_trials.value_trials import JobTrials
+from gateway.mapreduce.legacy.queries import QueryTrials, names_unit
+from gateway.mapreduce.legacy.row_readers import once_per_row
+from gateway.mapreduce.legacy.value_trials import JobTrials
 
 __all__ = ["JobTrials", "QueryTrials", "names_unit", "once_per_row"]
