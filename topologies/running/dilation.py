@@ -106,13 +106,14 @@ class Attempts:
                 self._say("the run was late, and counts as INVALID: a slower attempt would take too long")
                 return
             # The time may have run out since the decision to stop. The next attempt then runs to its end.
-            factor = max(factor, self._budget.affordable(wanted))
+            factor = max(factor, self._budget.affordable(wanted, instead_of=factor))
             self._repeat = factor > outcome.factor
             why = f"starting again, because {outcome}"
 
     def _is_worth_repeating(self, factor: float, late_ratio: float, host_delay_ratio: float = 0.0) -> bool:
         """Whether the budget has time for a factor that may be valid."""
-        affordable = self._budget.affordable(_wanted_factor(factor, late_ratio, host_delay_ratio))
+        wanted = _wanted_factor(factor, late_ratio, host_delay_ratio)
+        affordable = self._budget.affordable(wanted, instead_of=factor)
         step_min = max(min(STEP_MAX, late_ratio), host_delay_ratio)
         least = at_least(step_min * factor, self._budget.current.factors)
         return self._repeat and affordable > factor and affordable >= least

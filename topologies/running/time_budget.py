@@ -75,9 +75,14 @@ class TimeBudget:
             needed = 1.0
         self._needed[self.current.architecture] = self._last_needed = needed
 
-    def affordable(self, wanted: float) -> float:
-        """The factor for an attempt at the current run that starts now."""
-        return self._affordable(wanted, [self.current, *self.waiting], self.available_s())
+    def affordable(self, wanted: float, instead_of: float = 1.0) -> float:
+        """The factor for an attempt at the current run that starts now.
+
+        If it replaces an attempt that this machine had already slowed down, the waiting runs keep the time
+        for that factor, `instead_of`. Otherwise one run's repetitions could leave the others nothing.
+        """
+        reserved = instead_of if instead_of > self.current.factors[0] else 1.0
+        return self._affordable(wanted, [self.current, *self.waiting], self.available_s(), reserved)
 
     def available_s(self) -> float:
         return self._end_s - monotonic()
@@ -96,7 +101,9 @@ class TimeBudget:
     def _expected_need(self, run: PlannedRun) -> float:
         return self._needed.get(run.architecture, self._last_needed)
 
-    def _affordable(self, wanted: float, runs: Sequence[PlannedRun], available_s: float) -> float:
+    def _affordable(
+        self, wanted: float, runs: Sequence[PlannedRun], available_s: float, reserved: float = 1.0
+    ) -> float:
         """`wanted` if the first of `runs` can have it, or else the largest factor that all of them can have.
 
         In the second case the run will probably be late anyway. Sharing the time then gives every run
@@ -106,7 +113,7 @@ class TimeBudget:
         wanted = at_least(wanted, run.factors)
         if wanted == run.factors[0]:
             return wanted
-        reserved_s = sum(self._time_s(other, other.factors[0]) for other in later)
+        reserved_s = sum(self._time_s(other, reserved) for other in later)
         if self._time_s(run, wanted) + reserved_s <= available_s:
             return wanted
         shared = run.factors[0]

@@ -67,6 +67,7 @@ def machine(tmp_path, monkeypatch):
         pytest.param([0.5] * 3, [[1], [1], [1]], 3, id="an idle machine"),
         pytest.param([1.8] * 3, [[1, 3], [3], [3]], 3, id="later runs start with what was learned"),
         pytest.param([3, 0.2, 0.2], [[1, 4], [4], [1]], 3, id="the machine becomes idle again"),
+        pytest.param([4.2] * 3, [[1, 4], [8], [4]], 1, id="no run takes the time that later ones need"),
         pytest.param([99] * 3, [[1, 4], [6], [6]], 0, id="hopeless runs share the time"),
     ],
 )
