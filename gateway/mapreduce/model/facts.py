@@ -41,7 +41,6 @@ class Facts(msgspec.Struct, frozen=True, omit_defaults=True):
     """Reasons for reading records one by one, and the number of such records."""
     headings: tuple[str, ...] = ()
     """The job's columns that an imported table has, even if all their cells are empty."""
-    levels: None = None
     added_levels: tuple[str, ...] = ()
     """The observation levels of the rows that the job may have added up (`levels`)."""
     format_warnings: dict[str, Diagnostic] = {}

@@ -231,3 +231,12 @@ def test_names_that_take_turns_are_noticed_even_if_the_values_are_alike(tmp_path
     assert "'device=device+was'" in notes(tmp_path, csv("device,was,time,temperature", rows))
     rows = [("hp", "NWWSNESSWNEN"[n], T + n, 20) for n in range(12)]
     assert not layout_from(tmp_path, csv("device,wind,time,temperature", rows)).diagnostics
+
+
+@pytest.mark.parametrize("marker", ["***", "NA"])
+def test_a_measurement_with_a_marker_is_not_offered_as_the_device(marker):
+    cells = {10200: [30, 31, marker, 30, 31, 30], 10300: [50, 51, 50, 51, 50, 51]}
+    rows = [(wmo, T + 60 * n, cells[wmo][n], wmo / 1000 + n) for wmo in cells for n in range(6)]
+    with pytest.raises(InputError, match="device=wmo") as raised:
+        read(csv("wmo,time,DIR,temperature", rows))
+    assert "device=DIR" not in str(raised.value)

@@ -54,10 +54,6 @@ class Wanted(msgspec.Struct, frozen=True):
     """The patterns and names by which it may select devices."""
     time: bool = True
     """Whether it depends on the times."""
-    dates: bool = False
-    """Whether it is known to need whole dates, as windows and bounds do."""
-    order: bool = False
-    """Whether its aggregates depend on the order of the times."""
     attributes: tuple[str, ...] = ("device", "kind", "value")
     """Which of `device`, `kind` and `value` the job depends on."""
     aggregated: tuple[str, ...] = ()
