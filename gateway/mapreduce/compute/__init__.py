@@ -7,6 +7,7 @@ Start with `tasks`, whose arguments and outcomes are in `requests`.
 - Do tables mix series? `profiling` in each task, then `findings` and `conflicts`. `examination` gathers the
   profiles on this machine.
 - Do stored series mix sensors or units? `stored_series`.
-- Which units has a task read? `unit_watch`. What does its format warn of? `format_watch`.
+- Which units has a task read? `unit_watch`. Where does each one go? `key_watch`.
+- What does its format warn of? `format_watch`.
 - Does the result depend on the splits? `check` and `job_globals`.
 """

@@ -8,7 +8,7 @@ notebook.
 - What if a sensor has no value? `markers` and `marker_operands`.
 - What is its input? `job_input` and `inputs`, with `bounds`, `levels` and `same_instant`.
 - Which fields does it read? `usage`. Which storage keys? `key_ranges`.
-- Which code belongs to it? `job_code`.
+- Which code belongs to it? `job_code`. What does it emit for one record? `outputs`.
 - Which units do its readings get? `units`, `unit_evidence` and `payload_units`.
 - How do stored records become rows again? `stored`.
 - How is data encoded for and between tasks? `split_file`, `keys` and `sorted_runs`.

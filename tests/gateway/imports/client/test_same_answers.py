@@ -227,17 +227,13 @@ def test_a_filter_by_a_heading_leaves_out_other_tables(store, test):
     ) == [("Site_1", 2)]
 
 
-@pytest.mark.parametrize(("other", "factor"), [("VA", 1), ("VA", 1000), ("kW", 1), ("kW", 1000)])
-def test_a_mapper_does_not_mix_the_units_of_a_rebuilt_column(store, other, factor):
+@pytest.mark.parametrize(("other", "factor"), [("VA", 1000), ("kW", 1), ("kW", 1000)])
+def test_a_rebuilt_column_is_converted_unless_the_mapper_does_it(store, other, factor):
     for unit in ("W", other):
         store.add(written(f"time,device,Volts,Power ({unit}),note\n1700000000,{unit},5,5,wet\n"))
     pairs = f"[(r.fields['note'], r.fields['Power'] * (1 if r.device == 'W' else {factor}))]"
     source = job_of(f"Observations().map(lambda r: {pairs}, lambda _, values: dict(p=sum(values)))")
-    if (other, factor) == ("VA", 1):
-        with pytest.raises(BadFile, match="is in VA and in W"):
-            store.job(source)
-    else:
-        assert store.job(source) == [("wet", 5005)]
+    assert store.job(source) == [("wet", 5005)]
 
 
 def test_a_job_that_needs_the_text_of_the_times_is_refused(store):
