@@ -38,8 +38,8 @@ _BRIEF_S = 6 * 3600
 _DIP_RUNS_MAX = 100
 _FIRST_RUNS = 12
 """The zeros at the start of a log, the first count, and ten changes."""
-# Assumptions: a step holds the use of an outage if it is this many times each of so many earlier changes.
-_OUTAGE_STEPS = 2
+# Assumptions: a step holds the use of an outage if it is over this many times each of so many earlier changes.
+_OUTAGE_STEPS = 10
 _RECENT_STEPS = 10
 _EXACT = Context(prec=MAX_PREC)
 
@@ -132,7 +132,7 @@ class _HeldCounter(HeldValue):
         starts_s = (first_s - period.window_s, first_s, first_s + period.window_s)
         if not any(self._read_s <= start_s < self._next.time_s - period.window_s for start_s in starts_s):
             return False
-        return (self._next.rise or 0) >= _OUTAGE_STEPS * max(self._recent_steps)
+        return (self._next.rise or 0) > _OUTAGE_STEPS * max(self._recent_steps)
 
     def _read_until(self, end_s: float, period: Period) -> Decimal | None:
         """Take the readings up to and at a time. Return the sum of their steps, if there are any."""

@@ -187,7 +187,10 @@ def test_a_counter_reports_what_is_no_plain_rise(tmp_path, counts, message):
     assert warning.message.endswith(message)
 
 
-@pytest.mark.parametrize(("count", "silent_days"), [(140, [(None, 0)] * 3), (110, [(0, 0), (0, 0), (0, 1)])])
+@pytest.mark.parametrize(
+    ("count", "silent_days"),
+    [(220, [(None, 0)] * 3), (140, [(0, 0), (0, 0), (30, 1)]), (110, [(0, 0), (0, 0), (0, 1)])],
+)
 def test_a_counter_does_not_cover_days_without_readings(tmp_path, count, silent_days):
     counts = {0: 100, 1: 110, 4: count, 5: count + 10}
     path = written(tmp_path, [("a", MIDNIGHT_S + day * 24 * HOUR_S, counts[day]) for day in counts])
@@ -198,7 +201,7 @@ def test_a_counter_does_not_cover_days_without_readings(tmp_path, count, silent_
         (10, 1),
         (None, 0),
     ]
-    assert ("outage" in result.facts.incidents) == (count > 110)
+    assert ("outage" in result.facts.incidents) == (count > 210)
 
 
 @pytest.mark.parametrize(("bounds", "codes"), [({}, ["partly-covered"]), ({"until": "2025-01-11"}, [])])
@@ -247,7 +250,7 @@ def exact_row(changes, start_s, end_s, hold_s):
             steps.append(step)
         skips_window = ceil(time_s / HOUR_S) - ceil(before_s / HOUR_S) > 1
         if skips_window and before_s < end_s and time_s > start_s:
-            in_outage |= step >= 2 * max(sizes[-10:], default=inf)
+            in_outage |= step > 10 * max(sizes[-10:], default=inf)
         if step:
             sizes.append(abs(step))
     last_s = max(time_s for time_s, _ in changes if time_s < end_s) if covered_s else -inf
