@@ -46,7 +46,4 @@ def _arguments_with_choice(choice: Choice, arguments: Sequence[str]) -> list[str
     for name, value in choice.parameters.items():
         new_arguments += ["--set", f"{name}={value}"]
     new_arguments += arguments[options_end:]
-    if choice.replaces_job and choice.replaces_job[0] in new_arguments:
-        old_job, new_job = choice.replaces_job
-        new_arguments[new_arguments.index(old_job)] = new_job
     return new_arguments

@@ -32,7 +32,6 @@ class FilePlanner:
             scratch.user,
             has_store=False,
             is_urgent=False,
-            is_isolated=bool(scratch.folder),
         )
         ctx.run(str(key), Work(inspect, (), INSPECTION_COST_S, Loaded))
 

@@ -58,7 +58,6 @@ def inspect_job(
     has_store: bool,
     *,
     is_urgent: bool = True,
-    is_isolated: bool = False,
 ) -> Loaded:
     """Execute a job file and split its input files. This runs user code, so call it through `ctx.run`.
 

@@ -21,8 +21,6 @@ class Choice(msgspec.Struct, frozen=True):
     options: TableOptions = TableOptions()
     parameters: dict[str, str] = {}
     """The job's parameters, as given with `--set`."""
-    replaces_job: tuple[str, str] | None = None
-    """The ready-made job or the SQL query that was run, and the one to run instead."""
 
     def arguments(self) -> str:
         """The choice as arguments of `birdhouse.query`.
@@ -31,8 +29,6 @@ class Choice(msgspec.Struct, frozen=True):
         "table=TableOptions(shape='events'), parameters={'kind': 'rain'}"
         """
         arguments = []
-        if self.replaces_job:
-            arguments.append(f"job={self.replaces_job[1]!r}")
         options = [f"{name}={value!r}" for name, value in msgspec.to_builtins(self.options).items()]
         if options:
             arguments.append(f"table=TableOptions({', '.join(options)})")
