@@ -373,6 +373,7 @@ MOVED_NAMES = {
     "gateway.mapreduce.model.job": {
         "gateway.mapreduce.model.job_input": ["expected_input", "usage_of", "with_imported"],
         "gateway.mapreduce.model.job_loading": ["is_added_bound", "load", "module_name", "takes_parameter"],
+        "gateway.mapreduce.model.usage": ["wanted_of"],
     },
     "topologies.captures": {"topologies.packets": ["Frame"]},
     "topologies.formats": {"underlay.wording": ["size"]},

@@ -38,7 +38,7 @@ _BRIEF_S = 6 * 3600
 _DIP_RUNS_MAX = 100
 _FIRST_RUNS = 12
 """The zeros at the start of a log, the first count, and ten changes."""
-# Assumptions: a step holds the use of an outage if it is over this many times each of so many earlier changes.
+# Assumptions: a step spans an outage if it is over this many times each of so many earlier changes.
 _OUTAGE_STEPS = 10
 _RECENT_STEPS = 10
 _EXACT = Context(prec=MAX_PREC)

@@ -48,8 +48,9 @@ from gateway.mapreduce.legacy import once_per_row
 from gateway.mapreduce.model.counters import Counters
 from gateway.mapreduce.model.errors import JobFailed, describe_error
 from gateway.mapreduce.model.facts import Facts
+from gateway.mapreduce.model.getters import DeclaresUsage
 from gateway.mapreduce.model.inputs import FOLLOWING, TABLES, BadFile, FileSplit, Selection
-from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, target_units, wanted_of
+from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, target_units
 from gateway.mapreduce.model.keys import BadKey
 from gateway.mapreduce.model.operators import Collector, Grouping, UserCodeError
 from gateway.mapreduce.model.outputs import outputs_of
@@ -61,7 +62,7 @@ from gateway.mapreduce.model.split_file import unpacks_to
 from gateway.mapreduce.model.stored.imported_columns import RowView
 from gateway.mapreduce.model.stored.lookups import Lookups
 from gateway.mapreduce.model.stored.stored_view import StoredView
-from gateway.mapreduce.model.usage import DeclaresUsage, find_usage, may_only_read_columns
+from gateway.mapreduce.model.usage import find_usage, may_only_read_columns, wanted_of
 from gateway.storage.import_records.tables import REMAINDER_KIND, ImportedTable
 from underlay.data.database import connect, has_duckdb
 

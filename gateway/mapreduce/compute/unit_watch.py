@@ -30,8 +30,9 @@ from gateway.mapreduce.compute.key_watch import KeyWatch, column_units
 from gateway.mapreduce.compute.profiling import series_of
 from gateway.mapreduce.model.directions import is_direction, names_radians
 from gateway.mapreduce.model.errors import JobFailed
+from gateway.mapreduce.model.getters import DeclaresUsage, may_read_payloads
 from gateway.mapreduce.model.inputs import FileSplit
-from gateway.mapreduce.model.job import Job, JobSource, unit_rule, wanted_of
+from gateway.mapreduce.model.job import Job, JobSource, unit_rule
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.operators import Collector, Column, Field, Functions, Grouping, Operator
 from gateway.mapreduce.model.payload_units import stated_unit
@@ -46,7 +47,7 @@ from gateway.mapreduce.model.units import (
     UnitReport,
     Watch,
 )
-from gateway.mapreduce.model.usage import DeclaresUsage, find_usage, may_read_payloads
+from gateway.mapreduce.model.usage import find_usage, wanted_of
 from underlay.data.meaning import names_a_unit, unit_name
 from underlay.data.tables.checking.units import units_as_read
 from underlay.data.tables.layout import Layout

@@ -9,8 +9,8 @@ from zlib import crc32
 
 import msgspec
 
-from gateway.mapreduce.model.errors import OBJECT_FILE
 from gateway.mapreduce.model.filling import Filling
+from gateway.mapreduce.model.getters import may_read_payloads
 from gateway.mapreduce.model.inputs import BadFile, Selection
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.key_ranges import KeyRanges
@@ -28,9 +28,7 @@ from gateway.mapreduce.model.operators import (
 from gateway.mapreduce.model.stored.imported_kinds import ImportedNames
 from gateway.mapreduce.model.stored.stored_view import stored_kind
 from gateway.mapreduce.model.units import AS_WRITTEN, UNIT_RULE_PARAMETER, UNIT_RULES, Conversions
-from gateway.mapreduce.model.usage import find_wanted, may_read_payloads
 from underlay.data.meaning import unit_name
-from underlay.data.tables.columns.views import Wanted
 from underlay.data.tables.options import TableOptions
 
 SOURCE_BYTES_MAX = 40 * 1024
@@ -254,31 +252,6 @@ def has_file_options(source: JobSource) -> bool:
     """Whether options were added that apply only to files. A time zone also applies to the bounds."""
     options = msgspec.json.decode(str(source.parameters.get(TABLE_PARAMETER, "{}")))
     return bool(options.keys() - {"timezone"})
-
-
-def wanted_of(source: JobSource, job: Job) -> Wanted:
-    """The kinds and columns that a job names."""
-    parameters = [value for name, value in source.parameters.items() if name != IMPORTED_PARAMETER]
-    if source.file == OBJECT_FILE:  # its parameters hold its pickle
-        parameters = []
-    wanted = find_wanted(job.operator or job.does, job.source, source.text, parameters)
-    uses_kinds = bool(wanted.kinds) or "kind" in wanted.attributes
-    counts_by_kind = is_count(job) and uses_kinds
-    rows = wanted.rows or (job.counts_rows and not counts_by_kind)
-    attributes = wanted.attributes
-    if job.records:
-        rows = job.records == "rows"
-    if job.records == "readings":
-        attributes = tuple(sorted({*attributes, "kind", "value"}))
-    gaps = bool(job.filling and job.filling.time_weighted)
-    return msgspec.structs.replace(
-        wanted,
-        rows=rows,
-        attributes=attributes,
-        gaps=gaps,
-        keeps_units=job.units == "keep",
-        holds_until_next=bool(job.filling and job.filling.holds_until_next),
-    )
 
 
 def is_count(job: Job) -> bool:

@@ -3,30 +3,16 @@
 from __future__ import annotations
 
 import ast
-import dis
 import sys
 import warnings
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from functools import lru_cache
 from importlib.util import decode_source, find_spec, resolve_name
 from pathlib import Path
-from types import CodeType
+
+from gateway.mapreduce.model.log_lines import LOG_FUNCTIONS
 
 _OWN_PACKAGES = ("birdhouse", "edge", "gateway", "kv", "topologies", "underlay")
-LOG_FUNCTIONS = (
-    "print",
-    "pprint",
-    "debug",
-    "info",
-    "warn",
-    "warning",
-    "error",
-    "exception",
-    "log",
-    "critical",
-)
-"""A statement that only calls one of these is a log line."""
 
 
 def nodes_of(text: str, packages: frozenset[str]) -> list[ast.AST]:
@@ -79,23 +65,6 @@ def may_hide_lookups(text: str) -> bool:
         if isinstance(node, ast.ImportFrom) and not _is_known(node.module or ""):
             return True
     return False
-
-
-@lru_cache(maxsize=256)
-def log_offsets(code: CodeType) -> frozenset[int]:
-    """The offsets in the bytecode of the arguments of log calls whose result is discarded."""
-    steps = list(dis.get_instructions(code))
-    skipped: set[int] = set()
-    for end, step in enumerate(steps[:-1]):
-        call = step.positions
-        if not (step.opname.startswith("CALL") and steps[end + 1].opname == "POP_TOP" and call):
-            continue
-        for other in steps[:end]:
-            at = other.positions
-            begins_call = at and (at.lineno, at.col_offset) == (call.lineno, call.col_offset)
-            if begins_call and other.opname != "LOAD_CONST" and other.argval in LOG_FUNCTIONS:
-                skipped.update(range(other.offset, step.offset))
-    return frozenset(skipped)
 
 
 def parse(text: str) -> ast.Module:

@@ -11,6 +11,7 @@ import msgspec
 
 from gateway.mapreduce.model.bounds import BOUNDS
 from gateway.mapreduce.model.errors import OBJECT_FILE, JobFailed
+from gateway.mapreduce.model.getters import Usage
 from gateway.mapreduce.model.inputs import ExpectedInput, Selection
 from gateway.mapreduce.model.job import (
     IMPORTED_PARAMETER,
@@ -19,7 +20,6 @@ from gateway.mapreduce.model.job import (
     Job,
     JobSource,
     is_count,
-    wanted_of,
 )
 from gateway.mapreduce.model.job_loading import (
     NAME_LENGTH_MAX,
@@ -30,7 +30,7 @@ from gateway.mapreduce.model.job_loading import (
 )
 from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.stored.imported_kinds import ImportedNames, live_kinds
-from gateway.mapreduce.model.usage import Usage, find_usage
+from gateway.mapreduce.model.usage import find_usage, wanted_of
 from gateway.storage.import_records.tables import ImportedTable
 from underlay.data.tables.options import MissedKeys, TableOptions
 

@@ -32,14 +32,13 @@ from gateway.mapreduce.model.job import (
     JobSource,
     Plain,
     unit_rule,
-    wanted_of,
     with_bounds,
 )
 from gateway.mapreduce.model.operators import Grouping, lag_of
 from gateway.mapreduce.model.printing import printing_to_stderr
 from gateway.mapreduce.model.stored.imported_kinds import ImportedNames
 from gateway.mapreduce.model.units import AS_WRITTEN, UNIT_RULE_PARAMETER
-from gateway.mapreduce.model.usage import find_usage
+from gateway.mapreduce.model.usage import find_usage, wanted_of
 from underlay.data.tables.options import TableOptions
 from underlay.errors import suggestion
 from underlay.support.bounded import BoundedMap

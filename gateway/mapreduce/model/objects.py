@@ -25,7 +25,7 @@ from gateway.mapreduce.model import query
 from gateway.mapreduce.model.bounds import BOUNDS
 from gateway.mapreduce.model.errors import OBJECT_FILE
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, UNIT_PARAMETER, Job, JobSource, Plain
-from gateway.mapreduce.model.job_code import log_offsets
+from gateway.mapreduce.model.log_lines import log_offsets
 from gateway.mapreduce.model.usage import find_wanted
 from underlay.errors import InputError
 

@@ -10,12 +10,11 @@ from __future__ import annotations
 import ast
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import lru_cache
-from operator import attrgetter
 from string import Formatter
-from types import FunctionType
-from typing import Protocol, runtime_checkable
+
+import msgspec
 
 from gateway.mapreduce.aggregates import (
     Count,
@@ -31,59 +30,62 @@ from gateway.mapreduce.aggregates import (
 )
 from gateway.mapreduce.aggregates.direction import MeanDirection
 from gateway.mapreduce.aggregates.time_weighted import TimeWeighted
+from gateway.mapreduce.model.errors import OBJECT_FILE
+from gateway.mapreduce.model.getters import (
+    DeclaresUsage,
+    Usage,
+    attributes_of,
+    getters_of,
+    sides_of,
+    unwrapped,
+    user_functions,
+)
 from gateway.mapreduce.model.inputs import Selection
+from gateway.mapreduce.model.job import IMPORTED_PARAMETER, Job, JobSource, is_count
 from gateway.mapreduce.model.job_code import may_hide_lookups, nodes_of, parse
-from gateway.mapreduce.model.joining import NearestJoin, Side
 from gateway.mapreduce.model.operators import Field, Functions, Grouping, Operator
 from underlay.data.tables.columns.views import Wanted
 
-_BUILDERS = (f"{__package__}.query", f"{__package__}.operators")
 _COUNTING = (Count, Distinct, TopK)
 _NUMERIC = (Histogram, Max, Mean, Min, Quantile, Sum, Variance)
 
 
-@dataclass(frozen=True)
-class Usage:
-    """What a job reads of a record or a line."""
-
-    declared: frozenset[str] = frozenset()
-    """The attributes that are keys or values by name, as in `.key("device")`."""
-    attributes: frozenset[str] = frozenset()
-    """The attributes that the job's own code reads."""
-    required_fields: tuple[str, ...] = ()
-    """The names in `record.fields[name]`."""
-    optional_fields: tuple[str, ...] = ()
-    """The names in `record.fields.get(name)`."""
-    strings: frozenset[str] = frozenset()
-    """The string constants of the job's own code."""
-    computes_field_names: bool = False
-    """Whether it may look up other fields too, as in `record.fields[column]` or `row = record.fields`."""
-    selects_computed_fields: bool = False
-    """Whether it looks up a computed name that does not come from iterating over the fields."""
-    may_read_fields: bool = False
-    """Whether its own code could ask for a column. If not, the rest of a row need not be kept."""
-    reads_readings: bool = False
-    """Whether it reads `kind` or `value` of the variable whose `fields` it reads, which must be a record."""
-
-
-@runtime_checkable
-class DeclaresUsage(Protocol):
-    """An operator that states what it reads."""
-
-    usage: Usage
+def wanted_of(source: JobSource, job: Job) -> Wanted:
+    """The kinds and columns that a job names."""
+    parameters = [value for name, value in source.parameters.items() if name != IMPORTED_PARAMETER]
+    if source.file == OBJECT_FILE:  # its parameters hold its pickle
+        parameters = []
+    wanted = find_wanted(job.operator or job.does, job.source, source.text, parameters)
+    uses_kinds = bool(wanted.kinds) or "kind" in wanted.attributes
+    counts_by_kind = is_count(job) and uses_kinds
+    rows = wanted.rows or (job.counts_rows and not counts_by_kind)
+    attributes = wanted.attributes
+    if job.records:
+        rows = job.records == "rows"
+    if job.records == "readings":
+        attributes = tuple(sorted({*attributes, "kind", "value"}))
+    gaps = bool(job.filling and job.filling.time_weighted)
+    return msgspec.structs.replace(
+        wanted,
+        rows=rows,
+        attributes=attributes,
+        gaps=gaps,
+        keeps_units=job.units == "keep",
+        holds_until_next=bool(job.filling and job.filling.holds_until_next),
+    )
 
 
 def find_usage(operator: Operator, text: str) -> Usage:
     """The usage of the job that runs `operator` and was loaded from `text`."""
     if isinstance(operator, DeclaresUsage):
         return operator.usage
-    functions = _user_functions(operator)
+    functions = user_functions(operator)
     packages = frozenset(str(getattr(function, "__module__", "")).partition(".")[0] for function in functions)
     if not isinstance(operator, Grouping):
         usage = _usage_of_code(text, packages)
         return usage if functions else replace(usage, may_read_fields=False)
-    getters = _getters(operator)
-    declared = _attributes(getters)
+    getters = getters_of(operator)
+    declared = attributes_of(getters)
     if any(isinstance(getter, Field) for getter in getters):
         declared.add("fields")
     if not functions:
@@ -91,28 +93,18 @@ def find_usage(operator: Operator, text: str) -> Usage:
     return replace(_usage_of_code(text, packages), declared=frozenset(declared))
 
 
-def may_read_payloads(operator: Operator) -> bool:
-    """Whether the job could see `record.payload`. Any user code could, also through what it imports."""
-    if isinstance(operator, DeclaresUsage):
-        return "payload" in operator.usage.attributes | operator.usage.declared
-    if not isinstance(operator, Grouping):
-        return True
-    getters = _getters(operator)
-    return "payload" in _attributes(getters) or not all(map(_is_built_in, getters))
-
-
 def find_wanted(operator: Operator, selection: Selection, text: str, parameters: Iterable[object]) -> Wanted:
     """The kinds and columns that a job needs of a table."""
     if isinstance(operator, DeclaresUsage):
         return Wanted()
     usage = find_usage(operator, text)
-    getters = _getters(operator)
+    getters = getters_of(operator)
     text_parameters = [value for value in parameters if isinstance(value, str) and value]
     strings = {*usage.strings, *text_parameters}
     # If the code computes the names of fields, any of its strings may be one.
     words = strings if usage.computes_field_names else set()
 
-    attributes = usage.attributes | _attributes(getters)
+    attributes = usage.attributes | attributes_of(getters)
     fields = {*usage.required_fields, *usage.optional_fields}
     columns = {*_names_of_fields(getters), *fields, *(attributes & {"text", "file", "offset"})}
     if "value" in columns | words:
@@ -120,7 +112,7 @@ def find_wanted(operator: Operator, selection: Selection, text: str, parameters:
     if selection.device != "*":
         attributes |= {"device"}
 
-    kinds = [selection.kind, *(side.selection.kind for side in _sides(operator))]
+    kinds = [selection.kind, *(side.selection.kind for side in sides_of(operator))]
     if "kind" in usage.attributes:  # its code may compare kinds with its parameters
         kinds += text_parameters
     devices = [selection.device]
@@ -151,7 +143,7 @@ def find_wanted(operator: Operator, selection: Selection, text: str, parameters:
         words=tuple(sorted(words - {"value", ""})),
         attributes=tuple(name for name in Wanted().attributes if name in attributes),
         counts=bool(columns and aggregated) and only_counts,
-        aggregated=_names_of_fields(getter for column in aggregated for getter in _unwrapped(column.value)),
+        aggregated=_names_of_fields(getter for column in aggregated for getter in unwrapped(column.value)),
         separable=_separable(operator, inspected),
         inspected=tuple(sorted(inspected)),
     )
@@ -159,17 +151,17 @@ def find_wanted(operator: Operator, selection: Selection, text: str, parameters:
 
 def may_only_read_columns(operator: Operator, usage: Usage, wanted: Wanted) -> bool:
     """Whether the job gets readings only because of a `kind` or `value` that may not be a record's."""
-    if usage.reads_readings or wanted.kinds or not _user_functions(operator):
+    if usage.reads_readings or wanted.kinds or not user_functions(operator):
         return False
     names = {"kind", "value"}
-    if names & _attributes(_getters(operator)) or "value" in (*wanted.inspected, *wanted.aggregated):
+    if names & attributes_of(getters_of(operator)) or "value" in (*wanted.inspected, *wanted.aggregated):
         return False
     return bool(names & usage.attributes)
 
 
 def fields_read_by(getter: object) -> tuple[str, ...]:
     """The fields that a built-in getter names."""
-    return _names_of_fields(_unwrapped(getter))
+    return _names_of_fields(unwrapped(getter))
 
 
 def _names_of_fields(getters: Iterable[object]) -> tuple[str, ...]:
@@ -187,7 +179,7 @@ def _separable(operator: Operator, inspected: set[str]) -> tuple[str, ...]:
         return ()
     names = []
     for column in operator.columns:
-        fields = [getter for getter in _unwrapped(column.value) if isinstance(getter, Field)]
+        fields = [getter for getter in unwrapped(column.value) if isinstance(getter, Field)]
         if not fields:
             return ()
         names += [field.name for field in fields]
@@ -197,7 +189,7 @@ def _separable(operator: Operator, inspected: set[str]) -> tuple[str, ...]:
 def _uses_dates(operator: Operator, selection: Selection) -> bool:
     has_time_bounds = selection != Selection(selection.kind, selection.device)
     has_windows = isinstance(operator, Grouping) and operator.windows is not None
-    return has_time_bounds or has_windows or bool(_sides(operator))
+    return has_time_bounds or has_windows or bool(sides_of(operator))
 
 
 def _uses_time(operator: Operator, selection: Selection, read: frozenset[str]) -> bool:
@@ -209,61 +201,6 @@ def _uses_time(operator: Operator, selection: Selection, read: frozenset[str]) -
         )
         return not is_timeless
     return not isinstance(operator, Functions)
-
-
-def _sides(operator: Operator) -> tuple[Side, ...]:
-    if isinstance(operator, Functions) and isinstance(operator.mapper, NearestJoin):
-        return operator.mapper.left, operator.mapper.right
-    return ()
-
-
-def _getters(operator: Operator) -> list[object]:
-    """The getters and filters of a job that the query builder made."""
-    getters: list[object] = [getter for side in _sides(operator) for getter in (side.key, side.value)]
-    if isinstance(operator, Grouping):
-        getters = [*operator.key_parts, *(column.value for column in operator.columns), operator.where]
-    return [inner for getter in getters for inner in _unwrapped(getter)]
-
-
-def _user_functions(operator: Operator) -> list[object]:
-    """The user's code that is called with a record."""
-    functions = _getters(operator)
-    if _sides(operator):
-        filters = (inner for side in _sides(operator) for inner in _unwrapped(side.takes))
-        functions += [inner for inner in filters if getattr(inner, "__module__", "") != Selection.__module__]
-    elif isinstance(operator, Functions):
-        functions += _unwrapped(operator.mapper)
-    elif not isinstance(operator, Grouping):
-        functions.append(operator)
-    return [function for function in functions if not _is_built_in(function)]
-
-
-def _attributes(getters: Iterable[object]) -> set[str]:
-    names: set[str] = set()
-    for getter in getters:
-        if isinstance(getter, attrgetter):
-            # An `attrgetter` reveals its names through the arguments with which it is pickled.
-            pickled_arguments = getter.__reduce__()[1]
-            names.update(pickled_arguments)
-    return names
-
-
-def _unwrapped(getter: object) -> Iterator[object]:
-    """A getter and what it calls. The query builder wraps getters and user functions in closures."""
-    yield getter
-    if isinstance(getter, FunctionType) and getter.__module__ in _BUILDERS:
-        for cell in getter.__closure__ or ():
-            contents = cell.cell_contents
-            inner_getters = contents if isinstance(contents, list) else [contents]
-            for inner in inner_getters:
-                yield from _unwrapped(inner)
-
-
-def _is_built_in(getter: object) -> bool:
-    """Whether a getter or filter is not user code."""
-    if isinstance(getter, FunctionType):
-        return getter.__module__ in _BUILDERS
-    return getter is None or type(getter) in (Field, attrgetter)
 
 
 @lru_cache(maxsize=32)

@@ -15,7 +15,7 @@ from types import FrameType
 from msgspec.structs import replace
 
 from gateway.mapreduce.model.inputs import BadFile
-from gateway.mapreduce.model.job_code import log_offsets
+from gateway.mapreduce.model.log_lines import log_offsets
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.stored.imported_kinds import ImportedNames, imported_kinds
 from gateway.mapreduce.model.stored.stored_view import stored_kind

@@ -1,0 +1,111 @@
+"""What an operator declares about its input. A *getter* takes a key or a value from a record."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from operator import attrgetter
+from types import FunctionType
+from typing import Protocol, runtime_checkable
+
+from gateway.mapreduce.model.inputs import Selection
+from gateway.mapreduce.model.joining import NearestJoin, Side
+from gateway.mapreduce.model.operators import Field, Functions, Grouping, Operator
+
+_BUILDERS = (f"{__package__}.query", f"{__package__}.operators")
+
+
+@dataclass(frozen=True)
+class Usage:
+    """What a job reads of a record or a line."""
+
+    declared: frozenset[str] = frozenset()
+    """The attributes that are keys or values by name, as in `.key("device")`."""
+    attributes: frozenset[str] = frozenset()
+    """The attributes that the job's own code reads."""
+    required_fields: tuple[str, ...] = ()
+    """The names in `record.fields[name]`."""
+    optional_fields: tuple[str, ...] = ()
+    """The names in `record.fields.get(name)`."""
+    strings: frozenset[str] = frozenset()
+    """The string constants of the job's own code."""
+    computes_field_names: bool = False
+    """Whether it may look up other fields too, as in `record.fields[column]` or `row = record.fields`."""
+    selects_computed_fields: bool = False
+    """Whether it looks up a computed name that does not come from iterating over the fields."""
+    may_read_fields: bool = False
+    """Whether its own code could ask for a column. If not, the rest of a row need not be kept."""
+    reads_readings: bool = False
+    """Whether it reads `kind` or `value` of the variable whose `fields` it reads, which must be a record."""
+
+
+@runtime_checkable
+class DeclaresUsage(Protocol):
+    """An operator that states what it reads."""
+
+    usage: Usage
+
+
+def may_read_payloads(operator: Operator) -> bool:
+    """Whether the job could see `record.payload`. Any user code could, also through what it imports."""
+    if isinstance(operator, DeclaresUsage):
+        return "payload" in operator.usage.attributes | operator.usage.declared
+    if not isinstance(operator, Grouping):
+        return True
+    getters = getters_of(operator)
+    return "payload" in attributes_of(getters) or not all(map(_is_built_in, getters))
+
+
+def sides_of(operator: Operator) -> tuple[Side, ...]:
+    if isinstance(operator, Functions) and isinstance(operator.mapper, NearestJoin):
+        return operator.mapper.left, operator.mapper.right
+    return ()
+
+
+def getters_of(operator: Operator) -> list[object]:
+    """The getters and filters of a job that the query builder made."""
+    getters: list[object] = [getter for side in sides_of(operator) for getter in (side.key, side.value)]
+    if isinstance(operator, Grouping):
+        getters = [*operator.key_parts, *(column.value for column in operator.columns), operator.where]
+    return [inner for getter in getters for inner in unwrapped(getter)]
+
+
+def user_functions(operator: Operator) -> list[object]:
+    """The user's code that is called with a record."""
+    functions = getters_of(operator)
+    if sides_of(operator):
+        filters = (inner for side in sides_of(operator) for inner in unwrapped(side.takes))
+        functions += [inner for inner in filters if getattr(inner, "__module__", "") != Selection.__module__]
+    elif isinstance(operator, Functions):
+        functions += unwrapped(operator.mapper)
+    elif not isinstance(operator, Grouping):
+        functions.append(operator)
+    return [function for function in functions if not _is_built_in(function)]
+
+
+def attributes_of(getters: Iterable[object]) -> set[str]:
+    names: set[str] = set()
+    for getter in getters:
+        if isinstance(getter, attrgetter):
+            # An `attrgetter` reveals its names through the arguments with which it is pickled.
+            pickled_arguments = getter.__reduce__()[1]
+            names.update(pickled_arguments)
+    return names
+
+
+def unwrapped(getter: object) -> Iterator[object]:
+    """A getter and what it calls. The query builder wraps getters and user functions in closures."""
+    yield getter
+    if isinstance(getter, FunctionType) and getter.__module__ in _BUILDERS:
+        for cell in getter.__closure__ or ():
+            contents = cell.cell_contents
+            inner_getters = contents if isinstance(contents, list) else [contents]
+            for inner in inner_getters:
+                yield from unwrapped(inner)
+
+
+def _is_built_in(getter: object) -> bool:
+    """Whether a getter or filter is not user code."""
+    if isinstance(getter, FunctionType):
+        return getter.__module__ in _BUILDERS
+    return getter is None or type(getter) in (Field, attrgetter)
