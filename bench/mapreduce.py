@@ -76,7 +76,7 @@ def memory() -> None:
 def _grown_mb(path: Path, text: str, budget_mb: int, folder: Path) -> float:
     from gateway.mapreduce.compute.scratch import DiskScratch
     from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_task, reduce_task
-    from gateway.mapreduce.model.inputs import split_files
+    from gateway.mapreduce.inputs.splits import split_files
 
     source = JobSource("memory", "memory.py", text)
     scratch = DiskScratch(folder / "scratch", isolated=False)

@@ -65,7 +65,7 @@ import sys
 import time
 from distributed import Client, LocalCluster
 import dask.bag as bag
-from gateway.mapreduce.model.records import Row
+from gateway.mapreduce.data.records import Row
 from raw import mapper, reducer
 
 def parse(line):

@@ -11,12 +11,12 @@ from typing import Any
 
 import msgspec
 
+from gateway.mapreduce.data.records import Record
+from gateway.mapreduce.data.sorted_runs import frame, merged, pairs_of
 from gateway.mapreduce.in_network import NAME as COMBINE
 from gateway.mapreduce.in_network import CombineConfig, Piece
+from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import JobSource
-from gateway.mapreduce.model.job_loading import load
-from gateway.mapreduce.model.records import Record
-from gateway.mapreduce.model.sorted_runs import frame, merged, pairs_of
 from gateway.mapreduce.output.results import Result, Table
 from topologies.formats import cell_text
 from topologies.manifest import JOBS_FILE

@@ -10,8 +10,8 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from gateway.mapreduce.model.payload_units import stated_unit, value_field
-from gateway.mapreduce.model.records import Record
+from gateway.mapreduce.data.records import Record
+from gateway.mapreduce.inputs.payload_units import stated_unit, value_field
 from gateway.observations.formats.reading import is_temperature
 from underlay.data.meaning import base_unit, convert, key_of, plain_names
 

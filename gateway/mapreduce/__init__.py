@@ -2,11 +2,13 @@
 
 Start with `api.job_runs`, which follows a job from its file to its result:
 
-- `model` defines jobs and their inputs. `aggregates` has their statistics, and `jobs` the ready-made ones.
+- `model` defines jobs, over the records and keys of `data`. `aggregates` has their statistics.
+- `loading` reads a job's file, such as one of the ready-made `jobs`.
+- `inputs` selects files or stored readings, and divides them into splits.
 - `duplicates` marks the rows that several files share.
 - `executors` run the tasks on this machine, on Dask, or on a deployment's `engine`.
 - `compute` runs a single task, with `columnar` as its fast path.
-- `output` formats the result and its warnings.
+- `output` formats the result, and turns the tasks' `facts` into warnings.
 - `legacy` keeps the results of released jobs that do not state their rules.
 
 `sql` answers queries instead of jobs, and `in_network` aggregates on the devices themselves.
@@ -43,11 +45,11 @@ if TYPE_CHECKING:
         TopK,
         Variance,
     )
-    from gateway.mapreduce.model.counters import count
-    from gateway.mapreduce.model.errors import JobFailed
+    from gateway.mapreduce.data.counters import count
+    from gateway.mapreduce.data.errors import JobFailed
+    from gateway.mapreduce.data.records import Line, Record
     from gateway.mapreduce.model.job import Job, JobSource
     from gateway.mapreduce.model.query import Observations
-    from gateway.mapreduce.model.records import Line, Record
     from underlay.data.tables.options import TableOptions
 
 __all__ = [
@@ -84,13 +86,13 @@ __all__ = [
 
 _NOT_AGGREGATES = {
     "Job": "gateway.mapreduce.model.job",
-    "JobFailed": "gateway.mapreduce.model.errors",
+    "JobFailed": "gateway.mapreduce.data.errors",
     "JobSource": "gateway.mapreduce.model.job",
-    "Line": "gateway.mapreduce.model.records",
+    "Line": "gateway.mapreduce.data.records",
     "Observations": "gateway.mapreduce.model.query",
-    "Record": "gateway.mapreduce.model.records",
+    "Record": "gateway.mapreduce.data.records",
     "TableOptions": "underlay.data.tables.options",
-    "count": "gateway.mapreduce.model.counters",
+    "count": "gateway.mapreduce.data.counters",
 }
 
 if not TYPE_CHECKING:  # type checkers would otherwise accept misspelt names

@@ -30,7 +30,7 @@ class WorkerLost(Event, frozen=True, tag="worker-lost"):
 
 
 class JobRows(Event, frozen=True, tag="job-rows"):
-    """A result chunk of a scheduled job, in base64. `model.sorted_runs` defines the format."""
+    """A result chunk of a scheduled job, in base64. `data.sorted_runs` defines the format."""
 
     job: str
     """The job's id."""

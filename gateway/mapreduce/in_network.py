@@ -34,15 +34,15 @@ from edge.observation import Observed
 from gateway.mapreduce import aggregates
 from gateway.mapreduce.aggregates import Quantile, Unsuitable
 from gateway.mapreduce.aggregates.quantile_sketch import QuantileSketch
+from gateway.mapreduce.data.errors import JobFailed
+from gateway.mapreduce.data.keys import BadKey
+from gateway.mapreduce.data.records import Record
+from gateway.mapreduce.data.sorted_runs import Pair, frame
 from gateway.mapreduce.events import CombinedRows, NotCombined
-from gateway.mapreduce.model.errors import JobFailed
+from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import JobSource
-from gateway.mapreduce.model.job_loading import load
-from gateway.mapreduce.model.keys import BadKey
 from gateway.mapreduce.model.operators import VALUE_BYTES_MAX, BadValue, Grouping
 from gateway.mapreduce.model.query import ATTRIBUTES, ONE, TIMED, VALUE, reading
-from gateway.mapreduce.model.records import Record
-from gateway.mapreduce.model.sorted_runs import Pair, frame
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer, address
 from underlay.retry import RetryPolicy, RetryTimer

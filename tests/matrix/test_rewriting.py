@@ -15,9 +15,9 @@ from birdhouse.queries import QueryResult
 from gateway.mapreduce.api import job_runs
 from gateway.mapreduce.executors import deployed
 from gateway.mapreduce.jobs import names, ready_made
+from gateway.mapreduce.loading.job_loading import load
+from gateway.mapreduce.loading.objects import object_source
 from gateway.mapreduce.model.job import IMPORTED_PARAMETER
-from gateway.mapreduce.model.job_loading import load
-from gateway.mapreduce.model.objects import object_source
 from tests.matrix.servers import Servers
 from underlay.errors import BirdhouseError
 

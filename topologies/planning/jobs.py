@@ -9,15 +9,15 @@ from pathlib import Path
 import msgspec
 
 from gateway.deployment import with_job_stubs
+from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.engine.coordinator import CoordinatorConfig
 from gateway.mapreduce.engine.deployment import Connect, jobs_plan
 from gateway.mapreduce.in_network import NAME as COMBINE
 from gateway.mapreduce.in_network import PIECE_BYTES_MAX, RETRY, Combine, CombineConfig, combinable, tree
 from gateway.mapreduce.in_network import PORT as COMBINE_PORT
 from gateway.mapreduce.jobs import ready_made
-from gateway.mapreduce.model.errors import JobFailed
+from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import JobSource
-from gateway.mapreduce.model.job_loading import load
 from topologies.network.topology import Topology
 from topologies.planning.timing.idle import idle_scale_of
 from topologies.planning.timing.pace import PACKET_BYTES, Pace, paces

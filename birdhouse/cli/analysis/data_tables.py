@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from rich.cells import cell_len, set_cell_size
 
 from gateway.mapreduce.compute.files import records_of_file
-from gateway.mapreduce.model.inputs import ExpectedInput, FileSplit, Selection, plan_inputs
+from gateway.mapreduce.inputs.splits import ExpectedInput, FileSplit, Selection, plan_inputs
 from underlay.data.tables.columns.views import Wanted, as_rows
 from underlay.data.tables.detecting.headers import header_line_of
 from underlay.data.tables.layout import Layout

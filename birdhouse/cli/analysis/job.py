@@ -160,7 +160,7 @@ def run(
         from birdhouse.cli.analysis.job_tables import live_progress, output, save_plot
         from birdhouse.cli.analysis.other_percentiles import check_percentile
         from gateway.mapreduce.api import job_outputs, job_runs
-        from gateway.mapreduce.model.job_input import expected_input
+        from gateway.mapreduce.loading.job_input import expected_input
         from underlay.data.tables.opening.locations import input_files
 
     job_outputs.check_output(out, form.value, [Path(job)])  # before the job's code runs

@@ -12,7 +12,7 @@ from xxhash import xxh3_64_hexdigest
 from edge.events import Copy
 from edge.observation import Observation
 from gateway.delivery.destinations.dispatch import LANES
-from gateway.mapreduce.model.inputs import StoreSplit
+from gateway.mapreduce.inputs.splits import StoreSplit
 from gateway.storage.large_observations import CHUNK_TRY_S, TRANSFERS_MAX, Manifest, chunk_of, stored_value
 from gateway.storage.reader import PAGE_KEYS, StoreReader, page_command, parse_page, problem_of
 from kv.client import Client, Reply

@@ -22,9 +22,9 @@ from gateway.imports.client.unit_clashes import check_losses
 from gateway.mapreduce.aggregates import Count
 from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.duplicates.planning import check_devices
-from gateway.mapreduce.model.inputs import BadFile, FileSplit, InputPlan, as_bad_file, plan_inputs
+from gateway.mapreduce.inputs.splits import BadFile, FileSplit, InputPlan, as_bad_file, plan_inputs
+from gateway.mapreduce.loading.job_input import expected_input
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource, Plain, with_table
-from gateway.mapreduce.model.job_input import expected_input
 from gateway.mapreduce.model.query import Observations
 from gateway.mapreduce.output.diagnosis import diagnose
 from gateway.mapreduce.output.results import Result

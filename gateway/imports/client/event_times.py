@@ -10,7 +10,7 @@ from datetime import datetime
 from typing import Any
 
 from gateway.mapreduce.compute.files import blocks_of
-from gateway.mapreduce.model.inputs import FileSplit
+from gateway.mapreduce.inputs.splits import FileSplit
 from gateway.mapreduce.sql.time_columns import CLOCK, DATE_FORMATS, DAY_LETTERS, time_layout
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions

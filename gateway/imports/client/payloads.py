@@ -24,7 +24,7 @@ from gateway.imports.client.columns import groups_of, shape_of
 from gateway.imports.client.placeholders import PLACEHOLDERS, CopiedField, is_copied
 from gateway.imports.client.remainders import Remainders
 from gateway.mapreduce.columnar.batch import Mask, Values
-from gateway.mapreduce.model.records import Record
+from gateway.mapreduce.data.records import Record
 from gateway.storage.series.block import Coded, Floats, Integers
 from gateway.storage.series.shapes import Shape
 from underlay.data.meaning import convert

@@ -17,7 +17,7 @@ import msgspec
 from msgspec.structs import replace
 
 from edge.observation import Observation, ObservationId
-from gateway.mapreduce.model.records import Record
+from gateway.mapreduce.data.records import Record
 from gateway.mapreduce.sql.time_columns import CLOCK, DATE_FORMATS, time_layout
 from gateway.observations.formats.reading import device_name, kind_name
 from gateway.observations.formats.values import in_base_unit, unit_of

@@ -22,7 +22,7 @@ from xxhash import xxh3_128
 from edge.observation import series_prefix
 from gateway.imports.client.columns import Columns, stretches
 from gateway.imports.client.copies import with_copies
-from gateway.mapreduce.model.sorted_runs import FAN_IN_MAX
+from gateway.mapreduce.data.sorted_runs import FAN_IN_MAX
 from gateway.storage.series.block import times_ms
 
 RUN_BYTES = 64 << 20

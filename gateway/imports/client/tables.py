@@ -24,9 +24,9 @@ from gateway.imports.client.results import BadRow
 from gateway.imports.client.units import with_unit
 from gateway.imports.client.usual_rows import Conversion, has_usual_rows, read_by_column
 from gateway.mapreduce.compute.files import blocks_of, records_of_file
-from gateway.mapreduce.model.inputs import FileSplit, Selection
-from gateway.mapreduce.model.intervals import marked_series
-from gateway.mapreduce.model.records import Record, Row
+from gateway.mapreduce.data.records import Record, Row
+from gateway.mapreduce.inputs.intervals import marked_series
+from gateway.mapreduce.inputs.splits import FileSplit, Selection
 from gateway.observations.formats.reading import device_name, kind_name
 from gateway.observations.formats.values import unit_of
 from gateway.observations.readings import GAP_PAYLOAD, Notes, decode_reading, event_payload, with_notes

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from gateway.mapreduce.model.inputs import BadFile, FileSplit
+from gateway.mapreduce.inputs.splits import BadFile, FileSplit
 from underlay.data.tables.columns.headings import kind_and_unit
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions

@@ -30,8 +30,8 @@ from gateway.imports.client.remainders import Remainders
 from gateway.mapreduce.columnar.batch import Mask
 from gateway.mapreduce.columnar.chunks import Chunk, Table, parquet_chunks, reading_errors, text_chunks
 from gateway.mapreduce.columnar.scan import without_lines
-from gateway.mapreduce.model.inputs import FileSplit
-from gateway.mapreduce.model.records import Record
+from gateway.mapreduce.data.records import Record
+from gateway.mapreduce.inputs.splits import FileSplit
 from gateway.observations.formats.reading import kind_name
 from gateway.observations.readings import GAP_PAYLOAD
 from gateway.observations.validation import NAME
@@ -190,7 +190,7 @@ class _UsualRows:
         yield self._remainder_columns()
 
     def _gap_columns(self) -> Iterator[Columns]:
-        """The gap records of a wide table (`gateway.mapreduce.model.markers`)."""
+        """The gap records of a wide table (`gateway.mapreduce.inputs.markers`)."""
         shape, number = shape_of(GAP_PAYLOAD)
         for column in self._cells.values:
             rows = np.flatnonzero(self.usual & self._cells.markers(column))

@@ -8,11 +8,11 @@ import msgspec
 
 from gateway.api_client import ApiClient
 from gateway.mapreduce.executors.deployed import JobApiClient
-from gateway.mapreduce.model.bounds import describe_bounds
-from gateway.mapreduce.model.inputs import split_files
+from gateway.mapreduce.inputs.bounds import describe_bounds
+from gateway.mapreduce.inputs.splits import split_files
+from gateway.mapreduce.loading.job_input import expected_input
+from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import Job, JobSource
-from gateway.mapreduce.model.job_input import expected_input
-from gateway.mapreduce.model.job_loading import load
 from underlay.node import device_of
 
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from gateway.mapreduce.model.inputs import Selection
+from gateway.mapreduce.inputs.splits import Selection
+from gateway.mapreduce.loading.job_loading import load
+from gateway.mapreduce.loading.usage import wanted_of
 from gateway.mapreduce.model.job import JobSource
-from gateway.mapreduce.model.job_loading import load
-from gateway.mapreduce.model.usage import wanted_of
 from gateway.mapreduce.output.diagnosis import empty_fields
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.unknown_names import Series, check_value

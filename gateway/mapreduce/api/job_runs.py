@@ -16,13 +16,13 @@ import msgspec
 from gateway.mapreduce import jobs as ready
 from gateway.mapreduce.api.job_probes import check_stored_fields
 from gateway.mapreduce.compute.examination import examine
+from gateway.mapreduce.data.errors import OBJECT_FILE, JobFailed
 from gateway.mapreduce.duplicates.planning import plan_job
 from gateway.mapreduce.executors.local import run_local
-from gateway.mapreduce.model.errors import OBJECT_FILE, JobFailed
-from gateway.mapreduce.model.inputs import InputPlan, Inputs
+from gateway.mapreduce.inputs.splits import InputPlan, Inputs
+from gateway.mapreduce.loading.job_input import expected_input
+from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import SOURCE_BYTES_MAX, Job, JobSource, Plain, has_file_options, with_table
-from gateway.mapreduce.model.job_input import expected_input
-from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.output.diagnosis import diagnose, empty_fields, explaining_no_output, layouts_as_read
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
@@ -71,7 +71,7 @@ def source_of(
     table = embedded(table or TableOptions())
     try:
         if isinstance(job, Job):
-            from gateway.mapreduce.model.objects import object_source
+            from gateway.mapreduce.loading.objects import object_source
 
             # Local times should get local days, so give the job the table's zone.
             zone = table.timezone or job.table.timezone

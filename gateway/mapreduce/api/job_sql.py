@@ -16,13 +16,13 @@ from gateway import rules
 from gateway.api_client import ApiClient, ApiError
 from gateway.mapreduce.api.job_runs import Outcome, outcome_of, run
 from gateway.mapreduce.columnar.scan import obstacle
+from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.duplicates.planning import mark_copies
-from gateway.mapreduce.model.bounds import narrowed
-from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.inputs import BadFile, InputPlan, Selection, plan_inputs
+from gateway.mapreduce.inputs.bounds import narrowed
+from gateway.mapreduce.inputs.splits import BadFile, InputPlan, Selection, plan_inputs
+from gateway.mapreduce.inputs.units import UNIT_RULE_PARAMETER, Conversions
+from gateway.mapreduce.loading.job_input import expected_input
 from gateway.mapreduce.model.job import UNIT_PARAMETER, JobSource, Plain, unit_rule, with_table
-from gateway.mapreduce.model.job_input import expected_input
-from gateway.mapreduce.model.units import UNIT_RULE_PARAMETER, Conversions
 from gateway.mapreduce.output.copies import dropped_copies
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.unknown_names import listed_names

@@ -23,7 +23,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from gateway.mapreduce.columnar.batch import Integers, Mask
-from gateway.mapreduce.model.inputs import FileSplit, as_bad_file
+from gateway.mapreduce.inputs.splits import FileSplit, as_bad_file
 from underlay.data.tables.copies import WHOLE_ROW
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import BLOCK_BYTES, Block, blocks, count_lines, parquet_blocks

@@ -27,11 +27,11 @@ from gateway.mapreduce.columnar.readings import VALUE as VALUE_NAME
 from gateway.mapreduce.columnar.readings import Wanted
 from gateway.mapreduce.columnar.states import DIGIT_BITS, MEASURES, Measure, States
 from gateway.mapreduce.columnar.summary import DIGITS, Summary
-from gateway.mapreduce.model import keys
-from gateway.mapreduce.model.inputs import Selection
+from gateway.mapreduce.data import keys
+from gateway.mapreduce.data.sorted_runs import Pair
+from gateway.mapreduce.inputs.splits import Selection
 from gateway.mapreduce.model.operators import Column, Field, Grouping, Operator
 from gateway.mapreduce.model.query import ATTRIBUTES, ONE, TIMED, VALUE, Getter, has_reading, reading
-from gateway.mapreduce.model.sorted_runs import Pair
 
 Cells = Texts | Values | NDArray[Any]
 

@@ -30,7 +30,7 @@ from gateway.mapreduce.columnar.batch import (
 from gateway.mapreduce.columnar.cells import Cells, combinations, constant, text_of
 from gateway.mapreduce.columnar.chunks import Chunk, Stretch, copies_in, reading_errors
 from gateway.mapreduce.columnar.times import ask_times
-from gateway.mapreduce.model.inputs import Selection, matcher
+from gateway.mapreduce.inputs.splits import Selection, matcher
 from underlay.data.meaning import convert
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.parsing.cells import name_of, number_of, value_parser

@@ -22,9 +22,9 @@ from gateway.mapreduce.columnar.batch import Batch, Integers, Mask
 from gateway.mapreduce.columnar.chunks import Chunk, Table, parquet_chunks, text_chunks
 from gateway.mapreduce.columnar.readings import Readings, Wanted, sources_of
 from gateway.mapreduce.columnar.summary import Summarizer, Summary
-from gateway.mapreduce.model.inputs import FileSplit
-from gateway.mapreduce.model.records import Record, Row, UnnumberedRow
-from gateway.mapreduce.model.row_kinds import aliased
+from gateway.mapreduce.data.records import Record, Row, UnnumberedRow
+from gateway.mapreduce.inputs.row_kinds import aliased
+from gateway.mapreduce.inputs.splits import FileSplit
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import Block
 from underlay.data.tables.parsing import rows

@@ -24,8 +24,8 @@ from numpy.typing import NDArray
 from gateway.mapreduce.aggregates import Count, Max, Mean, Min, MinMax, Sum, Variance
 from gateway.mapreduce.aggregates.exact import Exact
 from gateway.mapreduce.aggregates.moments import Moments
+from gateway.mapreduce.data.sorted_runs import Pair
 from gateway.mapreduce.model.operators import Column, Grouping, Operator, pack_row
-from gateway.mapreduce.model.sorted_runs import Pair
 
 DIGIT_BITS = 32
 MEASURES: dict[type, tuple[str, ...]] = {

@@ -29,10 +29,10 @@ from gateway.mapreduce.columnar.batch import (
     is_held_number,
 )
 from gateway.mapreduce.columnar.readings import VALUE, Wanted
-from gateway.mapreduce.model.records import Record
-from gateway.mapreduce.model.sorted_runs import Pair
-from gateway.mapreduce.model.split_file import parts_in
-from gateway.mapreduce.model.stored.stored_view import Naming, StoredView
+from gateway.mapreduce.data.records import Record
+from gateway.mapreduce.data.sorted_runs import Pair
+from gateway.mapreduce.inputs.split_file import parts_in
+from gateway.mapreduce.inputs.stored.stored_view import Naming, StoredView
 from gateway.observations.readings import is_event
 from gateway.storage.series.block import Block, Coded
 from gateway.storage.series.shapes import Shape

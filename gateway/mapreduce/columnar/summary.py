@@ -39,7 +39,7 @@ from gateway.mapreduce.columnar.readings import (
 )
 from gateway.mapreduce.columnar.states import DIGIT_BITS
 from gateway.mapreduce.columnar.times import clock_of
-from gateway.mapreduce.model.inputs import matcher
+from gateway.mapreduce.inputs.splits import matcher
 from underlay.data.tables.checking.profile import SENTINELS
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.parsing.cells import BUOY_MARKER, MISSING_WORDS, value_parser

@@ -15,7 +15,9 @@ from typing import Any
 
 from gateway.mapreduce.aggregates import is_built_in
 from gateway.mapreduce.aggregates.laws import violations
-from gateway.mapreduce.model import keys
+from gateway.mapreduce.data import keys
+from gateway.mapreduce.data.records import AnyRecord
+from gateway.mapreduce.data.sorted_runs import Pair, grouped
 from gateway.mapreduce.model.operators import (
     Functions,
     Grouping,
@@ -26,8 +28,6 @@ from gateway.mapreduce.model.operators import (
     pack_value,
     unpack_value,
 )
-from gateway.mapreduce.model.records import AnyRecord
-from gateway.mapreduce.model.sorted_runs import Pair, grouped
 
 SAMPLE_RECORDS = 200
 SEED = 1

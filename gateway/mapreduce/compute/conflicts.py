@@ -17,9 +17,9 @@ from msgspec.structs import replace
 from gateway.mapreduce.compute.files import blocks_of, records_of_block, records_of_file
 from gateway.mapreduce.compute.findings import Findings, series_hashes
 from gateway.mapreduce.compute.profiling import RECORDS_MAX, Profiler, batch_of, series_of
-from gateway.mapreduce.model.inputs import FileSplit
+from gateway.mapreduce.data.records import Record
+from gateway.mapreduce.inputs.splits import FileSplit
 from gateway.mapreduce.model.job import Job
-from gateway.mapreduce.model.records import Record
 from underlay.data.tables.checking.profile import hashed
 from underlay.data.tables.parsing.cells import name_of
 from underlay.data.tables.parsing.rows import aligned_cells

@@ -11,12 +11,12 @@ from typing import Any, BinaryIO
 import msgspec
 
 from gateway.mapreduce.compute.text import lines_of
-from gateway.mapreduce.model.inputs import BadFile, ExpectedInput, FileSplit, Selection, as_bad_file
-from gateway.mapreduce.model.markers import is_gap_record
-from gateway.mapreduce.model.records import AnyRecord, Record, Row, UnnumberedRow
-from gateway.mapreduce.model.row_kinds import aliased
-from gateway.mapreduce.model.stored.lookups import Lookups
-from gateway.mapreduce.model.stored.row_fields import Columns
+from gateway.mapreduce.data.records import AnyRecord, Record, Row, UnnumberedRow
+from gateway.mapreduce.inputs.markers import is_gap_record
+from gateway.mapreduce.inputs.row_kinds import aliased
+from gateway.mapreduce.inputs.splits import BadFile, ExpectedInput, FileSplit, Selection, as_bad_file
+from gateway.mapreduce.inputs.stored.lookups import Lookups
+from gateway.mapreduce.inputs.stored.row_fields import Columns
 from gateway.observations.readings import from_cell
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.opening.blocks import BLOCK_BYTES, Block, blocks, text_blocks

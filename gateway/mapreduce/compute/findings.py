@@ -18,7 +18,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from gateway.mapreduce.columnar.summary import DAY_S
-from gateway.mapreduce.model.inputs import FileSplit
+from gateway.mapreduce.inputs.splits import FileSplit
 from gateway.observations.validation import UNNUMBERED_MIN
 from underlay.data.tables.checking.profile import (
     ROW,

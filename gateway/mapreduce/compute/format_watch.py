@@ -16,17 +16,17 @@ from gateway import rules
 from gateway.mapreduce.aggregates import Count, Sum
 from gateway.mapreduce.compute.files import blocks_of, records_of_file
 from gateway.mapreduce.compute.scratch import Scratch
+from gateway.mapreduce.data.records import Record
+from gateway.mapreduce.facts import Facts
+from gateway.mapreduce.inputs.intervals import about_interval_ends
+from gateway.mapreduce.inputs.levels import LEVELS, level_column
+from gateway.mapreduce.inputs.split_file import observations_in
+from gateway.mapreduce.inputs.splits import FileSplit
+from gateway.mapreduce.inputs.stored.lookups import Lookups
+from gateway.mapreduce.inputs.stored.stored_view import StoredView
 from gateway.mapreduce.model.directions import about_degrees
-from gateway.mapreduce.model.facts import Facts
-from gateway.mapreduce.model.inputs import FileSplit
-from gateway.mapreduce.model.intervals import about_interval_ends
 from gateway.mapreduce.model.job import Job
-from gateway.mapreduce.model.levels import LEVELS, level_column
 from gateway.mapreduce.model.operators import Grouping
-from gateway.mapreduce.model.records import Record
-from gateway.mapreduce.model.split_file import observations_in
-from gateway.mapreduce.model.stored.lookups import Lookups
-from gateway.mapreduce.model.stored.stored_view import StoredView
 from underlay.data.rules import YEAR_GUESSED
 from underlay.data.tables.columns.event_logs import EVENT_KIND
 from underlay.data.tables.columns.views import Wanted

@@ -8,8 +8,8 @@ from __future__ import annotations
 import sys
 from collections import deque
 
+from gateway.mapreduce.loading.job_loading import module_name
 from gateway.mapreduce.model.job import JobSource
-from gateway.mapreduce.model.job_loading import module_name
 
 _COPIED_MAX = 1000
 """Of a larger container only the length is compared."""

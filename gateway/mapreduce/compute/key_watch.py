@@ -17,18 +17,18 @@ from itertools import combinations
 import numpy as np
 
 from gateway.mapreduce.aggregates import takes_numbers
+from gateway.mapreduce.data import keys
+from gateway.mapreduce.data.counters import Counters
+from gateway.mapreduce.data.records import AnyRecord, Record
+from gateway.mapreduce.data.sorted_runs import Pair
+from gateway.mapreduce.inputs.payload_units import stated_unit, value_field
+from gateway.mapreduce.inputs.unit_evidence import UnitUse
 from gateway.mapreduce.legacy import JobTrials
-from gateway.mapreduce.model import keys
-from gateway.mapreduce.model.counters import Counters
+from gateway.mapreduce.loading.usage import fields_read_by
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Collector, Grouping
 from gateway.mapreduce.model.outputs import hash_of, outputs_of
-from gateway.mapreduce.model.payload_units import stated_unit, value_field
 from gateway.mapreduce.model.query import ATTRIBUTES, VALUE
-from gateway.mapreduce.model.records import AnyRecord, Record
-from gateway.mapreduce.model.sorted_runs import Pair
-from gateway.mapreduce.model.unit_evidence import UnitUse
-from gateway.mapreduce.model.usage import fields_read_by
 from underlay.data.meaning import unit_name
 from underlay.data.tables.checking.units import units_as_read
 from underlay.data.tables.columns.headings import heading_of

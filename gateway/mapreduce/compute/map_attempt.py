@@ -44,25 +44,25 @@ from gateway.mapreduce.compute.requests import SAMPLES_MAX, BadRecord, Mapped, M
 from gateway.mapreduce.compute.scratch import NO_RECORD, Scratch
 from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.compute.unit_watch import UnitWatch
+from gateway.mapreduce.data.counters import Counters
+from gateway.mapreduce.data.errors import JobFailed, describe_error
+from gateway.mapreduce.data.keys import BadKey
+from gateway.mapreduce.data.records import AnyRecord, Record
+from gateway.mapreduce.facts import Facts
+from gateway.mapreduce.inputs.payload_units import Converter, unit_in_name
+from gateway.mapreduce.inputs.same_instant import distinct
+from gateway.mapreduce.inputs.split_file import unpacks_to
+from gateway.mapreduce.inputs.splits import FOLLOWING, TABLES, BadFile, FileSplit, Selection
+from gateway.mapreduce.inputs.stored.imported_columns import RowView
+from gateway.mapreduce.inputs.stored.lookups import Lookups
+from gateway.mapreduce.inputs.stored.stored_view import StoredView
 from gateway.mapreduce.legacy import once_per_row
-from gateway.mapreduce.model.counters import Counters
-from gateway.mapreduce.model.errors import JobFailed, describe_error
-from gateway.mapreduce.model.facts import Facts
+from gateway.mapreduce.loading.usage import find_usage, may_only_read_columns, wanted_of
 from gateway.mapreduce.model.getters import DeclaresUsage
-from gateway.mapreduce.model.inputs import FOLLOWING, TABLES, BadFile, FileSplit, Selection
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, target_units
-from gateway.mapreduce.model.keys import BadKey
 from gateway.mapreduce.model.operators import Collector, Grouping, UserCodeError
 from gateway.mapreduce.model.outputs import outputs_of
-from gateway.mapreduce.model.payload_units import Converter, unit_in_name
 from gateway.mapreduce.model.query import TIMED, VALUE, reading
-from gateway.mapreduce.model.records import AnyRecord, Record
-from gateway.mapreduce.model.same_instant import distinct
-from gateway.mapreduce.model.split_file import unpacks_to
-from gateway.mapreduce.model.stored.imported_columns import RowView
-from gateway.mapreduce.model.stored.lookups import Lookups
-from gateway.mapreduce.model.stored.stored_view import StoredView
-from gateway.mapreduce.model.usage import find_usage, may_only_read_columns, wanted_of
 from gateway.storage.import_records.tables import REMAINDER_KIND, ImportedTable
 from underlay.data.database import connect, has_duckdb
 

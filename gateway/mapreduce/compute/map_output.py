@@ -14,10 +14,10 @@ import numpy as np
 
 from gateway.mapreduce.columnar.states import States, has_columnar_states, key_ranges
 from gateway.mapreduce.compute.scratch import Scratch
-from gateway.mapreduce.model import keys
+from gateway.mapreduce.data import keys
+from gateway.mapreduce.data.sorted_runs import FAN_IN_MAX, Pair, merged, read_run, write_run
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Operator, UserCodeError, combined
-from gateway.mapreduce.model.sorted_runs import FAN_IN_MAX, Pair, merged, read_run, write_run
 
 _UNCOMBINED_MAX = 8
 """Up to this many spills of columnar states are not combined: shuffling them is cheaper."""

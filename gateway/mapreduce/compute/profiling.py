@@ -26,11 +26,11 @@ from gateway.mapreduce.columnar.summary import Summary
 from gateway.mapreduce.compute.findings import ERAS_S, POINT, SPAN, SplitProfile, Tally, starts_again
 from gateway.mapreduce.compute.requests import MapRequest
 from gateway.mapreduce.compute.scratch import Scratch
-from gateway.mapreduce.model.inputs import FileSplit
+from gateway.mapreduce.data.records import Record
+from gateway.mapreduce.inputs.splits import FileSplit
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import SEQUENCE, VALUE
-from gateway.mapreduce.model.records import Record
 from underlay.data.tables.checking.profile import Coded, Hashes, Profile, hashed, text_hashes
 from underlay.data.tables.layout import Layout
 

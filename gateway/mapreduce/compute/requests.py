@@ -6,10 +6,10 @@ from math import inf
 
 import msgspec
 
-from gateway.mapreduce.model.facts import Facts
-from gateway.mapreduce.model.inputs import FileSplit
+from gateway.mapreduce.facts import Facts
+from gateway.mapreduce.inputs.splits import FileSplit
+from gateway.mapreduce.inputs.units import Targets
 from gateway.mapreduce.model.job import JobSource
-from gateway.mapreduce.model.units import Targets
 from underlay.messages import Message
 
 BUDGET_BYTES = 64 << 20

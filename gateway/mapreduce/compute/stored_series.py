@@ -21,11 +21,11 @@ import numpy as np
 from gateway.mapreduce.aggregates import takes_numbers
 from gateway.mapreduce.columnar.batch import Batch
 from gateway.mapreduce.compute.profiling import RECORDS_MAX, series_of
-from gateway.mapreduce.model.facts import NO_VALUE
+from gateway.mapreduce.data.records import AnyRecord, Record, Row, is_large_file
+from gateway.mapreduce.facts import NO_VALUE
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import ATTRIBUTES, VALUE, has_reading
-from gateway.mapreduce.model.records import AnyRecord, Record, Row, is_large_file
 from gateway.observations.formats.values import times_in
 from gateway.observations.readings import JPEG_START, is_event, json_value
 from gateway.observations.validation import UNNUMBERED_MIN

@@ -39,16 +39,16 @@ from gateway.mapreduce.compute.requests import (
     ReduceRequest,
 )
 from gateway.mapreduce.compute.scratch import Scratch, progress_buffer
-from gateway.mapreduce.model.counters import Counters
+from gateway.mapreduce.data.counters import Counters
+from gateway.mapreduce.data.errors import JobFailed
+from gateway.mapreduce.data.sorted_runs import Pair, grouped, write_run
+from gateway.mapreduce.facts import Facts, Tally
+from gateway.mapreduce.inputs.splits import BadFile, FileSplit
+from gateway.mapreduce.loading.job_loading import load
+from gateway.mapreduce.loading.printing import printing_to_stderr
 from gateway.mapreduce.model.directions import noting_directions
-from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.facts import Facts, Tally
-from gateway.mapreduce.model.inputs import BadFile, FileSplit
 from gateway.mapreduce.model.job import Job, JobSource
-from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.model.operators import BadValue, Grouping, UserCodeError
-from gateway.mapreduce.model.printing import printing_to_stderr
-from gateway.mapreduce.model.sorted_runs import Pair, grouped, write_run
 from underlay.data.database import connect
 from underlay.kernel.system import limit_memory
 

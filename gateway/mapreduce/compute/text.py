@@ -7,9 +7,9 @@ from io import TextIOWrapper
 from pathlib import Path
 from typing import IO
 
-from gateway.mapreduce.model.counters import count
-from gateway.mapreduce.model.inputs import as_bad_file
-from gateway.mapreduce.model.line import Line
+from gateway.mapreduce.data.counters import count
+from gateway.mapreduce.data.line import Line
+from gateway.mapreduce.inputs.splits import as_bad_file
 from underlay.data.tables.detecting.headers import SAMPLE_ROWS
 from underlay.data.tables.detecting.sniffing import ENCODING_BYTES
 from underlay.data.tables.opening.blocks import BLOCK_BYTES

@@ -1,4 +1,4 @@
-"""Makes a map task's report of the units that it has read. `model.units` decides what follows from it."""
+"""Makes a map task's report of the units that it has read. `inputs.units` decides what follows from it."""
 
 from __future__ import annotations
 
@@ -28,18 +28,12 @@ from gateway.mapreduce.aggregates import (
 from gateway.mapreduce.columnar.batch import Batch
 from gateway.mapreduce.compute.key_watch import KeyWatch, column_units
 from gateway.mapreduce.compute.profiling import series_of
-from gateway.mapreduce.model.directions import is_direction, names_radians
-from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.getters import DeclaresUsage, may_read_payloads
-from gateway.mapreduce.model.inputs import FileSplit
-from gateway.mapreduce.model.job import Job, JobSource, unit_rule
-from gateway.mapreduce.model.joining import NearestJoin
-from gateway.mapreduce.model.operators import Collector, Column, Field, Functions, Grouping, Operator
-from gateway.mapreduce.model.payload_units import stated_unit
-from gateway.mapreduce.model.query import ATTRIBUTES, TIMED, VALUE
-from gateway.mapreduce.model.records import AnyRecord, Record
-from gateway.mapreduce.model.stored.stored_view import StoredView
-from gateway.mapreduce.model.units import (
+from gateway.mapreduce.data.errors import JobFailed
+from gateway.mapreduce.data.records import AnyRecord, Record
+from gateway.mapreduce.inputs.payload_units import stated_unit
+from gateway.mapreduce.inputs.splits import FileSplit
+from gateway.mapreduce.inputs.stored.stored_view import StoredView
+from gateway.mapreduce.inputs.units import (
     Conversion,
     Conversions,
     Separation,
@@ -47,7 +41,13 @@ from gateway.mapreduce.model.units import (
     UnitReport,
     Watch,
 )
-from gateway.mapreduce.model.usage import find_usage, wanted_of
+from gateway.mapreduce.loading.usage import find_usage, wanted_of
+from gateway.mapreduce.model.directions import is_direction, names_radians
+from gateway.mapreduce.model.getters import DeclaresUsage, may_read_payloads
+from gateway.mapreduce.model.job import Job, JobSource, unit_rule
+from gateway.mapreduce.model.joining import NearestJoin
+from gateway.mapreduce.model.operators import Collector, Column, Field, Functions, Grouping, Operator
+from gateway.mapreduce.model.query import ATTRIBUTES, TIMED, VALUE
 from underlay.data.meaning import names_a_unit, unit_name
 from underlay.data.tables.checking.units import units_as_read
 from underlay.data.tables.layout import Layout

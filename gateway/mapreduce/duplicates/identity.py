@@ -23,9 +23,9 @@ from gateway.mapreduce.columnar.scan import Wanted, scan
 from gateway.mapreduce.compute.files import SEQUENCE_FIELD, records_by_line
 from gateway.mapreduce.compute.map_attempt import input_obstacle, is_large_enough
 from gateway.mapreduce.compute.profiling import RECORDS_MAX, batch_of, bits_of
-from gateway.mapreduce.model.inputs import FileSplit
-from gateway.mapreduce.model.records import Record, Row
-from gateway.mapreduce.model.row_kinds import as_written
+from gateway.mapreduce.data.records import Record, Row
+from gateway.mapreduce.inputs.row_kinds import as_written
+from gateway.mapreduce.inputs.splits import FileSplit
 from gateway.observations.formats.reading import kind_name
 from gateway.observations.formats.values import in_base_unit, unit_of
 from gateway.observations.readings import is_event, notes_of

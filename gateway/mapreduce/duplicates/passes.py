@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from gateway.mapreduce.columnar.batch import Batch
 from gateway.mapreduce.compute.isolation import tune_memory
 from gateway.mapreduce.duplicates.identity import Compared, WideColumn, batches_of
-from gateway.mapreduce.model.inputs import SPLIT_BYTES, FileSplit, InputPlan
+from gateway.mapreduce.inputs.splits import SPLIT_BYTES, FileSplit, InputPlan
 from underlay.kernel.system import cores
 from underlay.support.pool import process_pool
 

@@ -15,19 +15,19 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from gateway.mapreduce.aggregates import Distinct, First, Last, Max, Min
+from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.duplicates.comparison import find_copies
 from gateway.mapreduce.duplicates.devices import same_logger
 from gateway.mapreduce.duplicates.identity import compared_tables
 from gateway.mapreduce.duplicates.passes import Workspace
 from gateway.mapreduce.duplicates.spans import Overlap, find_overlap
-from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.inputs import AmbiguousFile, FileSplit, InputPlan, Inputs, plan_inputs
+from gateway.mapreduce.inputs.same_instant import as_read
+from gateway.mapreduce.inputs.splits import AmbiguousFile, FileSplit, InputPlan, Inputs, plan_inputs
+from gateway.mapreduce.loading.job_input import expected_input, usage_of
+from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, JobSource
-from gateway.mapreduce.model.job_input import expected_input, usage_of
-from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.model.operators import Grouping
 from gateway.mapreduce.model.query import ATTRIBUTES
-from gateway.mapreduce.model.same_instant import as_read
 from underlay.data.tables.ambiguity import Choice
 from underlay.data.tables.columns.views import Wanted
 from underlay.data.tables.copies import EACH_FILE, Copies

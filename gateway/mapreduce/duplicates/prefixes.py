@@ -14,7 +14,7 @@ from itertools import islice
 from msgspec.structs import replace
 
 from gateway.mapreduce.duplicates.identity import Compared
-from gateway.mapreduce.model.inputs import as_bad_file
+from gateway.mapreduce.inputs.splits import as_bad_file
 from underlay.data.tables.opening.blocks import blocks, parts
 from underlay.data.tables.parsing.rows import Reading, readings
 

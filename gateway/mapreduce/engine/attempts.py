@@ -45,7 +45,7 @@ from gateway.mapreduce.engine.query_copies import EXPIRY_S, is_query
 from gateway.mapreduce.engine.shuffle import Fetcher
 from gateway.mapreduce.engine.split_metadata import SplitMetadata
 from gateway.mapreduce.engine.split_reader import SplitReader
-from gateway.mapreduce.model.inputs import FileSplit, StoreSplit
+from gateway.mapreduce.inputs.splits import FileSplit, StoreSplit
 from gateway.mapreduce.model.job import JobSource
 from gateway.storage.reader import problem_of
 from kv.client import Client, Reply

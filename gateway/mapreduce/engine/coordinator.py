@@ -55,7 +55,7 @@ from gateway.mapreduce.engine.schedule import Policy, RunningAttempt, Task, choo
 from gateway.mapreduce.engine.submission import INSPECTION_COST_S, Loaded, inspect_job, new_log_entry
 from gateway.mapreduce.engine.workers import WorkerRegistry, WorkerStatus
 from gateway.mapreduce.events import AttemptEnded, JobEnded, JobSubmitted, WorkerLost
-from gateway.mapreduce.model.inputs import BadFile, StoreSplit
+from gateway.mapreduce.inputs.splits import BadFile, StoreSplit
 from gateway.mapreduce.model.job import JobSource
 from kv.client import Client
 from kv.integrity import dispute

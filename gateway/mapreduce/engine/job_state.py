@@ -13,6 +13,8 @@ from typing import Any
 import msgspec
 
 from gateway.mapreduce.compute.tasks import SAMPLES_MAX, BadRecord
+from gateway.mapreduce.data.counters import sum_counters
+from gateway.mapreduce.data.errors import bad_records_problem
 from gateway.mapreduce.engine.map_review import MapReview
 from gateway.mapreduce.engine.messages import (
     Attempt,
@@ -27,12 +29,10 @@ from gateway.mapreduce.engine.messages import (
 )
 from gateway.mapreduce.engine.query_copies import is_query
 from gateway.mapreduce.engine.schedule import JobTasks, RunningAttempt, Task
-from gateway.mapreduce.model.counters import sum_counters
-from gateway.mapreduce.model.errors import bad_records_problem
-from gateway.mapreduce.model.facts import Facts
-from gateway.mapreduce.model.inputs import BadFile, RangeSplit, Split, StoreSplit
+from gateway.mapreduce.facts import Facts
+from gateway.mapreduce.inputs.key_ranges import KeyRanges
+from gateway.mapreduce.inputs.splits import BadFile, RangeSplit, Split, StoreSplit
 from gateway.mapreduce.model.job import JobSource
-from gateway.mapreduce.model.key_ranges import KeyRanges
 from kv.slots import SLOTS
 from underlay.node import Address, device_of
 

@@ -1,6 +1,6 @@
 """Tells the coordinator whether map outputs are final, or their tasks must run again with another order.
 
-Neither it nor the worker knows the reason, which is a choice that depends on the whole input (`model.units`).
+Neither it nor the worker knows the reason, a choice that depends on the whole input (`inputs.units`).
 The coordinator uses `MapReview`, and the worker uses the functions below it.
 """
 
@@ -13,8 +13,8 @@ from msgspec.structs import asdict, replace
 from edge.sensors.datasets import SENSOR_UNITS
 from gateway.mapreduce.compute.tasks import MapRequest
 from gateway.mapreduce.engine.messages import DoConvertingMap, DoMap
-from gateway.mapreduce.model.facts import Facts, must_repeat, unit_targets
-from gateway.mapreduce.model.units import Targets
+from gateway.mapreduce.facts import Facts, must_repeat, unit_targets
+from gateway.mapreduce.inputs.units import Targets
 
 
 class MapReview:

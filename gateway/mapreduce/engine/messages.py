@@ -19,11 +19,11 @@ from typing import Any, Literal
 import msgspec
 
 from gateway.mapreduce.compute.tasks import BadRecord
-from gateway.mapreduce.model.facts import Facts
-from gateway.mapreduce.model.inputs import Split
+from gateway.mapreduce.facts import Facts
+from gateway.mapreduce.inputs.key_ranges import KeyRanges
+from gateway.mapreduce.inputs.splits import Split
+from gateway.mapreduce.inputs.units import Targets
 from gateway.mapreduce.model.job import JobSource
-from gateway.mapreduce.model.key_ranges import KeyRanges
-from gateway.mapreduce.model.units import Targets
 from gateway.mapreduce.output.released_counters import facts_in, own_counters
 from gateway.mapreduce.output.results import Result
 from underlay.messages import FRAME_BYTES_MAX, Message

@@ -14,7 +14,7 @@ from math import ceil
 
 import msgspec
 
-from gateway.mapreduce.model.inputs import StoreSplit
+from gateway.mapreduce.inputs.splits import StoreSplit
 from kv.client import Client, Reply
 from kv.integrity import dispute
 from kv.slots import SLOTS

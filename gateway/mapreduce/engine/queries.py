@@ -17,7 +17,7 @@ from gateway.mapreduce.engine.messages import (
 )
 from gateway.mapreduce.engine.range_planning import plan_ranges
 from gateway.mapreduce.engine.workers import WorkerRegistry
-from gateway.mapreduce.model.inputs import StoreSplit
+from gateway.mapreduce.inputs.splits import StoreSplit
 from kv.client import Client
 from underlay.node import Address, Context
 

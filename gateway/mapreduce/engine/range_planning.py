@@ -34,8 +34,8 @@ from gateway.mapreduce.engine.planning import (
     split_size,
     survey,
 )
-from gateway.mapreduce.model.inputs import RangeSplit, StoreSplit
-from gateway.mapreduce.model.key_ranges import KeyRanges
+from gateway.mapreduce.inputs.key_ranges import KeyRanges
+from gateway.mapreduce.inputs.splits import RangeSplit, StoreSplit
 from gateway.storage.reader import PAGE_KEYS, problem_of
 from gateway.storage.series.keys import PREFIX, BlockKey, end_of
 from kv.client import Client, Reply

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from gateway.mapreduce.engine.job_state import JobRun
-from gateway.mapreduce.model.inputs import StoreSplit
+from gateway.mapreduce.inputs.splits import StoreSplit
 from kv.integrity import dispute
 from kv.integrity.messages import Findings
 from kv.messages import LEADS, AskStatus, Status

@@ -22,7 +22,7 @@ from statistics import median
 import msgspec
 
 from gateway.mapreduce.engine.messages import Attempt
-from gateway.mapreduce.model.inputs import Split, StoreSplit
+from gateway.mapreduce.inputs.splits import Split, StoreSplit
 from underlay.node import Address, device_of
 
 

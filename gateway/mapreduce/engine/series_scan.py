@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections import deque
 from typing import Any
 
-from gateway.mapreduce.model.key_ranges import KeyRanges
+from gateway.mapreduce.inputs.key_ranges import KeyRanges
 from gateway.storage.script import ROUTE_BY_KEY, Script
 from gateway.storage.series.keys import PREFIX, end_of
 from gateway.storage.series.reader import PAGE_KEYS, SeriesPage, SeriesReader

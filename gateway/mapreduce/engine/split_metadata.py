@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
-from gateway.mapreduce.model.inputs import TABLES, RangeSplit, StoreSplit
+from gateway.mapreduce.inputs.splits import TABLES, RangeSplit, StoreSplit
 from gateway.storage.import_records.catalogue import read_catalogue, tables_of
 from gateway.storage.import_records.tables import ImportedTable
 from gateway.storage.script import Script, run_script

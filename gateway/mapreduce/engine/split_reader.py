@@ -22,9 +22,9 @@ import msgspec
 
 from gateway.mapreduce.compute.scratch import Scratch
 from gateway.mapreduce.engine.series_scan import SeriesScan
-from gateway.mapreduce.model.inputs import FOLLOWING, RangeSplit, StoreSplit
-from gateway.mapreduce.model.key_ranges import KeyRanges
-from gateway.mapreduce.model.split_file import framed, page_value
+from gateway.mapreduce.inputs.key_ranges import KeyRanges
+from gateway.mapreduce.inputs.split_file import framed, page_value
+from gateway.mapreduce.inputs.splits import FOLLOWING, RangeSplit, StoreSplit
 from gateway.observations.readings import JPEG_START
 from gateway.storage.large_observations import Manifest, Then, try_s_of
 from gateway.storage.reader import page_command, parse_page
@@ -48,7 +48,7 @@ Done = Callable[[Context, str], None]
 class SplitReader:
     """Reads a split's ranges, or else its keys that match `pattern`. Tries a group's `replicas` in order.
 
-    `model.split_file` has the format of the scratch file `name`.
+    `inputs.split_file` has the format of the scratch file `name`.
     """
 
     def __init__(

@@ -11,14 +11,14 @@ import os
 import msgspec
 
 from gateway.mapreduce.compute.isolation import drop_privileges
+from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.duplicates.planning import plan_job
 from gateway.mapreduce.engine.job_state import JobLog
 from gateway.mapreduce.engine.messages import Submit
-from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.inputs import BadFile, FileGroup, FileSplit, plan_inputs, split_files
-from gateway.mapreduce.model.job_input import expected_input
-from gateway.mapreduce.model.job_loading import load
-from gateway.mapreduce.model.key_ranges import KeyRanges
+from gateway.mapreduce.inputs.key_ranges import KeyRanges
+from gateway.mapreduce.inputs.splits import BadFile, FileGroup, FileSplit, plan_inputs, split_files
+from gateway.mapreduce.loading.job_input import expected_input
+from gateway.mapreduce.loading.job_loading import load
 from underlay.data.tables.opening.locations import input_path
 from underlay.data.tables.opening.s3 import S3Path
 from underlay.kernel.users import NOBODY, User, is_mapped

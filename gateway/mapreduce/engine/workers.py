@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from gateway.mapreduce.engine.messages import Attempt, Here
-from gateway.mapreduce.model.inputs import Split, StoreSplit
+from gateway.mapreduce.inputs.splits import Split, StoreSplit
 from underlay.node import Address, device_of
 
 FAR_HOPS = 1000

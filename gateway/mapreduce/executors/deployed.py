@@ -12,13 +12,13 @@ from urllib.parse import urlencode
 import msgspec
 
 from gateway.api_client import ApiClient, ApiError
+from gateway.mapreduce.data.errors import JobFailed, NoOutput
 from gateway.mapreduce.engine.messages import JobState, SplitPlan
 from gateway.mapreduce.engine.query_copies import is_query
-from gateway.mapreduce.model.errors import JobFailed, NoOutput
-from gateway.mapreduce.model.inputs import BadFile
+from gateway.mapreduce.inputs.key_ranges import KeyRanges
+from gateway.mapreduce.inputs.splits import BadFile
+from gateway.mapreduce.loading.job_input import with_names
 from gateway.mapreduce.model.job import JobSource
-from gateway.mapreduce.model.job_input import with_names
-from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.output.results import Result
 from underlay.messages import MESSAGE_BYTES_MAX
 

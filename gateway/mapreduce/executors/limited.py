@@ -4,7 +4,7 @@ On Linux the kernel enforces both, so they also hold for code that never returns
 share the terminal: `breakpoint()` works in one of them at a time, and cancels the deadline of its task.
 
 An *order* is the request for one task. Map tasks may be repeated if their readings turn out to have different
-units; `model.units` explains that, and its *targets*.
+units; `inputs.units` explains that, and its *targets*.
 """
 
 from __future__ import annotations
@@ -27,12 +27,12 @@ from gateway.mapreduce.compute.isolation import tune_memory
 from gateway.mapreduce.compute.map_attempt import COLUMNAR_BYTES_MIN
 from gateway.mapreduce.compute.scratch import Scratch, read_progress
 from gateway.mapreduce.compute.tasks import Mapped, MapRequest, Reduced, ReduceRequest
-from gateway.mapreduce.model.errors import JobFailed, NoOutput, bad_records_problem
-from gateway.mapreduce.model.facts import must_repeat, unit_targets
-from gateway.mapreduce.model.inputs import BadFile, FileSplit
+from gateway.mapreduce.data.errors import JobFailed, NoOutput, bad_records_problem
+from gateway.mapreduce.facts import must_repeat, unit_targets
+from gateway.mapreduce.inputs.splits import BadFile, FileSplit
+from gateway.mapreduce.inputs.units import REPEATS_MAX, Targets
+from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import JobSource
-from gateway.mapreduce.model.job_loading import load
-from gateway.mapreduce.model.units import REPEATS_MAX, Targets
 from underlay.data.tables.opening.s3 import S3Path
 from underlay.kernel.system import DEADLINE_STATUS, cores, limit_memory, set_deadline
 from underlay.support.pool import WorkerDied, process_pool

@@ -22,10 +22,10 @@ from gateway.mapreduce.compute.tasks import (
 )
 from gateway.mapreduce.duplicates.planning import plan_job
 from gateway.mapreduce.executors.limited import run_limited, run_maps
-from gateway.mapreduce.model.inputs import SPLIT_BYTES, InputPlan, Inputs
+from gateway.mapreduce.inputs.splits import SPLIT_BYTES, InputPlan, Inputs
+from gateway.mapreduce.inputs.units import Targets
+from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import JobSource
-from gateway.mapreduce.model.job_loading import load
-from gateway.mapreduce.model.units import Targets
 from gateway.mapreduce.output.results import Result
 from underlay.kernel.system import cores
 from underlay.kernel.temporary import temporary_folder

@@ -24,10 +24,10 @@ from gateway.mapreduce.compute.tasks import (
     map_with_retries,
     reduce_task,
 )
+from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.duplicates.planning import plan_job
 from gateway.mapreduce.executors.limited import check_outcome, run_limited, run_maps
-from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.inputs import (
+from gateway.mapreduce.inputs.splits import (
     CLUSTER_TASKS_MIN,
     SPLIT_BYTES,
     BadFile,
@@ -35,10 +35,10 @@ from gateway.mapreduce.model.inputs import (
     InputPlan,
     Inputs,
 )
+from gateway.mapreduce.inputs.units import Targets
+from gateway.mapreduce.loading.job_input import expected_input
+from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import JobSource
-from gateway.mapreduce.model.job_input import expected_input
-from gateway.mapreduce.model.job_loading import load
-from gateway.mapreduce.model.units import Targets
 from gateway.mapreduce.output.results import Result
 from underlay.data.tables.opening.locations import InputName, input_files, input_path
 from underlay.data.tables.opening.s3 import S3Path

@@ -11,7 +11,7 @@ from __future__ import annotations
 import ast
 from importlib.resources import files
 
-from gateway.mapreduce.model.errors import JobFailed
+from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.model.job import JobSource, Plain
 from underlay.errors import suggestion
 

@@ -25,9 +25,9 @@ import numpy as np
 from numpy.typing import NDArray
 from xxhash import xxh3_64_intdigest
 
-from gateway.mapreduce.model.inputs import InputPlan
-from gateway.mapreduce.model.payload_units import unit_in_name
-from gateway.mapreduce.model.unit_evidence import UnitUse
+from gateway.mapreduce.inputs.payload_units import unit_in_name
+from gateway.mapreduce.inputs.splits import InputPlan
+from gateway.mapreduce.inputs.unit_evidence import UnitUse
 from underlay.data.meaning import UNIT_NAMES, base_unit, convert, is_one_of, names_a_unit, unit_name
 from underlay.data.tables.checking.units import units_as_read
 

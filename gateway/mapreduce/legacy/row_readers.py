@@ -11,9 +11,9 @@ from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from typing import Any
 
-from gateway.mapreduce.model.records import AnyRecord
-from gateway.mapreduce.model.stored.lookups import Lookups, is_used_by_job
-from gateway.mapreduce.model.stored.row_fields import RowFields
+from gateway.mapreduce.data.records import AnyRecord
+from gateway.mapreduce.inputs.stored.lookups import Lookups, is_used_by_job
+from gateway.mapreduce.inputs.stored.row_fields import RowFields
 
 _OF_READING = frozenset(("kind", "value", "payload", "conversion", "__dict__", "__reduce_ex__"))
 """The attributes by which code can tell the readings of a row apart. The last one serves to copy a record."""

@@ -19,11 +19,11 @@ from inspect import isgenerator
 from types import FunctionType
 from typing import Any
 
+from gateway.mapreduce.data.records import Record
+from gateway.mapreduce.inputs.payload_units import value_field
+from gateway.mapreduce.inputs.unit_evidence import UnitUse
 from gateway.mapreduce.model.operators import Functions, Operator, pack_value, unpack_value
 from gateway.mapreduce.model.outputs import Outputs, hash_of, outputs_of
-from gateway.mapreduce.model.payload_units import value_field
-from gateway.mapreduce.model.records import Record
-from gateway.mapreduce.model.unit_evidence import UnitUse
 from gateway.mapreduce.model.values import Values
 from underlay.data.meaning import unit_name
 

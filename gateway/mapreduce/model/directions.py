@@ -12,11 +12,11 @@ from shlex import quote
 from unicodedata import normalize
 
 from gateway import rules
-from gateway.mapreduce.model import keys
+from gateway.mapreduce.data import keys
+from gateway.mapreduce.data.sorted_runs import Pair
+from gateway.mapreduce.inputs.units import UnitReport
 from gateway.mapreduce.model.job import Job, JobSource
 from gateway.mapreduce.model.operators import Grouping
-from gateway.mapreduce.model.sorted_runs import Pair
-from gateway.mapreduce.model.units import UnitReport
 from underlay.diagnostics import Diagnostic
 
 _DIRECTION = re.compile(

@@ -24,10 +24,10 @@ from gateway.mapreduce.aggregates.time_weighted import (
     carrier_of,
 )
 from gateway.mapreduce.aggregates.windows import EARLIER, LATER, Windows
-from gateway.mapreduce.model import keys
-from gateway.mapreduce.model.facts import Tally
+from gateway.mapreduce.data import keys
+from gateway.mapreduce.data.sorted_runs import Pair
+from gateway.mapreduce.facts import Tally
 from gateway.mapreduce.model.operators import LAST_READINGS, BadValue, pack_value, unpack_value
-from gateway.mapreduce.model.sorted_runs import Pair
 
 METHODS = ("empty", "previous", "last", "linear")
 GAP_WINDOWS_MAX = 1_000_000

@@ -8,7 +8,7 @@ from operator import attrgetter
 from types import FunctionType
 from typing import Protocol, runtime_checkable
 
-from gateway.mapreduce.model.inputs import Selection
+from gateway.mapreduce.inputs.splits import Selection
 from gateway.mapreduce.model.joining import NearestJoin, Side
 from gateway.mapreduce.model.operators import Field, Functions, Grouping, Operator
 

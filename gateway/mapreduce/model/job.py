@@ -9,12 +9,15 @@ from zlib import crc32
 
 import msgspec
 
+from gateway.mapreduce.data.keys import Key
+from gateway.mapreduce.inputs.key_ranges import KeyRanges
+from gateway.mapreduce.inputs.splits import BadFile, Selection
+from gateway.mapreduce.inputs.stored.imported_kinds import ImportedNames
+from gateway.mapreduce.inputs.stored.stored_view import stored_kind
+from gateway.mapreduce.inputs.units import AS_WRITTEN, UNIT_RULE_PARAMETER, UNIT_RULES, Conversions
 from gateway.mapreduce.model.filling import Filling
 from gateway.mapreduce.model.getters import may_read_payloads
-from gateway.mapreduce.model.inputs import BadFile, Selection
 from gateway.mapreduce.model.joining import NearestJoin
-from gateway.mapreduce.model.key_ranges import KeyRanges
-from gateway.mapreduce.model.keys import Key
 from gateway.mapreduce.model.operators import (
     Combiner,
     Field,
@@ -25,9 +28,6 @@ from gateway.mapreduce.model.operators import (
     Reducer,
     lag_of,
 )
-from gateway.mapreduce.model.stored.imported_kinds import ImportedNames
-from gateway.mapreduce.model.stored.stored_view import stored_kind
-from gateway.mapreduce.model.units import AS_WRITTEN, UNIT_RULE_PARAMETER, UNIT_RULES, Conversions
 from underlay.data.meaning import unit_name
 from underlay.data.tables.options import TableOptions
 

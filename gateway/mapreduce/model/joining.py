@@ -12,9 +12,9 @@ from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
 from gateway.mapreduce.aggregates.extremes import tie_order
-from gateway.mapreduce.model import keys
-from gateway.mapreduce.model.counters import count
-from gateway.mapreduce.model.inputs import Selection
+from gateway.mapreduce.data import keys
+from gateway.mapreduce.data.counters import count
+from gateway.mapreduce.inputs.splits import Selection
 
 DIRECTIONS = ("nearest", "backward", "forward")
 _RIGHT, _LEFT = 0, 1

@@ -7,7 +7,7 @@ from typing import Any
 
 from gateway.mapreduce.aggregates import Aggregate
 from gateway.mapreduce.aggregates.time_weighted import TimeWeighted
-from gateway.mapreduce.model.markers import has_no_value, is_gap_record, states_no_value
+from gateway.mapreduce.inputs.markers import has_no_value, is_gap_record, states_no_value
 from underlay.data.tables.parsing.cells import is_marker
 
 Getter = Callable[[Any], Any]

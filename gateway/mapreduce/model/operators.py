@@ -26,19 +26,19 @@ from gateway.mapreduce.aggregates.ordered import OrderedAggregate, SortedPoints
 from gateway.mapreduce.aggregates.quantile_sketch import QuantileSketch
 from gateway.mapreduce.aggregates.time_weighted import TimeWeighted, carrier_of
 from gateway.mapreduce.aggregates.windows import Windows
-from gateway.mapreduce.model import keys
-from gateway.mapreduce.model.counters import Counters, report_misuse
-from gateway.mapreduce.model.errors import describe_error
-from gateway.mapreduce.model.keys import Key
+from gateway.mapreduce.data import keys
+from gateway.mapreduce.data.counters import Counters, report_misuse
+from gateway.mapreduce.data.errors import describe_error
+from gateway.mapreduce.data.keys import Key
+from gateway.mapreduce.data.records import AnyRecord
+from gateway.mapreduce.data.sorted_runs import Pair, grouped
+from gateway.mapreduce.inputs.markers import has_no_value
 from gateway.mapreduce.model.marker_operands import (
     held_value,
     operand_at_marker,
     unless_marked,
     without_markers,
 )
-from gateway.mapreduce.model.markers import has_no_value
-from gateway.mapreduce.model.records import AnyRecord
-from gateway.mapreduce.model.sorted_runs import Pair, grouped
 from gateway.mapreduce.model.values import Values
 
 VALUE_BYTES_MAX = 48 * 1024

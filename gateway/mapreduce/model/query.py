@@ -40,10 +40,10 @@ from gateway.mapreduce.aggregates import (
 from gateway.mapreduce.aggregates.gaps import SharedGaps
 from gateway.mapreduce.aggregates.time_weighted import TimeWeighted
 from gateway.mapreduce.aggregates.windows import Windows
-from gateway.mapreduce.model.counters import report_misuse
+from gateway.mapreduce.data.counters import report_misuse
+from gateway.mapreduce.inputs.splits import Selection
 from gateway.mapreduce.model.directions import is_direction, names_radians
 from gateway.mapreduce.model.filling import Filling, fill_method, partition_by_series
-from gateway.mapreduce.model.inputs import Selection
 from gateway.mapreduce.model.job import REDUCES, Job, with_bounds
 from gateway.mapreduce.model.joining import DIRECTIONS, NearestJoin, Side
 from gateway.mapreduce.model.operators import (

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from itertools import chain
 from typing import Any
 
-from gateway.mapreduce.model.counters import report_misuse
+from gateway.mapreduce.data.counters import report_misuse
 
 
 class Values:

@@ -11,9 +11,9 @@ from msgspec.structs import replace
 
 from gateway import rules
 from gateway.mapreduce.compute.findings import Findings
-from gateway.mapreduce.model.inputs import FileSplit
+from gateway.mapreduce.inputs.splits import FileSplit
+from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, JobSource
-from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.model.operators import Grouping
 from underlay.data.tables.survey import about_duplicates
 from underlay.diagnostics import Diagnostic

@@ -18,17 +18,17 @@ from gateway.mapreduce.aggregates import Distinct, Gaps
 from gateway.mapreduce.aggregates.gaps import SharedGaps
 from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.compute.files import records_of_file
+from gateway.mapreduce.data.errors import NoOutput
+from gateway.mapreduce.data.records import Record
+from gateway.mapreduce.inputs.splits import BadFile, FileSplit, InputPlan, Inputs, Selection, plan_inputs
 from gateway.mapreduce.jobs import WINDOWED
-from gateway.mapreduce.model.errors import NoOutput
-from gateway.mapreduce.model.inputs import BadFile, FileSplit, InputPlan, Inputs, Selection, plan_inputs
+from gateway.mapreduce.loading.job_input import expected_input, usage_of
+from gateway.mapreduce.loading.job_loading import is_added_bound, load, takes_parameter
+from gateway.mapreduce.loading.usage import wanted_of
 from gateway.mapreduce.model.job import JobSource
-from gateway.mapreduce.model.job_input import expected_input, usage_of
-from gateway.mapreduce.model.job_loading import is_added_bound, load, takes_parameter
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import SEQUENCE
-from gateway.mapreduce.model.records import Record
-from gateway.mapreduce.model.usage import wanted_of
 from gateway.mapreduce.output.input_rules import check_input
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics

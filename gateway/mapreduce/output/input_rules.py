@@ -17,15 +17,15 @@ from gateway import rules
 from gateway.mapreduce.compute.conflicts import Place, conflicting_rows
 from gateway.mapreduce.compute.findings import Findings
 from gateway.mapreduce.compute.stored_series import about_kinds, aggregates_across_kinds
+from gateway.mapreduce.inputs.splits import AmbiguousFile
 from gateway.mapreduce.jobs import OF_EVENTS, ready_made
+from gateway.mapreduce.loading.job_input import usage_of
+from gateway.mapreduce.loading.job_loading import load
+from gateway.mapreduce.loading.usage import is_same_code, wanted_of
 from gateway.mapreduce.model.getters import Usage
-from gateway.mapreduce.model.inputs import AmbiguousFile
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource
-from gateway.mapreduce.model.job_input import usage_of
-from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.operators import Grouping
-from gateway.mapreduce.model.usage import is_same_code, wanted_of
 from gateway.mapreduce.output.copies import about_copies
 from gateway.mapreduce.output.results import iso_time
 from underlay.data.rules import CONFLICTS, DATED_DEVICES, NON_NUMERIC

@@ -19,7 +19,7 @@ from typing import Any
 import duckdb
 import msgspec
 
-from gateway.mapreduce.model.errors import JobFailed
+from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.output.results import Table
 from underlay.data.database import connect
 from underlay.kernel.temporary import temporary_folder

@@ -5,8 +5,8 @@ The job logs and clients of those releases still use the counters.
 
 from __future__ import annotations
 
-from gateway.mapreduce.model.facts import Facts
-from gateway.mapreduce.model.units import UnitReport
+from gateway.mapreduce.facts import Facts
+from gateway.mapreduce.inputs.units import UnitReport
 
 _SUSPECT = "warning: "
 _MISUSE = "warning about the job: "

@@ -16,13 +16,13 @@ import msgspec
 
 from gateway.mapreduce.compute.findings import Findings
 from gateway.mapreduce.compute.tasks import BadRecord, Mapped, Reduced
-from gateway.mapreduce.model import keys
-from gateway.mapreduce.model.counters import sum_counters
-from gateway.mapreduce.model.facts import Facts
+from gateway.mapreduce.data import keys
+from gateway.mapreduce.data.counters import sum_counters
+from gateway.mapreduce.data.sorted_runs import merged, pairs_of
+from gateway.mapreduce.facts import Facts
+from gateway.mapreduce.inputs.units import UnitReport
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import unpack_value
-from gateway.mapreduce.model.sorted_runs import merged, pairs_of
-from gateway.mapreduce.model.units import UnitReport
 from underlay.data.times import zone_of
 
 _FORMULA = re.compile(r"[\t\r]|\s*[-=+@\uff0d\uff1d\uff0b\uff20]")

@@ -8,9 +8,9 @@ from datetime import UTC, datetime
 from msgspec.msgpack import encode
 
 from gateway import rules
-from gateway.mapreduce.model.facts import NO_VALUE, Tally
-from gateway.mapreduce.model.levels import LEVELS, LEVELS_WARNING
-from gateway.mapreduce.model.units import UnitReport
+from gateway.mapreduce.facts import NO_VALUE, Tally
+from gateway.mapreduce.inputs.levels import LEVELS, LEVELS_WARNING
+from gateway.mapreduce.inputs.units import UnitReport
 from gateway.mapreduce.output.results import Result, iso_time
 from underlay.data.rules import MIXED_UNITS
 from underlay.diagnostics import Diagnostic

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from gateway.mapreduce.compute.files import records_of_file
-from gateway.mapreduce.model.inputs import FileSplit, Selection
-from gateway.mapreduce.model.records import Record
-from gateway.mapreduce.model.row_kinds import stored_kinds_called
+from gateway.mapreduce.data.records import Record
+from gateway.mapreduce.inputs.row_kinds import stored_kinds_called
+from gateway.mapreduce.inputs.splits import FileSplit, Selection
 from gateway.storage.import_records.tables import REMAINDER_KIND
 from underlay.errors import InputError, nearest
 from underlay.wording import abridged_list

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from gateway.mapreduce.model.inputs import (
+from gateway.mapreduce.inputs.splits import (
     BadFile,
     ExpectedInput,
     InputPlan,

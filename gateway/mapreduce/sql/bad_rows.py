@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from gateway.mapreduce.compute.requests import SAMPLES_MAX, BadRecord
-from gateway.mapreduce.model.errors import bad_records_problem
-from gateway.mapreduce.model.inputs import BadFile
+from gateway.mapreduce.data.errors import bad_records_problem
+from gateway.mapreduce.inputs.splits import BadFile
 from gateway.mapreduce.model.job import BAD_RECORDS_MAX
 from gateway.mapreduce.output.results import Result
 

@@ -18,12 +18,12 @@ import msgspec
 from xxhash import xxh3_128_digest
 
 from gateway.mapreduce.columnar.stored import StoredPiece
-from gateway.mapreduce.model import keys
+from gateway.mapreduce.data import keys
+from gateway.mapreduce.data.sorted_runs import Pair
+from gateway.mapreduce.inputs.splits import Selection
 from gateway.mapreduce.model.getters import Usage
-from gateway.mapreduce.model.inputs import Selection
 from gateway.mapreduce.model.job import Job, JobSource, Plain
 from gateway.mapreduce.model.operators import VALUE_BYTES_MAX, Collector, pack_value
-from gateway.mapreduce.model.sorted_runs import Pair
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.sql.plain_readings import encode_plain
 from gateway.observations.readings import is_event, notes_of

@@ -1,12 +1,12 @@
-"""Warns of a query that may add up rows which repeat each other (`model.levels`)."""
+"""Warns of a query that may add up rows which repeat each other (`inputs.levels`)."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import Any
 
-from gateway.mapreduce.model.inputs import InputPlan
-from gateway.mapreduce.model.levels import LEVELS, LEVELS_WARNING, level_column
+from gateway.mapreduce.inputs.levels import LEVELS, LEVELS_WARNING, level_column
+from gateway.mapreduce.inputs.splits import InputPlan
 from gateway.mapreduce.output.parquet import quoted
 from gateway.mapreduce.sql.usage import QueryUsage
 from underlay.data.tables.detecting.distinct import distinct_rows

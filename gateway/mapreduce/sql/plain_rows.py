@@ -23,7 +23,7 @@ from typing import Any
 
 import msgspec
 
-from gateway.mapreduce.model.stored.imported_rows import Exported, RowBuilder, TableRow
+from gateway.mapreduce.inputs.stored.imported_rows import Exported, RowBuilder, TableRow
 from gateway.mapreduce.output.parquet import literal
 from gateway.storage.import_records.tables import ImportedTable
 

@@ -20,10 +20,10 @@ from gateway.mapreduce.compute.profiling import profiling
 from gateway.mapreduce.compute.requests import BUDGET_BYTES, MapRequest
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.compute.unit_watch import UnitWatch
-from gateway.mapreduce.model.facts import Facts
-from gateway.mapreduce.model.inputs import FileSplit, InputPlan
+from gateway.mapreduce.facts import Facts
+from gateway.mapreduce.inputs.splits import FileSplit, InputPlan
+from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import JobSource
-from gateway.mapreduce.model.job_loading import load
 from gateway.mapreduce.output.parquet import literal, quoted
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.sql.bad_rows import BadRows

@@ -18,9 +18,9 @@ import duckdb
 import msgspec
 from msgspec.structs import asdict, replace
 
-from gateway.mapreduce.model import keys
-from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.sorted_runs import frame
+from gateway.mapreduce.data import keys
+from gateway.mapreduce.data.errors import JobFailed
+from gateway.mapreduce.data.sorted_runs import frame
 from gateway.mapreduce.output.results import Result, Table, iso_time
 from underlay.errors import InputError
 

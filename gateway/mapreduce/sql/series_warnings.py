@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from gateway.mapreduce.compute.stored_series import MIXES_UNITS, about_series
-from gateway.mapreduce.model.stored.imported_kinds import imported_kinds
+from gateway.mapreduce.inputs.stored.imported_kinds import imported_kinds
 from gateway.mapreduce.sql.usage import QueryUsage
 from gateway.storage.import_records.tables import ImportedTable
 from underlay.diagnostics import Diagnostic

@@ -8,7 +8,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from gateway.mapreduce.columnar.chunks import Table
-from gateway.mapreduce.model.inputs import BadFile, InputPlan, Selection
+from gateway.mapreduce.inputs.splits import BadFile, InputPlan, Selection
 from gateway.mapreduce.output.parquet import literal, quoted
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.mapreduce.sql.bad_rows import BadRows

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from gateway.mapreduce.model.stored.imported_kinds import imported_kinds, live_kinds
+from gateway.mapreduce.inputs.stored.imported_kinds import imported_kinds, live_kinds
 from gateway.mapreduce.output.parquet import literal
 from gateway.mapreduce.sql.cell_table import is_present
 from gateway.mapreduce.sql.usage import QueryUsage

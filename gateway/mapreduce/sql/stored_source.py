@@ -22,7 +22,7 @@ from typing import Any
 
 import msgspec
 
-from gateway.mapreduce.model.stored.imported_rows import VALUE_FIELDS, Exported, RowBuilder, TableRow
+from gateway.mapreduce.inputs.stored.imported_rows import VALUE_FIELDS, Exported, RowBuilder, TableRow
 from gateway.mapreduce.output.parquet import literal
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.sql.cell_table import CellTable

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from gateway import rules
-from gateway.mapreduce.model.stored.imported_rows import VALUE_FIELDS
+from gateway.mapreduce.inputs.stored.imported_rows import VALUE_FIELDS
 from gateway.mapreduce.output.parquet import quoted
 from gateway.mapreduce.sql.database import distinct_names
 from gateway.mapreduce.sql.source import united

@@ -1,4 +1,4 @@
-"""Applies the rule of `model.units` to an SQL query."""
+"""Applies the rule of `inputs.units` to an SQL query."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from gateway.mapreduce.inputs.splits import InputPlan
+from gateway.mapreduce.inputs.units import Conversions, UnitReport
 from gateway.mapreduce.legacy import QueryTrials, names_unit
-from gateway.mapreduce.model.inputs import InputPlan
-from gateway.mapreduce.model.units import Conversions, UnitReport
 from gateway.mapreduce.output.parquet import literal
 from gateway.mapreduce.sql.readings import field_columns
 from gateway.mapreduce.sql.usage import QueryUsage

@@ -8,7 +8,7 @@ import pytest
 from typer.testing import CliRunner
 
 from birdhouse.cli.app import app
-from gateway.mapreduce.model.inputs import plan_inputs
+from gateway.mapreduce.inputs.splits import plan_inputs
 from underlay.data.tables.ambiguity import Ambiguous
 
 pytestmark = pytest.mark.integration

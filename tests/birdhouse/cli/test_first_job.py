@@ -10,9 +10,9 @@ from birdhouse.cli import app
 from gateway.api_client import ApiClient, ApiError
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.compute.tasks import MapRequest, map_with_retries
+from gateway.mapreduce.inputs.splits import split_files
 from gateway.mapreduce.jobs import ready_made
-from gateway.mapreduce.model.inputs import split_files
-from gateway.mapreduce.model.job_loading import load
+from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from underlay.diagnostics import visible

@@ -10,8 +10,8 @@ from typer.testing import CliRunner
 from birdhouse.cli.app import app
 from gateway.mapreduce.executors.deployed import JobApiClient
 from gateway.mapreduce.executors.local import run_local
+from gateway.mapreduce.inputs.splits import ExpectedInput, Split, plan_inputs, split_files
 from gateway.mapreduce.jobs import ready_made
-from gateway.mapreduce.model.inputs import ExpectedInput, Split, plan_inputs, split_files
 from underlay.errors import InputError
 from underlay.messages import MESSAGE_BYTES_MAX
 

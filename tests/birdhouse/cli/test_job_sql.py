@@ -11,7 +11,7 @@ import pytest
 from typer.testing import CliRunner
 
 from birdhouse.cli.app import app
-from gateway.mapreduce.model.inputs import Selection
+from gateway.mapreduce.inputs.splits import Selection
 from gateway.mapreduce.sql.database import open_database, run_query
 from gateway.mapreduce.sql.export import export_source
 from gateway.mapreduce.sql.readings import readings_of_export

@@ -19,8 +19,8 @@ from gateway.mapreduce.duplicates.planning import mark_copies
 from gateway.mapreduce.engine import submission
 from gateway.mapreduce.engine.messages import Submit
 from gateway.mapreduce.executors.local import run_local
+from gateway.mapreduce.inputs.splits import ExpectedInput, Selection, plan_inputs
 from gateway.mapreduce.jobs import ready_made
-from gateway.mapreduce.model.inputs import ExpectedInput, Selection, plan_inputs
 from tests.gateway.mapreduce.scene import IMPORT, Scene
 from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.columns.views import Wanted

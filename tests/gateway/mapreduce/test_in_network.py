@@ -14,8 +14,8 @@ import pytest
 from edge.observation import Observation, ObservationId, Observed
 from edge.sensors.datasets import Measurement
 from gateway.mapreduce import JobFailed, JobSource
+from gateway.mapreduce.data.records import Record
 from gateway.mapreduce.in_network import NAME, PORT, Combine, CombineConfig, Partial, Piece, combinable
-from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.output.results import Result
 from tests.gateway.mapreduce.scene import IMPORT
 from underlay.faults import Crash, Restart

@@ -11,7 +11,7 @@ from distributed import LocalCluster
 from gateway.mapreduce import JobFailed, JobSource
 from gateway.mapreduce.executors import on_dask
 from gateway.mapreduce.executors.local import run_local
-from gateway.mapreduce.model.inputs import FileSplit, InputPlan
+from gateway.mapreduce.inputs.splits import FileSplit, InputPlan
 from tests.gateway.mapreduce.scene import HOURLY, IMPORT
 from underlay.support.pool import LOCAL_SCHEDULER
 

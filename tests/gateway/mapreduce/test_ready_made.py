@@ -8,11 +8,11 @@ import pytest
 
 from gateway.mapreduce import First, Last
 from gateway.mapreduce.compute.files import records_of_file
+from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.executors.on_dask import run_on_dask
+from gateway.mapreduce.inputs.splits import ExpectedInput, Selection, split_files
 from gateway.mapreduce.jobs import names, ready_made
-from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.inputs import ExpectedInput, Selection, split_files
 from underlay.support.pool import LOCAL_SCHEDULER
 
 pytestmark = pytest.mark.integration

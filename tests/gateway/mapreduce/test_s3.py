@@ -12,8 +12,8 @@ import pytest
 from gateway.mapreduce.api import job_runs, job_sql
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.executors.on_dask import plan_on_dask, run_on_dask
+from gateway.mapreduce.inputs.splits import plan_inputs
 from gateway.mapreduce.jobs import ready_made
-from gateway.mapreduce.model.inputs import plan_inputs
 from tests.s3_server import KEY_ID, SECRET, s3_server
 from underlay.data.tables.opening import s3
 from underlay.data.tables.opening.locations import input_files

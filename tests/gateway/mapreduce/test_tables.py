@@ -367,7 +367,7 @@ job = Observations().map(lambda record: [(record.kind, record.value)], summary, 
 
 @pytest.mark.parametrize(("function", "warns"), [("fmean", True), ("sum", False), ("max", False)])
 def test_a_mean_of_means_is_noticed_where_the_splits_meet(tmp_path, monkeypatch, function, warns):
-    monkeypatch.setattr("gateway.mapreduce.model.inputs.FILE_BYTES_MIN", 1 << 30)  # a task for each file
+    monkeypatch.setattr("gateway.mapreduce.inputs.splits.FILE_BYTES_MIN", 1 << 30)  # a task for each file
     (tmp_path / "job.py").write_text(MEANS.format(function))
     outcome = outcome_of_two(tmp_path, job_runs.source_of(str(tmp_path / "job.py")), ("t", "t"), (0, 100))
     counters = outcome.result.counters

@@ -10,8 +10,8 @@ import pytest
 import birdhouse
 from birdhouse import Count, InputError, Last, Observations
 from gateway.mapreduce.api.job_runs import source_of
-from gateway.mapreduce.model.job_input import expected_input
-from gateway.mapreduce.model.job_loading import load
+from gateway.mapreduce.loading.job_input import expected_input
+from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.query import ATTRIBUTES, TIMED
 
 # Its own process keeps the libraries' threads out of the other tests, which fork.

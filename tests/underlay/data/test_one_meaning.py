@@ -6,8 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from gateway.mapreduce.api.job_runs import source_of
-from gateway.mapreduce.model.inputs import plan_inputs
-from gateway.mapreduce.model.job_input import expected_input
+from gateway.mapreduce.inputs.splits import plan_inputs
+from gateway.mapreduce.loading.job_input import expected_input
 from tests.underlay.data.forms import T
 from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.columns.views import Wanted

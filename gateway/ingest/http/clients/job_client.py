@@ -18,9 +18,9 @@ from gateway.mapreduce.engine.messages import (
     Stop,
     Submit,
 )
-from gateway.mapreduce.model.inputs import BadFile
+from gateway.mapreduce.inputs.key_ranges import KeyRanges
+from gateway.mapreduce.inputs.splits import BadFile
 from gateway.mapreduce.model.job import JobSource
-from gateway.mapreduce.model.key_ranges import KeyRanges
 from underlay.messages import Message
 
 

@@ -13,12 +13,12 @@ from gateway.ingest.http.clients.job_client import JobClient
 from gateway.ingest.http.clients.node_client import NodeClient, NodeError
 from gateway.ingest.http.errors import Problem, json_response, tagged_response
 from gateway.mapreduce import jobs as ready
+from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.engine.replies import unreachable_problem
-from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.inputs import BadFile
+from gateway.mapreduce.inputs.key_ranges import KeyRanges
+from gateway.mapreduce.inputs.splits import BadFile
+from gateway.mapreduce.loading.job_input import with_imported
 from gateway.mapreduce.model.job import SOURCE_BYTES_MAX, JobSource, Plain
-from gateway.mapreduce.model.job_input import with_imported
-from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.output.results import Result
 from gateway.messages import Devices
 from gateway.storage.import_records.catalogue import interval_series_of, tables_of

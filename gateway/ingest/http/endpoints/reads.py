@@ -26,7 +26,7 @@ from gateway.ingest.http.views import state
 from gateway.ingest.http.views.charts import read_chart
 from gateway.ingest.http.views.pictures import list_pictures, stored_kinds
 from gateway.ingest.http.views.thumbnails import Thumbnails
-from gateway.mapreduce.model.intervals import MARK, ends_intervals
+from gateway.mapreduce.inputs.intervals import MARK, ends_intervals
 from gateway.messages import (
     ConfirmLatest,
     DeadLetters,

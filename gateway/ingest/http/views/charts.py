@@ -16,8 +16,8 @@ import numpy as np
 from gateway.ingest.http.answers import Chart
 from gateway.ingest.http.clients.node_client import NodeClient
 from gateway.ingest.http.views.chart_builder import ChartBuilder
-from gateway.mapreduce.model.payload_units import stated_unit
-from gateway.mapreduce.model.records import Record
+from gateway.mapreduce.data.records import Record
+from gateway.mapreduce.inputs.payload_units import stated_unit
 from gateway.messages import StoredRange, TimeRange
 from gateway.observations.readings import is_unclear
 from gateway.observations.validation import EVENT_S_MAX

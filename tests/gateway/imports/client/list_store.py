@@ -15,13 +15,13 @@ from gateway.mapreduce.api.job_runs import Outcome
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_with_retries, reduce_task
-from gateway.mapreduce.model.facts import Facts, must_repeat, unit_targets
-from gateway.mapreduce.model.inputs import BadFile
-from gateway.mapreduce.model.job_input import with_imported
-from gateway.mapreduce.model.job_loading import load
-from gateway.mapreduce.model.sorted_runs import write_run
-from gateway.mapreduce.model.stored.stored_view import StoredView
-from gateway.mapreduce.model.usage import wanted_of
+from gateway.mapreduce.data.sorted_runs import write_run
+from gateway.mapreduce.facts import Facts, must_repeat, unit_targets
+from gateway.mapreduce.inputs.splits import BadFile
+from gateway.mapreduce.inputs.stored.stored_view import StoredView
+from gateway.mapreduce.loading.job_input import with_imported
+from gateway.mapreduce.loading.job_loading import load
+from gateway.mapreduce.loading.usage import wanted_of
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.storage.import_records.tables import REMAINDER_KIND, ImportedTable, merged

@@ -18,11 +18,11 @@ from gateway.cluster.client import client_of
 from gateway.imports.client import bodies
 from gateway.mapreduce.api.job_runs import run
 from gateway.mapreduce.api.job_sql import run_sql
+from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.executors.deployed import JobApiClient, run_deployed
 from gateway.mapreduce.executors.local import run_local
+from gateway.mapreduce.inputs.splits import BadFile
 from gateway.mapreduce.jobs import names, ready_made
-from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.inputs import BadFile
 from gateway.mapreduce.model.job import JobSource
 from tests.gateway.service.served import served
 from underlay.security.credentials import Role

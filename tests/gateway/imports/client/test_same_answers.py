@@ -11,13 +11,13 @@ import pytest
 from edge.observation import Observation, ObservationId
 from gateway.mapreduce.api import job_sql
 from gateway.mapreduce.executors.local import run_local
+from gateway.mapreduce.inputs.splits import BadFile
+from gateway.mapreduce.inputs.stored.stored_view import StoredView
 from gateway.mapreduce.jobs import ready_made
-from gateway.mapreduce.model.inputs import BadFile
+from gateway.mapreduce.loading.job_input import with_imported
+from gateway.mapreduce.loading.job_loading import load
+from gateway.mapreduce.loading.usage import wanted_of
 from gateway.mapreduce.model.job import JobSource
-from gateway.mapreduce.model.job_input import with_imported
-from gateway.mapreduce.model.job_loading import load
-from gateway.mapreduce.model.stored.stored_view import StoredView
-from gateway.mapreduce.model.usage import wanted_of
 from gateway.observations.validation import UNNUMBERED
 from gateway.storage.import_records.tables import REMAINDER_KIND
 from tests.gateway.imports.client.list_store import answer, rows_of, written

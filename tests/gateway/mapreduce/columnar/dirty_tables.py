@@ -8,7 +8,7 @@ from random import Random
 
 from msgspec.structs import replace
 
-from gateway.mapreduce.model.inputs import FileSplit
+from gateway.mapreduce.inputs.splits import FileSplit
 from underlay.data.tables.layout import Field, Layout
 
 ROWS = 90

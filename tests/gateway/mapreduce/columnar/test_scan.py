@@ -15,7 +15,7 @@ from gateway.mapreduce.columnar.scan import Wanted, scan
 from gateway.mapreduce.compute import map_attempt, tasks
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.compute.scratch import DiskScratch
-from gateway.mapreduce.model.inputs import BadFile, FileGroup, FileSplit, Selection
+from gateway.mapreduce.inputs.splits import BadFile, FileGroup, FileSplit, Selection
 from tests.gateway.mapreduce.columnar.dirty_tables import ROWS, dirty_files
 from tests.gateway.mapreduce.scene import IMPORT
 from underlay.data.database import connect

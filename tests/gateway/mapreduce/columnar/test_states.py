@@ -13,10 +13,10 @@ from gateway.mapreduce.columnar import grouping, states
 from gateway.mapreduce.columnar.batch import Batch, Texts, Values
 from gateway.mapreduce.compute import map_attempt, map_output, tasks
 from gateway.mapreduce.compute.scratch import DiskScratch, MemoryScratch
+from gateway.mapreduce.data import keys
 from gateway.mapreduce.executors.local import run_local
-from gateway.mapreduce.model import keys
-from gateway.mapreduce.model.inputs import FileSplit
-from gateway.mapreduce.model.job_loading import load
+from gateway.mapreduce.inputs.splits import FileSplit
+from gateway.mapreduce.loading.job_loading import load
 from tests.gateway.mapreduce.scene import IMPORT
 from underlay.data.database import connect
 from underlay.data.tables.layout import Field, Layout

@@ -11,7 +11,7 @@ from gateway.mapreduce import JobSource
 from gateway.mapreduce.columnar import summary
 from gateway.mapreduce.compute import examination, findings, map_attempt, tasks
 from gateway.mapreduce.compute.scratch import DiskScratch
-from gateway.mapreduce.model.inputs import FileGroup, FileSplit
+from gateway.mapreduce.inputs.splits import FileGroup, FileSplit
 from tests.gateway.mapreduce.columnar.dirty_tables import NUMBERS, dirty_files
 from tests.gateway.mapreduce.scene import IMPORT
 from underlay.data.database import connect

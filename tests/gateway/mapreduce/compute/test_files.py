@@ -7,8 +7,8 @@ import pytest
 from gateway.mapreduce import JobFailed
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.executors.local import run_local
+from gateway.mapreduce.inputs.splits import BadFile, Selection, split_files
 from gateway.mapreduce.jobs import ready_made
-from gateway.mapreduce.model.inputs import BadFile, Selection, split_files
 from gateway.mapreduce.output.diagnosis import diagnose
 
 pytestmark = pytest.mark.integration

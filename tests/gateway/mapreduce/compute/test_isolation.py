@@ -16,10 +16,10 @@ from gateway.mapreduce import JobSource
 from gateway.mapreduce.compute.isolation import job_user
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_task, reduce_task
+from gateway.mapreduce.data import keys
+from gateway.mapreduce.data.sorted_runs import pairs_of
 from gateway.mapreduce.engine.messages import Submit
 from gateway.mapreduce.engine.submission import inspect_job
-from gateway.mapreduce.model import keys
-from gateway.mapreduce.model.sorted_runs import pairs_of
 from tests.gateway.mapreduce.scene import observations
 from tests.needs import skip_or_fail
 from underlay.kernel.privileges import become

@@ -9,7 +9,7 @@ from gateway.mapreduce.engine.coordinator import CoordinatorConfig
 from gateway.mapreduce.engine.leftovers import DELAY_S
 from gateway.mapreduce.engine.messages import AskRows, Stop, result_key
 from gateway.mapreduce.engine.worker import WorkerConfig
-from gateway.mapreduce.model.inputs import Selection
+from gateway.mapreduce.inputs.splits import Selection
 from gateway.mapreduce.sql.export import export_source
 from tests.gateway.mapreduce.scene import BY_KIND, Scene, observations
 from underlay.faults import Crash, Restart

@@ -15,10 +15,10 @@ from gateway.mapreduce.engine import range_planning
 from gateway.mapreduce.engine.planning import SlotCounts
 from gateway.mapreduce.engine.split_reader import SplitReader
 from gateway.mapreduce.engine.worker import WorkerConfig
-from gateway.mapreduce.model.inputs import FOLLOWING, RangeSplit
+from gateway.mapreduce.inputs.key_ranges import KeyRanges
+from gateway.mapreduce.inputs.split_file import observations_in
+from gateway.mapreduce.inputs.splits import FOLLOWING, RangeSplit
 from gateway.mapreduce.model.job import Job
-from gateway.mapreduce.model.key_ranges import KeyRanges
-from gateway.mapreduce.model.split_file import observations_in
 from gateway.storage.series.block import Block
 from gateway.storage.series.codec import encode_blocks
 from gateway.storage.series.keys import BlockKey

@@ -10,10 +10,10 @@ import pytest
 from edge.observation import Observation, ObservationId
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.compute.scratch import MemoryScratch
+from gateway.mapreduce.data.records import Record
 from gateway.mapreduce.engine import split_reader
+from gateway.mapreduce.inputs.splits import Selection
 from gateway.mapreduce.jobs import ready_made
-from gateway.mapreduce.model.inputs import Selection
-from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.sql.export import export_source
 from gateway.observations.readings import JPEG_START
 from gateway.storage.large_observations import CHUNK_BYTES, Manifest

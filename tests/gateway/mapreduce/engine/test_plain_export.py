@@ -8,9 +8,9 @@ from edge.observation import Observation, ObservationId
 from gateway.imports.client.checking import InputFiles
 from gateway.mapreduce.compute.scratch import MemoryScratch
 from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_task, reduce_task
-from gateway.mapreduce.model.inputs import Selection
-from gateway.mapreduce.model.job_loading import load
-from gateway.mapreduce.model.split_file import framed
+from gateway.mapreduce.inputs.split_file import framed
+from gateway.mapreduce.inputs.splits import Selection
+from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.sql import export, stored_source
 from gateway.mapreduce.sql.database import load_on_disk, open_database

@@ -12,15 +12,15 @@ import pytest
 from edge.observation import Observation, ObservationId
 from edge.sensors.datasets import Measurement
 from gateway.mapreduce import JobSource
+from gateway.mapreduce.data.records import Record
 from gateway.mapreduce.engine import queries, range_planning
 from gateway.mapreduce.engine.job_state import JobLog
 from gateway.mapreduce.engine.messages import AskPlan, Submit
 from gateway.mapreduce.engine.worker import WorkerConfig
+from gateway.mapreduce.inputs.key_ranges import KeyRanges
+from gateway.mapreduce.inputs.splits import Selection
 from gateway.mapreduce.jobs import ready_made
-from gateway.mapreduce.model.inputs import Selection
-from gateway.mapreduce.model.job_loading import load
-from gateway.mapreduce.model.key_ranges import KeyRanges
-from gateway.mapreduce.model.records import Record
+from gateway.mapreduce.loading.job_loading import load
 from gateway.observations.formats.reading import device_name, kind_name
 from gateway.observations.validation import EVENT_S_MAX
 from kv.machine import KeyValueMachine, series

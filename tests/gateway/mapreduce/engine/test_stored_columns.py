@@ -15,10 +15,10 @@ from gateway.mapreduce.columnar.stored import scan_stored
 from gateway.mapreduce.compute import map_attempt
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_with_retries, reduce_task
+from gateway.mapreduce.inputs.split_file import framed, page_value
+from gateway.mapreduce.inputs.stored.stored_view import StoredView
 from gateway.mapreduce.jobs import ready_made
-from gateway.mapreduce.model.job_loading import load
-from gateway.mapreduce.model.split_file import framed, page_value
-from gateway.mapreduce.model.stored.stored_view import StoredView
+from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.observations.readings import event_payload

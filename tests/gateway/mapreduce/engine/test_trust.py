@@ -13,8 +13,8 @@ import pytest
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.engine.messages import AskPiece, Attempt, DoMap, Forget, JobIs, MapDone, ReduceDone
 from gateway.mapreduce.engine.worker import WorkerConfig
-from gateway.mapreduce.model import job_loading
-from gateway.mapreduce.model.inputs import FileSplit
+from gateway.mapreduce.inputs.splits import FileSplit
+from gateway.mapreduce.loading import job_loading
 from tests.gateway.mapreduce.scene import BY_KIND, HOURLY, IMPORT, Scene, observations, sequential
 from underlay.messages import Message
 from underlay.node import Node

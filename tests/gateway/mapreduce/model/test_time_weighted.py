@@ -13,7 +13,7 @@ from gateway.mapreduce.compute import map_attempt
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.in_network import combinable
 from gateway.mapreduce.jobs import ready_made
-from gateway.mapreduce.model.job_loading import load
+from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from tests.gateway.mapreduce.scene import Scene, observations, sequential
 

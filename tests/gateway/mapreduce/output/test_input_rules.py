@@ -13,10 +13,10 @@ from gateway.mapreduce.compute import findings, map_attempt
 from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.compute.map_attempt import MapAttempt
 from gateway.mapreduce.executors.local import run_local
+from gateway.mapreduce.inputs.splits import split_files
 from gateway.mapreduce.jobs import ready_made
-from gateway.mapreduce.model.inputs import split_files
+from gateway.mapreduce.loading.job_input import expected_input
 from gateway.mapreduce.model.job import with_table
-from gateway.mapreduce.model.job_input import expected_input
 from gateway.mapreduce.output.diagnosis import diagnose
 from tests.gateway.mapreduce.scene import IMPORT, Scene, observations
 from underlay.data.tables.options import TableOptions

@@ -8,9 +8,9 @@ from math import inf, nan
 import duckdb
 import pytest
 
-from gateway.mapreduce.model import keys
+from gateway.mapreduce.data import keys
+from gateway.mapreduce.data.sorted_runs import frame
 from gateway.mapreduce.model.operators import pack_value
-from gateway.mapreduce.model.sorted_runs import frame
 from gateway.mapreduce.output.parquet import write_parquet
 from gateway.mapreduce.output.results import Result, Table
 

@@ -5,7 +5,7 @@ import pytest
 
 from gateway.ingest.http import answers
 from gateway.mapreduce.engine.messages import JobState
-from gateway.mapreduce.model.inputs import FileSplit
+from gateway.mapreduce.inputs.splits import FileSplit
 from underlay.data.tables.layout import Layout
 
 

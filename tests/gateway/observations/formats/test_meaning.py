@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 from edge.mqtt.messages import Received
 from edge.observation import Arrived
 from edge.star import SubscribeConfig, Subscriber
-from gateway.mapreduce.model.counters import Counters
-from gateway.mapreduce.model.records import GUESSED, Record
+from gateway.mapreduce.data.counters import Counters
+from gateway.mapreduce.data.records import GUESSED, Record
 from gateway.observations.formats.decoder import Decoder
 from gateway.observations.formats.documents import Malformed
 from gateway.observations.formats.source import READY_MADE

@@ -10,7 +10,7 @@ from contextlib import suppress
 from importlib.util import decode_source, find_spec, resolve_name
 from pathlib import Path
 
-from gateway.mapreduce.model.log_lines import LOG_FUNCTIONS
+from gateway.mapreduce.inputs.log_lines import LOG_FUNCTIONS
 
 _OWN_PACKAGES = ("birdhouse", "edge", "gateway", "kv", "topologies", "underlay")
 

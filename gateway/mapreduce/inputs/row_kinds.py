@@ -13,7 +13,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from gateway.mapreduce.model.records import Record
+from gateway.mapreduce.data.records import Record
 from gateway.observations.formats.reading import CELSIUS_DIGITS, kind_name
 from gateway.observations.formats.values import unit_field, unit_of
 from underlay.data import rules

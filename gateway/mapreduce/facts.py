@@ -10,8 +10,8 @@ from collections.abc import Iterable
 
 import msgspec
 
-from gateway.mapreduce.model.counters import sum_counters
-from gateway.mapreduce.model.units import Targets, UnitReport
+from gateway.mapreduce.data.counters import sum_counters
+from gateway.mapreduce.inputs.units import Targets, UnitReport
 from underlay.diagnostics import Diagnostic
 
 NO_VALUE = "some records have no value"

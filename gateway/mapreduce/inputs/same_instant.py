@@ -8,7 +8,7 @@ from operator import attrgetter
 
 from msgspec.structs import replace
 
-from gateway.mapreduce.model.records import Record
+from gateway.mapreduce.data.records import Record
 from underlay.data.tables.columns.views import Wanted
 from underlay.data.tables.layout import Layout
 

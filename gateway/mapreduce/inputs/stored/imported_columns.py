@@ -18,15 +18,15 @@ from operator import attrgetter
 from typing import Any, BinaryIO
 
 from edge.observation import Observation
-from gateway.mapreduce.model.inputs import BadFile, Selection
-from gateway.mapreduce.model.markers import is_gap_record
-from gateway.mapreduce.model.payload_units import Converter
-from gateway.mapreduce.model.records import Record
-from gateway.mapreduce.model.split_file import observations_in
-from gateway.mapreduce.model.stored.imported_rows import Exported, RowBuilder, TableRow
-from gateway.mapreduce.model.stored.lookups import Lookups
-from gateway.mapreduce.model.stored.row_fields import Columns
-from gateway.mapreduce.model.stored.stored_view import StoredView
+from gateway.mapreduce.data.records import Record
+from gateway.mapreduce.inputs.markers import is_gap_record
+from gateway.mapreduce.inputs.payload_units import Converter
+from gateway.mapreduce.inputs.split_file import observations_in
+from gateway.mapreduce.inputs.splits import BadFile, Selection
+from gateway.mapreduce.inputs.stored.imported_rows import Exported, RowBuilder, TableRow
+from gateway.mapreduce.inputs.stored.lookups import Lookups
+from gateway.mapreduce.inputs.stored.row_fields import Columns
+from gateway.mapreduce.inputs.stored.stored_view import StoredView
 from gateway.observations.formats.reading import kind_name
 from gateway.observations.formats.values import unit_of
 from gateway.observations.readings import is_event

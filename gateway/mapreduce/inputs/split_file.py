@@ -16,7 +16,7 @@ from typing import BinaryIO
 import msgspec
 
 from edge.observation import Observation
-from gateway.mapreduce.model.errors import JobFailed
+from gateway.mapreduce.data.errors import JobFailed
 from gateway.storage.series import DamagedBlock
 from gateway.storage.series.block import Block
 from gateway.storage.series.keys import BlockKey

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from gateway.mapreduce.model.records import Record
+from gateway.mapreduce.data.records import Record
 from gateway.observations.formats.values import in_base_unit, unit_of
 from gateway.observations.validation import UNNUMBERED_MIN
 from gateway.storage.identity import flattened

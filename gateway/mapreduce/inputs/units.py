@@ -22,9 +22,9 @@ from typing import Literal
 
 import msgspec
 
-from gateway.mapreduce.model.counters import sum_counters
-from gateway.mapreduce.model.inputs import AmbiguousFile
-from gateway.mapreduce.model.unit_evidence import UnitUse, treats_alike
+from gateway.mapreduce.data.counters import sum_counters
+from gateway.mapreduce.inputs.splits import AmbiguousFile
+from gateway.mapreduce.inputs.unit_evidence import UnitUse, treats_alike
 from underlay.data.meaning import base_unit, common_unit
 from underlay.data.tables.ambiguity import Choice
 

@@ -14,11 +14,11 @@ from types import FrameType
 
 from msgspec.structs import replace
 
-from gateway.mapreduce.model.inputs import BadFile
-from gateway.mapreduce.model.log_lines import log_offsets
-from gateway.mapreduce.model.records import Record
-from gateway.mapreduce.model.stored.imported_kinds import ImportedNames, imported_kinds
-from gateway.mapreduce.model.stored.stored_view import stored_kind
+from gateway.mapreduce.data.records import Record
+from gateway.mapreduce.inputs.log_lines import log_offsets
+from gateway.mapreduce.inputs.splits import BadFile
+from gateway.mapreduce.inputs.stored.imported_kinds import ImportedNames, imported_kinds
+from gateway.mapreduce.inputs.stored.stored_view import stored_kind
 from gateway.storage.import_records.tables import ImportedTable
 from underlay.data.tables.columns.event_logs import EVENT_KIND
 from underlay.data.tables.columns.views import Wanted, columns_called, needs_rows

@@ -23,11 +23,11 @@ from typing import IO, Any
 import msgspec
 from msgspec.structs import replace
 
-from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.intervals import about_interval_ends, reads_interval_ends, usual_step
-from gateway.mapreduce.model.key_ranges import KeyRanges
-from gateway.mapreduce.model.records import Record
-from gateway.mapreduce.model.row_kinds import with_common_aliases
+from gateway.mapreduce.data.errors import JobFailed
+from gateway.mapreduce.data.records import Record
+from gateway.mapreduce.inputs.intervals import about_interval_ends, reads_interval_ends, usual_step
+from gateway.mapreduce.inputs.key_ranges import KeyRanges
+from gateway.mapreduce.inputs.row_kinds import with_common_aliases
 from gateway.observations.formats.reading import device_name, kind_name, stored_pattern
 from kv.slots import SLOTS, slot_of
 from underlay.data.tables.ambiguity import Ambiguous

@@ -8,7 +8,7 @@ from __future__ import annotations
 from contextvars import ContextVar
 from typing import NamedTuple
 
-from gateway.mapreduce.model.errors import JobFailed
+from gateway.mapreduce.data.errors import JobFailed
 
 # These limits make a task's counters fit in one message.
 COUNTERS_MAX = 200

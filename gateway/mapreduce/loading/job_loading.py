@@ -19,9 +19,13 @@ from zlib import crc32
 
 import msgspec
 
-from gateway.mapreduce.model.bounds import BOUNDS, narrowed
-from gateway.mapreduce.model.errors import OBJECT_FILE, JobFailed, describe_error
-from gateway.mapreduce.model.inputs import as_bad_file
+from gateway.mapreduce.data.errors import OBJECT_FILE, JobFailed, describe_error
+from gateway.mapreduce.inputs.bounds import BOUNDS, narrowed
+from gateway.mapreduce.inputs.splits import as_bad_file
+from gateway.mapreduce.inputs.stored.imported_kinds import ImportedNames
+from gateway.mapreduce.inputs.units import AS_WRITTEN, UNIT_RULE_PARAMETER
+from gateway.mapreduce.loading.printing import printing_to_stderr
+from gateway.mapreduce.loading.usage import find_usage, wanted_of
 from gateway.mapreduce.model.job import (
     IMPORTED_PARAMETER,
     SAME_INSTANT_PARAMETER,
@@ -35,10 +39,6 @@ from gateway.mapreduce.model.job import (
     with_bounds,
 )
 from gateway.mapreduce.model.operators import Grouping, lag_of
-from gateway.mapreduce.model.printing import printing_to_stderr
-from gateway.mapreduce.model.stored.imported_kinds import ImportedNames
-from gateway.mapreduce.model.units import AS_WRITTEN, UNIT_RULE_PARAMETER
-from gateway.mapreduce.model.usage import find_usage, wanted_of
 from underlay.data.tables.options import TableOptions
 from underlay.errors import suggestion
 from underlay.support.bounded import BoundedMap

@@ -7,9 +7,9 @@ from collections.abc import Callable
 from functools import lru_cache
 from typing import Any
 
-from gateway.mapreduce.model.inputs import as_bad_file
-from gateway.mapreduce.model.records import Record
-from gateway.mapreduce.model.stored.lookups import Lookups
+from gateway.mapreduce.data.records import Record
+from gateway.mapreduce.inputs.splits import as_bad_file
+from gateway.mapreduce.inputs.stored.lookups import Lookups
 from underlay.data.tables.columns.views import column_called
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.parsing.cells import EMPTY_CELLS, value_parser

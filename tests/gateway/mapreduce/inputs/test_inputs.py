@@ -7,8 +7,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from edge.observation import Observation, ObservationId
-from gateway.mapreduce.model.inputs import Selection
-from gateway.mapreduce.model.records import Record
+from gateway.mapreduce.data.records import Record
+from gateway.mapreduce.inputs.splits import Selection
 from kv.machine.patterns import Pattern
 
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
-from gateway.mapreduce.model.records import Record
+from gateway.mapreduce.data.records import Record
 from gateway.observations.readings import is_event
 from underlay.data.meaning import UNIT_NAMES, base_unit, convert, is_one_of, temperature_unit, unit_name
 
 if TYPE_CHECKING:
-    from gateway.mapreduce.model.units import Targets
+    from gateway.mapreduce.inputs.units import Targets
 
 
 class Converter:

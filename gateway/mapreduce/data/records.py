@@ -8,8 +8,8 @@ from typing import Any
 import msgspec
 
 from edge.observation import Observation
-from gateway.mapreduce.model.counters import count
-from gateway.mapreduce.model.line import Line as Line  # noqa: PLC0414 (released under this module)
+from gateway.mapreduce.data.counters import count
+from gateway.mapreduce.data.line import Line as Line  # noqa: PLC0414 (released under this module)
 from gateway.observations.readings import decode_reading, is_event, is_unclear
 from underlay.data.meaning import is_guess
 

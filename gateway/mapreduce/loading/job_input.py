@@ -9,10 +9,19 @@ from contextlib import suppress
 
 import msgspec
 
-from gateway.mapreduce.model.bounds import BOUNDS
-from gateway.mapreduce.model.errors import OBJECT_FILE, JobFailed
+from gateway.mapreduce.data.errors import OBJECT_FILE, JobFailed
+from gateway.mapreduce.inputs.bounds import BOUNDS
+from gateway.mapreduce.inputs.splits import ExpectedInput, Selection
+from gateway.mapreduce.inputs.stored.imported_kinds import ImportedNames, live_kinds
+from gateway.mapreduce.loading.job_loading import (
+    NAME_LENGTH_MAX,
+    is_added_bound,
+    load,
+    strings_in,
+    takes_parameter,
+)
+from gateway.mapreduce.loading.usage import find_usage, wanted_of
 from gateway.mapreduce.model.getters import Usage
-from gateway.mapreduce.model.inputs import ExpectedInput, Selection
 from gateway.mapreduce.model.job import (
     IMPORTED_PARAMETER,
     SAME_INSTANT_PARAMETER,
@@ -21,16 +30,7 @@ from gateway.mapreduce.model.job import (
     JobSource,
     is_count,
 )
-from gateway.mapreduce.model.job_loading import (
-    NAME_LENGTH_MAX,
-    is_added_bound,
-    load,
-    strings_in,
-    takes_parameter,
-)
 from gateway.mapreduce.model.operators import Field, Grouping
-from gateway.mapreduce.model.stored.imported_kinds import ImportedNames, live_kinds
-from gateway.mapreduce.model.usage import find_usage, wanted_of
 from gateway.storage.import_records.tables import ImportedTable
 from underlay.data.tables.options import MissedKeys, TableOptions
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import traceback
 
-from gateway.mapreduce.model.line import Line
+from gateway.mapreduce.data.line import Line
 from underlay.errors import BirdhouseError
 
 OBJECT_FILE = "<job>"

@@ -9,8 +9,8 @@ from edge.observation import DEAD_LETTERS
 from gateway.mapreduce import Observations
 from gateway.mapreduce.engine import range_planning
 from gateway.mapreduce.engine.planning import SlotCounts
-from gateway.mapreduce.model.inputs import RangeSplit, StoreSplit
-from gateway.mapreduce.model.key_ranges import KeyRanges
+from gateway.mapreduce.inputs.key_ranges import KeyRanges
+from gateway.mapreduce.inputs.splits import RangeSplit, StoreSplit
 from gateway.observations.validation import EVENT_S_MAX
 from kv.machine import series
 from kv.slots import SLOTS, slot_of

@@ -30,7 +30,9 @@ from gateway.mapreduce.aggregates import (
 )
 from gateway.mapreduce.aggregates.direction import MeanDirection
 from gateway.mapreduce.aggregates.time_weighted import TimeWeighted
-from gateway.mapreduce.model.errors import OBJECT_FILE
+from gateway.mapreduce.data.errors import OBJECT_FILE
+from gateway.mapreduce.inputs.splits import Selection
+from gateway.mapreduce.loading.job_code import may_hide_lookups, nodes_of, parse
 from gateway.mapreduce.model.getters import (
     DeclaresUsage,
     Usage,
@@ -40,9 +42,7 @@ from gateway.mapreduce.model.getters import (
     unwrapped,
     user_functions,
 )
-from gateway.mapreduce.model.inputs import Selection
 from gateway.mapreduce.model.job import IMPORTED_PARAMETER, Job, JobSource, is_count
-from gateway.mapreduce.model.job_code import may_hide_lookups, nodes_of, parse
 from gateway.mapreduce.model.operators import Field, Functions, Grouping, Operator
 from underlay.data.tables.columns.views import Wanted
 

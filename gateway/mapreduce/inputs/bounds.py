@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 
 import msgspec
 
-from gateway.mapreduce.model.inputs import Selection
+from gateway.mapreduce.inputs.splits import Selection
 from gateway.observations.validation import EVENT_S_MAX
 from underlay.data.times import parse_bound
 

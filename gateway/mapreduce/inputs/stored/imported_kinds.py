@@ -12,9 +12,9 @@ from collections.abc import Collection, Iterable, Sequence
 
 import msgspec
 
-from gateway.mapreduce.model.intervals import ends_intervals, selects
-from gateway.mapreduce.model.levels import level_column
-from gateway.mapreduce.model.row_kinds import differ_in_label, stored_kinds_called
+from gateway.mapreduce.inputs.intervals import ends_intervals, selects
+from gateway.mapreduce.inputs.levels import level_column
+from gateway.mapreduce.inputs.row_kinds import differ_in_label, stored_kinds_called
 from gateway.storage.import_records.tables import REMAINDER_KIND, ImportedTable
 from underlay.data.meaning import key_of
 from underlay.data.tables.columns.event_logs import EVENT_KIND

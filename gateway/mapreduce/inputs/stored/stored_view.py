@@ -16,11 +16,11 @@ from functools import lru_cache
 from typing import Any, BinaryIO, NamedTuple
 
 from edge.observation import Observation
-from gateway.mapreduce.model.inputs import Selection
-from gateway.mapreduce.model.payload_units import Converter
-from gateway.mapreduce.model.records import Record
-from gateway.mapreduce.model.split_file import observations_in
-from gateway.mapreduce.model.stored.imported_kinds import ImportedKind, ImportedNames
+from gateway.mapreduce.data.records import Record
+from gateway.mapreduce.inputs.payload_units import Converter
+from gateway.mapreduce.inputs.split_file import observations_in
+from gateway.mapreduce.inputs.splits import Selection
+from gateway.mapreduce.inputs.stored.imported_kinds import ImportedKind, ImportedNames
 from gateway.observations.formats.reading import CELSIUS_DIGITS, Reading, kind_name, stored_pattern
 from gateway.observations.readings import GAP_PAYLOAD, is_event
 from gateway.storage.import_records.tables import REMAINDER_KIND

@@ -21,12 +21,12 @@ from typing import Any
 
 import cloudpickle
 
+from gateway.mapreduce.data.errors import OBJECT_FILE
+from gateway.mapreduce.inputs.bounds import BOUNDS
+from gateway.mapreduce.inputs.log_lines import log_offsets
+from gateway.mapreduce.loading.usage import find_wanted
 from gateway.mapreduce.model import query
-from gateway.mapreduce.model.bounds import BOUNDS
-from gateway.mapreduce.model.errors import OBJECT_FILE
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, UNIT_PARAMETER, Job, JobSource, Plain
-from gateway.mapreduce.model.log_lines import log_offsets
-from gateway.mapreduce.model.usage import find_wanted
 from underlay.errors import InputError
 
 _PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}"

@@ -1,0 +1,6 @@
+"""What passes between a job's code and its tasks. Every other package builds on this one.
+
+- What does a mapper get? `records`, or a `line` of text.
+- How are its pairs encoded and sorted? `keys` and `sorted_runs`.
+- How does a job count, and how does it fail? `counters` and `errors`.
+"""
