@@ -22,6 +22,7 @@ class Collection:
         self._digests: dict[Address, bytes] = {}
         self._copies: set[Address] = set()
         self._reached: set[Address] = set()
+        self._has_dispute = False
 
     @property
     def is_unanimous(self) -> bool:
@@ -38,6 +39,8 @@ class Collection:
                 self._digests[sender] = progress.digest
             if progress.is_copy:
                 self._copies.add(sender)
+            if progress.is_disputed:
+                self._has_dispute = True
 
     def awaited(self, now_s: float) -> list[Address]:
         """The members whose digests are worth waiting for. A single digest is of no use."""
@@ -55,9 +58,12 @@ class Collection:
         verdicts = judge(self._digests, len(self.members), self._copies)
         if disputed:
             verdicts = dict.fromkeys(verdicts, "disputed")
-        comparison = Comparison(self.point.position, ctx.unix_now, tuple(self.members), verdicts)
         equal = {member for member, verdict in verdicts.items() if verdict == "equal"}
         confirms = len(equal) == len(self.members) or len(equal - self._copies) >= majority(len(self.members))
+        # A replica and its copy always agree. That says nothing about the absent one that differed.
+        if self._has_dispute and not confirms:
+            verdicts = dict.fromkeys(verdicts, "disputed")
+        comparison = Comparison(self.point.position, ctx.unix_now, tuple(self.members), verdicts)
         return Compared(self.point, comparison, duration_s=ctx.now - self._began_s, confirms=confirms)
 
 

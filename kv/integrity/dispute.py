@@ -7,7 +7,7 @@ import msgspec
 from kv.records import ChecksummedStore
 from underlay.node import Context
 
-_DISPUTED = b"px"
+DISPUTED = b"px"
 _DIFFER = "differ; see `birdhouse kv status`"
 
 
@@ -23,14 +23,14 @@ def is_cause_of(problem: str) -> bool:
 
 def disputed_unix_s(ctx: Context) -> float | None:
     """When the unresolved dispute was found, or None. Raises `Damaged`."""
-    data = ChecksummedStore(ctx.store).get(_DISPUTED)
+    data = ChecksummedStore(ctx.store).get(DISPUTED)
     return None if data is None else msgspec.msgpack.decode(data, type=float)
 
 
 def begin(ctx: Context, unix_s: float) -> None:
-    ChecksummedStore(ctx.store).put(_DISPUTED, msgspec.msgpack.encode(unix_s))
+    ChecksummedStore(ctx.store).put(DISPUTED, msgspec.msgpack.encode(unix_s))
 
 
 def end(ctx: Context) -> None:
     if disputed_unix_s(ctx) is not None:
-        ctx.store.delete(_DISPUTED)
+        ctx.store.delete(DISPUTED)

@@ -48,6 +48,8 @@ class Findings(msgspec.Struct, frozen=True):
     """What delays a replica that has diverged, could not be compared, or has just been elected."""
     kept: tuple[str, ...] = ()
     """The folders on its host that have its data from before a rebuild."""
+    is_copy: bool = False
+    """Whether its state is an unconfirmed snapshot. Releases up to 0.5.0 do not report this."""
 
     @classmethod
     def of(cls, status: Status) -> Findings:
@@ -86,6 +88,8 @@ class DigestProgress(Message, frozen=True, array_like=True, tag=132):
     digest: bytes
     is_copy: bool
     """Whether the state is an unconfirmed snapshot (`kv.integrity.provenance`)."""
+    is_disputed: bool = False
+    """Whether the sender knows of a dispute. Release 0.5.0 neither sends nor reads this."""
 
 
 class Compared(Message, frozen=True, array_like=True, tag=133):
@@ -96,7 +100,10 @@ class Compared(Message, frozen=True, array_like=True, tag=133):
     comparison: Comparison
     duration_s: float
     confirms: bool
-    """Whether the equal replicas count as evidence from now on, even if they were copies."""
+    """Whether the equal replicas count as evidence from now on, even if they were copies.
+
+    Only such a comparison ends a dispute.
+    """
 
 
 INTEGRITY_MESSAGES: tuple[type[Message], ...] = (WantComparison, AskDigest, DigestProgress, Compared)

@@ -30,7 +30,7 @@ class Mark(msgspec.Struct, frozen=True):
     position: int
     unix_s: float
     members: tuple[Address, ...]
-    """Empty in the mark of a copy that `kv.integrity.start_check` makes."""
+    """Empty in the mark of a copy that is kept because no comparison was possible."""
 
 
 class Archive(Protocol):

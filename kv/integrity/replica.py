@@ -11,6 +11,7 @@ for the first verdict (`kv.integrity.initial_check`).
 
 If the replicas differ and no majority agrees, the leader serves nothing but stale reads. It may be the wrong
 one, and clients would then compute their writes from wrong data and so damage the right replicas too.
+Such a dispute lasts until all members agree, or a majority that does not count copies.
 
 Source: etcd's corruption check, which also compares hashes at one revision.
 """
@@ -40,10 +41,13 @@ from kv.integrity.messages import (
 )
 from kv.integrity.quarantine import Archive, Mark, Quarantine, read_mark, write_mark
 from kv.integrity.settings import Settings
+from kv.integrity.snapshot_check import SnapshotCheck
 from kv.integrity.start_check import START_TIMERS, StartCheck
 from kv.integrity.tenure import Tenure
 from kv.messages import Answered, AskStatus, NotHere, Status, Submit, absent_status
 from kv.operations import Outcome
+from kv.paxos.messages import NO_BALLOT, Chunk
+from kv.paxos.replica import Paxos
 from kv.primary_backup import PrimaryBackup
 from kv.primary_backup.messages import Viewed
 from kv.server import Server
@@ -57,7 +61,8 @@ _POLL: Timer = ("integrity", "poll")
 _DIGEST: Timer = ("integrity", "digest")
 _QUARANTINE: Timer = ("integrity", "quarantine")
 _INITIAL: Timer = ("integrity", "initial")
-_TIMERS = frozenset((_INITIAL, _DUE, _POLL, _DIGEST, _QUARANTINE, *START_TIMERS))
+_SNAPSHOT: Timer = ("integrity", "snapshot")
+_TIMERS = frozenset((_INITIAL, _SNAPSHOT, _DUE, _POLL, _DIGEST, _QUARANTINE, *START_TIMERS))
 _MESSAGES = frozenset((*INTEGRITY_MESSAGES, AskStatus))
 
 
@@ -90,6 +95,10 @@ class CheckedReplica(Node):
         self._started_s = 0.0
         self._initial_check: InitialCheck | None = None
         """Only in Paxos, and only until the first verdict."""
+        self._snapshot_check: SnapshotCheck | None = None
+        """Only in Paxos, and only while a snapshot is held back."""
+        self._accepted_snapshot = (NO_BALLOT, 0)
+        """The ballot and number of the last snapshot that passed. Its first chunk may come again."""
         self._start_check: StartCheck | None = None
         """Only in primary/backup, and only until it has finished."""
         self._tenure: Tenure | None = None
@@ -126,7 +135,7 @@ class CheckedReplica(Node):
             reason = "busy" if replication.leading else "not leading"
             ctx.send(sender, NotHere(message.number, replication.leader or "", reason))
         elif self._tenure is None:
-            self.server.on_message(ctx, sender, message)
+            self._pass_to_paxos(ctx, sender, message)
             if self._leader_waits and self._collection is None:
                 ctx.set_timer(_INITIAL, 0.0)
         else:
@@ -142,9 +151,9 @@ class CheckedReplica(Node):
                 self._handle_timer(ctx, timer)
             except Damaged as damage:
                 self._rebuild(ctx, damage)
-        elif self.quarantine is None:
+        elif self.quarantine is None and not self._is_copying:
             self.server.on_timer(ctx, timer)
-        else:  # The server counts on its timers, so they fire after the quarantine.
+        else:  # The server counts on its timers, so they fire later.
             ctx.set_timer(timer, self._settings.retry_s)
 
     def on_peer_down(self, ctx: Context, peer: Address) -> None:
@@ -155,18 +164,21 @@ class CheckedReplica(Node):
         if type(message) is Submit:
             return _is_check(message) and not self._disputed_at_start
         if type(message) is Status:
-            return self._start_check is not None
+            return self._start_check is not None or self._snapshot_check is not None
         return type(message) in _MESSAGES
 
     def _handle_message(self, ctx: Context, sender: Address, message: Message) -> None:
         server = self.server
         match message:
             case AskStatus():
-                findings = msgspec.structs.replace(self.findings, kept=self._archive.kept)
+                is_copy = provenance.is_copy(ctx, self._generation)
+                findings = msgspec.structs.replace(self.findings, kept=self._archive.kept, is_copy=is_copy)
                 status = server.disk.annotate(server.status(message.number))
                 if self._start_check is not None:
                     findings = msgspec.structs.replace(findings, waits_for=self._start_check.waits_for)
                     status = self._start_check.report().added_to(status)
+                if self._snapshot_check is not None:
+                    findings = msgspec.structs.replace(findings, waits_for=self._snapshot_check.waits_for)
                 if self._leader_waits and findings.verdict is None:
                     findings = msgspec.structs.replace(findings, waits_for="the comparison after its start")
                     status = msgspec.structs.replace(status, role="candidate")
@@ -176,6 +188,9 @@ class CheckedReplica(Node):
             case Status() if self._start_check is not None:
                 self._start_check.on_status(ctx, sender, message)
                 self._follow_start_check(ctx, self._start_check)
+            case Status() if self._snapshot_check is not None:
+                self._snapshot_check.on_status(sender, message)
+                self._follow_snapshot_check(ctx, self._snapshot_check)
             case Submit():
                 self._on_check(ctx, sender, message)
             case WantComparison():
@@ -201,6 +216,9 @@ class CheckedReplica(Node):
             self._poll(ctx)
         elif timer == _DIGEST:
             self._hash_more(ctx)
+        elif timer == _SNAPSHOT and self._snapshot_check is not None:
+            ctx.set_timer(_SNAPSHOT, self._snapshot_check.step(ctx))
+            self._follow_snapshot_check(ctx, self._snapshot_check)
         elif timer in START_TIMERS and self._start_check is not None:
             self._start_check.on_timer(ctx, timer)
             self._follow_start_check(ctx, self._start_check)
@@ -287,6 +305,42 @@ class CheckedReplica(Node):
     @property
     def _disputed_at_start(self) -> bool:
         return self._start_check is not None and self._start_check.disputed
+
+    # A Paxos member that has fallen behind.
+
+    @property
+    def _is_copying(self) -> bool:
+        return self._snapshot_check is not None and self._snapshot_check.is_copying
+
+    def _pass_to_paxos(self, ctx: Context, sender: Address, message: Message) -> None:
+        if self._is_copying:
+            if type(message) is Submit:
+                ctx.send(sender, NotHere(message.number))
+        elif type(message) is Chunk:
+            self._on_chunk(ctx, sender, message)
+        else:
+            self.server.on_message(ctx, sender, message)
+
+    def _on_chunk(self, ctx: Context, sender: Address, chunk: Chunk) -> None:
+        replica = self.server.replication
+        assert isinstance(replica, Paxos)
+        has_data = replica.is_member and replica.execution.applied > 0
+        if self._snapshot_check is not None and self._snapshot_check.ballot == chunk.ballot:
+            self._snapshot_check.hold(chunk)
+        elif has_data and chunk.number == 0 and (chunk.ballot, chunk.snapshot) != self._accepted_snapshot:
+            self._snapshot_check = SnapshotCheck(replica, sender, chunk, self._archive, self._settings)
+            ctx.set_timer(_SNAPSHOT, 0.0)
+        else:
+            self.server.on_message(ctx, sender, chunk)
+
+    def _follow_snapshot_check(self, ctx: Context, check: SnapshotCheck) -> None:
+        if check.passed:
+            self._snapshot_check = None
+            self._accepted_snapshot = (check.ballot, check.chunks[0].snapshot)
+            for chunk in check.chunks:
+                self.server.on_message(ctx, check.leader, chunk)
+        elif check.is_obsolete and not check.is_copying:
+            self._snapshot_check = None
 
     # The leader.
 
@@ -381,7 +435,8 @@ class CheckedReplica(Node):
             ctx.set_timer(_DUE, self._retry_s)  # in case no verdict comes
         elif self._digest is not None:
             is_copy = provenance.is_copy(ctx, self._generation)
-            self._send(ctx, leader, DigestProgress(ask.point, self._digest.value, is_copy))
+            is_disputed = self.findings.verdict == "disputed"
+            self._send(ctx, leader, DigestProgress(ask.point, self._digest.value, is_copy, is_disputed))
 
     def _freeze(self, point: Point) -> None:
         if point == self._point and point.ballot == self._ballot() and self.server.replication.is_member:
@@ -412,6 +467,8 @@ class CheckedReplica(Node):
         if verdict is None or self._disputed_at_start:  # A spare that copied the primary decides nothing.
             self.findings = msgspec.structs.replace(self.findings, comparison=comparison)
             return
+        if verdict == "equal" and self.findings.verdict == "disputed" and not compared.confirms:
+            verdict = "disputed"  # A leader of release 0.5.0 calls a replica and its copy equal.
         self._initial_check = None
         self.findings = Findings(verdict, comparison.unix_s, comparison)
         if verdict == "disputed":
@@ -473,7 +530,7 @@ class CheckedReplica(Node):
             return
         self._damages = len(server.damages)
         self._generation = server.replication.generation
-        self._collection = self._point = self._digest = None
+        self._collection = self._point = self._digest = self._snapshot_check = None
         if was_wiped:
             self.quarantine = self._start_check = self._initial_check = None
             try:

@@ -19,7 +19,8 @@ class Settings(msgspec.Struct, frozen=True):
     patience_s: float = 5.0
     """A member that has not worked on its digest for this long is not compared.
 
-    A primary/backup server also waits this long for the other one after a start.
+    A primary/backup server also waits this long for the other one after a start, and a Paxos member for
+    the others before a snapshot.
     """
     pause_s: float = 0.01
     """The pause after each `kv.steps.STEP_WORK` of a digest, and after each step of a copy."""

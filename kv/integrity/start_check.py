@@ -18,7 +18,8 @@ at one position. Where no comparison is possible, the server copies its data asi
 The operator decides a dispute by stopping one server while the other watches. A server that starts with a
 stored dispute has not seen that, so it waits for the other one. Otherwise the boot order would decide.
 
-A server that was cut off while the primary restarted runs the same check (`kv.integrity.tenure`).
+A server that was cut off during a dispute, or while the primary restarted, runs the same check
+(`kv.integrity.tenure`).
 """
 
 from __future__ import annotations
@@ -219,7 +220,7 @@ class StartCheck:
         self._begin_copy(ctx)
 
     def _begin_copy(self, ctx: Context) -> None:
-        self._end_dispute(ctx)
+        """A dispute stays until the copy is complete, so that a restart begins the copy again."""
         self._journal.checkpoint()
         # The log's time names the copy, so that a restart does not begin a second one.
         self._copy = Mark(self._journal.last, self._journal.time_s, members=())

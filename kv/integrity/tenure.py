@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import msgspec
 
+from kv.integrity import dispute
 from kv.messages import Status
 from kv.primary_backup import PrimaryBackup
 from kv.primary_backup.messages import View
@@ -43,11 +44,13 @@ class Tenure:
             ctx.store.delete(_LAST_VIEW)
 
     def needs_check_before(self, ctx: Context, view: View) -> bool:
-        """Whether a new view's primary is a process that this server does not know as a member."""
+        """Whether a new view's primary is in doubt: it is not known as a member, or there is a dispute."""
         known = self.replica.view
         if not self.last_view or view.number <= known.number or view.primary is None:
             return False
-        return view.primary.address != ctx.address and view.primary not in (known.primary, known.backup)
+        if view.primary.address == ctx.address:
+            return False
+        return view.primary not in (known.primary, known.backup) or dispute.disputed_unix_s(ctx) is not None
 
     def ended_before_that_of(self, peer: Status) -> bool:
         """False for a peer of an earlier release, which reports nothing."""

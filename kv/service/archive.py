@@ -69,7 +69,7 @@ class FolderArchive:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         if self._disk is None:
             with suppress(OSError):  # The log file may be on a full disk.
-                reason = "differs from the majority" if mark.members else "may differ from the primary"
+                reason = "differs from the majority" if mark.members else "may differ from the leader"
                 news = f"{self._group}: this replica {reason}; its data is moved to {copy}"
                 print(news, file=sys.stderr, flush=True)
             shutil.rmtree(copy, ignore_errors=True)

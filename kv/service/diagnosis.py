@@ -46,17 +46,12 @@ def differences(replicas: Sequence[ReplicaStatus]) -> list[str]:
             )
         elif replica.waits_for and replica.role != "candidate":
             reports.append(
-                f"{name} may differ from the primary; before it joins, it waits for {replica.waits_for}"
-            )
-        elif replica.kept and replica.role in ("primary", "backup", "idle"):
-            reports.append(
-                f"{name} took the primary's data, which may have differed from its own; its old data is in "
-                f"{', '.join(replica.kept)}, which you may delete"
+                f"{name} may differ from the leader; before it joins, it waits for {replica.waits_for}"
             )
         elif replica.kept:
             state = "is being rebuilt" if replica.role == "joining" else "was rebuilt"
             reports.append(
-                f"{name} differed from the majority and {state}; its old data is in "
+                f"{name} {state}, because it differed or could not be compared; its old data is in "
                 f"{', '.join(replica.kept)}, which you may delete"
             )
     for group, hosts in disputed.items():

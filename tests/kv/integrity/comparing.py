@@ -21,12 +21,14 @@ class MemoryArchive:
     def __init__(self) -> None:
         self.kept: tuple[str, ...] = ()
         self.records: dict[bytes, bytes] = {}
+        self.copies: list[dict[bytes, bytes]] = []
         self.is_full = False
 
     def copy_more(self, ctx: Context, mark: Mark) -> bool:
         if self.is_full:
             raise OSError("the disk is full")
         self.records = dict(ctx.store.scan())
+        self.copies.append(self.records)
         self.kept = ("memory",)
         return True
 

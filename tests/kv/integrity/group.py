@@ -10,7 +10,7 @@ from kv.slots import slot_of
 from tests.kv.integrity.comparing import MemoryArchive
 from tests.kv.small import Ask
 from tests.kv.state.group import Group
-from underlay.faults import Crash, Restart
+from underlay.faults import Crash, LoseDisk, Restart
 
 KEYS = [b"k%d" % number for number in range(1500)]
 LARGE = b"large".ljust(40_000)
@@ -29,16 +29,16 @@ class OldReplica(CheckedReplica):
 
 
 class CheckedGroup(Group):
-    def __init__(self, protocol="paxos", period_s=600.0, spare=False):
+    def __init__(self, protocol="paxos", period_s=600.0, spare=False, seed=0, keys=KEYS):
         self.archive = MemoryArchive()
         self.replica_type = CheckedReplica
 
         def make(*arguments):
             return self.replica_type(Server(*arguments), self.archive, Settings(period_s=period_s))
 
-        super().__init__(protocol, server=make, spare=spare)
+        super().__init__(protocol, seed, server=make, spare=spare)
         self.do((b"SET", b"large", LARGE))
-        self.do(*[(b"SET", key, b"right") for key in KEYS])
+        self.do(*[(b"SET", key, b"right") for key in keys])
         self.run(3.0)
 
     def replica(self, name):
@@ -72,6 +72,26 @@ class CheckedGroup(Group):
     def restart(self, name):
         self.world.apply(Crash(name))
         self.world.apply(Restart(name))
+
+    def stop(self, *names):
+        for name in names:
+            self.world.apply(Crash(name))
+        self.run(1.0)
+
+    def start(self, *names, run_s=15.0):
+        for name in names:
+            self.world.apply(Restart(name))
+        self.run(run_s)
+
+    def replace_disk(self, name):
+        for fault in (Crash, LoseDisk, Restart):
+            self.world.apply(fault(name))
+
+    def outrun_absent_replicas(self):
+        """Try to write so much that they need a snapshot. This needs the fixture `short_log`."""
+        for number in range(8):
+            self.send((b"SET", b"new%d" % number, b""))
+            self.run(0.02)
 
     def holds(self, name, key):
         return self.server(name).machine.query((b"GET", key)).value

@@ -6,7 +6,7 @@ from kv.integrity.messages import Findings
 from kv.messages import AskStatus, NotHere, Submit
 from kv.operations import Operation
 from tests.kv.integrity.group import CheckedGroup, OldReplica
-from underlay.faults import Crash, LoseDisk, OneWayCut, Restart, inverse_of
+from underlay.faults import Crash, LoseDisk, OneWayCut, inverse_of
 
 BOTH = ("s1", "s2")
 
@@ -19,16 +19,6 @@ class Pair(CheckedGroup):
         if altered:
             self.alter(altered)
         self.do((b"SET", b"other", b"makes the alteration durable"))
-
-    def stop(self, *names):
-        for name in names:
-            self.world.apply(Crash(name))
-        self.run(1.0)
-
-    def start(self, *names, run_s=15.0):
-        for name in names:
-            self.world.apply(Restart(name))
-        self.run(run_s)
 
     def assert_serves_nothing(self):
         for name in self.up():
