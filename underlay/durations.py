@@ -12,6 +12,7 @@ from decimal import Decimal
 from typing import Any
 
 from underlay import sizes
+from underlay.wording import counted
 
 _SPELLINGS = {
     1: ("milliseconds", "millisecond", "msecs", "msec", "ms"),
@@ -28,6 +29,19 @@ _PART = rf"({_NUMBER})\s*({'|'.join(_UNITS_MS)})\s*"
 PATTERN = rf"^\s*-?(?:{_PART})+$"
 """Matches a duration with units. It is also valid in a JSON Schema."""
 HINT = 'a number, or text such as "10m" or "1h30m" with the units ms, s, m, min, h, d and w'
+
+_YEAR_MS = 365 * _UNITS_MS["d"]
+_LONG_SPELLINGS = {
+    _YEAR_MS // 12: ("months", "month", "mo"),
+    _YEAR_MS: ("years", "year", "yrs", "yr", "y"),
+}
+"""Only keys in days take these. Elsewhere, as in a job's window, a month would suggest the calendar's."""
+_ALL_SPELLINGS = _LONG_SPELLINGS | _SPELLINGS
+_ALL_UNITS_MS = {name: length_ms for length_ms, names in _ALL_SPELLINGS.items() for name in names}
+_ANY_PART = rf"({_NUMBER})\s*({'|'.join(_ALL_UNITS_MS)})\s*"
+DAYS_PATTERN = rf"^\s*-?(?:{_ANY_PART})+$"
+"""Like `PATTERN`, for a key in days."""
+DAYS_HINT = 'a number of days, or text such as "6mo" with the units s, min, h, d, w, mo and y'
 
 _KEY_UNIT = re.compile(r"(?<!_per)_(ms|s|h|days)(?:_max|_min)?$")
 _TEXT_TABLES = (
@@ -59,6 +73,31 @@ def duration_s(duration: str | float) -> float:
     if not re.match(PATTERN, duration) or "-" in duration:
         raise ValueError(f"invalid duration {duration!r}: expected {HINT}")
     return float(_in_unit(duration, "s"))
+
+
+def units_in(text: str) -> list[str]:
+    """The units of a duration, as they are written.
+
+    >>> units_in("1y 6m"), units_in("6mo")
+    (['y', 'm'], ['mo'])
+    """
+    return [unit for _, unit in re.findall(_ANY_PART, text)]
+
+
+def in_words(length_s: float) -> str:
+    """A duration as a whole number of the largest possible unit.
+
+    >>> in_words(360), in_words(86_400), in_words(182.5 * 86_400)
+    ('6 minutes', '1 day', '6 months')
+    """
+    length_ms = round(length_s * 1000)
+    for unit in ("year", "month", "day", "hour", "minute"):
+        number, rest_ms = divmod(length_ms, _ALL_UNITS_MS[unit])
+        if number and not rest_ms:
+            return counted(number, unit)
+    if length_ms == 1000:
+        return "1 second"
+    return f"{length_s:,.12g} seconds"
 
 
 def unit_of(key: str) -> str | None:
@@ -98,9 +137,9 @@ def with_numbers(value: Any, key: str = "") -> Any:
         return {name: with_numbers(item, f"{key}.{name}") for name, item in value.items()}
     if isinstance(value, list):
         return [with_numbers(item, key) for item in value]
-    if isinstance(value, str) and re.match(PATTERN, value):
+    if isinstance(value, str) and re.match(DAYS_PATTERN, value):
         unit = unit_of(key)
-        if unit is not None:
+        if unit is not None and (unit == "days" or re.match(PATTERN, value)):
             return _in_unit(value, unit)
     if isinstance(value, str) and is_size(key) and re.match(sizes.PATTERN, value):
         return sizes.size_bytes(value)
@@ -115,7 +154,7 @@ def _has_text_table(tables: list[str]) -> bool:
 
 def _in_unit(text: str, unit: str) -> float:
     # With decimal arithmetic, "1.1h" is exactly 3960 s, and gives the same run as that number.
-    total_ms = sum(Decimal(number) * _UNITS_MS[name] for number, name in re.findall(_PART, text))
+    total_ms = sum(Decimal(number) * _ALL_UNITS_MS[name] for number, name in re.findall(_ANY_PART, text))
     amount = Decimal(total_ms) / _UNITS_MS[unit]
     if "-" in text:
         amount = -amount

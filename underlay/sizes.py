@@ -23,3 +23,15 @@ def size_bytes(text: str) -> int:
     number, prefix, binary = parts.groups(default="")
     base = 1024 if binary else 1000
     return int(Decimal(number) * base ** _PREFIXES.index(prefix.lower()))
+
+
+def in_words(bytes_: int) -> str:
+    """A size with its unit, to four digits.
+
+    >>> in_words(500), in_words(20_000_000), in_words(2**30)
+    ('500 bytes', '20 MB', '1.074 GB')
+    """
+    for factor, unit in ((1e12, "TB"), (1e9, "GB"), (1e6, "MB"), (1e3, "kB")):
+        if bytes_ >= factor:
+            return f"{bytes_ / factor:.4g} {unit}"
+    return f"{bytes_} bytes"

@@ -17,7 +17,7 @@ from typing import Annotated, Any
 import msgspec
 
 from edge.observation import Observation
-from gateway.cluster.limits import check_limits
+from gateway.cluster.limits import ambiguous_limits, check_limits
 from gateway.delivery.routing.config import Routing
 from gateway.delivery.routing.routes import STORE, Table
 from gateway.delivery.routing.targets import OnDisk, Webhook
@@ -29,7 +29,7 @@ from kv.redis.router import NODE as ROUTER
 from kv.sharding.config import REPLICAS_MAX
 from kv.tiers import CONTROLLER, Tier, tier
 from underlay import sizes
-from underlay.durations import is_size, with_numbers
+from underlay.durations import DAYS_HINT, is_size, unit_of, with_numbers
 from underlay.errors import InputError, unknown
 from underlay.support.text import decode
 
@@ -45,6 +45,8 @@ NODE_PORTS = 100
 _GATEWAY = "-gateway"
 _RESERVED = ("data", "tokens", "replaced")
 """Not allowed as host names, because the administrator's folder has subfolders with these names."""
+_DERIVED_FIELDS = ("ambiguous_limits",)
+"""Fields that are not keys of the file."""
 _HOST = re.compile(r"[a-z][a-z0-9-]{0,31}")
 _DNS_NAME = re.compile(r"(?=.{1,253}$)([A-Za-z0-9-]{1,63}\.)*[A-Za-z][A-Za-z0-9-]{0,62}")
 _SETTINGS = Settings(election_timeout_s=1.0)
@@ -88,6 +90,8 @@ class Storage(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     kinds: dict[str, KindLimits] = {}
     pack: bool = False
     """Whether gateways create blocks of readings. They read existing ones either way."""
+    ambiguous_limits: tuple[str, ...] = ()
+    """The keys whose unit may be a slip. `from_tables` records them, because numbers no longer show it."""
 
 
 class Ingest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -240,7 +244,7 @@ def read_text(folder: Path) -> str:
 def parse(text: str, file: Path | None = None) -> Cluster:
     """Decode and check a cluster file. Raises InputError."""
     try:
-        return from_tables(with_numbers(tomllib.loads(text)))
+        return from_tables(tomllib.loads(text))
     except (ValueError, RecursionError) as error:
         problem = f"invalid TOML: {error}"
         line = _offending_line(text, error)
@@ -253,6 +257,8 @@ def parse(text: str, file: Path | None = None) -> Cluster:
 
 def from_tables(tables: dict[str, Any]) -> Cluster:
     """Check the tables of a cluster file. Raises InputError."""
+    written_storage = tables.get("storage", {})
+    tables = with_numbers(tables)
     # Each table is converted alone first, so that an error can name it and suggest a key.
     hosts = tables.get("hosts")
     if isinstance(hosts, dict):
@@ -269,7 +275,8 @@ def from_tables(tables: dict[str, Any]) -> Cluster:
     if cluster.storage.replicas > len(cluster.hosts):
         hint = f"use at most {len(cluster.hosts)}"
         raise InputError("there are more replicas than hosts", key="storage.replicas", hint=hint)
-    return cluster
+    storage = msgspec.structs.replace(cluster.storage, ambiguous_limits=ambiguous_limits(written_storage))
+    return msgspec.structs.replace(cluster, storage=storage)
 
 
 def _offending_line(text: str, error: Exception) -> str:
@@ -294,9 +301,14 @@ def _retention_error(status: LimitStatus, routes: Table, observation: Observatio
 
 def _convert(table: object, kind: type[msgspec.Struct], key: str) -> Any:
     if isinstance(table, dict):
+        names = [name for name in kind.__struct_fields__ if name not in _DERIVED_FIELDS]
         for name, value in table.items():
-            if name not in kind.__struct_fields__:
-                raise unknown("key", name, kind.__struct_fields__, key)
+            if name not in names:
+                raise unknown("key", name, names, key)
+            if isinstance(value, str) and unit_of(name) == "days":
+                raise InputError(
+                    f"{value!r:.40} is not a duration", key=f"{key}.{name}", hint=f"use {DAYS_HINT}"
+                )
             if isinstance(value, str) and is_size(name):
                 raise InputError(
                     f"{value!r:.40} is not a size", key=f"{key}.{name}", hint=f"use {sizes.HINT}"

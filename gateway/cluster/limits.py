@@ -5,12 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 from difflib import get_close_matches
 from pathlib import Path
+from typing import Any
 
 from gateway.rules import MISSPELLED_KIND
 from gateway.storage.retention.limits import DEAD_LETTER_KIND, Retention, reading_bytes_min
 from underlay.diagnostics import Diagnostic
+from underlay.durations import units_in
 from underlay.errors import InputError
 
+_BARE_BYTES_MIN = 1_000_000
 _USUAL_KINDS = ("photograph", "temperature", "humidity", "motion", "battery", DEAD_LETTER_KIND)
 _SYNONYMS = dict.fromkeys(("photo", "photos", "picture", "pictures", "image", "images"), "photograph")
 
@@ -27,6 +30,25 @@ def check_limits(retention: Retention) -> None:
                 key=f"{table}.keep_bytes",
                 hint=f'add a unit, as in "{keep_bytes}GB"',
             )
+
+
+def ambiguous_limits(storage: dict[str, Any]) -> tuple[str, ...]:
+    """The keys whose unit may be a slip, in a valid `[storage]` table as it was written.
+
+    `m` means minutes but may be meant as months. A small size without a unit may be meant as megabytes.
+    """
+    tables = {"": storage}
+    for kind, table in sorted(storage.get("kinds", {}).items()):
+        tables[f"kinds.{kind}."] = table
+    keys = []
+    for prefix, table in tables.items():
+        age = table.get("keep_days")
+        if isinstance(age, str) and "m" in units_in(age):
+            keys.append(f"{prefix}keep_days")
+        size = table.get("keep_bytes")
+        if isinstance(size, int) and size < _BARE_BYTES_MIN:
+            keys.append(f"{prefix}keep_bytes")
+    return tuple(keys)
 
 
 def misspelled_kinds(retention: Retention, file: Path) -> Iterator[Diagnostic]:

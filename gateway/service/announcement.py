@@ -30,6 +30,8 @@ def announcement(machine: Machine, options: Options, urls: Mapping[str, str]) ->
     lines += [f"  {label:<17}{shown[name]}" for name, label in _LABELS.items() if name in shown]
     if machine.cluster.storage.pack:
         lines.append(f"  {'readings':<17}packed")
+    if machine.cluster.retention.enabled:
+        lines.append(f"  {'limits':<17}{machine.cluster.retention.in_words()}")
     if "http" in urls and not machine.cluster.ingest.shared_token:
         lines += ["  add a device:", f"    birdhouse device add NAME --dir {quote(str(machine.folder))}"]
     elif "http" in urls:

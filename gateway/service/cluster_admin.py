@@ -31,7 +31,6 @@ from gateway.cluster.folder import (
 )
 from gateway.cluster.stamp import check_stamp, write_stamp
 from gateway.service.kv_commands import Backup, restore_online
-from underlay.durations import with_numbers
 from underlay.errors import InputError
 from underlay.security.credentials import Credentials, Role
 from underlay.security.tls import ADMIN
@@ -62,7 +61,7 @@ def create(
     tables: dict[str, Any] = {}
     if previous is not None:
         hosts = _with_unused_generation(load_as_administrator(previous), hosts)
-        tables = with_numbers(tomllib.loads(read_text(previous)))
+        tables = tomllib.loads(read_text(previous))
         tables.pop("local", None)
     storage = tables.get("storage", {}) | default_layout(len(hosts))
     if groups:

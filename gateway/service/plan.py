@@ -131,7 +131,13 @@ def _gateway(
     access = msgspec.structs.replace(access, plain_text=cluster.ingest.plain_text)
     confirm_flags = f"--dir {quote(str(machine.folder))}"
     is_inherited = machine.inherited_limits() == cluster.retention.code
-    limit_status = LimitStatus(cluster.retention, confirm_flags, board.post_hold, is_inherited)
+    limit_status = LimitStatus(
+        cluster.retention,
+        confirm_flags,
+        board.post_hold,
+        is_inherited,
+        ambiguous=cluster.storage.ambiguous_limits,
+    )
     limits = cluster.limits_following(limit_status)
     config = GatewayConfig(
         limits=limits,

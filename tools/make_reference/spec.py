@@ -7,7 +7,7 @@ from typing import Any
 
 from tools.make_reference.markdown import either, link, table, text, unit
 from tools.make_reference.source import required
-from topologies.spec.schema import DURATION, schema
+from topologies.spec.schema import DAYS, DURATION, schema
 
 Schema = dict[str, Any]
 
@@ -80,7 +80,7 @@ class _Tables:
         return f"`{key}`", kind, default, unit(key.rpartition(".")[2]) if numeric else "", text(meaning)
 
     def _type(self, value: Schema, bounded: bool) -> str:
-        if value == DURATION:
+        if value in (DURATION, DAYS):
             return "duration"
         if "$ref" in value:
             name = _name(value)

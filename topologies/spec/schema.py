@@ -20,6 +20,7 @@ from underlay import durations, sizes
 from underlay.faults.catalogue import PARAMETERS
 
 DURATION = {"type": "string", "pattern": durations.PATTERN}
+DAYS = {"type": "string", "pattern": durations.DAYS_PATTERN}
 SIZE = {"type": "string", "pattern": sizes.PATTERN}
 
 
@@ -105,6 +106,8 @@ def _with_durations(value: dict[str, Any], key: str) -> dict[str, Any]:
             name: value.pop(name) for name in ("default", "description") if name in value
         }
         text = SIZE if durations.is_size(key) else DURATION
+        if durations.unit_of(key) == "days":
+            text = DAYS
         return {"anyOf": [value, text], **notes}
     return value
 

@@ -115,6 +115,10 @@ def check(
     print(_summary(cluster))
     for name, host in cluster.hosts.items():
         print(f"  {name}: {', '.join((host.address, *host.names))}")
+    if cluster.retention.enabled:
+        print(f"Limits: {cluster.retention.in_words()}")
+    for key in cluster.storage.ambiguous_limits:
+        print(f"  {key} has no clear unit, so a new value is held until `birdhouse cluster confirm`.")
     preview = held_in(folder, cluster)
     if preview:
         print(f"In the running service, {preview}")
@@ -126,7 +130,7 @@ def confirm(
     gateway: GatewayOptions,
     code: Annotated[str, typer.Argument(metavar="CODE", help="From the preview. Omit it to see that.")] = "",
 ) -> None:
-    """Apply changed limits of retention that are held because they would delete much."""
+    """Apply changed limits of retention that are held because they could delete much."""
     from shlex import join
 
     from gateway.service.held_limits import confirm_limits, limit_states
@@ -139,9 +143,9 @@ def confirm(
         elif state.state == "held":
             print(f"{url}: {state.preview(join(gateway.flags()))}")
         elif state.state == "checking":
-            print(f"{url}: the limits are still being checked: {state.limits}")
+            print(f"{url}: the limits are still being checked: {state.description}")
         else:
-            print(f"{url}: the limits apply: {state.limits}")
+            print(f"{url}: the limits apply: {state.description}")
 
 
 @app.command()

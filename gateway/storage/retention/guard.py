@@ -4,6 +4,9 @@ The store records the limits in force (`limit_record`). In each sweep, a gateway
 that record. If they are stricter, a dry run (`preview`) decides. While they are held, the looser value of
 each limit applies, so a limit that was raised in the same edit deletes nothing either.
 
+A stricter limit whose unit may be a slip is held whatever it would delete. People set limits before the first
+reading, when a dry run finds nothing.
+
 A confirmation is kept in memory until the record is written, which a full disk allows only after the
 deletions. The other gateways then find their limits in the record. Each process writes its limits only once,
 so gateways whose settings differ do not overwrite each other for ever.
@@ -45,7 +48,7 @@ class Guard:
     """Decides which limits one gateway enforces. `wanted` are those of its settings."""
 
     def __init__(self, wanted: Retention, status: LimitStatus, log: IngestLog) -> None:
-        self.state = LimitsState(wanted.describe(), wanted.code, "checking")
+        self.state = LimitsState(wanted.describe(), wanted.code, "checking", in_words=wanted.in_words())
         self._wanted = wanted
         self._status = status
         self._log = log
@@ -65,6 +68,8 @@ class Guard:
         self._started_s = ctx.unix_now
         copy = ctx.store.get(_COPY)
         previous = limit_record.decode(copy).limits if copy else None
+        if previous is None and self._status.ambiguous:
+            previous = Retention()
         self._status.in_force = self._wanted.loosened_to(previous or self._wanted)
         self.publish(ctx)
 
@@ -86,7 +91,7 @@ class Guard:
         if preview and (announced.state != "held" or announced.waits_for_restore != state.waits_for_restore):
             self._log.retention(preview)
         elif announced.state == "held" and not preview:
-            self._log.retention(f"the limits now apply: {state.limits}")
+            self._log.retention(f"the limits now apply: {state.description}")
         copy = msgspec.json.encode(LimitRecord(self._status.in_force))
         if state.state != "checking" and ctx.store.get(_COPY) != copy and ctx.room_bytes > len(copy):
             ctx.store.put(_COPY, copy)
@@ -126,8 +131,16 @@ class Guard:
         ):
             losses = yield from self._large_losses(all_series, sweep, record, looser)
             self._is_first = False
-            if (losses or is_restoring) and not self._is_confirmed:  # a confirmation may come at any time
-                self.state = replace(self.state, state="held", losses=losses, waits_for_restore=is_restoring)
+            ambiguous = self._newly_ambiguous(record, looser)
+            needs_confirmation = losses or is_restoring or ambiguous
+            if needs_confirmation and not self._is_confirmed:  # a confirmation may come at any time
+                self.state = replace(
+                    self.state,
+                    state="held",
+                    losses=losses,
+                    waits_for_restore=is_restoring,
+                    ambiguous=ambiguous,
+                )
                 self._status.in_force = looser
                 self._held_against = situation
             else:
@@ -143,7 +156,7 @@ class Guard:
         return in_force
 
     def _apply(self) -> None:
-        self.state = LimitsState(self.state.limits, self.state.code, "applied")
+        self.state = LimitsState(self.state.limits, self.state.code, "applied", in_words=self.state.in_words)
         self._status.in_force = self._wanted
         self._held_against = None
 
@@ -156,6 +169,14 @@ class Guard:
                 return False
         self._saved = limits
         return True
+
+    def _newly_ambiguous(self, record: LimitRecord, looser: Retention) -> tuple[str, ...]:
+        """The keys whose unit may be a slip, and whose value is stricter than the one in force."""
+        if record.limits is None and self._status.may_be_inherited:
+            return ()
+        wanted = self._wanted.loosened_to(self._wanted).settings()
+        in_force = looser.settings()
+        return tuple(key for key in self._status.ambiguous if wanted.get(key) != in_force.get(key))
 
     def _large_losses(
         self, all_series: list[Series], sweep: Sweep, record: LimitRecord, looser: Retention

@@ -12,6 +12,7 @@ import msgspec
 from edge.observation import Observation, ObservationId
 from gateway.storage.large_observations import stored_value
 from gateway.storage.retention.pages import Row
+from underlay import durations, sizes
 
 DEAD_LETTER_KIND = "dead-letter"
 DEAD_LETTER_SHARE = 10
@@ -72,6 +73,20 @@ class Retention(msgspec.Struct, frozen=True):
         'keep_days = 30, kinds.wind.keep_bytes = 20_000'
         """
         settings = [f"{key} = {value:_}".removesuffix(".0") for key, value in self.settings().items()]
+        return ", ".join(settings) or "none"
+
+    def in_words(self) -> str:
+        """The limits with their units.
+
+        >>> Retention(730.0, kinds={"wind": KindLimits(keep_bytes=20_000)}).in_words()
+        'keep_days = 2 years, kinds.wind.keep_bytes = 20 kB'
+        """
+        settings = []
+        for key, value in self.settings().items():
+            if key.endswith("keep_days"):
+                settings.append(f"{key} = {durations.in_words(value * _DAY_S)}")
+            else:
+                settings.append(f"{key} = {sizes.in_words(int(value))}")
         return ", ".join(settings) or "none"
 
     def loosened_to(self, previous: Retention) -> Retention:

@@ -30,7 +30,7 @@ def test_an_import_beyond_a_limit_stops_before_it_writes(tmp_path):
 
     folder = tmp_path / "data"
     ensure_local(folder, **chosen_ports(free_port(), {}))
-    limits = "[storage]\nkeep_bytes = 10000\nkinds.wind.keep_bytes = 200\n"
+    limits = '[storage]\nkeep_bytes = "10kB"\nkinds.wind.keep_bytes = "200B"\n'
     save_text(folder, read_text(folder) + limits)
     today = table("today.csv", "temperature", range(1000, 1080))
     old = table("old.csv", "temperature", range(80))

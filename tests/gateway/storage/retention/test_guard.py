@@ -31,11 +31,11 @@ class Disk(dict):
 class Gateway:
     """The retention of a gateway that has just started. It is also the context of its guard."""
 
-    def __init__(self, cluster, limits, disk=None):
+    def __init__(self, cluster, limits, disk=None, **status):
         self.cluster, self.limits = cluster, limits
         self.store = Disk() if disk is None else disk
         self.unix_now, self.room_bytes = cluster.unix_now, 1e9
-        self.status = LimitStatus(limits)
+        self.status = LimitStatus(limits, **status)
         self.guard = Guard(limits, self.status, IngestLog(enabled=True))
         self.census = Census(Static(["store1/g1"]))
         self.guard.on_start(self)
@@ -280,3 +280,33 @@ def test_a_peer_that_sweeps_during_the_preview_does_not_end_the_hold(monkeypatch
         except CommandFailed:
             pass
         assert (gateway.sweep(), count(store)) == ("held", 10)
+
+
+@pytest.mark.parametrize("before", [Retention(), Retention(365, 10**9)], ids=["first", "changed"])
+@pytest.mark.parametrize(
+    "limits",
+    [Retention(6 / 1440), Retention(keep_bytes=500), Retention(kinds={"temperature": KindLimits(6 / 1440)})],
+    ids=Retention.in_words,
+)
+def test_a_new_ambiguous_limit_is_held_in_an_empty_store_until_it_is_confirmed(before, limits):
+    store = Store()
+    Gateway(store, before).sweep()
+    status = {"ambiguous": tuple(limits.settings()), "may_be_inherited": False}
+    for _restart in range(2):
+        gateway = Gateway(store, limits, **status)
+        assert not gateway.status.in_force.keep_bytes
+        assert gateway.sweep() == "held"
+    assert limits.in_words() in gateway.guard.state.preview()
+    store.add(*(observed(store.unix_now + n) for n in range(40)), recorded=True)
+    store.unix_now += 3600
+    assert (gateway.sweep(), count(store)) == ("held", 40)
+    assert gateway.confirm() == "applied"
+    assert count(store) < 40
+    assert Gateway(store, limits, **status).sweep() == "applied"
+
+
+@pytest.mark.parametrize("old_release", [False, True], ids=["recorded", "inherited"])
+def test_an_ambiguous_limit_that_was_in_force_is_not_held(old_release):
+    store = filled(Retention(400, 500_000), old_release=old_release)
+    gateway = Gateway(store, Retention(365, 500_000), ambiguous=("keep_bytes",), may_be_inherited=old_release)
+    assert gateway.sweep() == "applied"
