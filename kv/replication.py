@@ -30,6 +30,9 @@ Token = Hashable
 class Owner(Protocol):
     """Callbacks from a replication to its server."""
 
+    def time_s(self, ctx: Context) -> float:
+        """The log time of an entry that the leader creates now."""
+
     def applied(self, ctx: Context, token: Token, outcomes: Sequence[Outcome]) -> None:
         """The operations proposed under `token` were chosen and executed."""
 
@@ -70,8 +73,16 @@ class Replication(Protocol):
         """The last position in this replica's log, whether it is chosen or not."""
 
     @property
+    def log_time_s(self) -> float:
+        """The log time of the last executed entry."""
+
+    @property
     def generation(self) -> int:
         """How many snapshots have replaced the machine's state on this disk."""
+
+    @property
+    def disks(self) -> tuple[int, ...]:
+        """The random ids of the members' disks. A member that loses its data gets a new one."""
 
     def on_start(self, ctx: Context) -> None:
         """Recover from the disk and start."""

@@ -54,6 +54,8 @@ class Extent(msgspec.Struct, frozen=True):
     frozen: _Ranges = ()
     arriving: _Ranges = ()
     configuration: int = 0
+    disks: tuple[int, ...] = ()
+    """The ids of the members' disks. Releases up to 0.5.0 send none."""
 
 
 class Server(Protocol):
@@ -170,7 +172,8 @@ class _Snapshot:
     """Reads a machine's keys as of its creation, page by page."""
 
     def __init__(self, server: Server) -> None:
-        self.extent, machine = server.backup_source()
+        extent, machine = server.backup_source()
+        self.extent = msgspec.structs.replace(extent, disks=server.replication.disks)
         self._server = server
         self._damage_count = len(server.damages)
         self._items: Iterator[_Stored] = iter(())

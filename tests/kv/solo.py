@@ -70,6 +70,10 @@ class Solo:
 
     logged = generation = 0
 
+    @property
+    def disks(self) -> tuple[int, ...]:
+        return (1,)
+
     def describe(self) -> dict[str, object]:
         return {
             "role": "leader" if self.leading else "idle",

@@ -313,7 +313,12 @@ def replace(
 
 @app.command()
 def backup(
-    file: Annotated[Path, typer.Argument(metavar="FILE", help="Replaced if it is an older backup.")],
+    file: Annotated[
+        Path,
+        typer.Argument(
+            metavar="FILE", help="An earlier backup of this store is replaced. Another is renamed."
+        ),
+    ],
     folder: DirOption = DEFAULT_FOLDER,
     at: AtOption = None,
     deadline_s: Annotated[
@@ -358,7 +363,11 @@ def restore(
     --merge finds birdhouse-data as the other commands do.
     """
     from kv import service
+    from kv.service.recovery.backup_replacement import kept_backups
 
+    # Nobody may have read the message of the nightly backup that kept them.
+    for kept in kept_backups(file):
+        log(f"an earlier {file} was kept as {kept}")
     if check:
         print(f"{file} is intact: {_contents(service.verify_backup(file))}")
         return

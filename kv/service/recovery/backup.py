@@ -19,16 +19,17 @@ import msgspec
 
 from kv.client.tcp_client import StoreFailed, value_of
 from kv.maintenance.snapshots import LENGTH_BYTES, PAUSE_S, SNAPSHOT, Extent, Item
+from kv.messages import group_of
 from kv.service.connection import Connection, Where, connect
 from kv.service.diagnosis import outages, refusals
 from kv.service.recovery.backup_file import MAGIC, Backup, Header, Writer
+from kv.service.recovery.backup_replacement import put_in_place
 from kv.service.status import StoreStatus, fetch_status
 from kv.sharding.config import GROUPS_MAX, expand
 from kv.slots import SLOTS
 from kv.tiers import CONTROLLER, Kind, Tier
 from underlay.errors import InputError, RunFailed
 from underlay.node import Address, address
-from underlay.support.files import replacing
 
 DEADLINE_S = 30.0
 _RETRY_S = 0.5
@@ -41,11 +42,14 @@ _decode_items = msgspec.msgpack.Decoder(list[Item]).decode
 def backup(
     where: Where, path: Path, *, deadline_s: float = DEADLINE_S, say: Callable[[str], None] | None = None
 ) -> Backup:
-    """Write all keys of a running store to a file, which appears or replaces an older backup when complete.
+    """Write all keys of a running store to a file, which appears when it is complete.
+
+    It replaces an earlier backup of the same store. Any other backup is renamed to `NAME.kept-N`.
 
     The file has every write acknowledged before one instant during the call, and none sent after it. A backup
     that lacks a leader or loses a host starts again, for `deadline_s` after it first failed. Time spent
-    copying does not count. `say` is told when the waiting begins. Raises InputError or RunFailed.
+    copying does not count. `say` is told when the waiting begins, and when a file is kept.
+    Raises InputError or RunFailed.
     """
     try:
         _check_target(path)
@@ -55,10 +59,19 @@ def backup(
     except OSError as error:
         raise InputError(f"cannot be written: {error.strerror}", file=path) from error
     try:
-        with replacing(path, partial=partial), file:
-            return asyncio.run(_Attempts(where, file).run(deadline_s, say))
+        with file:
+            written = asyncio.run(_Attempts(where, file).run(deadline_s, say))
+        kept = put_in_place(partial, written.header, path)
     except OSError as error:
         raise RunFailed(f"{path}: cannot be written: {error.strerror}") from error
+    finally:
+        with suppress(OSError):
+            partial.unlink()
+    if kept is None:
+        return written
+    if say:
+        say(f"kept the previous {path} as {kept}: it is not known to be an earlier backup of this store")
+    return msgspec.structs.replace(written, kept=str(kept))
 
 
 def sources(extents: Mapping[Address, Extent]) -> dict[int, Address]:
@@ -138,8 +151,11 @@ class _Attempts:
             await _together(_ask(client, leader, b"PAUSE", name) for leader in leaders)
             unix_s = time()
             encoded_extents = await _together(_ask(client, leader, b"TAKE", name) for leader in leaders)
-            extents = [msgspec.msgpack.decode(data, type=Extent) for data in encoded_extents]
-            source = sources(dict(zip(leaders, extents, strict=True)))
+            extents = {
+                leader: msgspec.msgpack.decode(data, type=Extent)
+                for leader, data in zip(leaders, encoded_extents, strict=True)
+            }
+            source = sources(extents)
             writer = Writer(self._file, _header(client.tier, status, unix_s, extents))
             await self._copy(client, name, source, writer)
             return writer.finish()
@@ -219,19 +235,22 @@ async def _together(calls: Iterable[Coroutine[None, None, T]]) -> list[T]:
             task.cancel()
 
 
-def _header(tier: Tier | None, status: StoreStatus, unix_s: float, extents: list[Extent]) -> Header:
-    """Describe the store's kind and size for the backup's header."""
+def _header(
+    tier: Tier | None, status: StoreStatus, unix_s: float, extents: Mapping[Address, Extent]
+) -> Header:
+    """Describe the store's kind, size and disks for the backup's header."""
     first_group = status.groups[0].group
     kind: Kind = "sharded" if first_group == CONTROLLER else "paxos"
     if any(replica.role == "primary" for replica in status.replicas):
         kind = "primary-backup"
     hosts = tier.hosts if tier else {replica.host for replica in status.replicas}
-    serving_groups = sum(1 for extent in extents if extent.served)
+    serving_groups = sum(1 for extent in extents.values() if extent.served)
     return Header(
         unix_s=unix_s,
-        revision=max(extent.revision for extent in extents),
+        revision=max(extent.revision for extent in extents.values()),
         kind=kind,
         hosts=len(hosts),
         groups=max(1, serving_groups),
         replicas=sum(1 for replica in status.replicas if replica.group == first_group),
+        disks={group_of(leader): extent.disks for leader, extent in extents.items()},
     )

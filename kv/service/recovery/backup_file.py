@@ -35,6 +35,8 @@ class Header(msgspec.Struct, frozen=True, tag="header"):
     hosts: int
     groups: int
     replicas: int
+    disks: dict[str, tuple[int, ...]] = {}
+    """The ids of each group's disks, which identify the store. Releases up to 0.5.0 recorded none."""
 
 
 class Keys(msgspec.Struct, frozen=True, tag="keys"):
@@ -60,6 +62,8 @@ class Backup(msgspec.Struct, frozen=True):
 
     They still count in `keys`. Writing or verifying a backup leaves this at 0.
     """
+    kept: str = ""
+    """The new path of the file that had this backup's name, if that was kept instead of replaced."""
 
 
 Frame = Header | Keys | End

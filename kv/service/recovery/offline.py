@@ -13,6 +13,7 @@ from secrets import randbits
 
 import msgspec
 
+from kv.integrity.dispute import DISPUTED
 from kv.integrity.quarantine import MARK
 from kv.machine import KeyValueMachine, Reference
 from kv.messages import group_of
@@ -150,6 +151,7 @@ class OfflineReplica:
         else:
             self.store.delete(KNOWN_VIEW)
         self.store.delete(MARK)
+        self.store.delete(DISPUTED)  # The operator has decided.
         stored.checkpoint()
         set_epoch(self.store, epoch)
         disks.commit(self.address)

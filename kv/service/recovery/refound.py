@@ -227,7 +227,7 @@ class _Survey:
                 host,
                 problem="",
                 position=replica.stored.applied,
-                unix_s=replica.stored.time_s,
+                unix_s=replica.stored.time_s - replica.machine.lead_ms / 1000,
                 keys=keys,
                 votes=votes,
                 diverged=diverged,

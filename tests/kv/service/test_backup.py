@@ -169,3 +169,19 @@ def test_existing_data_is_never_overwritten(tmp_path):
         service.backup(folder, path, deadline_s=0.1)
     assert service.verify_backup(path).keys == 3
     assert sorted(tmp_path.iterdir()) == [path, folder]
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("kind", ["sharded", "primary-backup"])
+def test_a_restarted_store_is_the_same_and_a_restored_one_is_another(tmp_path, kind):
+    path = write_backup(tmp_path / "file", ITEMS[:3], kind)
+
+    def keeps_the_file(folder):
+        with running(folder):
+            return bool(service.backup(folder, path, deadline_s=60.0).kept)
+
+    service.restore(path, tmp_path / "first")
+    assert keeps_the_file(tmp_path / "first")
+    assert not keeps_the_file(tmp_path / "first")
+    service.restore(path, tmp_path / "second")
+    assert keeps_the_file(tmp_path / "second")

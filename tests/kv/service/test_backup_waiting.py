@@ -1,6 +1,10 @@
-"""A backup waits for silent hosts and for elections. The snapshots are real, the network is not."""
+"""A backup waits for silent hosts and for elections, and keeps the backups of other stores.
+
+The snapshots are real, the network is not.
+"""
 
 from contextlib import asynccontextmanager
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -13,8 +17,9 @@ from kv.messages import Status, Submit
 from kv.operations import Operation, Outcome
 from kv.service.connection import Connection
 from kv.service.recovery import backup
-from kv.service.recovery.backup_file import Keys, read
+from kv.service.recovery.backup_file import MAGIC, Keys, read
 from kv.slots import SLOTS
+from tests.kv.service.running import write_backup
 from underlay.errors import RunFailed
 
 REPLICA = "store1/g1"
@@ -28,7 +33,7 @@ class Store:
         self.failures, self.refusals = [], {}
         self.now_s = self.page_s = 0.0
         self.machine, self.snapshots = KeyValueMachine(), Snapshots(self)
-        self.replication = SimpleNamespace(leading=True, describe=lambda: {"ballot": 1})
+        self.replication = SimpleNamespace(leading=True, disks=(1, 3, 5), describe=lambda: {"ballot": 1})
         self.objects, self.damages = SimpleNamespace(), []
 
     def fails(self, step):
@@ -150,3 +155,68 @@ def test_a_backup_does_not_wait_if_every_host_refuses_its_certificate(store, tmp
     store.failures, store.refusals = ["silent"] * 2, {REPLICA: "it belongs to another cluster"}
     with pytest.raises(RunFailed, match="another cluster"):
         service.backup(tmp_path, tmp_path / "file")
+
+
+def files_in(folder):
+    return {path.name: path.read_bytes() for path in folder.iterdir()}
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "is_kept"),
+    [
+        pytest.param((1, 3, 5), (1, 3, 5), False, id="the same disks"),
+        pytest.param((1, 3, 5), (1, 7, 9), False, id="two disks were replaced"),
+        pytest.param((1, 3, 5), (7, 9, 11), True, id="all disks are new"),
+        pytest.param((), (), True, id="the leader runs an earlier release"),
+    ],
+)
+def test_only_a_backup_of_the_same_store_is_replaced(store, tmp_path, before, after, is_kept):
+    path, said = tmp_path / "file", []
+    store.replication.disks = before
+    service.backup(tmp_path, path)
+    old = path.read_bytes()
+    store.replication.disks = after
+    written = service.backup(tmp_path, path, say=said.append)
+    assert service.verify_backup(path).header == written.header
+    assert (old in files_in(tmp_path).values()) is is_kept
+    assert ("file.kept-1" in "".join(said)) is written.kept.endswith("file.kept-1") is is_kept
+
+
+def test_later_nights_leave_every_kept_backup_alone(store, tmp_path):
+    path = write_backup(tmp_path / "file", [(b"records no disks", b"1", 0)])
+    kept = {}
+    for number in (1, 2, 3):
+        kept[f"file.kept-{number}"] = path.read_bytes()
+        store.replication.disks = (number,)
+        for _night in range(3):
+            service.backup(tmp_path, path)
+    assert files_in(tmp_path) == kept | {"file": path.read_bytes()}
+
+
+def test_an_outdated_image_of_the_same_disks_keeps_the_later_backup(store, tmp_path):
+    store.put(b"later")
+    service.backup(tmp_path, tmp_path / "file")
+    store.machine = KeyValueMachine()
+    assert service.backup(tmp_path, tmp_path / "file").kept
+
+
+@pytest.mark.parametrize(("content", "is_kept"), [(b"", False), (MAGIC + b"\0\2 a later format", True)])
+def test_an_unreadable_backup_is_kept_unless_it_is_empty(store, tmp_path, content, is_kept):
+    (tmp_path / "file").write_bytes(content)
+    service.backup(tmp_path, tmp_path / "file")
+    assert (content in files_in(tmp_path).values()) is is_kept
+
+
+@pytest.mark.parametrize("step", ["rename", "replace"])
+def test_an_interrupted_backup_loses_no_other_backup(store, tmp_path, monkeypatch, step):
+    def interrupt(*_):
+        raise KeyboardInterrupt
+
+    path = write_backup(tmp_path / "file", [(b"precious", b"1", 0)])
+    old = path.read_bytes()
+    with monkeypatch.context() as patch:
+        patch.setattr(Path, step, interrupt)
+        with pytest.raises(KeyboardInterrupt):
+            service.backup(tmp_path, path)
+    assert_backs_up(store, path)
+    assert files_in(tmp_path) == {"file.kept-1": old, "file": path.read_bytes()}
