@@ -2,6 +2,10 @@
 
 Import this module inside the function that needs it: `cryptography` is not installed on every platform.
 
+A board without a battery may create its certificates in 1970, or years ahead, and have its clock corrected a
+minute later. So a certificate's validity covers its lifetime counted from the clock's time, the same lifetime
+counted from `_EARLIEST_TRUE_TIME`, and the time between them.
+
 Source: RFC 5280 §4.2 (extensions).
 """
 
@@ -33,6 +37,8 @@ It is long, because hosts lack the authority's key and cannot renew their own ce
 AUTHORITY_DAYS = 3 * HOST_DAYS
 _BACKDATED = timedelta(days=1)
 """Validity starts this much earlier, so that a machine whose clock is behind accepts a new certificate."""
+_EARLIEST_TRUE_TIME = datetime(2026, 1, 1, tzinfo=UTC)
+"""A clock that shows an earlier time is wrong."""
 _PEM = serialization.Encoding.PEM
 _COPY_AGAIN = "copy this host's files again from the administrator's folder"
 
@@ -48,14 +54,16 @@ class Authority(msgspec.Struct, frozen=True):
         key = ec.generate_private_key(ec.SECP256R1())
         # With a unique name, TLS reports another cluster's certificate as such, not as a bad signature.
         name = _name(f"Birdhouse cluster {secrets.token_hex(8)}")
-        builder = _builder(name, key, AUTHORITY_DAYS, authority=True).issuer_name(name)
         _write_key(self.key, key)
-        _write(self.certificate, builder.sign(key, hashes.SHA256()).public_bytes(_PEM))
+        self._sign_itself(name, key)
 
     def issue(
         self, identity: Identity, name: str, addresses: Iterable[str] = (), *, days: float = HOST_DAYS
     ) -> None:
         """Write the three files of `identity`. Raises InputError if the authority's files are unusable.
+
+        An authority that is not valid now gets new dates. It keeps its name and key, so whatever it has
+        signed stays valid.
 
         Args:
             name: the host's name, which peers check, or `tls.ADMIN`.
@@ -64,6 +72,12 @@ class Authority(msgspec.Struct, frozen=True):
         """
         issuer = _read_certificate(self.certificate)
         signer = _read_key(self.key, issuer)
+        try:
+            _check_dates(issuer, self.certificate)
+        except InputError:
+            if datetime.now(UTC) < _EARLIEST_TRUE_TIME:
+                raise
+            issuer = self._sign_itself(issuer.subject, signer)
         key = ec.generate_private_key(ec.SECP256R1())
         purposes = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
         issuer_key_id = x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key())
@@ -79,6 +93,12 @@ class Authority(msgspec.Struct, frozen=True):
         _write(identity.ca, issuer.public_bytes(_PEM))
         _write_key(identity.key, key)
         _write(identity.certificate, builder.sign(signer, hashes.SHA256()).public_bytes(_PEM))
+
+    def _sign_itself(self, name: x509.Name, key: ec.EllipticCurvePrivateKey) -> x509.Certificate:
+        builder = _builder(name, key, AUTHORITY_DAYS, authority=True).issuer_name(name)
+        certificate = builder.sign(key, hashes.SHA256())
+        _write(self.certificate, certificate.public_bytes(_PEM))
+        return certificate
 
 
 def check(identity: Identity, name: str | None = None) -> None:
@@ -118,14 +138,15 @@ def _check_dates(certificate: x509.Certificate, path: Path) -> None:
         raise InputError(problem, file=path, hint="renew it, or correct this machine's clock")
     if now < start:
         problem = f"the certificate is not valid before {start:%Y-%m-%d %H:%M} UTC"
-        raise InputError(problem, file=path, hint="correct this machine's clock")
+        raise InputError(problem, file=path, hint="correct this machine's clock, or else renew it")
 
 
 def _builder(
     subject: x509.Name, key: ec.EllipticCurvePrivateKey, days: float, *, authority: bool
 ) -> x509.CertificateBuilder:
     now = datetime.now(UTC)
-    end = now + timedelta(days=days)
+    end = max(now, _EARLIEST_TRUE_TIME) + timedelta(days=days)
+    start = min(now, _EARLIEST_TRUE_TIME, end) - _BACKDATED
     usage = x509.KeyUsage(
         digital_signature=True,
         content_commitment=False,
@@ -143,7 +164,7 @@ def _builder(
         .subject_name(subject)
         .public_key(key.public_key())
         .serial_number(x509.random_serial_number())
-        .not_valid_before(min(now, end) - _BACKDATED)
+        .not_valid_before(start)
         .not_valid_after(end)
         .add_extension(x509.BasicConstraints(ca=authority, path_length=path_length), critical=True)
         .add_extension(usage, critical=True)
