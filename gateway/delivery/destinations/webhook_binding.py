@@ -29,7 +29,11 @@ TIMEOUT_S = 10.0
 _BAD_MESSAGE = (400, 413, 422)
 """Statuses that reject a message for good. Others are retried: the owner may fix the URL or the server."""
 _TOO_MANY_REQUESTS = 429
-RETRY_AFTER_S_MAX = 3600.0
+RETRY_AFTER_S_MAX = 60.0
+"""Asking too early costs one more refusal, but waiting too long delays alerts.
+
+The header's unit is not reliable: at a URL without an API version, Discord states milliseconds.
+"""
 _NTFY_TEMPLATE_PARAMETERS = {"x-template", "template", "tpl"}
 """With one of these, a URL has a template of its own, which our headers would override."""
 

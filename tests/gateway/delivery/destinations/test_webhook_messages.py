@@ -59,7 +59,8 @@ def test_a_template_in_the_url_of_an_ntfy_topic_is_respected():
 @pytest.mark.parametrize(
     ("header", "delay_s"),
     [
-        ("65", 65.0),
+        ("45", 45.0),
+        ("1900", 60.0),
         ("0.5", 0.5),
         ("", None),
         ("soon", None),
@@ -68,7 +69,7 @@ def test_a_template_in_the_url_of_an_ntfy_topic_is_respected():
         ("inf", RETRY_AFTER_S_MAX),
         (formatdate(time.time() + 86_400, usegmt=True), RETRY_AFTER_S_MAX),
     ],
-    ids=["seconds", "a fraction", "none", "a word", "nan", "negative", "infinite", "a date"],
+    ids=["seconds", "milliseconds", "a fraction", "none", "a word", "nan", "negative", "infinite", "a date"],
 )
 def test_429_asks_for_a_pause(header, delay_s):
     with chat_service(discord) as service:
