@@ -11,6 +11,8 @@ from kv.integrity.messages import CHECK, Comparison, Findings, Verdict
 from kv.messages import LEADS, group_of
 from kv.service.connection import Connection, Where, fetch_statuses, use
 from kv.service.status import fetch_status
+from kv.sharding.config import GROUPS_MAX
+from kv.tiers import CONTROLLER
 from underlay.node import Address, device_of
 
 DEADLINE_S = 3600.0
@@ -39,17 +41,28 @@ class GroupCheck(msgspec.Struct, frozen=True):
 
 
 def check(where: Where, *, deadline_s: float = DEADLINE_S) -> list[GroupCheck]:
-    """Compare the replicas of all groups. Raises InputError if there is no store.
+    """Compare the replicas of all groups that have not left. Raises InputError if there is no store.
 
     The store acts on the verdicts as on those of its periodic comparisons.
     """
 
     async def call(client: Connection) -> list[GroupCheck]:
         until_s = monotonic() + deadline_s
-        groups = (await fetch_status(client)).groups
-        return await asyncio.gather(*(_check(client, group.group, until_s) for group in groups))
+        groups = await _present_groups(client, min(_LEADER_S, deadline_s / 2))
+        return await asyncio.gather(*(_check(client, group, until_s) for group in groups))
 
-    return use(where, call)
+    # With a lane each, a group without a leader does not use up the time of the others.
+    return use(where, call, lanes=GROUPS_MAX + 1)
+
+
+async def _present_groups(client: Connection, within_s: float) -> list[str]:
+    """The controller and the groups of its configuration, or all groups if it does not answer."""
+    groups = [group.group for group in (await fetch_status(client)).groups]
+    if CONTROLLER in groups:
+        # Any command with a key makes the client fetch the configuration.
+        await client.store.do((b"EXISTS", b""), stale=True, deadline_s=within_s)
+    configured = client.store.directory.groups or groups
+    return [group for group in groups if group == CONTROLLER or group in configured]
 
 
 async def _check(client: Connection, group: str, until_s: float) -> GroupCheck:

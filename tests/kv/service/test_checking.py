@@ -99,3 +99,13 @@ def test_status_fails_while_replicas_differ(verdict, healthy, sentence, capsys):
 def test_a_check_passes_only_if_all_replicas_are_equal(verdicts, passed, text, capsys):
     assert show_checks([service.GroupCheck("g1", verdicts, 7)], as_json=False) is passed
     assert text in capsys.readouterr().out
+
+
+@pytest.mark.integration
+def test_a_group_that_has_left_is_not_asked(tmp_path):
+    folder = tmp_path / "store"
+    service.restore(write_backup(tmp_path / "file", [(b"key", b"1", 0)], "sharded"), folder, hosts=1)
+    with running(folder):
+        do(folder, b"GET", b"key")
+        service.leave(folder, "g1", deadline_s=PATIENCE_S)
+        assert {group.group: group.problem for group in service.check(folder)} == {"ctl": "", "g2": ""}
