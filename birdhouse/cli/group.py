@@ -6,6 +6,7 @@ import os
 import re
 import shutil
 import sys
+from collections import Counter
 from contextlib import suppress
 from copy import copy
 from functools import partial
@@ -41,6 +42,7 @@ class Commands(TyperGroup):
             command.context_settings["max_content_width"] = shutil.get_terminal_size().columns
             _hide_types(command.params)
             vars(command)["format_options"] = _format_options
+            vars(command)["parse_args"] = _parse_args
         return command
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
@@ -107,6 +109,21 @@ def _message(error: BirdhouseError, ctx: Any) -> str:
     if isinstance(error, Ambiguous):
         return with_commands(error, ctx.meta[_ARGUMENTS])
     return str(error)
+
+
+def _parse_args(ctx: Any, args: list[str]) -> Any:
+    """Parse a command's arguments, and report each option that takes one value but got several.
+
+    That is no error, because scripts override an option by repeating it.
+    """
+    command = ctx.command
+    _, _, occurrences = command.make_parser(ctx).parse_args(args=list(args))
+    for option, count in Counter(occurrences).items():
+        if count > 1 and not (option.multiple or option.is_flag or option.count):
+            print(
+                f"birdhouse: {option.opts[0]} is given {count} times; only the last counts", file=sys.stderr
+            )
+    return type(command).parse_args(command, ctx, args)
 
 
 def _format_options(ctx: Any, formatter: Any) -> None:

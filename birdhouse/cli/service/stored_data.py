@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable
 from datetime import UTC, datetime
+from itertools import product
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -33,10 +34,14 @@ _UntilOption = Annotated[str | None, typer.Option(metavar="TIME", help="Before t
 def delete(
     device: Annotated[str, typer.Argument(metavar="DEVICE", help="Without options, the whole device goes.")],
     gateway: GatewayOptions,
-    kind: Annotated[str | None, typer.Option(metavar="NAME", help="Only readings of this kind.")] = None,
+    kind: Annotated[
+        list[str] | None, typer.Option(metavar="NAME", help="Only readings of this kind; repeatable.")
+    ] = None,
     since: _SinceOption = None,
     until: _UntilOption = None,
-    time: Annotated[str | None, typer.Option("--time", metavar="TIME", help="Only this millisecond.")] = None,
+    time: Annotated[
+        list[str] | None, typer.Option("--time", metavar="TIME", help="Only this millisecond; repeatable.")
+    ] = None,
     yes: Annotated[bool, typer.Option("--yes", help="Delete without asking.")] = False,
 ) -> None:
     """Delete readings or a device, after a preview.
@@ -58,16 +63,20 @@ def delete(
         from gateway.storage.deletion.messages import Selection
 
     bounds = DeletionBounds(now_s=datetime.now(UTC).timestamp())
-    since_s, until_s = _time_range(since, until, bounds.parse)
-    if time is not None:
+    ranges = [_time_range(since, until, bounds.parse)]
+    if time:
         if since is not None or until is not None:
             raise InputError("cannot be combined with --since or --until", key="--time")
-        since_s = round(_seconds("time", time, bounds.parse), 3)
-        until_s = since_s + 0.001
+        times_s = {round(_seconds("time", text, bounds.parse), 3) for text in time}
+        ranges = [(time_s, time_s + 0.001) for time_s in sorted(times_s)]
+    kinds: list[str | None] = list(dict.fromkeys(kind)) if kind else [None]
     client = gateway.client()
     devices = list(kinds_by_device(client))
     names = [device, *sensors_of(client, device, devices)]
-    selections = [Selection(name, kind, since_s, until_s) for name in names]
+    selections = [
+        Selection(name, selected_kind, since_s, until_s)
+        for name, selected_kind, (since_s, until_s) in product(names, kinds, ranges)
+    ]
     previews = []
     for selection in selections:
         preview = preview_deletion(client, selection)

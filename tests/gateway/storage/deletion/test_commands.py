@@ -59,6 +59,19 @@ def test_a_reading_a_range_and_a_device_are_deleted_after_a_preview(service):
     assert "nothing to delete" in delete("--yes")
 
 
+def test_no_repeated_option_is_dropped_silently(service):
+    store_levels(service, "well", MAY_1_S, MAY_1_S + 1, MAY_1_S + 2)
+    for kind in ("flow", "depth"):
+        service.patiently(f"/api/v1/topics/birdhouse/well/{kind}", b"1")
+    delete = partial(run, service, "delete", "well")
+    assert "--until is given 2 times; only the last counts" in delete("--until=2025-01-01", "--until=0")
+    assert "deleted 2 readings" in delete("--time", MAY_1_S, "--time", MAY_1_S + 2, "--yes")
+    output = delete("--kind=level", "--kind=flow", "--kind=flow", "--yes", "--yes")
+    assert "deleted 2 readings" in output
+    assert "only the last" not in output
+    assert "depth: 1 reading" in delete()
+
+
 def test_a_deleted_picture_that_is_sent_again_gets_a_new_time(service):
     times_s = []
     for _ in range(2):
