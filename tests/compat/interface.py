@@ -7,6 +7,7 @@ Most facts are offers: a name, a flag, a key or a default exists. An offer must 
 import importlib
 import inspect
 import json
+import re
 import shutil
 import subprocess
 import sys
@@ -67,9 +68,13 @@ def broken(released, current):
 
 def _is_looser_bound(fact, released):
     """A lower minimum or a higher maximum accepts every value that a release accepted."""
-    key, has_pattern, _ = fact.partition(f"{REQUIRES}pattern ")
+    key, has_pattern, pattern = fact.partition(f"{REQUIRES}pattern ")
     if has_pattern:  # It restricts only text, so it is harmless where a release took no free text.
-        return f"{key} accepts string" not in released
+        if f"{key} accepts string" not in released:
+            return True
+        start = key + has_pattern
+        patterns = [old.removeprefix(start) for old in released if old.startswith(start)]
+        return bool(patterns) and all(_only_adds_alternatives(pattern, old) for old in patterns)
     for name, loosest in (("minimum", min), ("maximum", max)):
         start, found, bound = fact.partition(f"{REQUIRES}{name} ")
         if found:
@@ -78,6 +83,13 @@ def _is_looser_bound(fact, released):
             ]
             return bool(old) and float(bound) == loosest(float(bound), *old)
     return False
+
+
+def _only_adds_alternatives(pattern, old):
+    """Whether the pattern is the old one with further words to choose from, as `(y|d|w)` is to `(d|w)`."""
+    for word in set(re.findall("[a-z]+", pattern)) - set(re.findall("[a-z]+", old)):
+        pattern = re.sub(rf"(?<=[(|]){word}\|", "", pattern)
+    return pattern == old
 
 
 def released(part):

@@ -38,6 +38,15 @@ def test_only_a_tighter_bound_is_reported(bound, breaks):
     assert bool(broken(before, ["key", f"key requires {bound}"])) == breaks
 
 
+@pytest.mark.parametrize(("pattern", "breaks"), [("(y|d|w)", False), ("(y|w)", True), ("y(d|w)", True)])
+def test_a_pattern_may_only_gain_alternatives(pattern, breaks):
+    key = ["key", "key accepts string"]
+    assert (
+        bool(broken([*key, "key requires pattern (d|w)"], [*key, f"key requires pattern {pattern}"]))
+        == breaks
+    )
+
+
 def test_a_json_value_may_not_change_its_kind():
     assert broken(keys("", [{"a": 1}]), keys("", [{"a": "1", "b": 2}])) == ["gone: [].a is number"]
 

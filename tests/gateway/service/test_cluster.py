@@ -163,7 +163,9 @@ def test_a_local_service_remembers_packing_and_keeps_other_settings(tmp_path, fi
         machine = open_machine(tmp_path)
         assert machine.cluster.storage.pack == expected
         assert machine.cluster.storage.kinds["backpack"].keep_days == 1
-        assert announcement(machine, Options(), {}).endswith("packed") == expected
+        text = announcement(machine, Options(), {})
+        assert (" packed\n" in text) == expected
+        assert text.endswith("kinds.backpack.keep_days = 1 day")
 
 
 def test_packing_is_set_for_a_whole_cluster(machine, tmp_path):
