@@ -61,7 +61,7 @@ def test_comments_and_docstrings_change_nothing(name, seed, tmp_path):
     text, file, content = CASES[name]
     (path := tmp_path / file).write_text(content)
     expected = outcome_of(name, text, path)
-    assert isinstance(expected, str) == (name in ("conflict", "no-match"))
+    assert isinstance(expected, str) == (name == "conflict")
     assert outcome_of(name, with_remarks(text, Random(f"{name} {seed}")), path) == expected
 
 

@@ -250,8 +250,9 @@ def test_rows_between_two_stray_quotes_are_named(tmp_path):
 def test_a_job_without_parameters_is_not_advised_to_set_one(tmp_path):
     job = "Observations('temperature').key('device').aggregate(n=Count())"
     (tmp_path / "job.py").write_text(f"from birdhouse import *\njob = {job}")
-    with pytest.raises(InputError, match=r"Observations\('temperatur'\)"):
-        outcome_of(tmp_path, str(tmp_path / "job.py"), "time,temperatur\n1717322400,3\n")
+    outcome = outcome_of(tmp_path, str(tmp_path / "job.py"), "time,temperatur\n1717322400,3\n")
+    (warning,) = outcome.diagnostics
+    assert "Observations('temperatur')" in warning.message
 
 
 def test_a_file_without_a_unit_beside_one_with_a_unit_is_reported(tmp_path):

@@ -20,11 +20,20 @@ from underlay.data.tables.layout import Layout
     ],
 )
 def test_released_counters_become_diagnostics_in_the_http_api(names, codes):
-    state = JobState("1", "hourly", "done", counters=dict.fromkeys([*names, "owls"], 2))
+    state = JobState("1", "hourly", "done", records=2, counters=dict.fromkeys([*names, "owls"], 2))
     body = msgspec.to_builtins(answers.JobState.of(state))
     assert [diagnostic["code"] for diagnostic in body["diagnostics"]] == codes
     assert body["counters"] == state.counters
     assert state.result(()).counters == {"owls": 2}
+
+
+@pytest.mark.parametrize(
+    ("state", "records", "codes"),
+    [("done", 0, ["no-matching-records"]), ("done", 1, []), ("running", 0, []), ("failed", 0, [])],
+)
+def test_the_http_api_warns_if_a_finished_job_selected_nothing(state, records, codes):
+    answer = answers.JobState.of(JobState("1", "hourly", state, records=records))
+    assert [diagnostic.code for diagnostic in answer.diagnostics] == codes
 
 
 def test_a_logged_split_with_text_notes_still_decodes():
