@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from math import atan2, cos, degrees, hypot, radians, sin
+from typing import NamedTuple
 
 from gateway.mapreduce.aggregates.aggregate import Aggregate, Number, decode, encode, number
 from gateway.mapreduce.aggregates.moments import Mean, Moments
@@ -10,8 +11,8 @@ from gateway.mapreduce.aggregates.moments import Mean, Moments
 _DIGITS = 9
 """Sines and cosines are rounded, so further digits are noise that could turn 0 into 359.999..."""
 _MEAN = Mean()
-_Components = tuple[Moments, Moments]
-"""East and north."""
+_Components = tuple[Moments, Moments, Moments]
+"""East, north, and the values of `MeanOfRadians`."""
 _POINTS = ("N", "NNE", "NE", "ENE", "E", "ESE", "SE", "SSE", "S", "SSW", "SW", "WSW", "W", "WNW", "NW", "NNW")
 _DEGREES = {point: 22.5 * index for index, point in enumerate(_POINTS)}
 
@@ -25,27 +26,45 @@ class MeanDirection(Aggregate[_Components, Number | str, "float | None"]):
     """The mean of degrees or compass points, from 0 to below 360; None if they cancel, as 90 and 270 do."""
 
     def zero(self) -> _Components:
-        return _MEAN.zero(), _MEAN.zero()
+        return _MEAN.zero(), _MEAN.zero(), _MEAN.zero()
 
     def add(self, state: _Components, value: Number | str) -> _Components:
         point = compass_degrees(value)
         angle = radians(number(value) % 360 if point is None else point)
-        east, north = state
-        return _MEAN.add(east, sin(angle)), _MEAN.add(north, cos(angle))
+        east, north, plain = state
+        return _MEAN.add(east, sin(angle)), _MEAN.add(north, cos(angle)), plain
 
     def merge(self, a: _Components, b: _Components) -> _Components:
-        east, north = map(_MEAN.merge, a, b)
-        return east, north
+        east, north, plain = map(_MEAN.merge, a, b)
+        return east, north, plain
 
     def finish(self, state: _Components) -> float | None:
-        east, north = map(_MEAN.finish, state)
+        east, north, plain = map(_MEAN.finish, state)
+        if plain is not None:
+            return float(plain) if east is None else None  # radians and degrees have no common mean
         if east is None or north is None or round(hypot(east, north), _DIGITS) == 0:
             return None
         return round(degrees(atan2(east, north)) % 360, _DIGITS) % 360
 
     def pack(self, state: _Components) -> bytes:
-        return encode(list(map(_MEAN.pack, state)))
+        east, north, plain = state
+        parts = state if plain.count else (east, north)  # workers of release 0.5.0 read only two parts
+        return encode(list(map(_MEAN.pack, parts)))
 
     def unpack(self, data: bytes) -> _Components:
-        east, north = map(_MEAN.unpack, decode(data, tuple[bytes, bytes]))
-        return east, north
+        east, north, plain = decode(data, _Packed)
+        return _MEAN.unpack(east), _MEAN.unpack(north), _MEAN.unpack(plain)
+
+
+class MeanOfRadians(MeanDirection):
+    """A plain mean in the state of `MeanDirection`, so that a reducer does not need to know the unit."""
+
+    def add(self, state: _Components, value: Number | str) -> _Components:
+        east, north, plain = state
+        return east, north, _MEAN.add(plain, number(value))
+
+
+class _Packed(NamedTuple):
+    east: bytes
+    north: bytes
+    plain: bytes = _MEAN.pack(_MEAN.zero())

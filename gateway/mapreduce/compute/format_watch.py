@@ -24,7 +24,7 @@ from gateway.mapreduce.inputs.split_file import observations_in
 from gateway.mapreduce.inputs.splits import FileSplit
 from gateway.mapreduce.inputs.stored.lookups import Lookups
 from gateway.mapreduce.inputs.stored.stored_view import StoredView
-from gateway.mapreduce.model.directions import about_degrees
+from gateway.mapreduce.model.directions import about_degrees, about_radians
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Grouping
 from underlay.data.rules import YEAR_GUESSED
@@ -41,7 +41,7 @@ def with_format_facts(
     facts: Facts, split: FileSplit | str, job: Job, wanted: Wanted, view: StoredView, scratch: Scratch
 ) -> Facts:
     """Add the warnings and observation levels of some files, or of a scratch file of stored readings."""
-    warnings = list(about_degrees(job, facts.units))
+    warnings = [*about_degrees(job, facts.units), *about_radians(job)]
     if isinstance(split, str):
         if wanted.holds_until_next and job.imported.selects_interval_ends(wanted):
             warnings.append(about_interval_ends())

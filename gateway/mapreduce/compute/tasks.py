@@ -46,7 +46,7 @@ from gateway.mapreduce.facts import Facts, Tally
 from gateway.mapreduce.inputs.splits import BadFile, FileSplit
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.loading.printing import printing_to_stderr
-from gateway.mapreduce.model.directions import noting_directions
+from gateway.mapreduce.model.directions import InRadians, for_radians, noting_directions
 from gateway.mapreduce.model.job import Job, JobSource
 from gateway.mapreduce.model.operators import BadValue, Grouping, UserCodeError
 from underlay.data.database import connect
@@ -77,7 +77,10 @@ def map_task(order: MapRequest, scratch: Scratch) -> Mapped:
     try:
         job = _enter(order.job, scratch)
         with progress_buffer(scratch.path(f"{order.output}.progress")) as progress:
-            return MapAttempt(order, job, scratch, progress).run()
+            try:
+                return MapAttempt(order, job, scratch, progress).run()
+            except InRadians:
+                return MapAttempt(order, for_radians(job), scratch, progress).run()
     except _TASK_ERRORS as error:
         return _failed(Mapped, order, error)
 

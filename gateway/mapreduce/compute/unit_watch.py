@@ -25,6 +25,7 @@ from gateway.mapreduce.aggregates import (
     TimeWeightedMean,
     takes_numbers,
 )
+from gateway.mapreduce.aggregates.direction import MeanOfRadians
 from gateway.mapreduce.columnar.batch import Batch
 from gateway.mapreduce.compute.key_watch import KeyWatch, column_units
 from gateway.mapreduce.compute.profiling import series_of
@@ -42,7 +43,7 @@ from gateway.mapreduce.inputs.units import (
     Watch,
 )
 from gateway.mapreduce.loading.usage import find_usage, wanted_of
-from gateway.mapreduce.model.directions import is_direction, names_radians
+from gateway.mapreduce.model.directions import InRadians, is_direction, names_radians
 from gateway.mapreduce.model.getters import DeclaresUsage, may_read_payloads
 from gateway.mapreduce.model.job import Job, JobSource, unit_rule
 from gateway.mapreduce.model.joining import NearestJoin
@@ -55,7 +56,19 @@ from underlay.data.tables.layout import Layout
 _REPORT_BYTES_MAX = 768 * 1024
 """The size limit for the names of kinds and units, so that the report fits in a value of the store."""
 _UNIT_LENGTH_MAX = 20
-KEEP_THE_UNIT = (First, Increase, Last, Max, Mean, MeanDirection, Min, Quantile, Sum, TimeWeightedMean)
+KEEP_THE_UNIT = (
+    First,
+    Increase,
+    Last,
+    Max,
+    Mean,
+    MeanDirection,
+    MeanOfRadians,
+    Min,
+    Quantile,
+    Sum,
+    TimeWeightedMean,
+)
 
 
 class UnitWatch:
@@ -154,15 +167,17 @@ class UnitWatch:
         )
 
     def _check_degrees(self, value_units: list[tuple[str, str]]) -> None:
-        """Raise JobFailed if `MeanDirection` has got radians."""
+        """Raise InRadians or JobFailed if `MeanDirection` has got radians."""
         for column in self._grouping.columns if self._grouping else ():
-            if not isinstance(column.aggregate, MeanDirection):
+            if not isinstance(column.aggregate, MeanDirection) or isinstance(column.aggregate, MeanOfRadians):
                 continue
             named_units = value_units if column.value is VALUE else []
             if isinstance(column.value, Field):
                 named_units = [
                     (column.value.name, unit) for unit in sorted(self._field_units[column.value.name])
                 ]
+            if column.assumes_degrees and named_units and all(names_radians(unit) for _, unit in named_units):
+                raise InRadians
             for name, unit in named_units:
                 if names_radians(unit) or (is_direction(name) and names_radians(name)):
                     raise JobFailed(

@@ -1,17 +1,20 @@
 """Recognizes directions by their name or unit, because the mean of 340° and 20° is not 180°.
 
 A ready-made job that selects a direction by name gets `MeanDirection` (see `query.series`). Its other means
-and percentiles treat directions as plain numbers, with a warning.
+and percentiles treat directions as plain numbers, with a warning. So does that mean if a map task finds
+that the unit is the radian.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from shlex import quote
 from unicodedata import normalize
 
 from gateway import rules
+from gateway.mapreduce.aggregates.direction import MeanOfRadians
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.data.sorted_runs import Pair
 from gateway.mapreduce.inputs.units import UnitReport
@@ -31,6 +34,21 @@ _PLAIN = "a plain mean or percentile of directions is wrong if they cross north"
 _DEGREES = {"°", "deg", "degt", "degree", "degrees"}
 _UNNAMED_KINDS = ("value", "state", "sensor")
 """With these kinds, the device's name says what is measured, as in Home Assistant."""
+
+
+class InRadians(Exception):
+    """A map task assumed degrees, but has read only radians. It must start again with `for_radians`."""
+
+
+def for_radians(job: Job) -> Job:
+    """A ready-made job with a plain mean instead of its circular one."""
+    grouping = job.operator
+    assert isinstance(grouping, Grouping)
+    columns = [
+        replace(column, aggregate=MeanOfRadians()) if column.assumes_degrees else column
+        for column in grouping.columns
+    ]
+    return replace(job, operator=Grouping(grouping.key_parts, columns, grouping.where, grouping.windows))
 
 
 def is_direction(name: str) -> bool:
@@ -72,6 +90,14 @@ def about_degrees(job: Job, units: UnitReport | None) -> Iterator[Diagnostic]:
         if not is_direction(kind) and _DEGREES.intersection(map(str.lower, units.stated_units_of(kind))):
             hint = "For a direction, use the job resample with --set how=mean_direction."
             yield rules.SUSPECT_SERIES(f"{kind!r} is in degrees; {_PLAIN}", hint)
+
+
+def about_radians(job: Job) -> Iterator[Diagnostic]:
+    """Warn if the job comes from `for_radians`."""
+    columns = job.operator.columns if isinstance(job.operator, Grouping) else ()
+    if any(isinstance(column.aggregate, MeanOfRadians) for column in columns):
+        hint = "For a circular mean, convert them to degrees."
+        yield rules.SUSPECT_SERIES(f"directions in radians are plain numbers; {_PLAIN}", hint)
 
 
 def _has_plain_statistics(job: Job) -> bool:

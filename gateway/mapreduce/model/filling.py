@@ -236,7 +236,9 @@ class Filling:
             for name in self.directions:
                 if method == "linear" and left and right and row[name] is not None:
                     turn = (right[name] - left[name] + 180) % 360 - 180
-                    row[name] = (left[name] + turn * share) % 360
+                    row[name] = left[name] + turn * share
+                    if abs(right[name] - left[name]) >= 180:  # the turn may cross north
+                        row[name] %= 360
             yield start, row
             start = windows.next_start(start)
 

@@ -326,6 +326,8 @@ class Column:
     """Whether windows without readings are filled with the last reading."""
     skips_directions: bool = False
     """Whether this is a ready-made job's plain mean or percentile, which gets a warning for a direction."""
+    assumes_degrees: bool = False
+    """Whether this is a ready-made job's mean that is circular only because of the selected name."""
 
     @property
     def takes_kinds(self) -> bool:

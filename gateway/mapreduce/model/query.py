@@ -307,7 +307,9 @@ class Observations:
             raise TypeError(f"the column name {name!r} is reserved for the key; choose another")
         quantity = self._quantity or ""
         if type(definition) is Mean and is_direction(quantity) and not names_radians(quantity):
-            definition = MeanDirection()
+            return Column(
+                name, MeanDirection(), value, carries_last=self._fill == "last", assumes_degrees=True
+            )
         skips_directions = self._quantity is not None and isinstance(
             definition, Mean | TimeWeightedMean | Quantile
         )

@@ -1,11 +1,15 @@
 """Ready-made jobs warn if they give 180° as the mean of 340° and 20°."""
 
+from pathlib import Path
+
 import pytest
 
 from gateway.mapreduce import JobFailed
+from gateway.mapreduce.compute import map_attempt
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
+from tests.gateway.imports.client.list_store import Store, written
 
 pytestmark = pytest.mark.smoke
 
@@ -25,7 +29,7 @@ def test_hourly_takes_the_mean_direction_or_says_how_to(tmp_path, parameters, me
 @pytest.mark.parametrize(
     ("heading", "name", "parameters", "problem"),
     [
-        ("Wind Direction (rad)", "hourly", {"kind": "wind_direction"}, "radians"),
+        ("Wind Direction (rad)", "resample", {"how": "mean_direction"}, "radians"),
         ("wind_dir_rad", "resample", {"how": "mean_direction"}, "radians"),
     ],
 )
@@ -54,3 +58,23 @@ def test_only_a_name_or_a_unit_causes_a_warning(tmp_path, heading, name, paramet
     result = run_local(ready_made(name, parameters), [path])
     assert [row.get("mean", row.get("p50")) for _, row in result.rows()] == [150]
     assert [warning.code for warning in task_diagnostics(result)] == ["suspect-series"] * warnings
+
+
+@pytest.mark.parametrize("route", ["rows", "columns", "import"])
+@pytest.mark.parametrize("choice", [{"kind": "wind_direction"}, {"value": "Wind Direction"}])
+def test_hourly_takes_the_plain_mean_of_radians(tmp_path, monkeypatch, route, choice):
+    monkeypatch.chdir(tmp_path)
+    if route == "columns":
+        monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+    readings = [("10:00", -3), ("10:10", -2.5), ("10:20", -0.5), ("12:00", 1)]
+    rows = "".join(f"2025-05-01T{time}Z,{angle},1\n" for time, angle in readings)
+    name = written(f"time,Wind Direction (rad),speed\n{rows}")
+    source = ready_made("hourly", choice | {"fill": "linear"})
+    if route == "import":
+        store = Store()
+        store.add(name)
+        result = store.result(source)
+    else:
+        result = run_local(source, [Path(name)])
+    assert [(row["n"], row["mean"]) for _, row in result.rows()] == [(3, -2), (0, -0.5), (1, 1)]
+    assert [warning.code for warning in task_diagnostics(result)] == ["suspect-series"]
