@@ -427,6 +427,8 @@ class ClockState(msgspec.Struct, frozen=True):
     name: str
     unix_s: float
     steps: tuple[ClockStep, ...] = ()
+    doubt_s: float = 0.0
+    """How far `unix_s` has jumped forward too recently to be believed."""
 
 
 class IgnoredTopic(msgspec.Struct, frozen=True):

@@ -37,7 +37,7 @@ from gateway.delivery.spool import END, PREFIX, Bounds, Spool
 from gateway.delivery.undated import SharedDates
 from gateway.delivery.writer import Write, Writer
 from gateway.devices.recovery import RECOVER, Recovery
-from gateway.devices.registry import Registry
+from gateway.devices.registry import Registry, last_arrival_s
 from gateway.devices.silence import WATCH, Change, SilenceWatch
 from gateway.devices.tokens import FOLLOW_TOKENS, TokenFollower, TokenRequest
 from gateway.events import DestinationWritten
@@ -70,7 +70,7 @@ from gateway.storage.deletion.messages import DeletionRequest
 from gateway.storage.import_records.catalogue import CatalogueRequest
 from gateway.storage.import_records.readings import AskBudgets, Import
 from gateway.storage.monitor import StoreMonitor
-from gateway.storage.retention.clocks import ClockHistory
+from gateway.storage.retention.clocks import RECORD_TIME, ClockHistory
 from gateway.storage.retention.holds import LimitsRequest, LimitStatus
 from gateway.storage.retention.limits import LETTERS_MIN, Retention
 from gateway.storage.retention.sweeper import SWEEP, OnClocks, Sweeper
@@ -138,8 +138,8 @@ class Gateway(Node):
         self._client = connect(writes_max)
         self._table = routing.table
         self._counters = {route.name: Counts() for route in self._table.all}
-        self._clock = ClockHistory()
         self._log = IngestLog(enabled=self._config.keep_dead_letters)
+        self._clock = ClockHistory(self._log_clock)
 
         # Background work on what is stored.
         self._sweeper = self._create_sweeper()
@@ -246,6 +246,8 @@ class Gateway(Node):
         self._adopt_orphans(ctx)
         self._clock.on_start(ctx)
         self._log.on_start(ctx)
+        if self._config.follow_store:
+            self._clock.resume(ctx, last_arrival_s(ctx.store))
         self._sweeper.on_start(ctx)
         if self._packer:
             self._packer.run(ctx)
@@ -333,6 +335,8 @@ class Gateway(Node):
     def on_timer(self, ctx: Context, timer: Timer) -> None:
         if timer == AUDIT:
             self._audit.on_timer(ctx)
+        elif timer == RECORD_TIME:
+            self._clock.record_time(ctx)
         elif timer == SWEEP:
             self._sweeper.sweep(ctx)
         elif self._packer and timer == self._packer.timer:
@@ -369,12 +373,17 @@ class Gateway(Node):
         gateway_count = len(self._config.peers) + 1
 
         def on_clocks(ctx: Context, clocks: tuple[ClockState, ...]) -> None:
+            self._clock.on_clocks(ctx, clocks)
             if len(clocks) >= gateway_count / 2:
                 then(ctx, clocks)
             else:
                 then(ctx, ())
 
         self._queries.peers.ask(ctx, Clocks(), on_clocks)
+
+    def _log_clock(self, news: str) -> None:
+        if self._config.retention.enabled:
+            self._log.retention(news)
 
     # -- construction
 
@@ -387,6 +396,7 @@ class Gateway(Node):
             self._read_clocks,
             self._log,
             self._config.slack_s,
+            date_s=self._clock.date_s,
             has_blocks=self._config.takes_imports,
             status=self._config.limit_status,
         )

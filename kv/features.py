@@ -33,13 +33,20 @@ class Level(IntEnum):
     """Release 0.4.0: watched ranges, packed blocks, shared retention, import records and device tokens."""
     ANNOUNCED = 3
     """Hosts announce their level and refuse older hosts. Their jobs know gap records."""
+    STEADY_TIME = 4
+    """Release 0.6.0: log time is independent of the date (`kv.log_clock`), and jobs have other results."""
 
 
 NEWEST = max(Level)
-_RELEASES = {Level.FIRST: "0.3.0", Level.BLOCKS: "0.4.0", Level.ANNOUNCED: "0.5.0"}
+_RELEASES = {
+    Level.FIRST: "0.3.0",
+    Level.BLOCKS: "0.4.0",
+    Level.ANNOUNCED: "0.5.0",
+    Level.STEADY_TIME: "0.6.0",
+}
 _COMMAND_LEVELS = dict.fromkeys(
     (b"BH.CHANGES", b"BH.COMPACT", b"BH.EXPIRING", b"BH.LISTSERIES", b"BH.SIZES"), Level.BLOCKS
-)
+) | {b"@LEAD": Level.STEADY_TIME}
 
 
 class Levels(msgspec.Struct, frozen=True):

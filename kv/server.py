@@ -16,6 +16,7 @@ from kv.admission import LargeProposals, parsing_work, prepared
 from kv.events import DamageFound, LeftOffice, TookOffice
 from kv.features import ALL_FEATURES, Features
 from kv.limits import INLINE_BYTES_MAX
+from kv.log_clock import POLL, AskTime, LogClock, TimeOfDay
 from kv.machine import Reference
 from kv.machine.commands import SYNTAX, beyond_limits
 from kv.machine.strings import VALUE_POSITIONS
@@ -56,14 +57,17 @@ class Server(Node):
     """Additional message types of a subclass."""
     features: Features = ALL_FEATURES
     """A cluster's host sets its own."""
+    is_service = False
+    """Whether it keeps real data. In an experiment, log time is simply the leader's time of day."""
 
     def __init__(self, group: str, replicate: Replicate, machine: Machine, idle_stretch: float = 1.0) -> None:
         self.group = group
         self.machine = machine
         self.damages: list[str] = []
         """Descriptions of the damage that made this incarnation wipe its store."""
+        self.clock = LogClock(self)
         self.replication = replicate(self, machine)
-        self.objects = Objects(machine, self.replication, self._members, self.holders, idle_stretch)
+        self.objects = Objects(machine, self.replication, self.members, self.holders, idle_stretch)
         self.disk = DiskSpace(self.replication, self.objects, self._count_keys, self._discard_history)
         self._snapshots = Snapshots(self)
         self._replication_types = frozenset(self.replication.protocol)
@@ -72,6 +76,8 @@ class Server(Node):
             *OBJECT_MESSAGES,
             SpaceReport,
             LowOnRoom,
+            AskTime,
+            TimeOfDay,
             *self.messages,
             *self.replication.protocol,
         )
@@ -138,6 +144,10 @@ class Server(Node):
                 self.on_submit(ctx, sender, message)
         elif isinstance(message, AskStatus):
             ctx.send(sender, self.disk.annotate(self.status(message.number)))
+        elif isinstance(message, AskTime):
+            ctx.send(sender, TimeOfDay(message.asked_s, ctx.unix_now))
+        elif isinstance(message, TimeOfDay):
+            self.clock.on_time_of_day(ctx, sender, message)
         elif self.objects.on_message(ctx, sender, message):
             self._replies.retry(ctx)
         elif not isinstance(message, CLIENT_MESSAGES):
@@ -148,6 +158,9 @@ class Server(Node):
             self._tick_at_s = None
             if self.replication.leading:
                 self._tick_if_due(ctx)
+        elif timer == POLL:
+            if self.replication.leading:
+                self.clock.on_timer(ctx)
         elif self.objects.on_timer(ctx, timer):
             self._replies.retry(ctx)
         else:
@@ -187,7 +200,8 @@ class Server(Node):
             if leader == ctx.address:
                 return NotHere(number)
             return NotHere(number, leader)
-        writes_wait = self._large_proposals.full or self.disk.space is Space.ASKING
+        self.clock.check(ctx)
+        writes_wait = self._large_proposals.full or self.disk.space is Space.ASKING or not self.clock.is_ready
         must_wait = writes_wait and not reads
         if must_wait or len(self._waiting) >= WAITING_MAX:
             return NotHere(number, ctx.address, "busy")
@@ -237,7 +251,15 @@ class Server(Node):
 
     def holders(self) -> Sequence[Address]:
         """Replicas that may have a large object that is missing here."""
-        return self._members()
+        return self.members()
+
+    def time_s(self, ctx: Context) -> float:
+        return self.clock.time_s(ctx)
+
+    def on_clock_ready(self, ctx: Context) -> None:
+        """Plan the next tick again. Before an upgrade was complete, it was planned by the time of day."""
+        self._tick_at_s = None
+        self._tick_if_due(ctx)
 
     def applied(self, ctx: Context, token: Token, outcomes: Sequence[Outcome]) -> None:
         waiting = self._waiting.pop(token, None)
@@ -259,6 +281,7 @@ class Server(Node):
 
     def became_leader(self, ctx: Context) -> None:
         ctx.emit(TookOffice(self.group, str(self.replication.describe()["ballot"])))
+        self.clock.check(ctx)
         self._tick_if_due(ctx)
 
     @property
@@ -269,6 +292,7 @@ class Server(Node):
         ctx.emit(LeftOffice(self.group, len(self._waiting)))
         unanswered, self._waiting = self._waiting, {}
         self.objects.stepped_down()
+        self.clock = LogClock(self)
         self._large_proposals = LargeProposals()
         self._compacted = 0
         self._tick_at_s = None
@@ -357,9 +381,9 @@ class Server(Node):
         return False
 
     def _ballot_and_members(self) -> tuple[object, tuple[Address, ...]]:
-        return self.replication.describe()["ballot"], self._members()
+        return self.replication.describe()["ballot"], self.members()
 
-    def _members(self) -> tuple[Address, ...]:
+    def members(self) -> tuple[Address, ...]:
         members = self.replication.describe()["members"]
         assert isinstance(members, tuple)
         return members
@@ -392,14 +416,18 @@ class Server(Node):
         due_s = self.machine.wakes_at_s
         if due_s is None:  # nothing will expire
             return
+        if not self.clock.is_ready:
+            self.clock.check(ctx)  # `on_clock_ready` follows.
+            return
         planned_early_enough = self._tick_at_s is not None and self._tick_at_s <= due_s
         if planned_early_enough:
             return
         self._tick_at_s = due_s
-        if due_s <= ctx.unix_now:
+        now_s = self.time_s(ctx)
+        if due_s <= now_s:
             self.order(ctx, (b"@tick",), then=self._ticked)
         else:
-            ctx.set_timer(_TICK, max(due_s - ctx.unix_now, _TICK_S_MIN))
+            ctx.set_timer(_TICK, max(due_s - now_s, _TICK_S_MIN))
 
     def _ticked(self, ctx: Context, outcomes: Sequence[Outcome]) -> None:
         self._tick_at_s = None

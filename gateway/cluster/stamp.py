@@ -33,7 +33,7 @@ class _StampFile(msgspec.Struct, frozen=True):
     later version than its own, so an older one does not start there.
     """
 
-    version: Literal[1, 2, 3] = 1
+    version: Literal[1, 2, 3, 4] = 1
     stamp: Stamp | None = None
     levels: Levels | None = None
     """Since version 3."""
@@ -51,11 +51,11 @@ def write_data_stamp(
 ) -> None:
     """Stamp the folder in which these hosts keep their data."""
     stamp = _stamp_of(cluster, hosts)
-    _write(data, _StampFile(version=3, stamp=stamp, levels=levels, inherited_limits=inherited_limits))
+    _write(data, _StampFile(version=4, stamp=stamp, levels=levels, inherited_limits=inherited_limits))
 
 
 def read_inherited_limits(data: Path) -> str | None:
-    """What `write_data_stamp` has recorded. None before the first start with this release."""
+    """What `write_data_stamp` has recorded. None before the first start with release 0.5.0 or later."""
     file = _read(data)
     return file.inherited_limits if file.version >= 3 else None
 

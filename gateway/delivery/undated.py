@@ -41,6 +41,11 @@ BATCH_MAX = 64
 PICTURE_WINDOW_S = 86_400
 EQUAL_WINDOW_S = 7 * 86_400
 """How long equal events are counted. After such a pause, another equal event counts as a retry."""
+_CLAIM_AGE_S_MAX = 2 * RETRY_WINDOW_S
+"""A key outlives a long pause of the store (`kv.log_clock`), so a claim also ends by its date.
+
+The margin allows for gateways whose clocks differ. Beyond it, a second copy is better than a lost event.
+"""
 _CLAIM = Struct(">24sd")
 """The payload's hash in hexadecimal, and the claimed event time."""
 
@@ -141,16 +146,23 @@ def _claim(series: bytes, batch: list[Observation]) -> Script[list[float]]:
     # NX keeps an earlier claim, so reading the keys back shows which claims have won.
     claims = yield (b"MGET", *keys), ROUTE_BY_KEY
     times = []
-    for key, payload_hash, claim in zip(keys, hashes, claims, strict=True):
+    for observation, key, payload_hash, claim in zip(batch, keys, hashes, claims, strict=True):
         if claim is None:  # it has just expired
             break
-        if len(claim) != _CLAIM.size or not claim.startswith(payload_hash):
-            # Another payload has this number, so the device has restarted. Change `boot`.
+        if not _is_claim_of(claim, payload_hash, observation.t_event):
+            # Another observation has this number, so the device has restarted. Change `boot`.
             yield (b"SET", series, _hash(key + payload_hash)), ROUTE_BY_KEY
             break
         _, t_event = _CLAIM.unpack(claim)
         times.append(t_event)
     return times
+
+
+def _is_claim_of(claim: bytes, payload_hash: bytes, arrival_s: float) -> bool:
+    if len(claim) != _CLAIM.size or not claim.startswith(payload_hash):
+        return False
+    claimed_s: float = _CLAIM.unpack(claim)[1]
+    return arrival_s - claimed_s <= _CLAIM_AGE_S_MAX
 
 
 def _claim_picture(series: bytes, picture: Observation) -> Script[Observation]:

@@ -17,6 +17,7 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from math import inf
 
 import msgspec
 from msgspec.structs import replace
@@ -405,6 +406,12 @@ class Registry:
         self._devices.move_to_end(device)
         record.last_heard = moment
         return record
+
+
+def last_arrival_s(store: Store) -> float:
+    """When the newest saved observation arrived. Infinite if there is none."""
+    rows = (msgspec.msgpack.decode(data, type=_Saved) for _, data in store.scan(PREFIX, prefix_end(PREFIX)))
+    return max((row.latest.t_kept for row in rows), default=inf)
 
 
 def _key(entry: LatestEntry) -> bytes:

@@ -1,7 +1,7 @@
 """The part of a keyspace that must be the same on all replicas at one log position (`kv.integrity`).
 
-It is the revision, each live key with its revision, deadline and value, and each live session's sequence
-number. The rest may differ between correct replicas, or follows from this part:
+It is the revision, the lead of log time, each live key with its revision, deadline and value, and each live
+session's sequence number. The rest may differ between correct replicas, or follows from this part:
 
 - Older versions and tombstones are compacted at different times after an upgrade of the layout.
 - Expired keys and sessions are deleted in batches, which they share with the remains of dropped slots.
@@ -26,6 +26,8 @@ def facts(frozen: Keyspace, includes: Callable[[int], bool]) -> Iterator[Fact]:
     """The facts of the included slots."""
     now_ms = frozen.now_ms
     yield (frozen.revision,)
+    if frozen.lead_ms:  # Earlier releases have no such fact.
+        yield (frozen.lead_ms,)
     for slot, key, version in frozen.walk(0, b"", SLOTS - 1):
         if includes(slot) and version.is_live(now_ms):
             yield slot, key, version.revision, version.expires_ms, version.value

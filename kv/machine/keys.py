@@ -114,9 +114,10 @@ def ttl(slot: Slot, command: Command) -> Outcome:
         return Outcome(_NO_KEY)
     if not version.expires_ms:
         return Outcome(_NO_DEADLINE)
-    time_ms = version.expires_ms
     if name.endswith(b"TTL"):
-        time_ms -= slot.space.now_ms
+        time_ms = version.expires_ms - slot.space.now_ms
+    else:
+        time_ms = slot.space.date_ms(version.expires_ms)
     if name.startswith(b"P"):
         return Outcome(time_ms)
     rounded_s = (time_ms + 500) // 1000
@@ -143,7 +144,8 @@ def expire_(slot: Slot, command: Command) -> Outcome:
     key, time = command[1:3]
     unit_ms = 1 if name.startswith("p") else 1000
     time_ms = integer(time) * unit_ms
-    expires_ms = time_ms if name.endswith("at") else slot.space.now_ms + time_ms
+    origin_ms = slot.space.lead_ms if name.endswith("at") else slot.space.now_ms
+    expires_ms = origin_ms + time_ms
     if not -(1 << 62) <= expires_ms <= 1 << 62:
         raise Refused(f"ERR invalid expire time in '{name}' command")
     conditions = _conditions(command[3:])
@@ -158,6 +160,13 @@ def expire_(slot: Slot, command: Command) -> Outcome:
     else:
         slot.remove(key)
     return Outcome(1)
+
+
+@command("@LEAD", 2, writes=True, keys=(0, 0, 0))
+def set_lead(slot: Slot, command: Command) -> Outcome:
+    """`@LEAD milliseconds` says how far log time is ahead of Unix time. Every key keeps its time to live."""
+    slot.space.set_lead(integer(command[1]))
+    return OK
 
 
 def _conditions_hold(conditions: list[bytes], *, old_ms: int, new_ms: int) -> bool:

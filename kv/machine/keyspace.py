@@ -31,6 +31,7 @@ from kv.machine.records import (
     encode,
     newest_key,
     older_key,
+    shifted_deadline,
     tombstone_key,
 )
 from kv.machine.sessions import Sessions, name_of
@@ -84,6 +85,8 @@ class Keyspace:
         self.revision = header.revision
         self.now_ms = header.now_ms
         """Log time. It is an integer so that expiry does not depend on rounding."""
+        self.lead_ms = int(records.get(layout.LEAD) or 0)
+        """How far log time is ahead of Unix time (`kv.log_clock`)."""
         self.flushed = header.flushed
         """All history before this revision was discarded, here or in a group that sent a slot."""
         self.arrived = header.arrived
@@ -153,6 +156,14 @@ class Keyspace:
         if not self.obsolete.has_obsolete(self.oldest):
             return None
         return self.now_ms / 1000 + _QUIET_S
+
+    def set_lead(self, lead_ms: int) -> None:
+        self.lead_ms = lead_ms
+        self.records.put(layout.LEAD, b"%d" % lead_ms)
+
+    def date_ms(self, expires_ms: int) -> int:
+        """The Unix time of a deadline, or 0 for none."""
+        return shifted_deadline(expires_ms, -self.lead_ms)
 
     def tidy(self) -> None:
         """Delete some versions that no readable revision needs. Nothing that a client can see changes."""

@@ -58,6 +58,10 @@ class KeyValueMachine(StepwiseMachine):
         return self._space.records
 
     @property
+    def lead_ms(self) -> int:
+        return self._space.lead_ms
+
+    @property
     def references(self) -> References:
         return self._space.references
 
@@ -209,11 +213,11 @@ class KeyValueMachine(StepwiseMachine):
         return min((at_s for at_s in due if at_s is not None), default=None)
 
     def export(self) -> Iterator[tuple[int, bytes, Value, int]]:
-        """Slot, key, value and deadline in ms of all keys as of this call, by slot. It reads lazily."""
+        """Slot, key, value and deadline in Unix ms of all keys as of this call, by slot. It reads lazily."""
         assert self._visible is not None, "a leader has no interrupted operation"
         frozen = _frozen(self._visible)
         return (
-            (number, key, version.value, version.expires_ms)
+            (number, key, version.value, frozen.date_ms(version.expires_ms))
             for number, key, version in frozen.walk(0, b"", SLOTS - 1)
             if version.value is not None
         )

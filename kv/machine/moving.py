@@ -16,6 +16,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from heapq import merge
 
+from msgspec.structs import replace
+
 from kv.machine.keyspace import Keyspace
 from kv.machine.records import (
     NEWEST,
@@ -24,7 +26,9 @@ from kv.machine.records import (
     Reference,
     decode_session,
     decode_version,
+    encode,
     newest_key,
+    shifted_deadline,
     tombstone_key,
 )
 from kv.machine.values import size_of
@@ -92,6 +96,17 @@ def data_bytes(records: Iterable[Record]) -> int:
         if value is not None:
             total_bytes += len(key) - _PREFIX_BYTES + size_of(value)
     return total_bytes
+
+
+def shifted(records: Iterable[Record], shift_ms: int) -> Iterator[Record]:
+    """A moving slot's records, for a group whose log time is `shift_ms` ahead of the source's."""
+    for key, data in records:
+        if key[_KIND] == _SESSION:
+            session = decode_session(data)
+            yield key, encode(replace(session, time_ms=max(0, session.time_ms + shift_ms)))
+        else:
+            version = decode_version(data)
+            yield key, encode(replace(version, expires_ms=shifted_deadline(version.expires_ms, shift_ms)))
 
 
 def install(space: Keyspace, records: Iterable[Record], revision: int, oldest: int) -> None:

@@ -2,6 +2,7 @@
 
 | record | key | value |
 |---|---|---|
+| lead of log time, once it was set | `L` | milliseconds, in decimal |
 | an interrupted operation | `P`, `P` page | `kv.machine.progress` |
 | references of sessions | `R` digest | count |
 | session | `S` slot session | `Session` |
@@ -36,6 +37,7 @@ import msgspec
 from kv.operations import Outcome
 
 # The prefixes of the table above, in the same order.
+LEAD = b"L"
 PROGRESS = b"P"
 SESSION_REFERENCES = b"R"
 SESSION = b"S"
@@ -159,6 +161,13 @@ def tombstone_key(newest: bytes) -> bytes:
 
 def older_key(slot: int, key: bytes, revision: int) -> bytes:
     return b"t%b%b%b" % (slot.to_bytes(2), key, revision.to_bytes(8))
+
+
+def shifted_deadline(expires_ms: int, shift_ms: int) -> int:
+    """A deadline on a clock that is `shift_ms` ahead. Only 0, which means never, gives 0."""
+    if not expires_ms:
+        return 0
+    return max(1, expires_ms + shift_ms)
 
 
 def encode(value: Version | Session) -> bytes:

@@ -12,7 +12,7 @@ from kv.machine import floats
 from kv.machine.commands import NOT_AN_INTEGER, SYNTAX, Refused, command, integer
 from kv.machine.draft import Draft
 from kv.machine.progress import Write
-from kv.machine.records import REFERENCE_BYTES, Reference, Value, Version
+from kv.machine.records import REFERENCE_BYTES, Reference, Value, Version, shifted_deadline
 from kv.machine.slot import Slot
 from kv.machine.values import COMPARISONS, content_of, digest, satisfies, size_of, value_of
 from kv.operations import OK, Command, Outcome
@@ -257,7 +257,8 @@ def deadline_ms(slot: Slot, unit: bytes, argument: bytes, name: str) -> int:
     """Log time in milliseconds of `EX seconds`, `PX milliseconds`, `EXAT second` or `PXAT millisecond`."""
     time = integer(argument)
     time_ms = time * 1000 if unit.startswith(b"EX") else time
-    expires_ms = time_ms if unit.endswith(b"AT") else time_ms + slot.space.now_ms
+    origin_ms = slot.space.lead_ms if unit.endswith(b"AT") else slot.space.now_ms
+    expires_ms = shifted_deadline(time_ms, origin_ms)
     if time <= 0 or expires_ms > _LIFETIME_MS_MAX:
         raise Refused(f"ERR invalid expire time in '{name}' command")
     return expires_ms

@@ -6,7 +6,7 @@ The leader sends Accept before its own disk has synced. Its own vote counts only
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from kv.batching import Batcher, Proposal
 from kv.operations import Outcome
@@ -40,6 +40,8 @@ class Leader:
         acceptor: Acceptor,
         execution: Execution,
         settings: Settings,
+        *,
+        time_s: Callable[[Context], float],
     ) -> None:
         self.ballot = ballot
         self.members = execution.members
@@ -49,6 +51,7 @@ class Leader:
         self._acceptor = acceptor
         self._execution = execution
         self._settings = settings
+        self._time_s = time_s
         self._me = Member(ctx.address, ballot.disk)
         self._followers: dict[Address, Follower] = {}
         for member in self.members:
@@ -125,7 +128,7 @@ class Leader:
         entries: list[bytes] = []
         while self._batcher and len(entries) < room:
             operations = self._batcher.take(self._last + len(entries) + 1)
-            entries.append(encode_entry(PaxosEntry(ctx.unix_now, operations)))
+            entries.append(encode_entry(PaxosEntry(self._time_s(ctx), operations)))
             self.group_commit.logged(ctx, len(operations))
         if entries:
             self._append(ctx, entries)
@@ -259,7 +262,7 @@ class Leader:
             self._newcomer = None
             self._changing = True
             members = tuple(sorted([*staying, newcomer]))
-            self._append(ctx, [encode_entry(PaxosEntry(ctx.unix_now, members=members))])
+            self._append(ctx, [encode_entry(PaxosEntry(self._time_s(ctx), members=members))])
 
     def dismiss_replaced(self, ctx: Context) -> None:
         """Tell a replaced follower that the change was chosen. It would otherwise campaign for ever."""

@@ -42,7 +42,7 @@ class PaxosEntry(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fi
     """The value at one log position. Without operations and members it is a no-op."""
 
     time_s: float
-    """The leader's clock."""
+    """The log time (`kv.log_clock`)."""
     operations: tuple[Operation, ...] = ()
     members: Members = ()
     """If not empty, the voters for all later positions."""

@@ -116,6 +116,10 @@ class Paxos:
         return self.acceptor.log.last
 
     @property
+    def log_time_s(self) -> float:
+        return self.execution.time_s
+
+    @property
     def generation(self) -> int:
         return self.execution.generation
 
@@ -185,6 +189,10 @@ class Paxos:
     def when_applied(self, position: int, then: Callable[[], None]) -> None:
         self.execution.when_applied(position, then)
 
+    @property
+    def disks(self) -> tuple[int, ...]:
+        return tuple(member.disk for member in self.execution.members)
+
     def describe(self) -> dict[str, object]:
         acceptor = self.acceptor
         return {
@@ -212,7 +220,9 @@ class Paxos:
 
     def lead(self, ctx: Context, candidacy: Candidacy) -> None:
         self._leader_address = ctx.address
-        leader = Leader(ctx, candidacy.ballot, self.acceptor, self.execution, self.settings)
+        leader = Leader(
+            ctx, candidacy.ballot, self.acceptor, self.execution, self.settings, time_s=self._owner.time_s
+        )
         self.leads = leader
         leader.open(ctx, candidacy.entries(self.acceptor.chosen), candidacy.promised)
         self._heartbeat_after(ctx, self.settings.prompt_s)

@@ -44,7 +44,7 @@ class PrimaryEntry(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_
     """The operations at one log position."""
 
     time_s: float
-    """The primary's clock."""
+    """The log time (`kv.log_clock`)."""
     operations: tuple[Operation, ...]
 
 

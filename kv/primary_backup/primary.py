@@ -6,7 +6,7 @@ be on both disks. This is safe because only a synced backup may take over (`view
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from kv.batching import Batcher, Proposal
 from kv.primary_backup.journal import Journal, encode_entry
@@ -21,10 +21,18 @@ from underlay.node import Address, Context
 class Primary:
     """The state of a primary over consecutive views. It starts with its whole journal executed."""
 
-    def __init__(self, ctx: Context, view: View, journal: Journal, settings: Settings) -> None:
+    def __init__(
+        self,
+        ctx: Context,
+        view: View,
+        journal: Journal,
+        settings: Settings,
+        time_s: Callable[[Context], float],
+    ) -> None:
         self.peer: Peer | None = None
         self._journal = journal
         self._settings = settings
+        self._time_s = time_s
         self._first_view = view.number
         self._logged = self.chosen = journal.last
         self._batcher = Batcher(settings.entry_bytes_max)
@@ -93,7 +101,7 @@ class Primary:
         entries: list[bytes] = []
         while self._batcher and len(entries) < room and journal.size_bytes < settings.retained_bytes_max:
             operations = self._batcher.take(first + len(entries))
-            entries.append(encode_entry(PrimaryEntry(ctx.unix_now, operations)))
+            entries.append(encode_entry(PrimaryEntry(self._time_s(ctx), operations)))
         if not entries:
             return
         journal.add(entries)

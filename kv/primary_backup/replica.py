@@ -88,6 +88,10 @@ class PrimaryBackup:
         return self.journal.last
 
     @property
+    def log_time_s(self) -> float:
+        return self.journal.time_s
+
+    @property
     def generation(self) -> int:
         return self.journal.generation
 
@@ -168,6 +172,11 @@ class PrimaryBackup:
 
     def when_applied(self, position: int, then: Callable[[], None]) -> None:
         self.journal.when_applied(position, then)
+
+    @property
+    def disks(self) -> tuple[int, ...]:
+        members = (self.view.primary, self.view.backup)
+        return tuple(member.disk for member in members if member is not None)
 
     def describe(self) -> dict[str, object]:
         primary = self._primary
@@ -265,7 +274,7 @@ class PrimaryBackup:
                 pass  # iterating executes the entries; no client waits for them
             ctx.set_timer(_TAKEOVER, 0.0)
             return
-        self._primary = Primary(ctx, self.view, self.journal, self.settings)
+        self._primary = Primary(ctx, self.view, self.journal, self.settings, self._owner.time_s)
         self._ping(ctx)
         self._owner.became_leader(ctx)
 

@@ -62,6 +62,7 @@ def hosted(
         return CopiedViews(node, folder, epoch)
     if isinstance(node, Server):
         node.features = features
+        node.is_service = True
         return _HostedReplica(node, folder, epoch, only_copy=only_copy)
     return node
 

@@ -137,6 +137,10 @@ class ShardMachine(StepwiseMachine):
         return self.inner.wakes_at_s
 
     @property
+    def lead_ms(self) -> int:
+        return self.inner.lead_ms
+
+    @property
     def references(self) -> Referenced:
         return self.inner.references
 

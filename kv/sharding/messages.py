@@ -64,6 +64,13 @@ class Chunk(Message, frozen=True, array_like=True, tag=71):
     """The oldest revision that the source can read. The records may lack the versions of earlier ones."""
 
 
+class TimedChunk(Chunk, frozen=True, array_like=True, tag=74):
+    """The chunk of a group whose log time is independent of the date, and thus of the receiver's."""
+
+    time_s: float = 0.0
+    """The source's log time."""
+
+
 class Taken(Message, frozen=True, array_like=True, tag=72):
     """Receiver to source: these slots are installed, so the source may delete them."""
 
@@ -80,4 +87,4 @@ class AskTaken(Message, frozen=True, array_like=True, tag=73):
     slots: tuple[Range, ...]
 
 
-MOVING_MESSAGES = (Pull, Chunk, Taken, AskTaken)
+MOVING_MESSAGES = (Pull, Chunk, TimedChunk, Taken, AskTaken)

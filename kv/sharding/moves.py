@@ -36,9 +36,11 @@ from itertools import islice
 from typing import Protocol
 
 import msgspec
+from msgspec.structs import replace
 
 from kv.events import SlotsArrived
-from kv.machine.moving import data_bytes
+from kv.log_clock import TOLERANCE_S, LogClock
+from kv.machine.moving import data_bytes, shifted
 from kv.messages import NotHere, group_of
 from kv.operations import Command, Outcome
 from kv.server import Then
@@ -50,7 +52,7 @@ from kv.sharding.machine import (
     install_command,
     release_command,
 )
-from kv.sharding.messages import AskTaken, Chunk, Pull, SlotPart, Taken
+from kv.sharding.messages import AskTaken, Chunk, Pull, SlotPart, Taken, TimedChunk
 from underlay.messages import Message
 from underlay.node import Address, Context
 
@@ -113,6 +115,7 @@ class MigrationHost(Protocol):
     """What `Receiver` and `Source` need from their server, which discards them when it steps down."""
 
     shards: ShardMachine
+    clock: LogClock
     timings: Timings
 
     def order(self, ctx: Context, *commands: Command, then: Then | None = None) -> None:
@@ -179,6 +182,8 @@ class Receiver:
         if not chunk.more:
             self._asked = None
         parts = [part for part in chunk.parts if self._continues(part)]
+        if isinstance(chunk, TimedChunk):
+            parts = _in_own_time(parts, host.clock.time_s(ctx) - chunk.time_s)
         for part in parts:
             self._after[part.slot] = part.through
             if part.last:
@@ -316,7 +321,9 @@ class Source:
             more = not final_part.last and chunk_number < chunks_max
             newest = shards.inner.newest_revision
             oldest = shards.inner.oldest_revision
-            ctx.send(receiver, Chunk(pull.number, pull.configuration, newest, parts, more, oldest))
+            fields = (pull.number, pull.configuration, newest, parts, more, oldest)
+            clock = self._host.clock
+            ctx.send(receiver, TimedChunk(*fields, clock.time_s(ctx)) if clock.is_steady else Chunk(*fields))
             if not more:
                 return
             # Further chunks only continue the slot that did not fit this one.
@@ -371,3 +378,11 @@ def taken_of(shards: ShardMachine, asked: AskTaken) -> Message | None:
     if not owned_slots:
         return None
     return Taken(asked.configuration, compact(owned_slots))
+
+
+def _in_own_time(parts: list[SlotPart], ahead_s: float) -> list[SlotPart]:
+    """Convert the deadlines for a group whose log time is that far ahead, so that none comes early."""
+    if abs(ahead_s) <= TOLERANCE_S:
+        return parts
+    shift_ms = round(ahead_s * 1000)
+    return [replace(part, records=tuple(shifted(part.records, shift_ms))) for part in parts]

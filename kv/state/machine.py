@@ -87,6 +87,11 @@ class Machine(Protocol):
         """Log time at which the leader should propose `(b"@tick",)`. Nothing expires earlier."""
 
     @property
+    def lead_ms(self) -> int:
+        """How far log time is ahead of Unix time (`kv.log_clock`). 0 in a machine that has no dates."""
+        return 0
+
+    @property
     def references(self) -> Referenced:
         """The large objects that values, old versions and session outcomes refer to."""
 

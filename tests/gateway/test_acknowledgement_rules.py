@@ -625,6 +625,14 @@ def test_gateways_recognise_an_undated_retry_only_within_its_window(payload, kin
     assert stored_by_new_gateways(*requests) == [payload] * copies
 
 
+@pytest.mark.parametrize(("late_s", "copies"), [(0, 1), (1, 2)])
+def test_a_claim_that_outlived_a_pause_of_the_store_ends_by_its_date(late_s, copies):
+    gateway = Scripted(**SERVICE)
+    for t_s in (5.0, 5.0 + 2 * RETRY_WINDOW_S + late_s):
+        gateway.offer_and_store(undated(1, b"20", t_s))
+    assert gateway.payloads() == [b"20"] * copies
+
+
 def test_an_equal_value_after_a_restart_of_the_numbering_is_no_retry():
     firsts = {1.0: b"20", 2.0: b"20", 3.0: b"19", 4.0: b"19", 5.0: b"20"}
     requests = [[undated(1, first, t_s), undated(2, b"21", t_s)] for t_s, first in firsts.items()]

@@ -13,7 +13,7 @@ _NEEDED_LEVELS = (
     ("DELETE", "/api/v1/imports", Level.BLOCKS),
     ("POST", "/api/v1/deletions", Level.BLOCKS),
     ("POST", "/api/v1/device-tokens", Level.BLOCKS),
-    ("POST", "/api/v1/jobs", Level.ANNOUNCED),
+    ("POST", "/api/v1/jobs", Level.STEADY_TIME),
     ("GET", "/api/v1/splits", Level.BLOCKS),
     ("GET", "/api/v1/retention", Level.BLOCKS),
 )

@@ -1,65 +1,207 @@
-"""Keeps a wrong clock from deleting data early.
+"""Keeps a wrong clock from deleting observations early (docs/cluster.md, "Clocks").
 
-An observation's age is the sweeper's time now, minus the writer's time when it was stored. Either clock may
-be wrong. So a sweep asks the other gateways for their time, and uses the earliest. That protects against a
-sweeper whose clock is ahead, and a writer whose clock is still behind.
+An observation's age is the sweeper's time now, minus the writer's time when it was stored. Either may be
+wrong. So a sweep uses the earliest of the gateways' clocks, and a writer no earlier time than their median.
 
-The writer's clock may also have been corrected since. A Raspberry Pi that was off for the winter starts with
-a date in autumn, stores its broker's backlog, and then learns the time. That backlog would be months old at
-once. So when a clock jumps forward (a *step*), the gateway records the dates that it used before.
-Observations with those dates expire later by the size of the step. Further steps, forward or back, are added
-to that size until the gateway restarts.
+A *jump* is a change of the time of day that the monotonic clock has not measured. The gap between two runs is
+one too, because a wrong year at a start looks just like a long pause. A jump is *in doubt* for `DOUBT_S` of
+running time, unless the opposite jump cancels it. Meanwhile a gateway has two times, with and without the
+jump. It sweeps by the earlier one, and dates what it stores by the later one.
+
+Those dates may still turn out too early. A Raspberry Pi that was off for the winter starts with a date in
+autumn, stores its broker's backlog, and then learns the time. That backlog would be months old. So when the
+dates change (a *step*), the gateway records those that it used before. Observations with these dates expire
+later by the size of the step. A step is *open* until the gateway restarts: further steps are added to it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from math import inf
+from statistics import median_high
 
 import msgspec
 from msgspec.structs import replace
 
 from gateway.messages import ClockState, ClockStep
 from gateway.observations.times import SKEW_S_MAX
-from underlay.node import Context
+from kv.log_clock import GAP_S_MAX, RECORD_S
+from underlay.node import Context, Timer
 
+RECORD_TIME: Timer = "record-time"
+DOUBT_S = 86_400.0
 STEPS_MAX = 500
+_DOUBT_RECORD_S = 60.0
+"""Replaces `RECORD_S` during a doubt, so that short runs add up too."""
 _STEPS = b"n:clock-steps"
+_RECORD = b"n:clock"
+
+
+class _Jump(msgspec.Struct, frozen=True):
+    size_s: float
+    until_s: float
+    """The end of the doubt, on the monotonic clock."""
+
+
+class _Record(msgspec.Struct, frozen=True):
+    """A reading of both clocks, and what `ClockHistory` knew then."""
+
+    unix_s: float
+    monotonic_s: float = 0.0
+    jumps: tuple[_Jump, ...] = ()
+    set_back_s: float = 0.0
+    first_date_s: float = 0.0
+    open_step_count: int = 0
 
 
 class ClockHistory:
-    """Notices when this machine's clock is set, and keeps those steps on the gateway's disk."""
+    """Notices when this machine's clock jumps, and keeps that on the gateway's disk. `say` logs a doubt."""
 
-    def __init__(self) -> None:
-        self._before_start: list[ClockStep] = []
-        self._since_start: list[ClockStep] = []
-        self._offset_s = 0.0
-        self._steady_since_s = 0.0
+    def __init__(self, say: Callable[[str], None] = lambda news: None) -> None:
+        self._say = say
+        self._jumps: list[_Jump] = []
+        """Those in doubt, oldest first. They all have the same direction."""
+        self._closed_steps: list[ClockStep] = []
+        self._open_steps: list[ClockStep] = []
+        self._first_date_s = 0.0
+        """The first date since the last step."""
+        self._set_back_s = 0.0
+        """How far the clock was set back for longer than a doubt lasts, and not set forward again."""
+        self._said_doubt_s = 0.0
+        # Three times, each minus the monotonic clock.
+        self._unix_offset_s = 0.0
+        self._date_offset_s = 0.0
+        self._median_offset_s = -inf
 
     def on_start(self, ctx: Context) -> None:
         saved = ctx.store.get(_STEPS)
         if saved:
-            self._before_start = msgspec.msgpack.decode(saved, type=list[ClockStep])
-        self._offset_s = ctx.unix_now - ctx.now
-        self._steady_since_s = ctx.now
+            self._closed_steps = msgspec.msgpack.decode(saved, type=list[ClockStep])
+        self._unix_offset_s = self._date_offset_s = ctx.unix_now - ctx.now
+        self._first_date_s = ctx.unix_now
+
+    def resume(self, ctx: Context, last_arrival_s: float) -> None:
+        """In a service, call after `on_start` to treat the gap since the last run as a jump.
+
+        Releases up to 0.5.0 did not record their time, so their last observation's arrival stands in for it.
+        """
+        saved = ctx.store.get(_RECORD)
+        if saved:
+            record = msgspec.msgpack.decode(saved, type=_Record)
+        else:
+            record = _Record(min(last_arrival_s, ctx.unix_now))
+            # They also kept a step into the future after the clock had been corrected.
+            self._closed_steps = [
+                replace(step, step_s=min(step.step_s, ctx.unix_now - step.last_s))
+                for step in self._closed_steps
+            ]
+        shift_s = ctx.now - record.monotonic_s
+        self._jumps = [replace(jump, until_s=jump.until_s + shift_s) for jump in record.jumps]
+        self._set_back_s = record.set_back_s
+        self._unix_offset_s = record.unix_s - ctx.now
+        self._date_offset_s = self._later_offset_s
+        self._notice_jumps(ctx)
+        if self._set_back_s:  # The gap may be the correction, so it is a step as if there were no restart.
+            self._first_date_s = record.first_date_s
+            closed_count = max(0, len(self._closed_steps) - record.open_step_count)
+            self._open_steps = self._closed_steps[closed_count:]
+            del self._closed_steps[closed_count:]
+        else:  # Observations age during a pause, so a gap forward is no step.
+            self._date_offset_s = max(self._date_offset_s, self._later_offset_s)
+            self._first_date_s = ctx.now + self._date_offset_s
+        self.record_time(ctx)
+
+    def record_time(self, ctx: Context) -> None:
+        """Call when the timer `RECORD_TIME` fires."""
+        self._update(ctx)
+        self._save(ctx)
+        ctx.set_timer(RECORD_TIME, _DOUBT_RECORD_S if self._doubt_s else RECORD_S)
 
     def state(self, ctx: Context) -> ClockState:
-        """Read the clock, and record a step if there was one."""
-        unix_s = ctx.unix_now
-        step_s = unix_s - ctx.now - self._offset_s
+        """Read the clock, for a sweep."""
+        self._update(ctx)
+        # The clock may have been set again within this handler.
+        unix_s = min(ctx.unix_now, ctx.now + self._unix_offset_s + SKEW_S_MAX)
+        return ClockState(ctx.device, unix_s, self._steps(), doubt_s=max(0.0, self._doubt_s))
+
+    def on_clocks(self, ctx: Context, clocks: Sequence[ClockState]) -> None:
+        """Note the gateways' clocks. The others cannot allow for this one's error while it is down."""
+        self._median_offset_s = -inf
+        if len(clocks) > 1:
+            self._median_offset_s = median_high(clock.unix_s for clock in clocks) - ctx.now
+
+    def date_s(self, ctx: Context) -> float:
+        """The time of storing for a write that begins now."""
+        self._update(ctx)
+        return max(ctx.unix_now, ctx.unix_now - self._doubt_s, ctx.now + self._median_offset_s)
+
+    @property
+    def _doubt_s(self) -> float:
+        """The sum of the jumps in doubt, or 0 if it is small."""
+        total_s = sum(jump.size_s for jump in self._jumps)
+        return total_s if abs(total_s) > GAP_S_MAX else 0.0
+
+    @property
+    def _later_offset_s(self) -> float:
+        return max(self._unix_offset_s, self._unix_offset_s - self._doubt_s)
+
+    def _update(self, ctx: Context) -> None:
+        jumps_before = list(self._jumps)
+        self._notice_jumps(ctx)
+        step_s = self._later_offset_s - self._date_offset_s
         if abs(step_s) > SKEW_S_MAX:
-            # The recorded range covers the dates shown since the previous step, with margins.
-            first_s = self._steady_since_s + self._offset_s - SKEW_S_MAX
-            self._since_start = [replace(step, step_s=step.step_s + step_s) for step in self._since_start]
-            self._since_start.append(ClockStep(first_s=first_s, last_s=unix_s - step_s + 1, step_s=step_s))
-            del self._since_start[:-STEPS_MAX]
-            ctx.store.put(_STEPS, msgspec.msgpack.encode(self._steps()))
-            self._offset_s = unix_s - ctx.now
-            self._steady_since_s = ctx.now
-        return ClockState(ctx.device, unix_s, self._steps())
+            self._add_step(ctx, step_s)
+        if self._jumps != jumps_before:
+            self._save(ctx)
+        if self._doubt_s != self._said_doubt_s:
+            self._said_doubt_s = self._doubt_s
+            self._say(_describe(self._doubt_s))
+
+    def _notice_jumps(self, ctx: Context) -> None:
+        while self._jumps and self._jumps[0].until_s <= ctx.now:
+            believed = self._jumps.pop(0)
+            self._set_back_s += max(0.0, -believed.size_s)
+        size_s = ctx.unix_now - ctx.now - self._unix_offset_s
+        if abs(size_s) <= SKEW_S_MAX:
+            return
+        self._unix_offset_s += size_s
+        # A jump cancels those in the opposite direction, newest first. The rest is a new jump.
+        while self._jumps and self._jumps[-1].size_s * size_s < 0:
+            size_s += self._jumps.pop().size_s
+        if abs(size_s) > SKEW_S_MAX:
+            self._jumps.append(_Jump(size_s, until_s=ctx.now + DOUBT_S))
+
+    def _add_step(self, ctx: Context, step_s: float) -> None:
+        old_date_s = ctx.now + self._date_offset_s
+        new_date_s = old_date_s + step_s
+        # A step that led beyond the new date is being corrected, even if that happens after a restart.
+        corrected = [step for step in self._closed_steps if step.last_s + step.step_s > new_date_s]
+        self._closed_steps = [step for step in self._closed_steps if step not in corrected]
+        steps = [replace(step, step_s=step.step_s + step_s) for step in corrected + self._open_steps]
+        steps.append(ClockStep(first_s=self._first_date_s - SKEW_S_MAX, last_s=old_date_s + 1, step_s=step_s))
+        self._open_steps = steps[-STEPS_MAX:]
+        self._date_offset_s += step_s
+        self._first_date_s = new_date_s
+        if step_s > 0:
+            self._set_back_s = max(0.0, self._set_back_s - step_s - SKEW_S_MAX)
 
     def _steps(self) -> tuple[ClockStep, ...]:
-        return (*self._before_start, *self._since_start)[-STEPS_MAX:]
+        return (*self._closed_steps, *self._open_steps)[-STEPS_MAX:]
+
+    def _save(self, ctx: Context) -> None:
+        record = _Record(
+            unix_s=ctx.now + self._unix_offset_s,
+            monotonic_s=ctx.now,
+            jumps=tuple(self._jumps),
+            set_back_s=self._set_back_s,
+            first_date_s=self._first_date_s,
+            open_step_count=len(self._open_steps),
+        )
+        encoded_record = msgspec.msgpack.encode(record)
+        encoded_steps = msgspec.msgpack.encode(self._steps())
+        if ctx.room_bytes > len(encoded_record) + len(encoded_steps):
+            ctx.store.put(_RECORD, encoded_record)
+            ctx.store.put(_STEPS, encoded_steps)
 
 
 def cutoff_s(clocks: Sequence[ClockState], keep_s: float) -> float:
@@ -69,13 +211,24 @@ def cutoff_s(clocks: Sequence[ClockState], keep_s: float) -> float:
     >>> [cutoff_s([corrected], keep_s) for keep_s in (500, 80, 10)]
     [0.0, 20.0, 1090.0]
     """
-    earliest_now_s = min((clock.unix_s for clock in clocks), default=-inf)
-    uncorrected_s = earliest_now_s - keep_s
-    safe_s = uncorrected_s
+    earliest_now_s = min((clock.unix_s - clock.doubt_s for clock in clocks), default=-inf)
+    safe_s = earliest_now_s - keep_s
     for clock in clocks:
         for step in clock.steps:
-            on_old_clock_s = uncorrected_s - step.step_s
+            on_old_clock_s = clock.unix_s - keep_s - step.step_s
             # If some dates from before the step are still too young, the cutoff must stay before them.
             if on_old_clock_s < step.last_s:
                 safe_s = min(safe_s, max(step.first_s, on_old_clock_s))
     return safe_s
+
+
+def _describe(doubt_s: float) -> str:
+    if not doubt_s:
+        return "ages follow the clock again"
+    days = abs(doubt_s) / 86_400
+    if doubt_s < 0:
+        return f"the clock went back by {days:,.2f} days. Check the date"
+    return (
+        f"the clock jumped by {days:,.2f} days, or the service was off for that long. "
+        "Check the date: this time counts for keep_days after a day of running"
+    )

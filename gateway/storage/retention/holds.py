@@ -48,13 +48,28 @@ class LimitsState(msgspec.Struct, frozen=True):
     losses: tuple[Loss, ...] = ()
     """While they are held, what they would delete. The largest share is first."""
     waits_for_restore: bool = False
+    in_words: str = ""
+    """The limits with their units, such as `keep_days = 30 days`. Earlier releases do not send it."""
+    ambiguous: tuple[str, ...] = ()
+    """The keys that are held because of how their values are written."""
+
+    @property
+    def description(self) -> str:
+        return self.in_words or self.limits
 
     def preview(self, flags: str = "") -> str:
         """Describe held limits, and the command with these flags that confirms them."""
         losses = abridged_list(list(map(str, self.losses)), _KINDS_SHOWN) if self.losses else "nothing so far"
         reason = "held until the restore is complete" if self.waits_for_restore else "held"
         command = f"birdhouse cluster confirm {self.code} {flags}".strip()
-        return f"the limits are {reason}: {self.limits} would delete {losses}. To apply them, run: {command}"
+        text = f"the limits are {reason}: {self.description}"
+        if self.losses or not self.ambiguous:
+            text += f" would delete {losses}"
+        if self.ambiguous:
+            text += (
+                f'. Write {" and ".join(self.ambiguous)} with a clear unit, as in "6mo", "6min" or "500MB"'
+            )
+        return f"{text}. To apply them, run: {command}"
 
 
 class Confirmation(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -83,3 +98,5 @@ class LimitStatus:
     """Receives the preview of held limits, or an empty string if none are held."""
     may_be_inherited: bool = True
     """Whether an earlier release may have run with these limits. False if their file was edited since."""
+    ambiguous: tuple[str, ...] = ()
+    """The keys of the limits whose unit may be a slip (`gateway.cluster.limits.ambiguous_limits`)."""

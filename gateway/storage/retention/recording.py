@@ -7,7 +7,7 @@ holds a *manifest* (`gateway.storage.large_observations`).
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from itertools import chain
 from math import ceil
 
@@ -23,12 +23,15 @@ from underlay.node import Context
 class Recorder:
     """Builds the commands that store observations. It adds retention's records only if `enabled`."""
 
-    def __init__(self, *, enabled: bool) -> None:
+    def __init__(
+        self, *, enabled: bool, date_s: Callable[[Context], float] = lambda ctx: ctx.unix_now
+    ) -> None:
         self._enabled = enabled
+        self._date_s = date_s
 
     def stored_s(self, ctx: Context) -> int:
         """The time of storing to record for a write that begins now."""
-        return ceil(ctx.unix_now) if self._enabled else UNDATED
+        return ceil(self._date_s(ctx)) if self._enabled else UNDATED
 
     def insertion(
         self, ctx: Context, values: Mapping[bytes, bytes], claims: Sequence[ImportClaim] = ()
@@ -50,5 +53,5 @@ class Recorder:
         The announcement explains these keys to a sweep, and lets it remove them if the write never ends.
         """
         if self._enabled:
-            row = Row.of(manifest.observation.key(), manifest.encode(), ceil(ctx.unix_now))
+            row = Row.of(manifest.observation.key(), manifest.encode(), self.stored_s(ctx))
             yield (b"SET", PREFIX + row.chunk_prefix, encode_rows([row])), ROUTE_BY_KEY

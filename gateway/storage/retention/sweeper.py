@@ -57,6 +57,7 @@ class Sweeper:
         log: IngestLog,
         slack_s: float = 0.0,
         *,
+        date_s: Callable[[Context], float],
         has_blocks: bool = True,
         status: LimitStatus | None = None,
     ) -> None:
@@ -65,8 +66,9 @@ class Sweeper:
         self._has_blocks = has_blocks
         self._idle_s = max(IDLE_S, slack_s)
         self._read_clocks = read_clocks
+        self._date_s = date_s
         self._log = log
-        self.recorder = Recorder(enabled=retention.enabled)
+        self.recorder = Recorder(enabled=retention.enabled, date_s=date_s)
         self._retention = retention
         self._client = client
         self._census = Census(client.directory)
@@ -156,7 +158,7 @@ class Sweeper:
         self._asking = []
         self._has_new_data = False
         on_deleted = partial(self._log.deleted, ctx)
-        sweep = Sweep(ctx.unix_now, ctx.rng, clocks, has_blocks=self._has_blocks, on_deleted=on_deleted)
+        sweep = Sweep(self._date_s(ctx), ctx.rng, clocks, has_blocks=self._has_blocks, on_deleted=on_deleted)
         script = count_and_delete(self._census, self._retention, sweep, self._guard)
         self._run(ctx, script, partial(self._on_swept, sweep, askers))
 
@@ -182,7 +184,7 @@ class Sweeper:
         elif remaining_series is None or self._has_new_data:
             self._schedule(ctx, INTERVAL_S)
         else:
-            until_expiry_s = self._next_expiry_s(sweep, remaining_series) - ctx.unix_now
+            until_expiry_s = self._next_expiry_s(sweep, remaining_series) - self._date_s(ctx)
             self._schedule(ctx, min(self._idle_s, until_expiry_s))
 
     def _next_expiry_s(self, sweep: Sweep, all_series: list[Series]) -> float:

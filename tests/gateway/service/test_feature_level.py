@@ -113,10 +113,10 @@ def test_the_log_mentions_an_upgrade_only_if_a_host_is_old():
     said = []
     log = UpgradeLog(said.append)
     history = [
-        Levels(1, {"a": 3, "b": 0}),  # as at the first start
-        Levels(2, {"a": 3, "b": 2}),
-        Levels(2, {"a": 3, "b": 2}),
-        Levels(3, {"a": 3, "b": 3}),
+        Levels(1, {"a": NEWEST, "b": 0}),  # as at the first start
+        Levels(2, {"a": NEWEST, "b": 2}),
+        Levels(2, {"a": NEWEST, "b": 2}),
+        Levels(NEWEST, {"a": NEWEST, "b": NEWEST}),
     ]
     for levels in history:
         log.update(levels)

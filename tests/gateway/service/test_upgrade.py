@@ -31,7 +31,7 @@ from tests.waiting import PATIENCE_S, until
 
 pytestmark = [pytest.mark.integration, pytest.mark.linux]
 
-COMMITS = {"0.3.0": "9b1b428f", "0.4.0": "ff4af002"}
+COMMITS = {"0.3.0": "9b1b428f", "0.4.0": "ff4af002", "0.5.0": "655defdc"}
 PACKAGES = ("birdhouse", "edge", "gateway", "kv", "topologies", "underlay")
 REPOSITORY = Path(__file__).parents[3]
 HOSTS = "abc"
@@ -166,9 +166,9 @@ def check_that_new_features_wait(farm):
     assert not blocks_in(farm.admin)
 
 
-def check_that_old_features_go_on(farm):
-    farm.machines["a"].until("the upgrade is not complete: upgrade c (release 0.4.0)")
-    assert "upgrade c (release 0.4.0)" in farm.run_sql(exit_code=1)  # it would count gaps as readings
+def check_that_old_features_go_on(farm, release):
+    farm.machines["a"].until(f"the upgrade is not complete: upgrade c (release {release})")
+    assert f"upgrade c (release {release})" in farm.run_sql(exit_code=1)  # its jobs give other results
     until(lambda: blocks_in(farm.admin), POLL_S)
 
 
@@ -208,7 +208,7 @@ def test_hosts_are_upgraded_one_at_a_time(tmp_path, release):
             if release == "0.3.0":
                 check_that_new_features_wait(farm)
             else:
-                check_that_old_features_go_on(farm)
+                check_that_old_features_go_on(farm, release)
             farm.upgrade("c")
             until(lambda: blocks_in(farm.admin), POLL_S)
 

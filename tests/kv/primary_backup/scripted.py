@@ -63,6 +63,9 @@ class Replica(ReplicaContext):
     def readable(self, ctx, token):
         self.answered.append(token)
 
+    def time_s(self, ctx):
+        return ctx.unix_now
+
     def became_leader(self, ctx):
         self.changes_of_role.append(("leads", self.value))
 

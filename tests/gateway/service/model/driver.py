@@ -96,6 +96,11 @@ class Driver:
         client = self.cluster.clients[host or self.any_host()]
         _eventually(lambda: self._differences(client))
 
+    def check_stored(self) -> None:
+        """Like `check`, but without the latest values, which follow the gateway's clock."""
+        client = self.cluster.clients[self.any_host()]
+        _eventually(lambda: list(self.model.pending_deletions(self._checked_rows(client))))
+
     def check_job(self) -> None:
         """A job must succeed at once, and count what the HTTP API returns."""
         client = self.cluster.clients[self.any_host()]
@@ -116,11 +121,15 @@ class Driver:
     def _observations(self, client: Client) -> list[Row]:
         return [row for series in sorted(self.model.series) for row in client.observations(*series)]
 
-    def _differences(self, client: Client) -> list[str]:
+    def _checked_rows(self, client: Client) -> list[Row]:
         rows = self._observations(client) + client.dead_letters()
         violations = list(self.model.violations(rows))
         assert not violations, "\n".join(violations)
         self.model.observed(rows)
+        return rows
+
+    def _differences(self, client: Client) -> list[str]:
+        rows = self._checked_rows(client)
         problems = list(self.model.pending_deletions(rows))
         latest = client.latest_values()
         for series in sorted(self.model.series | latest.keys()):

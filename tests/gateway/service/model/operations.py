@@ -8,18 +8,20 @@ Take random choices only from `driver.rng`, and do not let their number depend o
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
 from dataclasses import replace
 
 from tests.gateway.service.model.clients import PROTOCOLS
 from tests.gateway.service.model.cluster import HOSTS
 from tests.gateway.service.model.driver import Driver
-from tests.gateway.service.model.messages import KINDS, PICTURE
+from tests.gateway.service.model.messages import DAY_S, KINDS, PICTURE
 from tests.gateway.service.model.model import KEY_BYTES_MIN, SHORT_DAYS, Row
 from tests.waiting import until
 
 MIB = 2**20
+BEHIND_S = 3 * DAY_S
+TIDE_BYTES = 400
 MQTT = ("mqtt3", "mqtt5")
 STREAM_PROTOCOLS = ("http", *MQTT)
 
@@ -224,6 +226,23 @@ def kill_all_machines_and_retry(driver: Driver) -> None:
         driver.send(message)
 
 
+@operation
+def set_clocks_wrong_and_correct_them(driver: Driver) -> None:
+    """Ahead and behind. One error begins at a restart, and the other ends at one."""
+    cluster, rng = driver.cluster, driver.rng
+    limits = driver.model.settings.keep_bytes_by_kind
+    cluster.start_all()
+    driver.configure(keep_days=1, keep_bytes_by_kind=limits | {"tide": TIDE_BYTES})
+    cluster.execute(b"SET", b"lasting", b"1", b"EX", b"%d" % DAY_S)
+    errors_s = rng.sample([730 * DAY_S, -BEHIND_S], 2)
+    victims = rng.sample([cluster.hosts, [rng.choice(cluster.hosts)]], 2)
+    for error_s, hosts, at_restart in zip(errors_s, victims, (True, False), strict=True):
+        _set_clocks(driver, hosts, error_s, restart=at_restart)
+        _set_clocks(driver, hosts, 0, restart=not at_restart)
+    assert cluster.execute(b"GET", b"lasting") == b"1"
+    driver.configure(keep_days=None, keep_bytes_by_kind=limits)
+
+
 # -- what the test runs at fixed places
 
 
@@ -277,6 +296,23 @@ def _kill_while_sending(driver: Driver) -> str:
     for message in driver.rng.sample(messages, len(messages) // 2):
         driver.send(message)
     return host
+
+
+def _set_clocks(driver: Driver, hosts: Sequence[str], error_s: int, *, restart: bool) -> None:
+    """Set the clocks. Then a lock must expire, and a sweep must delete only what exceeds a size."""
+    cluster, messages = driver.cluster, driver.messages
+    print(f"  the clocks of {hosts} are off by {error_s} s, {restart=}")
+    for host in hosts:
+        if restart:
+            cluster.kill(host)
+        cluster.set_clock(host, error_s)
+    cluster.start_all()
+    assert cluster.execute(b"SET", b"lock", b"1", b"NX", b"PX", b"200")
+    for kind in ["frost"] + ["tide"] * (TIDE_BYTES // KEY_BYTES_MIN + 1):
+        message = messages.reading(messages.number(kind), t_event=messages.past_s() - BEHIND_S)
+        driver.send(message, host=hosts[0])
+    until(lambda: cluster.execute(b"GET", b"lock") is None, 0.2)
+    driver.check_stored()
 
 
 def _exceed(driver: Driver, limit_bytes: int) -> None:

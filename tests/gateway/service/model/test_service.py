@@ -14,8 +14,10 @@ from tests.gateway.service.model.operations import (
     OPERATIONS,
     back_up_and_merge,
     crash_while_packing,
+    expire_a_kind_and_lift_all_limits,
     send_invalid_input,
     send_readings,
+    set_clocks_wrong_and_correct_them,
 )
 from tests.gateway.service.packing import blocks_in, loose_keys
 from tests.waiting import until
@@ -32,6 +34,20 @@ def test_a_cluster_keeps_what_it_acknowledged(seed, tmp_path):
 @pytest.mark.parametrize("packing", ["off", "on"])
 def test_it_does_so_with_packing_off_or_on_from_the_start(seed, tmp_path, packing):
     run_operations(seed, tmp_path, packing)
+
+
+@pytest.mark.sweep(1, cost=100)
+def test_one_machine_does_so_under_wrong_clocks(seed, tmp_path):
+    with closing(Cluster(tmp_path / "cluster", pack=False, hosts=HOSTS[:1])) as cluster:
+        cluster.start_all()
+        driver = Driver(cluster, Random(seed))
+        for operation in (
+            send_readings,
+            set_clocks_wrong_and_correct_them,
+            expire_a_kind_and_lift_all_limits,
+        ):
+            operation(driver)
+            driver.check()
 
 
 def run_operations(seed, tmp_path, packing):

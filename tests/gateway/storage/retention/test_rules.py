@@ -17,7 +17,7 @@ from gateway.storage.import_records.readings import AskBudgets
 from gateway.storage.large_observations import Manifest
 from gateway.storage.retention import ledger
 from gateway.storage.retention.census import ABANDONED_S, REBUILD_INTERVAL_S
-from gateway.storage.retention.clocks import ClockHistory, cutoff_s
+from gateway.storage.retention.clocks import DOUBT_S, ClockHistory, cutoff_s
 from gateway.storage.retention.limits import Budget, KindLimits, Retention
 from gateway.storage.retention.pages import Page, Row, decode_rows, series_of
 from gateway.storage.retention.rebuilding import Rebuilder, window_end
@@ -262,8 +262,10 @@ def test_a_step_protects_only_the_dates_since_the_start():
     started_s = ctx.unix_now
     ctx.now += 1000
     ctx.clock_step_s += 100 * DAY_S
+    history.state(ctx)
+    ctx.now += DOUBT_S
     clocks = [history.state(ctx)]
-    assert [cutoff_s(clocks, keep_s) - started_s for keep_s in (DAY_S, 400, 0)] == [-60, 600, 1000]
+    assert [cutoff_s(clocks, DOUBT_S + keep_s) - started_s for keep_s in (DAY_S, 400, 0)] == [-60, 600, 1000]
 
 
 @pytest.mark.parametrize(

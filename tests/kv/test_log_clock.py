@@ -1,0 +1,166 @@
+"""A service's keys keep their time to live under wrong clocks."""
+
+from random import Random
+
+import pytest
+
+from kv.features import Features, Level
+from kv.log_clock import POLL_S
+from kv.messages import Submit
+from kv.operations import Operation
+from kv.server import Server
+from kv.slots import SLOTS
+from kv.tiers import tier
+from tests.kv.sharding.service import Service, keys_in
+from tests.kv.simulated_tier import HOSTS, ask, running
+from underlay.faults import Crash, Restart, SkewClock
+
+YEAR_S = 365 * 86_400
+START_S = 10 * YEAR_S
+LIFE_S = 100_000
+SHAPES = [("paxos", 1), ("paxos", 3), ("primary-backup", 3)]
+
+
+@pytest.fixture(autouse=True)
+def as_service(monkeypatch):
+    monkeypatch.setattr(Server, "is_service", True)
+
+
+class Store:
+    """A group with the key `long`, which lives for `LIFE_S`."""
+
+    def __init__(self, kind, host_count):
+        self.hosts = HOSTS[:host_count]
+        made = tier(kind, self.hosts, replicas=host_count)
+        (self.replicas,) = made.groups.values()
+        self.world = running(made)
+        self.set_clocks(self.hosts, 0, restart=True)
+        self.deadline_s = self.world.now + LIFE_S
+        self.do("SET long 1 EX", LIFE_S)
+
+    @property
+    def leader(self):
+        (address,) = (replica for replica in self.replicas if self.world.node(replica).replication.leading)
+        return address
+
+    def run(self, for_s):
+        self.world.run_until(self.world.now + for_s)
+
+    def set_clocks(self, hosts, error_s, restart):
+        for host in hosts:
+            self.world.apply(SkewClock(host, offset_s=START_S + error_s))
+        if restart:
+            self.restart(hosts)
+
+    def restart(self, hosts, pause_s=5):
+        for verb, wait_s in ((Crash, pause_s), (Restart, 8)):
+            for host in hosts:
+                self.world.apply(verb(host))
+            self.run(wait_s)
+
+    def do(self, *words):
+        """It takes a second."""
+        command = tuple(" ".join(map(str, words)).encode().split())
+        (outcome,) = ask(self.world, self.leader, Submit(1, (Operation(command),))).outcomes
+        return outcome.failure or outcome.value
+
+    def lateness_s(self):
+        return round(self.world.now + self.do("TTL long") - self.deadline_s)
+
+    def assert_locks_expire(self):
+        assert [self.do("SET lock 1 NX PX 1500"), self.do("GET lock"), self.do("GET lock")] == [
+            "OK",
+            b"1",
+            None,
+        ]
+
+    def assert_dates_are_right(self):
+        date_s = round(START_S + self.world.now) + 100
+        self.do("SET dated 1 EXAT", date_s)
+        assert (self.do("TTL dated"), self.do("EXPIRETIME dated")) == (99, date_s)
+        self.do("EXPIREAT dated", date_s + 1)
+        exported = {key: date_ms for _, key, _, date_ms in self.world.node(self.leader).machine.export()}
+        assert exported[b"dated"] == (date_s + 1) * 1000
+
+
+@pytest.mark.parametrize("shape", SHAPES, ids=str)
+@pytest.mark.sweep(3)
+def test_no_key_expires_early_and_expiry_never_stops(shape, seed):
+    rng, store = Random(seed), Store(*shape)
+    for restart_count in range(1, 7):
+        hosts = rng.sample(store.hosts, rng.randint(1, len(store.hosts)))
+        store.set_clocks(hosts, rng.choice([-YEAR_S, 0, YEAR_S]), restart=rng.random() < 0.5)
+        store.assert_locks_expire()
+        assert 0 <= store.lateness_s() <= 15 * restart_count
+    store.set_clocks(store.hosts, 0, restart=False)
+    store.run(POLL_S + 1)
+    store.assert_dates_are_right()
+    machines = [store.world.node(member).machine for member in store.world.node(store.leader).members()]
+    assert len({tuple(filter(None, machine.contents())) for machine in machines}) == 1
+
+
+@pytest.mark.parametrize("error_s", [-YEAR_S, -600, 600, YEAR_S])
+@pytest.mark.parametrize("host", HOSTS[:3])
+def test_one_wrong_host_of_three_changes_nothing(host, error_s):
+    store = Store("paxos", 3)
+    store.set_clocks([host], error_s, restart=False)
+    for _ in range(2):
+        assert store.lateness_s() == 0
+        store.assert_dates_are_right()
+        store.restart(store.hosts)
+
+
+@pytest.mark.parametrize("shape", SHAPES, ids=str)
+@pytest.mark.parametrize(("pause_s", "counts"), [(3000, True), (4000, False)])
+def test_only_a_short_pause_counts(shape, pause_s, counts):
+    store = Store(*shape)
+    store.restart(store.hosts, pause_s)
+    assert (store.lateness_s() == 0) == counts
+    store.assert_dates_are_right()
+
+
+def test_a_leader_that_has_not_learned_the_level_does_not_count_an_earlier_pause(monkeypatch):
+    store = Store("paxos", 1)
+    store.set_clocks(store.hosts, YEAR_S, restart=True)
+    monkeypatch.setattr(Features, "level", Level.FIRST)
+    assert store.do("TTL long") > 0
+
+
+def test_idle_time_is_no_pause():
+    store = Store("paxos", 1)
+    store.run(4000)
+    store.restart(store.hosts)
+    assert store.lateness_s() == 0
+
+
+@pytest.mark.parametrize("shape", SHAPES, ids=str)
+def test_a_store_that_was_left_ahead_recovers_when_the_upgrade_is_complete(shape, monkeypatch):
+    monkeypatch.setattr(Features, "level", Level.ANNOUNCED)
+    store = Store(*shape)
+    for error_s in (YEAR_S, 0):
+        store.set_clocks(store.hosts, error_s, restart=False)
+        store.do("SET stuck 1 EX 2")
+    store.run(5)
+    assert (store.do("GET stuck"), store.world.node(store.leader).machine.lead_ms) == (b"1", 0)
+    monkeypatch.setattr(Features, "level", Level.STEADY_TIME)
+    assert [store.do("GET stuck") for _ in range(4)][-1] is None
+    store.assert_locks_expire()
+    store.assert_dates_are_right()
+
+
+@pytest.mark.parametrize("ahead", ["g1", "g2"])
+def test_a_key_keeps_its_time_to_live_in_a_group_with_another_log_time(ahead):
+    groups = {"g1": ["s1", "s2"], "g2": ["s3", "s4"]}
+    service = Service(groups=groups, joined=["g1"], controllers=["c1", "c2"])
+    for host in groups[ahead]:
+        service.world.apply(SkewClock(host, offset_s=YEAR_S))
+    service.settle(1)
+    keys = [*keys_in(0, 99, 1), *keys_in(SLOTS - 100, SLOTS - 1, 1)]
+    service.do(*((b"SET", key, b"1", b"EX", b"1000") for key in keys))
+    deadline_s = service.world.now + 1000
+    service.do((b"BH.JOIN", b"g2", b"s3/g2", b"s4/g2"))
+    service.settle(2)
+    assert [group for group in groups if service.leader(group).replication.log_time_s > YEAR_S] == [ahead]
+    for key in keys:
+        (left_ms,) = service.do((b"PTTL", key))
+        assert round(service.world.now + left_ms / 1000 - deadline_s) == 0
