@@ -118,6 +118,7 @@ class Context(Protocol):
         """Reset the stream to `peer`, if any. Undelivered messages are lost; the next send reconnects.
 
         Use it to skip TCP's backoff when a peer is reachable again. This node gets no `on_peer_down`.
+        `birdhouse serve` keeps a stream on which TCP is not backing off, because TLS makes a new one costly.
         """
 
     def give_up(self, peer: Address) -> None:

@@ -27,7 +27,7 @@ from kv.operations import Command, Outcome
 from kv.transactions import Transaction, split
 from underlay.errors import InputError
 from underlay.errors import StoreFailed as StoreFailed  # noqa: PLC0414
-from underlay.hosting.mutual_tls import MutualTls
+from underlay.hosting.mutual_tls import MutualTls, is_worth_keeping
 from underlay.hosting.streams import Hello, framed
 from underlay.messages import MalformedMessage, Message, Protocol
 from underlay.node import Address, Timer
@@ -268,8 +268,9 @@ class _LoopContext:
         connection.send(_PROTOCOL.encode(message))
 
     def give_up(self, peer: Address) -> None:
-        connection = self._connections.pop(peer, None)
-        if connection is not None:
+        connection = self._connections.get(peer)
+        if connection is not None and not connection.is_worth_keeping:
+            del self._connections[peer]
             connection.close()
 
     def set_timer(self, key: Timer, delay_s: float) -> None:
@@ -305,7 +306,7 @@ class _LoopContext:
             handle.cancel()
         self._timers.clear()
         for peer in list(self._connections):
-            self.give_up(peer)
+            self._connections.pop(peer).close()
 
     def _fire(self, key: Timer) -> None:
         del self._timers[key]
@@ -322,6 +323,10 @@ class _Connection(asyncio.Protocol):
         self._opening: asyncio.Task[None] | None = None
         self._waiting = bytearray(framed(msgspec.msgpack.encode(Hello(""))))
         self._received = bytearray()
+
+    @property
+    def is_worth_keeping(self) -> bool:
+        return is_worth_keeping(self._transport)
 
     def open(self, where: tuple[str, int] | None) -> None:
         self._opening = asyncio.get_running_loop().create_task(self._open(where))

@@ -16,6 +16,7 @@ import ssl
 from collections.abc import Callable, Mapping
 from typing import Any, cast
 
+from underlay.kernel.sockets import is_delivering
 from underlay.node import Address, device_of
 from underlay.security.tls import ADMIN, Identity, common_name
 
@@ -79,6 +80,20 @@ class MutualTls:
             return None if name in self._members else _not_a_member(name)
 
         return _Layer(inner, self._server, check, on_refused)
+
+
+def is_worth_keeping(transport: asyncio.Transport | None) -> bool:
+    """Whether a connection to a silent peer should stay open: it uses TLS, and TCP still delivers.
+
+    Protocols reset a silent stream to skip TCP's backoff after a partition. But a peer that is short of CPU
+    is silent too. A reset discards its late answer, and the next handshake costs it far more than a request.
+    It then misses more timeouts, until it does nothing but handshakes.
+
+    A plain connection is cheap to replace, and an emulation must reset it as the simulation does.
+    """
+    if not isinstance(transport, _Layer) or transport.is_closing():
+        return False
+    return is_delivering(transport.get_extra_info("socket"))
 
 
 def _not_a_member(name: str) -> str:

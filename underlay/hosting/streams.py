@@ -26,7 +26,7 @@ import msgspec
 
 from underlay.hosting import descriptors
 from underlay.hosting.membership import Membership
-from underlay.hosting.mutual_tls import PEER_NAME, MutualTls, OnRefused
+from underlay.hosting.mutual_tls import PEER_NAME, MutualTls, OnRefused, is_worth_keeping
 from underlay.kernel.dilation import real_s
 from underlay.kernel.sockets import detect_dead_peer
 from underlay.messages import FRAME_BYTES_MAX
@@ -145,9 +145,10 @@ class Streams:
         self._unflushed.clear()
 
     def reset_stream(self, peer: Address) -> None:
-        """Reset the connection to `peer`, if there is one; `on_down` is not called for it."""
-        connection = self._live.pop(peer, None)
-        if connection is not None:
+        """Reset the connection to `peer`, unless it `is_worth_keeping`; `on_down` is not called for it."""
+        connection = self._live.get(peer)
+        if connection is not None and not connection.is_worth_keeping:
+            del self._live[peer]
             connection.peer = None
             connection.reset()
 
@@ -284,6 +285,10 @@ class _Connection(asyncio.Protocol):
         """The name in the peer's certificate."""
         assert self._transport is not None
         return str(self._transport.get_extra_info(PEER_NAME))
+
+    @property
+    def is_worth_keeping(self) -> bool:
+        return is_worth_keeping(self._transport)
 
     def send(self, data: bytes) -> bool:
         """Queue a frame, and return whether it is the first since the last `flush`."""

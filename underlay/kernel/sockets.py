@@ -13,6 +13,9 @@ _PACKET_BYTES_MAX = 1 << 20
 _LENGTH_BYTES = 4
 _TCP_KEEPALIVE = 0x10
 """macOS's name for `TCP_KEEPIDLE`."""
+_TCP_ESTABLISHED = 1
+_TCP_INFO_BYTES = 5
+"""The first fields of Linux's `struct tcp_info`, which have one byte each."""
 
 
 def packet_pair() -> tuple[socket.socket, socket.socket]:
@@ -57,6 +60,19 @@ def detect_dead_peer(tcp: socket.socket, *, idle_s: int, pause_s: int, unacknowl
         tcp.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, unacknowledged_ms)
     else:
         tcp.setsockopt(socket.IPPROTO_TCP, _TCP_KEEPALIVE, idle_s)
+
+
+def is_delivering(tcp: socket.socket) -> bool:
+    """Whether the connection is established and TCP is not backing off. Only Linux can confirm that.
+
+    The peer's kernel acknowledges data even if its process is slow. TCP backs off when the peer's machine is
+    unreachable, or when its receive buffer stays full.
+    """
+    if not LINUX:
+        return False
+    info = tcp.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO_BYTES)
+    state, _, retransmits, unanswered_probes, backoff = info
+    return state == _TCP_ESTABLISHED and not (retransmits or unanswered_probes or backoff)
 
 
 def require_loopback(addresses: Iterable[str]) -> None:

@@ -18,8 +18,10 @@ from tests.ports import free_port
 from tests.underlay.hosting.device_bench import HERE, Bench, Scripted, Sentence, Word
 from tests.underlay.security.authorities import issued
 from underlay.errors import InputError
+from underlay.hosting import mutual_tls
 from underlay.hosting.loopback import LocalDevices, Site
 from underlay.hosting.streams import Hello, framed
+from underlay.kernel.sockets import is_delivering
 from underlay.plan import DevicePlan, NodePlan
 from underlay.security.tls import ADMIN, client_context
 
@@ -39,6 +41,9 @@ class Device(Bench):
     def send(self, peer, *messages):
         for message in messages:
             self.driver.call("n", self.driver.nodes["n"].send, peer, message)
+
+    def reset_stream(self, peer):
+        self.driver.call("n", self.driver.nodes["n"].reset_stream, peer)
 
 
 @pytest.fixture
@@ -112,6 +117,77 @@ def test_datagrams_reconnect_and_report_no_peer_as_down(pair):
     b.loop.run_until_complete(b.driver.nodes["n"].open())
     run(a, b, until=lambda: a.send("b/n", Word("new")) or ("a/n", Word("new")) in b.node.happened)
     assert not a.node.happened
+
+
+@pytest.mark.linux
+def test_a_reset_keeps_the_stream_to_a_slow_peer(pair):
+    a, b = pair()
+    a.send("b/n", Sentence("open"))
+    run(a, b, until=lambda: b.node.happened)
+    a.send("b/n", Sentence("request"))
+    a.reset_stream("b/n")
+    a.send("b/n", Sentence("retry"))
+    run(a, b, until=lambda: ("a/n", Sentence("retry")) in b.node.happened)
+    assert b.node.happened == [("a/n", Sentence(text)) for text in ("open", "request", "retry")]
+
+
+def test_a_reset_replaces_a_stream_on_which_tcp_backs_off(pair, monkeypatch):
+    a, b = pair()
+    a.send("b/n", Sentence("open"))
+    run(a, b, until=lambda: b.node.happened)
+    monkeypatch.setattr(mutual_tls, "is_delivering", lambda _: False)
+    a.reset_stream("b/n")
+    a.send("b/n", Sentence("retry"))
+    run(a, b, until=lambda: len(b.node.happened) == 3)
+    assert set(b.node.happened[1:]) == {("down", "a/n"), ("a/n", Sentence("retry"))}
+    assert not a.node.happened
+
+
+@pytest.mark.linux
+def test_tcp_delivers_to_a_stalled_process_until_its_buffer_is_full():
+    with socket.create_server((HERE, 0)) as stalled, socket.socket() as tcp:
+        stalled.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+        assert not is_delivering(tcp)
+        tcp.connect(stalled.getsockname())
+        tcp.send(b"request")
+        assert is_delivering(tcp)
+        tcp.setblocking(False)
+        tcp.send(bytes(1_000_000))
+        waiting.until(lambda: not is_delivering(tcp))
+
+
+@pytest.mark.linux
+@pytest.mark.parametrize(("secure", "connections"), [(True, 1), (False, 3)], ids=["TLS", "plain"])
+def test_a_client_reconnects_to_a_slow_replica_only_without_tls(tmp_path, monkeypatch, secure, connections):
+    monkeypatch.setattr(mutual_tls, "HANDSHAKE_TIMEOUT_S", 3600)
+    readers = []
+
+    async def scenario(stack):
+        reached = asyncio.Event()
+
+        async def stay_silent(reader, writer):
+            stack.callback(writer.close)
+            await reader.read(1)
+            readers.append(reader)
+            reached.set()
+
+        def locate(_):
+            reached.clear()
+            return server.sockets[0].getsockname()
+
+        server = stack.enter_context(closing(await asyncio.start_server(stay_silent, HERE, 0)))
+        identity = issued(tmp_path, ADMIN) if secure else None
+        async with Store(Static(["a/n"]), locate, RetryPolicy(try_s=0.001), identity=identity) as store:
+            for _ in range(3):
+                assert await store.status("a/n") is None
+                await reached.wait()
+                store._context.give_up("a/n")
+        for reader in readers:  # Closing the client ends a kept connection too.
+            await reader.read()
+
+    with asyncio.Runner() as runner, ExitStack() as stack:
+        runner.run(asyncio.wait_for(scenario(stack), 30))
+    assert len(readers) == connections
 
 
 @pytest.mark.parametrize("dials", [True, False], ids=["it dials", "it is dialled"])
