@@ -5,7 +5,7 @@ Start with `serving`, which checks everything and then runs the `supervisor`.
 One machine:
 
 - Which nodes run on it? `plan`, from `gateway.cluster` and its `options`. Where do they listen? `ports`.
-- Which changed files take effect? `reloading`.
+- Which changed files take effect? `reloading`. When is it ready? `readiness`.
 - What does it print and report? `announcement`, `log_relay` and `reporting`.
 
 Administration:

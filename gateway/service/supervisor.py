@@ -19,18 +19,17 @@ from gateway.cluster.limits import misspelled_kinds
 from gateway.cluster.stamp import STAMP, read_levels
 from gateway.delivery.routing.config import Routing
 from gateway.host_report import HostReport
-from gateway.service.announcement import announcement, waiting_for
+from gateway.service.announcement import announcement
 from gateway.service.feature_level import UpgradeLog
 from gateway.service.log_relay import LogRelay
 from gateway.service.options import Options
 from gateway.service.plan import all_endpoints, saved_levels, site_of
 from gateway.service.ports import check_free, client_endpoints
+from gateway.service.readiness import Readiness
 from gateway.service.reloading import HOST_CERTIFICATE, Settings, SettingsReader
 from gateway.service.reporting import ReportBoard
-from kv.service.diagnosis import disk_reports
-from kv.service.serving import FOLLOW_S, READY_S, has_rejoined, wait_for_status
+from kv.service.serving import FOLLOW_S, has_rejoined, wait_for_status
 from kv.service.status import StoreStatus
-from kv.slots import SLOTS
 from underlay.errors import InputError, RunFailed
 from underlay.hosting.logs import last_lines
 from underlay.hosting.loopback import Ended, Site
@@ -71,7 +70,7 @@ class MachineSupervisor(Supervisor[_Config]):
         self._options = options
         self._ready = ready
         self._was_ready = False
-        self._explain_at_s = monotonic() + READY_S
+        self._readiness = Readiness(self._gateway_problem, self._status, self.say)
         self._relays: dict[str, LogRelay] = {}
         self._reload_s = monotonic() + RECHECK_S
         self._reload_s_max = inf
@@ -84,8 +83,9 @@ class MachineSupervisor(Supervisor[_Config]):
             self.say(f"{host} restarts with an empty store")
             self.restart(host, partial(self._machine.discard, host))
         self._follow_levels()
-        if not self._was_ready:
-            self._check_readiness()
+        if not self._was_ready and self._readiness.check():
+            self._was_ready = True
+            self._ready(self._urls())
 
     def wanted(self) -> Mapping[str, _Config]:
         return self._wanted
@@ -196,20 +196,6 @@ class MachineSupervisor(Supervisor[_Config]):
         site = site_of(machine, settings.options, self._board, self._levels)
         self._board.post(_report(settings, site))
         return site
-
-    def _check_readiness(self) -> None:
-        store_status = self._status(lambda _: True, within_s=0.0)
-        if store_status is None:
-            return
-        problem = waiting_for(store_status) if store_status.slots < SLOTS else self._gateway_problem()
-        if not problem:
-            self._was_ready = True
-            self.say("\n".join((*disk_reports(store_status.replicas), "ready; Ctrl-C stops it")))
-            self._ready(self._urls())
-        elif self._explain_at_s < monotonic():
-            # The reason is shown only once.
-            self._explain_at_s = inf
-            self.say("\n".join((*disk_reports(store_status.replicas), f"not ready yet: {problem}")))
 
     def _gateway_problem(self) -> str:
         try:
