@@ -119,7 +119,7 @@ def _reads(code: CodeType, variables: dict[str, Any]) -> Iterator[str]:
     """Expressions for the attributes, fields and strings that the code uses. `record[name]` is a variable.
 
     >>> list(_reads((lambda r: r.fields["tag"] * sys.maxsize + r.value).__code__, {}))
-    ["record['r'].fields['tag']", "'tag'", "record['r'].value"]
+    ["record[b'r'].fields['tag']", "'tag'", "record[b'r'].value"]
     """
     chain = ""  # attributes of a local variable, such as `record.fields.get`
     steps = [step for step in dis.get_instructions(code) if step.offset not in log_offsets(code)]
@@ -149,7 +149,8 @@ def _reads(code: CodeType, variables: dict[str, Any]) -> Iterator[str]:
         chain = "record" if may_be_record else ""
         if may_be_record and ("LOAD_FAST" in step.opname or step.opname == "LOAD_DEREF"):
             variable = value[-1] if isinstance(value, tuple) else value  # one instruction may name two
-            chain += f"[{str(variable).lstrip('.')!r}]"
+            # As bytes, because `usage` takes any string for a possible name of a column or device.
+            chain += f"[{str(variable).lstrip('.').encode()!r}]"
 
 
 def _next_around(steps: list[dis.Instruction], index: int) -> dis.Instruction | None:
