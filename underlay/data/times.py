@@ -19,6 +19,7 @@ from underlay.errors import suggestion
 
 OFFSET = re.compile(r"(?:UTC|GMT)?([-+])([01]?\d)(?::?([0-5]\d))?")
 
+_DATE_WITH_OFFSET = re.compile(r"(?P<date>\d{4}-\d\d-\d\d|\d{8})(?P<offset>Z|[-+]\d\d(?::?\d\d)?)")
 _YEAR = r"(?:19[7-9]\d|20\d\d)"
 _MONTH = r"(?:0[1-9]|1[0-2])"
 _DAY = r"(?:0[1-9]|[12]\d|3[01])"
@@ -134,7 +135,7 @@ def _seconds(text: str, zone: tzinfo, *, offers_seconds: bool = True) -> float:
     if moment:
         return moment.replace(tzinfo=zone).timestamp()
     if not _is_number(text):
-        return parse_iso(text, zone).timestamp()
+        return parse_iso(_with_midnight(text, signs="-"), zone).timestamp()
     digits = text.strip()
     as_seconds = f"{digits}0" if "." in digits else f"{digits}.0"
     alternative = f", or {as_seconds} for Unix seconds" if offers_seconds else ""
@@ -183,14 +184,28 @@ def _means_for_ever(time_s: float) -> bool:
 def parse_iso(text: str, zone: tzinfo | None = None) -> datetime:
     """Parse a date or a time. One without an offset gets `zone`. Raises ValueError.
 
+    `2025-05-14+02:00` is midnight at that offset. A hyphen in that place begins the time of day, as some
+    loggers write it. Only in a bound is it the sign of an offset.
+
     >>> parse_iso("1970-01-02", UTC).timestamp(), parse_iso("1970-01-01T02:00+01:00", UTC).timestamp()
     (86400.0, 3600.0)
     """
     try:
-        moment = datetime.fromisoformat(text)
+        moment = datetime.fromisoformat(_with_midnight(text, signs="+Z"))
     except ValueError:
         hint = "use Unix seconds or ISO 8601, such as 2024-05-01T12:00:00Z"
         raise ValueError(f"{text[:40]!r} is not a time: {hint}") from None
     if moment.tzinfo or zone is None:
         return moment
     return moment.replace(tzinfo=zone)
+
+
+def _with_midnight(text: str, signs: str) -> str:
+    """Insert the time between a date and an offset that begins with one of `signs`.
+
+    `fromisoformat` takes any character after the date for the `T`, and so the offset for the time of day.
+    """
+    parts = _DATE_WITH_OFFSET.fullmatch(text)
+    if parts is None or parts["offset"][0] not in signs:
+        return text
+    return f"{parts['date']}T00:00{parts['offset']}"

@@ -5,7 +5,7 @@ from math import inf, nan
 
 import pytest
 
-from underlay.data.times import parse_bound, parse_deletion_bound
+from underlay.data.times import parse_bound, parse_deletion_bound, parse_iso
 
 NOON_S = datetime(2020, 1, 1, 12, tzinfo=UTC).timestamp()
 NOW_S = datetime(2026, 6, 1, tzinfo=UTC).timestamp()
@@ -73,3 +73,18 @@ def test_a_job_may_run_for_ever(text):
 @pytest.mark.parametrize("text", ["120", "86400", "604800", "31536000", "2000000000", "202001.0"])
 def test_a_job_takes_other_numbers_as_seconds(text):
     assert parse_bound("since", text) == float(text)
+
+
+@pytest.mark.parametrize("date", ["2020-01-01", "20200101"])
+@pytest.mark.parametrize(
+    ("offset", "hours"), [("+02:00", 2), ("+0530", 5.5), ("+02", 2), ("-05:00", -5), ("Z", 0)]
+)
+def test_a_date_with_an_offset_is_midnight_at_that_offset(date, offset, hours):
+    midnight_s = NOON_S - (12 + hours) * 3600
+    assert parse_deletion_bound("until", date + offset, NOW_S) == midnight_s
+    assert parse_bound("until", date + offset, zone="Asia/Tokyo") == midnight_s
+
+
+def test_in_data_a_plus_begins_an_offset_and_a_hyphen_the_time_of_day():
+    assert parse_iso("2020-01-01+02:00").isoformat() == "2020-01-01T00:00:00+02:00"
+    assert parse_iso("2020-01-01-02:00").isoformat() == "2020-01-01T02:00:00"
