@@ -37,7 +37,7 @@ def task_diagnostics(result: Result) -> Iterator[Diagnostic]:
         else:
             yield rules.SUSPECT_SERIES(problem)
     for what, tally in result.facts.incidents.items():
-        yield _about_incidents(what, tally)
+        yield _about_incidents(what, tally, result.timezone)
     for problem, total in result.facts.misuses.items():
         yield rules.JOB_MISUSE(f"the job has a likely bug: {problem} ({counted(total, 'time')})")
     for reason, total in result.facts.slow_reads.items():
@@ -54,12 +54,12 @@ def task_diagnostics(result: Result) -> Iterator[Diagnostic]:
         yield from _about_units(result.facts.units)
 
 
-def _about_incidents(what: str, tally: Tally) -> Diagnostic:
+def _about_incidents(what: str, tally: Tally, timezone: str) -> Diagnostic:
     rule, noun, message = _INCIDENTS[what]
     cases = []
     for time_s, series, detail in tally.first:
         try:
-            time = iso_time(datetime.fromtimestamp(time_s, UTC))
+            time = iso_time(datetime.fromtimestamp(time_s, UTC), timezone)
         except (ValueError, OverflowError, OSError):  # beyond the calendar
             time = f"t_event {time_s:g}"
         cases.append(f"{series} at {time} ({detail})".lstrip())

@@ -194,7 +194,7 @@ class _Column:
         try:
             return decimal_sign(fractions, self._layout.separator)
         except InputError as error:
-            self._warn(rules.AMBIGUOUS_NUMBER, f"stays text: {error}")
+            self._warn(rules.AMBIGUOUS_NUMBER, _stays_text(error))
             return None
 
     def _is_plain(self, decimals: str) -> str:
@@ -223,7 +223,7 @@ class _Column:
         try:
             layout = time_layout(self._layout, self._options, self._at, sample, days)
         except InputError as error:
-            self._warn(rules.AMBIGUOUS_TIME, f"stays text: {error}")
+            self._warn(rules.AMBIGUOUS_TIME, _stays_text(error))
             return None
         if not layout:
             return None
@@ -241,3 +241,9 @@ class _Column:
         if is_date:
             return f"epoch_ms(({time_s} * 1000)::BIGINT)::DATE"
         return f"to_timestamp({time_s})"
+
+
+def _stays_text(error: InputError) -> str:
+    """Give the flags that settle a question. An ambiguity's own text has Python's arguments instead."""
+    hint = f" ({error.hint})" if error.hint else ""
+    return f"stays text: {error.problem}{hint}"

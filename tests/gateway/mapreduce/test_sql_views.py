@@ -109,6 +109,7 @@ def test_unclear_dates_and_numbers_stay_text():
         [("03/04/2024", "1,234")],
         ["ambiguous-time", "ambiguous-number"],
     )
+    assert any("--time-format dmy or --time-format mdy" in str(found) for found in outcome.diagnostics)
 
 
 def test_errors_and_counts_of_readings_point_to_source():

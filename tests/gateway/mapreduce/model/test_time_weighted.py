@@ -297,6 +297,13 @@ def test_any_splits_and_order_give_the_exact_result(seed, tmp_path, monkeypatch)
     assert (split.data, split.facts.incidents) == (whole.data, whole.facts.incidents)
 
 
+def test_a_partial_window_is_named_in_the_zone_of_the_rows(tmp_path):
+    path = written(tmp_path, [("a", MIDNIGHT_S, 0), ("a", MIDNIGHT_S + 18 * HOUR_S, 100)])
+    source = ready_made("resample", {"how": "integral", "window": "1d", "timezone": "Europe/Brussels"})
+    (note,) = task_diagnostics(run_local(source, [path]))
+    assert "2025-01-10T00:00:00+01:00" in note.message
+
+
 def test_a_job_over_the_store_reads_the_value_from_before_since(tmp_path):
     stored, scene = observations(1, devices=2), Scene()
     scene.store(stored)
