@@ -5,7 +5,8 @@ expire every key, and then nothing for a year. Its leader continues from the las
 instead (docs/cluster.md, "Clocks").
 
 Nobody has measured the gap between that entry and the election. So a new leader asks the members for their
-time of day before it accepts writes. The gap counts as far as a majority confirms it, unless it is long.
+time of day before it accepts writes. The gap counts as far as a majority confirms it. If it is long, the
+machine can undo its effect for a while (`kv.machine.dates`).
 
 Any other difference only changes the *lead*, by which log time is ahead of the date. The lead is replicated,
 and converts the dates in commands such as EXPIREAT, and in backups. For example, a key has 60 s left when the
@@ -18,6 +19,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from kv.features import Level
+from kv.operations import Outcome
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer
 
@@ -26,6 +28,8 @@ if TYPE_CHECKING:
 
 GAP_S_MAX = 3600.0
 """The longest time that a service believes to have passed without having measured it."""
+DOUBT_S = 86_400.0
+"""The running time after which it believes a longer one."""
 RECORD_S = 600.0
 """How often an idle service records its time, so that idleness does not look like a long gap."""
 TOLERANCE_S = 0.5
@@ -60,6 +64,8 @@ class LogClock:
         """Log time minus monotonic time. None until the gap before this term is decided."""
         self._lead_ms = 0
         """The machine's lead, once all proposals have executed."""
+        self._is_guarded = False
+        """Whether the machine is known to watch for long gaps."""
         self._asked_s: float | None = None
         """When the running poll began."""
         self._own_offset_s = 0.0
@@ -116,6 +122,8 @@ class LogClock:
         self._conclude_if_clear(ctx)
 
     def _poll(self, ctx: Context) -> None:
+        if self._offset_s is None:
+            self._lead_ms = self._server.machine.lead_ms
         self._asked_s = ctx.now
         self._own_offset_s = ctx.unix_now - ctx.now
         self._offsets_s = {ctx.address: self._own_offset_s}
@@ -134,6 +142,9 @@ class LogClock:
 
     def _conclude(self, ctx: Context) -> None:
         server = self._server
+        if self._offset_s is None and self._must_guard(ctx):
+            server.order(ctx, (b"@LEAD", b"%d" % server.machine.lead_ms), then=self._on_guarded)
+            return
         self._asked_s = None
         ctx.set_timer(POLL, POLL_S)
         if self._offset_s is None:
@@ -147,14 +158,25 @@ class LogClock:
         if idle_s > RECORD_S and server.machine.wakes_at_s is not None:
             server.order(ctx, (b"@tick",))
 
+    def _must_guard(self, ctx: Context) -> bool:
+        """The machine watches for long gaps from its first `@LEAD` on, so one must precede such a gap."""
+        may_expire = self._server.machine.wakes_at_s is not None
+        return may_expire and not self._is_guarded and self._date_error_s(ctx) > GAP_S_MAX
+
+    def _on_guarded(self, ctx: Context, outcomes: Sequence[Outcome]) -> None:
+        if not self._is_guarded:
+            self._is_guarded = True
+            self._conclude(ctx)
+
     def _start(self, ctx: Context) -> None:
-        self._lead_ms = self._server.machine.lead_ms
         logged_s = self._server.replication.log_time_s
         self._offset_s = logged_s - ctx.now
         gap_s = self._date_error_s(ctx)
+        # If the clock was far behind, a long gap may be its correction, and no pause.
+        may_be_correction = min(gap_s, self._server.machine.set_back_ms / 1000) > GAP_S_MAX
         if not logged_s:  # A new log starts at the date, because a restored backup has dates as deadlines.
             self._offset_s += gap_s or ctx.unix_now
-        elif 0 < gap_s <= GAP_S_MAX:
+        elif gap_s > 0 and not may_be_correction:
             self._offset_s += gap_s
 
     def _date_error_s(self, ctx: Context) -> float:

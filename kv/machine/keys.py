@@ -9,6 +9,7 @@ Other handlers may run at that point (`kv.steps`).
 
 from __future__ import annotations
 
+from kv.machine import dates
 from kv.machine.commands import Refused, command, integer
 from kv.machine.slot import Slot
 from kv.machine.strings import expire
@@ -164,8 +165,8 @@ def expire_(slot: Slot, command: Command) -> Outcome:
 
 @command("@LEAD", 2, writes=True, keys=(0, 0, 0))
 def set_lead(slot: Slot, command: Command) -> Outcome:
-    """`@LEAD milliseconds` says how far log time is ahead of Unix time. Every key keeps its time to live."""
-    slot.space.set_lead(integer(command[1]))
+    """`@LEAD milliseconds` says how far log time is ahead of Unix time."""
+    dates.set_lead(slot.space, integer(command[1]))
     return OK
 
 

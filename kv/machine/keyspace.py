@@ -15,6 +15,7 @@ import sys
 from collections.abc import Callable, Iterator, Sequence
 from heapq import merge
 
+from kv.machine import dates
 from kv.machine import records as layout
 from kv.machine.history import OlderVersions
 from kv.machine.indexes import NEVER_MS, CompactionQueue, Deadlines, References, SlotTable
@@ -85,8 +86,7 @@ class Keyspace:
         self.revision = header.revision
         self.now_ms = header.now_ms
         """Log time. It is an integer so that expiry does not depend on rounding."""
-        self.lead_ms = int(records.get(layout.LEAD) or 0)
-        """How far log time is ahead of Unix time (`kv.log_clock`)."""
+        self.dates = dates.load(records)
         self.flushed = header.flushed
         """All history before this revision was discarded, here or in a group that sent a slot."""
         self.arrived = header.arrived
@@ -157,9 +157,10 @@ class Keyspace:
             return None
         return self.now_ms / 1000 + _QUIET_S
 
-    def set_lead(self, lead_ms: int) -> None:
-        self.lead_ms = lead_ms
-        self.records.put(layout.LEAD, b"%d" % lead_ms)
+    @property
+    def lead_ms(self) -> int:
+        """How far log time is ahead of Unix time (`kv.log_clock`)."""
+        return self.dates.lead_ms if self.dates else 0
 
     def date_ms(self, expires_ms: int) -> int:
         """The Unix time of a deadline, or 0 for none."""
@@ -295,6 +296,8 @@ class Keyspace:
         """Start an operation: advance the log time. Return whether `expire` must follow."""
         now_ms = int(time_s * 1000 + 0.5)
         if now_ms > self.now_ms:
+            if self.dates:
+                dates.before_advance(self, self.dates, now_ms - self.now_ms)
             self.now_ms = now_ms
         return self.now_ms >= self._deadlines.due_ms or self.now_ms >= self.sessions.deadlines.due_ms
 
@@ -436,6 +439,7 @@ class Keyspace:
     def skip_to(self, revision: int) -> None:
         """Continue at a later revision and drop all history, in one long step."""
         self.revision = revision
+        dates.discard_all(self)
         self.discard_history(sys.maxsize)
 
     def discard_history(self, count: int) -> bool:
@@ -506,6 +510,8 @@ class Keyspace:
         if self.drops(number):  # a revision here would let the replicas' versions diverge
             self._deadlines.remove(version.expires_ms, name)
         else:
+            if self.dates:
+                dates.before_expiry(self, self.dates, name, version)
             self.put(number, key, None)
         if type(version.value) is bytes:
             return len(key) + len(version.value)

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Iterator
 from copy import copy
 
 from kv.limits import KEY_BYTES_MAX
-from kv.machine import contents, moving
+from kv.machine import contents, dates, moving
 from kv.machine.commands import COMMANDS, CommandSpec, Refused, malformed, slot_of_keys, stop_if_internal
 from kv.machine.indexes import References
 from kv.machine.keyspace import HISTORY, Keyspace
@@ -60,6 +60,10 @@ class KeyValueMachine(StepwiseMachine):
     @property
     def lead_ms(self) -> int:
         return self._space.lead_ms
+
+    @property
+    def set_back_ms(self) -> int:
+        return self._space.dates.set_back_ms if self._space.dates else 0
 
     @property
     def references(self) -> References:
@@ -115,6 +119,7 @@ class KeyValueMachine(StepwiseMachine):
                 return OK
         spec = COMMANDS.get(command[0]) if command else None
         if command == TICK:
+            dates.on_tick(space)
             space.tidy()
             outcome = OK
         elif spec is None or not spec.writes:
@@ -209,7 +214,7 @@ class KeyValueMachine(StepwiseMachine):
 
     @property
     def wakes_at_s(self) -> float | None:
-        due = (self._space.expires_next_s, self._space.tidies_next_s)
+        due = (self._space.expires_next_s, self._space.tidies_next_s, dates.next_tick_s(self._space))
         return min((at_s for at_s in due if at_s is not None), default=None)
 
     def export(self) -> Iterator[tuple[int, bytes, Value, int]]:

@@ -2,7 +2,7 @@
 
 | record | key | value |
 |---|---|---|
-| lead of log time, once it was set | `L` | milliseconds, in decimal |
+| dates, once the lead was set | `D` | `kv.machine.dates` |
 | an interrupted operation | `P`, `P` page | `kv.machine.progress` |
 | references of sessions | `R` digest | count |
 | session | `S` slot session | `Session` |
@@ -19,6 +19,7 @@
 | last deletions | `w` page | revisions of 256 slots |
 | key deadline | `x` time slot key | empty |
 | newest versions that wait | `y` page | `kv.machine.overwrites` |
+| expired key that is set aside | `z` time slot key | `Version` |
 
 Slots take 2 bytes; revisions, sessions and times 8, all big-endian. Values are MessagePack. The header starts
 with the layout number, and versions and sessions with their format number. A flush deletes all from `p` on.
@@ -37,7 +38,7 @@ import msgspec
 from kv.operations import Outcome
 
 # The prefixes of the table above, in the same order.
-LEAD = b"L"
+DATES = b"D"
 PROGRESS = b"P"
 SESSION_REFERENCES = b"R"
 SESSION = b"S"
@@ -54,6 +55,7 @@ COUNTS = b"v"
 DELETIONS = b"w"
 DEADLINE = b"x"
 OVERWRITES = b"y"
+ASIDE = b"z"
 
 _LAYOUT = b"\x03"
 """Layout 2 lacks only the `y` records."""

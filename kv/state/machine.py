@@ -92,6 +92,11 @@ class Machine(Protocol):
         return 0
 
     @property
+    def set_back_ms(self) -> int:
+        """How far the date was set back, and not forward again."""
+        return 0
+
+    @property
     def references(self) -> Referenced:
         """The large objects that values, old versions and session outcomes refer to."""
 

@@ -5,7 +5,9 @@ from random import Random
 import pytest
 
 from kv.features import Features, Level
-from kv.log_clock import POLL_S
+from kv.log_clock import DOUBT_S, POLL_S, RECORD_S
+from kv.machine import KeyValueMachine, Reference
+from kv.machine.dates import BATCH_MAX
 from kv.messages import Submit
 from kv.operations import Operation
 from kv.server import Server
@@ -85,15 +87,18 @@ class Store:
 
 @pytest.mark.parametrize("shape", SHAPES, ids=str)
 @pytest.mark.sweep(3)
-def test_no_key_expires_early_and_expiry_never_stops(shape, seed):
+def test_no_key_is_lost_and_expiry_never_stops(shape, seed):
     rng, store = Random(seed), Store(*shape)
-    for restart_count in range(1, 7):
+    for _ in range(6):
         hosts = rng.sample(store.hosts, rng.randint(1, len(store.hosts)))
         store.set_clocks(hosts, rng.choice([-YEAR_S, 0, YEAR_S]), restart=rng.random() < 0.5)
         store.assert_locks_expire()
-        assert 0 <= store.lateness_s() <= 15 * restart_count
+        assert (
+            store.do("GET long") or store.world.node(store.leader).replication.log_time_s > START_S + YEAR_S
+        )
     store.set_clocks(store.hosts, 0, restart=False)
     store.run(POLL_S + 1)
+    assert 0 <= store.lateness_s() <= 6 * 15
     store.assert_dates_are_right()
     machines = [store.world.node(member).machine for member in store.world.node(store.leader).members()]
     assert len({tuple(filter(None, machine.contents())) for machine in machines}) == 1
@@ -111,26 +116,68 @@ def test_one_wrong_host_of_three_changes_nothing(host, error_s):
 
 
 @pytest.mark.parametrize("shape", SHAPES, ids=str)
-@pytest.mark.parametrize(("pause_s", "counts"), [(3000, True), (4000, False)])
-def test_only_a_short_pause_counts(shape, pause_s, counts):
+@pytest.mark.parametrize("pause_s", [3000, 4000])
+def test_a_real_pause_counts(shape, pause_s):
     store = Store(*shape)
     store.restart(store.hosts, pause_s)
-    assert (store.lateness_s() == 0) == counts
+    assert store.lateness_s() == 0
     store.assert_dates_are_right()
 
 
-def test_a_leader_that_has_not_learned_the_level_does_not_count_an_earlier_pause(monkeypatch):
+def test_a_leader_that_has_not_learned_the_level_does_not_count_an_earlier_jump(monkeypatch):
     store = Store("paxos", 1)
-    store.set_clocks(store.hosts, YEAR_S, restart=True)
+    store.set_clocks(store.hosts, YEAR_S, restart=False)
+    store.run(POLL_S)
     monkeypatch.setattr(Features, "level", Level.FIRST)
     assert store.do("TTL long") > 0
 
 
-def test_idle_time_is_no_pause():
+def test_idle_time_counts_even_if_the_next_start_has_a_wrong_clock():
     store = Store("paxos", 1)
     store.run(4000)
-    store.restart(store.hosts)
-    assert store.lateness_s() == 0
+    store.set_clocks(store.hosts, -YEAR_S, restart=True)
+    assert 0 <= store.lateness_s() <= RECORD_S + 2 * POLL_S
+
+
+@pytest.mark.parametrize("shape", SHAPES, ids=str)
+@pytest.mark.parametrize("error_s", [-YEAR_S, LIFE_S // 2, YEAR_S])
+@pytest.mark.parametrize("restart", [False, True])
+def test_a_correction_undoes_a_wrong_start(shape, error_s, restart):
+    store = Store(*shape)
+    store.set_clocks(store.hosts, error_s, restart=True)
+    store.do("SET meanwhile 1 EX 100")
+    store.set_clocks(store.hosts, 0, restart)
+    assert 80 < store.do("TTL meanwhile") < 100
+    assert 0 <= store.lateness_s() <= 30
+
+
+@pytest.mark.parametrize("running_s", [DOUBT_S - 1, DOUBT_S])
+def test_keys_that_a_pause_has_expired_are_kept_for_a_day(running_s):
+    machine = KeyValueMachine()
+    large = Reference(bytes(32), 10**6)
+    keys = [b"%d" % number for number in range(3 * BATCH_MAX)]
+
+    def do(time_s, *command):
+        machine.execute(Operation(command), time_s)
+        while machine.wakes_at_s is not None and machine.wakes_at_s <= time_s:
+            machine.save()
+            machine.open(machine.records)
+            machine.execute(Operation((b"@tick",)), time_s)
+
+    for key in keys:
+        do(1, b"@SET", key, large.encode(), b"EX", b"%d" % LIFE_S)
+    do(1, b"SET", b"short", b"1", b"EX", b"5")
+    do(1, b"@LEAD", b"0")
+    for hour in range(24):
+        do(YEAR_S + hour * 3600, b"SET", keys[0], b"new")
+    assert machine.query((b"DBSIZE",)).value == 1
+    do(YEAR_S + running_s, b"@LEAD", b"%d" % (YEAR_S * 1000))
+    while machine.execute(Operation((b"@COMPACT",)), 0).value:
+        pass
+    is_undone = running_s < DOUBT_S
+    assert machine.query((b"DBSIZE",)).value == (len(keys) if is_undone else 1)
+    assert (large.digest in machine.references) == is_undone
+    assert machine.query((b"GET", keys[0])).value == b"new"
 
 
 @pytest.mark.parametrize("shape", SHAPES, ids=str)

@@ -25,11 +25,10 @@ from msgspec.structs import replace
 
 from gateway.messages import ClockState, ClockStep
 from gateway.observations.times import SKEW_S_MAX
-from kv.log_clock import GAP_S_MAX, RECORD_S
+from kv.log_clock import DOUBT_S, GAP_S_MAX, RECORD_S
 from underlay.node import Context, Timer
 
 RECORD_TIME: Timer = "record-time"
-DOUBT_S = 86_400.0
 STEPS_MAX = 500
 _DOUBT_RECORD_S = 60.0
 """Replaces `RECORD_S` during a doubt, so that short runs add up too."""

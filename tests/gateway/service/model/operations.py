@@ -239,7 +239,7 @@ def set_clocks_wrong_and_correct_them(driver: Driver) -> None:
     for error_s, hosts, at_restart in zip(errors_s, victims, (True, False), strict=True):
         _set_clocks(driver, hosts, error_s, restart=at_restart)
         _set_clocks(driver, hosts, 0, restart=not at_restart)
-    assert cluster.execute(b"GET", b"lasting") == b"1"
+    until(lambda: cluster.execute(b"GET", b"lasting") == b"1", 0.2)
     driver.configure(keep_days=None, keep_bytes_by_kind=limits)
 
 

@@ -1,0 +1,200 @@
+"""Relates a service's log time to dates, and undoes the expiry that a wrong date has caused.
+
+Keys expire during a long *pause* between two log entries. But the pause may be only a wrong year at a start
+(`kv.log_clock`). So for `DOUBT_S` of running time, the keys from before it are *set aside* when they expire.
+Clients cannot see them. If the clock is set back meanwhile, that time is *refunded*: each key from before the
+pause gets a later deadline, and one that was set aside returns unless its name is in use again.
+
+Ticks do this work in batches. Nothing here happens before the first `@LEAD`, so older logs replay unchanged.
+"""
+
+from __future__ import annotations
+
+from itertools import islice
+from typing import TYPE_CHECKING
+
+import msgspec
+from msgspec.structs import replace
+
+from kv.log_clock import DOUBT_S, GAP_S_MAX
+from kv.machine.records import ASIDE, DATES, DEADLINE, Reference, Version, decode_version, encode
+from kv.state.records import Record, Records
+from underlay.store import prefix_end
+
+if TYPE_CHECKING:
+    from kv.machine.keyspace import Keyspace
+
+BATCH_MAX = 50
+_DOUBT_MS = int(DOUBT_S * 1000)
+_REFUND_MS_MIN = 60_000
+"""A smaller correction is not worth rewriting the keys."""
+
+# The parts of a record's key, under both `DEADLINE` and `ASIDE`.
+_TIME = slice(1, 9)
+_SLOT = slice(9, 11)
+_KEY = slice(11, None)
+
+
+class Refund(msgspec.Struct, frozen=True):
+    """Time for the keys up to `revision`. The deadlines are visited first, and then what is set aside."""
+
+    size_ms: int
+    revision: int
+    next_record: bytes = DEADLINE
+
+
+class Dates(msgspec.Struct, frozen=True):
+    """The replicated state."""
+
+    lead_ms: int = 0
+    """How far log time is ahead of Unix time."""
+    set_back_ms: int = 0
+    """How far the date was set back, and not forward again."""
+    paused_ms: int = 0
+    """The sum of all pauses. Log time minus this is running time."""
+    refundable_ms: int = 0
+    doubt_until_ms: int = 0
+    """In running time."""
+    revision: int = 0
+    """Keys up to this revision may have aged by a pause."""
+    refund: Refund | None = None
+    discard_at_ms: int | None = None
+    """No key that is set aside is discarded before this running time. None if there is none."""
+
+
+def load(records: Records) -> Dates | None:
+    data = records.get(DATES)
+    return None if data is None else msgspec.msgpack.decode(data, type=Dates)
+
+
+def set_lead(space: Keyspace, lead_ms: int) -> None:
+    while space.dates and space.dates.refund:  # Two corrections rarely follow so closely.
+        _continue_refund(space, space.dates, space.dates.refund)
+    dates = space.dates or Dates()
+    back_ms = lead_ms - dates.lead_ms
+    dates = replace(dates, lead_ms=lead_ms, set_back_ms=max(0, dates.set_back_ms + back_ms))
+    refund_ms = min(back_ms, dates.refundable_ms)
+    if _is_in_doubt(space, dates) and refund_ms >= _REFUND_MS_MIN:
+        refund = Refund(refund_ms, dates.revision)
+        dates = replace(dates, refund=refund, refundable_ms=dates.refundable_ms - refund_ms)
+    _save(space, dates)
+
+
+def before_advance(space: Keyspace, dates: Dates, gap_ms: int) -> None:
+    """Note a pause if log time is about to advance that far."""
+    if gap_ms <= GAP_S_MAX * 1000:
+        return
+    earlier_ms = dates.refundable_ms if _is_in_doubt(space, dates) else 0
+    paused = replace(
+        dates,
+        paused_ms=dates.paused_ms + gap_ms,
+        refundable_ms=earlier_ms + gap_ms,
+        doubt_until_ms=_running_ms(space, dates) + _DOUBT_MS,
+        revision=space.revision,
+    )
+    _save(space, paused)
+
+
+def before_expiry(space: Keyspace, dates: Dates, name: bytes, version: Version) -> None:
+    """Set a key aside if it may be expiring early. `name` is its slot and key."""
+    if version.revision > dates.revision or not _is_in_doubt(space, dates):
+        return
+    record = ASIDE + dates.doubt_until_ms.to_bytes(8) + name
+    earlier = space.records.get(record)
+    if earlier is not None:
+        _discard(space, record, earlier)
+    space.records.put(record, encode(version))
+    if type(version.value) is Reference:
+        space.references.count(version.value, 1)
+    if dates.discard_at_ms is None:
+        _save(space, replace(dates, discard_at_ms=dates.doubt_until_ms))
+
+
+def next_tick_s(space: Keyspace) -> float | None:
+    """The log time at which `on_tick` has work."""
+    dates = space.dates
+    if dates and dates.refund:
+        return space.now_ms / 1000
+    if dates and dates.discard_at_ms is not None:
+        return (dates.discard_at_ms + dates.paused_ms) / 1000
+    return None
+
+
+def on_tick(space: Keyspace) -> None:
+    dates = space.dates
+    if dates and dates.refund:
+        _continue_refund(space, dates, dates.refund)
+    elif dates and dates.discard_at_ms is not None:
+        discard_at_ms = None
+        for record, data in _batch(space, ASIDE):
+            discard_at_ms = int.from_bytes(record[_TIME])
+            if discard_at_ms > _running_ms(space, dates):
+                break
+            _discard(space, record, data)
+        _save(space, replace(dates, discard_at_ms=discard_at_ms))
+
+
+def discard_all(space: Keyspace) -> None:
+    """Discard what is set aside, in one long step."""
+    while batch := _batch(space, ASIDE):
+        for record, data in batch:
+            _discard(space, record, data)
+
+
+def _continue_refund(space: Keyspace, dates: Dates, refund: Refund) -> None:
+    batch = _batch(space, refund.next_record)
+    for record, data in batch:
+        if space.serves(int.from_bytes(record[_SLOT])):
+            _refund_key(space, refund, record, data)
+    if batch:
+        last_record, _ = batch[-1]
+        dates = replace(dates, refund=replace(refund, next_record=last_record + b"\0"))
+    elif refund.next_record.startswith(DEADLINE):
+        dates = replace(dates, refund=replace(refund, next_record=ASIDE))
+    else:  # The keys have new revisions now, and a further correction must find them again.
+        dates = replace(dates, refund=None, revision=space.revision)
+    _save(space, dates)
+
+
+def _refund_key(space: Keyspace, refund: Refund, record: bytes, data: bytes) -> None:
+    slot = int.from_bytes(record[_SLOT])
+    key = record[_KEY]
+    present = space.present(slot, key)
+    is_aside = record.startswith(ASIDE)
+    version = decode_version(data) if is_aside else present
+    if version is None or version.revision > refund.revision:
+        return
+    expires_ms = version.expires_ms + refund.size_ms
+    if not is_aside:
+        space.put(slot, key, version.value, expires_ms)
+    elif expires_ms <= space.now_ms:
+        space.records.put(record, encode(replace(version, expires_ms=expires_ms)))
+    else:
+        if present is None:
+            space.put(slot, key, version.value, expires_ms)
+        _discard(space, record, data)
+
+
+def _discard(space: Keyspace, record: bytes, data: bytes) -> None:
+    space.records.delete(record)
+    value = decode_version(data).value
+    if type(value) is Reference:
+        space.references.count(value, -1)
+
+
+def _batch(space: Keyspace, first_record: bytes) -> list[Record]:
+    """The next records with the same prefix."""
+    return list(islice(space.records.scan(first_record, prefix_end(first_record[:1])), BATCH_MAX))
+
+
+def _running_ms(space: Keyspace, dates: Dates) -> int:
+    return space.now_ms - dates.paused_ms
+
+
+def _is_in_doubt(space: Keyspace, dates: Dates) -> bool:
+    return _running_ms(space, dates) < dates.doubt_until_ms
+
+
+def _save(space: Keyspace, dates: Dates) -> None:
+    space.dates = dates
+    space.records.put(DATES, msgspec.msgpack.encode(dates))
