@@ -170,3 +170,12 @@ def test_no_message_is_posted_before_the_time_that_a_webhook_has_stated():
     assert (len(site.texts), len(site.refused_s)) == (1, 1)
     site.run(120)
     assert site.texts == [f"{device}: temperature 45" for device in ("one", "two", "three")]
+
+
+def test_a_silence_is_not_reported_again_when_another_device_arrives():
+    site = Site("a")
+    site.send()
+    site.run(LONG_S)
+    site.send(device="pond")
+    site.run(AFTER_S / 2)
+    assert site.texts == [SILENT]

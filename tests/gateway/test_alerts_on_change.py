@@ -179,3 +179,30 @@ def test_it_needs_a_webhook_and_a_condition(route, problem):
     with pytest.raises(InputError, match=problem) as refusal:
         Routing((route,), {"phone": Webhook("http://127.0.0.1/")}).check("gateway")
     assert refusal.value.key == "gateway.route[0].on_change"
+
+
+def test_two_gateways_that_find_a_change_at_once_report_it_once():
+    site = site_of("a", "b")
+    for value in (31, 20):
+        site.offer("a", site.reading(value), for_s=0.0)
+        site.offer("b", site.reading(value))
+    assert site.texts == [alert(31), resolved(20)]
+
+
+def test_applied_readings_make_room_in_the_queue(monkeypatch):
+    monkeypatch.setattr("gateway.delivery.condition_changes.QUEUED_MAX", 2)
+    site = site_of("a")
+    for value in (20, 21, 22, 31):
+        site.send(value=value)
+    assert site.texts == [alert(31)]
+
+
+def test_a_queued_change_is_reported_although_its_route_was_renamed():
+    site = site_of("a")
+    site.world.apply(Crash("store"))
+    site.offer("a", site.reading(31))
+    site.routing = replace(site.routing, route=(replace(HOT, name="hot"),))
+    site.restart("a")
+    site.world.apply(Restart("store"))
+    site.run(10)
+    assert site.texts == [alert(31)]

@@ -1,10 +1,14 @@
 """A replica and its copy are no evidence: they neither end a dispute nor overwrite the third replica."""
 
+from types import SimpleNamespace
+
 import msgspec
 import pytest
 
 from kv.integrity.comparison import Collection
 from kv.integrity.messages import Findings
+from kv.integrity.settings import Settings
+from kv.integrity.snapshot_check import SnapshotCheck
 from kv.messages import AskStatus
 from tests.kv.integrity.group import RECORD, CheckedGroup
 from underlay.faults import OneWayCut, inverse_of
@@ -131,6 +135,25 @@ def test_a_replica_keeps_a_copy_if_only_the_leader_vouches_for_the_snapshot(grou
     group.do((b"SET", b"serves", b"again"))
     assert group.holds("s2", b"new7") == b""
     assert_kept_the_right_value(group)
+
+
+@pytest.mark.parametrize(
+    ("sender", "role", "passed"),
+    [
+        ("s4", "follower", True),
+        ("s4", "joining", False),
+        ("s4", "diverged", False),
+        ("s3", "follower", False),
+    ],
+)
+def test_only_present_members_vouch_for_a_snapshot(group, sender, role, passed):
+    """s4 has replaced s3, and only the leader says so."""
+    status = group.ask("s1", AskStatus(0))
+    chunk = SimpleNamespace(ballot=None)
+    check = SnapshotCheck(group.server("s2").replication, "s1/g1", chunk, group.archive, Settings())
+    check.on_status("s1/g1", msgspec.structs.replace(status, members=("s1/g1", "s2/g1", "s4/g1")))
+    check.on_status(f"{sender}/g1", msgspec.structs.replace(status, role=role))
+    assert check.passed == passed
 
 
 def test_the_store_does_not_change_during_a_long_copy(group, monkeypatch):

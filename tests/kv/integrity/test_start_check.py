@@ -227,3 +227,13 @@ def test_ordinary_restarts_with_a_spare_keep_no_copy():
         pair.start(*names, run_s=5.0)
     assert pair.do((b"GET", b"k7")) == [b"right"]
     assert not pair.archive.kept
+
+
+def test_a_server_answers_no_stale_read_while_it_waits_to_be_compared():
+    pair = Pair()
+    pair.stop(*BOTH)
+    pair.start("s1", run_s=1.0)
+    read = Submit(0, (Operation((b"GET", b"k7")),), stale=True)
+    assert isinstance(pair.ask("s1", read), NotHere)
+    pair.run(6.0)
+    assert pair.ask("s1", read).outcomes[0].value == b"right"

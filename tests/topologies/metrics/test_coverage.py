@@ -267,3 +267,11 @@ def test_a_long_run_shows_a_standing_queue_under_collisions(period_s, overloaded
     )
     assert (result.summary.row["latency_p50_s"] > period_s) == overloaded
     assert bool(result.verdict.overload) == overloaded
+
+
+@pytest.mark.parametrize("load", [0.85, 1.1])
+def test_the_demands_of_all_sensors_on_a_link_add_up(load, tmp_path):
+    """Each of three cameras has two sensors. The fault comes too late for a queue to show."""
+    sensors = [photographs(load / 6, 20)] * 2
+    verdict = run(tmp_path, sensor=sensors, fault=[slowed(59, between=["hub", "sink"])]).verdict
+    assert ("link hub → sink" in verdict.overload) == (load > 1)

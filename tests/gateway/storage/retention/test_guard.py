@@ -310,3 +310,28 @@ def test_an_ambiguous_limit_that_was_in_force_is_not_held(old_release):
     store = filled(Retention(400, 500_000), old_release=old_release)
     gateway = Gateway(store, Retention(365, 500_000), ambiguous=("keep_bytes",), may_be_inherited=old_release)
     assert gateway.sweep() == "applied"
+
+
+def test_a_large_loss_of_one_kind_is_held_although_another_loses_little():
+    store = filled(Retention(30))
+    gateway = Gateway(store, Retention(29, kinds={"photograph": KindLimits(keep_days=3)}))
+    assert (gateway.sweep(), count(store)) == ("held", 60)
+    assert gateway.losses == {"temperature": 1, "photograph": 27}
+
+
+def test_a_gateway_keeps_no_copy_of_limits_that_are_unchecked_or_do_not_fit():
+    gateway = Gateway(Store(), Retention(3))
+    assert not gateway.store
+    gateway.room_bytes = 0
+    assert (gateway.sweep(), gateway.store) == ("applied", {})
+    gateway.room_bytes = 1e9
+    gateway.sweep()
+    assert gateway.store
+
+
+def test_only_held_limits_are_announced_as_held():
+    previews = []
+    gateway = Gateway(filled(Retention(30)), Retention(3), on_hold=previews.append)
+    gateway.sweep()
+    gateway.confirm()
+    assert [bool(text) for text in previews] == [False, True, False]
