@@ -121,3 +121,10 @@ def test_the_log_mentions_an_upgrade_only_if_a_host_is_old():
     for levels in history:
         log.update(levels)
     assert said == ["the upgrade is not complete: upgrade b (release 0.4.0)", "all hosts are upgraded"]
+
+
+def test_a_host_that_announces_its_level_stays_accepted_when_its_reporter_stops():
+    levels = host_a(Level.ANNOUNCED)
+    hello(levels, "c", Level.ANNOUNCED)
+    levels.on_reporter_down("c")
+    assert levels.accepts("c/g1")
