@@ -15,16 +15,14 @@ clocks are set back by a year. The lead grows by a year, and the key still has 6
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Sequence
+from typing import Protocol
 
-from kv.features import Level
-from kv.operations import Outcome
+from kv.features import Features, Level
+from kv.operations import Command, Outcome
+from kv.replication import Machine, Replication
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer
-
-if TYPE_CHECKING:
-    from kv.server import Server
 
 GAP_S_MAX = 3600.0
 """The longest time that a service believes to have passed without having measured it."""
@@ -55,10 +53,33 @@ class TimeOfDay(Message, frozen=True, array_like=True, tag=141):
     unix_s: float
 
 
+class Host(Protocol):
+    """What the clock needs from its server."""
+
+    features: Features
+    is_service: bool
+    machine: Machine
+    replication: Replication
+
+    def members(self) -> tuple[Address, ...]:
+        """The group's voters."""
+
+    def order(
+        self,
+        ctx: Context,
+        *commands: Command,
+        then: Callable[[Context, Sequence[Outcome]], None] | None = None,
+    ) -> None:
+        """Propose internal commands."""
+
+    def on_clock_ready(self, ctx: Context) -> None:
+        """Log time has begun to run in this term."""
+
+
 class LogClock:
     """The log time of one term of office. It is the time of day unless the clock `is_steady`."""
 
-    def __init__(self, server: Server) -> None:
+    def __init__(self, server: Host) -> None:
         self._server = server
         self._offset_s: float | None = None
         """Log time minus monotonic time. None until the gap before this term is decided."""

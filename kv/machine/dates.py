@@ -3,26 +3,25 @@
 Keys expire during a long *pause* between two log entries. But the pause may be only a wrong year at a start
 (`kv.log_clock`). So for `DOUBT_S` of running time, the keys from before it are *set aside* when they expire.
 Clients cannot see them. If the clock is set back meanwhile, that time is *refunded*: each key from before the
-pause gets a later deadline, and one that was set aside returns unless its name is in use again.
+pause gets a later deadline, and one that was set aside returns unless it has been written again.
 
 Ticks do this work in batches. Nothing here happens before the first `@LEAD`, so older logs replay unchanged.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from itertools import islice
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 import msgspec
 from msgspec.structs import replace
 
 from kv.log_clock import DOUBT_S, GAP_S_MAX
-from kv.machine.records import ASIDE, DATES, DEADLINE, Reference, Version, decode_version, encode
+from kv.machine.indexes import References
+from kv.machine.records import ASIDE, DATES, DEADLINE, Reference, Value, Version, decode_version, encode
 from kv.state.records import Record, Records
 from underlay.store import prefix_end
-
-if TYPE_CHECKING:
-    from kv.machine.keyspace import Keyspace
 
 BATCH_MAX = 50
 _DOUBT_MS = int(DOUBT_S * 1000)
@@ -33,6 +32,7 @@ _REFUND_MS_MIN = 60_000
 _TIME = slice(1, 9)
 _SLOT = slice(9, 11)
 _KEY = slice(11, None)
+_AFTER_ALL_SLOTS = b"\xff"
 
 
 class Refund(msgspec.Struct, frozen=True):
@@ -60,6 +60,23 @@ class Dates(msgspec.Struct, frozen=True):
     refund: Refund | None = None
     discard_at_ms: int | None = None
     """No key that is set aside is discarded before this running time. None if there is none."""
+
+
+class Keyspace(Protocol):
+    """What this module needs from `kv.machine.keyspace`."""
+
+    dates: Dates | None
+    now_ms: int
+    revision: int
+    records: Records
+    references: References
+    serves: Callable[[int], bool]
+
+    def present(self, slot: int, key: bytes) -> Version | None:
+        """A key's newest version, if the key exists."""
+
+    def put(self, number: int, key: bytes, value: Value | None, expires_ms: int = 0) -> None:
+        """Write a key in slot `number`."""
 
 
 def load(records: Records) -> Dates | None:
@@ -95,14 +112,25 @@ def before_advance(space: Keyspace, dates: Dates, gap_ms: int) -> None:
     _save(space, paused)
 
 
-def before_expiry(space: Keyspace, dates: Dates, name: bytes, version: Version) -> None:
-    """Set a key aside if it may be expiring early. `name` is its slot and key."""
+def on_deletion(space: Keyspace, dates: Dates, name: bytes) -> None:
+    """A key has been written again and is now deleted, so a value from before that must not return."""
+    if dates.discard_at_ms is None:
+        return
+    # The records are grouped by the end of their doubt, and there is one group for each recent pause.
+    first_record = ASIDE
+    while found := next(iter(space.records.scan(first_record, prefix_end(ASIDE))), None):
+        group = ASIDE + found[0][_TIME]
+        data = space.records.get(group + name)
+        if data is not None:
+            _discard(space, group + name, data)
+        first_record = group + _AFTER_ALL_SLOTS
+
+
+def after_expiry(space: Keyspace, dates: Dates, name: bytes, version: Version) -> None:
+    """Set a key aside if it may have expired early. `name` is its slot and key."""
     if version.revision > dates.revision or not _is_in_doubt(space, dates):
         return
     record = ASIDE + dates.doubt_until_ms.to_bytes(8) + name
-    earlier = space.records.get(record)
-    if earlier is not None:
-        _discard(space, record, earlier)
     space.records.put(record, encode(version))
     if type(version.value) is Reference:
         space.references.count(version.value, 1)
@@ -126,7 +154,7 @@ def on_tick(space: Keyspace) -> None:
         _continue_refund(space, dates, dates.refund)
     elif dates and dates.discard_at_ms is not None:
         discard_at_ms = None
-        for record, data in _batch(space, ASIDE):
+        for record, data in _first_aside(space):
             discard_at_ms = int.from_bytes(record[_TIME])
             if discard_at_ms > _running_ms(space, dates):
                 break
@@ -136,16 +164,18 @@ def on_tick(space: Keyspace) -> None:
 
 def discard_all(space: Keyspace) -> None:
     """Discard what is set aside, in one long step."""
-    while batch := _batch(space, ASIDE):
+    while batch := _first_aside(space):
         for record, data in batch:
             _discard(space, record, data)
 
 
 def _continue_refund(space: Keyspace, dates: Dates, refund: Refund) -> None:
-    batch = _batch(space, refund.next_record)
+    # The remains of dropped slots may differ between replicas, so they must not count towards the batch.
+    records = space.records.scan(refund.next_record, prefix_end(refund.next_record[:1]))
+    served = ((record, data) for record, data in records if space.serves(int.from_bytes(record[_SLOT])))
+    batch = list(islice(served, BATCH_MAX))
     for record, data in batch:
-        if space.serves(int.from_bytes(record[_SLOT])):
-            _refund_key(space, refund, record, data)
+        _refund_key(space, refund, record, data)
     if batch:
         last_record, _ = batch[-1]
         dates = replace(dates, refund=replace(refund, next_record=last_record + b"\0"))
@@ -182,9 +212,8 @@ def _discard(space: Keyspace, record: bytes, data: bytes) -> None:
         space.references.count(value, -1)
 
 
-def _batch(space: Keyspace, first_record: bytes) -> list[Record]:
-    """The next records with the same prefix."""
-    return list(islice(space.records.scan(first_record, prefix_end(first_record[:1])), BATCH_MAX))
+def _first_aside(space: Keyspace) -> list[Record]:
+    return list(islice(space.records.scan(ASIDE, prefix_end(ASIDE)), BATCH_MAX))
 
 
 def _running_ms(space: Keyspace, dates: Dates) -> int:

@@ -359,6 +359,8 @@ class Keyspace:
             self._keep(number, key, overwrites.base(record))
             overwrites.cancel(record, revision)
         self._replace(number, record, waiting or self.records.get(record), value, expires_ms)
+        if value is None and self.dates:
+            dates.on_deletion(self, self.dates, number.to_bytes(2) + key)
 
     def _is_plain(self, record: bytes) -> bool:
         data = self.records.get(record)
@@ -510,9 +512,9 @@ class Keyspace:
         if self.drops(number):  # a revision here would let the replicas' versions diverge
             self._deadlines.remove(version.expires_ms, name)
         else:
-            if self.dates:
-                dates.before_expiry(self, self.dates, name, version)
             self.put(number, key, None)
+            if self.dates:
+                dates.after_expiry(self, self.dates, name, version)
         if type(version.value) is bytes:
             return len(key) + len(version.value)
         return len(key)

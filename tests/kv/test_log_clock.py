@@ -151,6 +151,15 @@ def test_a_correction_undoes_a_wrong_start(shape, error_s, restart):
     assert 0 <= store.lateness_s() <= 30
 
 
+def test_a_key_that_was_written_and_deleted_under_a_wrong_clock_does_not_return():
+    store = Store("paxos", 1)
+    store.do("SET other 1 EX", LIFE_S)
+    store.set_clocks(store.hosts, YEAR_S, restart=True)
+    assert [store.do("SET long 2 NX"), store.do("DEL long")] == ["OK", 1]
+    store.set_clocks(store.hosts, 0, restart=True)
+    assert [store.do("GET long"), store.do("GET other")] == [None, b"1"]
+
+
 @pytest.mark.parametrize("running_s", [DOUBT_S - 1, DOUBT_S])
 def test_keys_that_a_pause_has_expired_are_kept_for_a_day(running_s):
     machine = KeyValueMachine()
