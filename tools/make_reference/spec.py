@@ -88,6 +88,7 @@ class _Tables:
             return link(f"table `{self._tag(name)[1]}`" if " with " in heading else "table", heading)
         if "anyOf" in value:
             kinds = [self._type(member, bounded) for member in value["anyOf"] if member.get("type") != "null"]
+            kinds = list(dict.fromkeys(kinds))
             return either(kinds) if len(kinds) < 3 or "table `" in kinds[0] else ", or ".join(kinds)
         if "enum" in value:
             return either([f"`{member}`" for member in value["enum"]])

@@ -105,10 +105,10 @@ def _with_durations(value: dict[str, Any], key: str) -> dict[str, Any]:
         notes: dict[str, Any] = {
             name: value.pop(name) for name in ("default", "description") if name in value
         }
-        text = SIZE if durations.is_size(key) else DURATION
+        texts = [SIZE if durations.is_size(key) else DURATION]
         if durations.unit_of(key) == "days":
-            text = DAYS
-        return {"anyOf": [value, text], **notes}
+            texts.append(DAYS)
+        return {"anyOf": [value, *texts], **notes}
     return value
 
 
