@@ -194,6 +194,7 @@ class Gateway(Node):
             self._on_abandoned,
             acknowledge_stored=self._config.acknowledge_stored,
             audited=self._config.read_back_at_s is not None,
+            may_be_behind=lambda ctx: self._config.follow_store and self._clock.may_be_behind(ctx),
         )
 
         self._queries = QueryHandler(

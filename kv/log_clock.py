@@ -21,6 +21,7 @@ from typing import Protocol
 from kv.features import Features, Level
 from kv.operations import Command, Outcome
 from kv.replication import Machine, Replication
+from underlay.clock import UNIX_S_MIN
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer
 
@@ -195,9 +196,11 @@ class LogClock:
         gap_s = self._date_error_s(ctx)
         # If the clock was far behind, a long gap may be its correction, and no pause.
         may_be_correction = min(gap_s, self._server.machine.set_back_ms / 1000) > GAP_S_MAX
+        date_s = logged_s - self._lead_ms / 1000
+        was_unset = date_s < UNIX_S_MIN <= date_s + gap_s
         if not logged_s:  # A new log starts at the date, because a restored backup has dates as deadlines.
             self._offset_s += gap_s or ctx.unix_now
-        elif gap_s > 0 and not may_be_correction:
+        elif gap_s > 0 and not may_be_correction and not was_unset:
             self._offset_s += gap_s
 
     def _date_error_s(self, ctx: Context) -> float:

@@ -189,3 +189,13 @@ def test_a_wrong_clock_does_not_shorten_retention(case):
     service.run(65.0)
     (expired,) = (record for record in service.world.records() if record["event"] == "expired")
     assert 60 <= START_S + expired["t"] - service.sent_s <= 72
+
+
+@pytest.mark.parametrize(
+    ("error_s", "ahead_s", "rejected"), [(-DAYS_3, 0, 0), (-START_S, 0, 0), (0, DAYS_3, 1)]
+)
+def test_a_clock_that_has_gone_back_rejects_no_reading_as_future(error_s, ahead_s, rejected):
+    service = Service()
+    service.set_clocks(error_s)
+    service.send(1, t_gen=service.true_s + ahead_s)
+    assert [record["event"] for record in service.world.records()].count("dead-lettered") == rejected

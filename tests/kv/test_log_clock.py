@@ -151,6 +151,12 @@ def test_a_correction_undoes_a_wrong_start(shape, error_s, restart):
     assert 0 <= store.lateness_s() <= 30
 
 
+def test_the_first_true_date_after_an_unset_clock_is_no_pause():
+    store = Store("paxos", 1)  # Its clock shows a year before 2001.
+    store.set_clocks(store.hosts, 47 * YEAR_S, restart=True)
+    assert 0 <= store.lateness_s() <= 15
+
+
 def test_a_key_that_was_written_and_deleted_under_a_wrong_clock_does_not_return():
     store = Store("paxos", 1)
     store.do("SET other 1 EX", LIFE_S)

@@ -24,7 +24,7 @@ import msgspec
 from msgspec.structs import replace
 
 from gateway.messages import ClockState, ClockStep
-from gateway.observations.times import SKEW_S_MAX
+from gateway.observations.times import SKEW_S_MAX, UNIX_S_MIN
 from kv.log_clock import DOUBT_S, GAP_S_MAX, RECORD_S
 from underlay.node import Context, Timer
 
@@ -100,7 +100,9 @@ class ClockHistory:
         self._unix_offset_s = record.unix_s - ctx.now
         self._date_offset_s = self._later_offset_s
         self._notice_jumps(ctx)
-        if self._set_back_s:  # The gap may be the correction, so it is a step as if there were no restart.
+        was_unset = record.unix_s < UNIX_S_MIN <= ctx.unix_now
+        if self._set_back_s or was_unset:
+            # The gap may be the correction, so it is a step as if there were no restart.
             self._first_date_s = record.first_date_s
             closed_count = max(0, len(self._closed_steps) - record.open_step_count)
             self._open_steps = self._closed_steps[closed_count:]
@@ -133,6 +135,11 @@ class ClockHistory:
         """The time of storing for a write that begins now."""
         self._update(ctx)
         return max(ctx.unix_now, ctx.unix_now - self._doubt_s, ctx.now + self._median_offset_s)
+
+    def may_be_behind(self, ctx: Context) -> bool:
+        """Whether the clock was never set, or has gone back too recently to be believed."""
+        self._update(ctx)
+        return ctx.unix_now < UNIX_S_MIN or self._doubt_s < 0
 
     @property
     def _doubt_s(self) -> float:
@@ -173,6 +180,8 @@ class ClockHistory:
     def _add_step(self, ctx: Context, step_s: float) -> None:
         old_date_s = ctx.now + self._date_offset_s
         new_date_s = old_date_s + step_s
+        if old_date_s < UNIX_S_MIN <= new_date_s:  # The dates of earlier runs with an unset clock move too.
+            self._first_date_s = 0.0
         # A step that led beyond the new date is being corrected, even if that happens after a restart.
         corrected = [step for step in self._closed_steps if step.last_s + step.step_s > new_date_s]
         self._closed_steps = [step for step in self._closed_steps if step not in corrected]

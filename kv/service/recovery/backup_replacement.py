@@ -51,6 +51,8 @@ def supersedes(new: Header, old: Header) -> bool:
     # An outdated image of a disk has the same id, but a lower revision.
     if new.revision < old.revision:
         return False
+    if new.unix_s < old.unix_s:  # One of the two has a wrong date, and thus wrong deadlines.
+        return False
     common_groups = new.disks.keys() & old.disks.keys()
     if not common_groups:
         return False

@@ -193,6 +193,12 @@ def test_later_nights_leave_every_kept_backup_alone(store, tmp_path):
     assert files_in(tmp_path) == kept | {"file": path.read_bytes()}
 
 
+def test_a_backup_with_an_earlier_date_keeps_the_later_one(store, tmp_path, monkeypatch):
+    service.backup(tmp_path, tmp_path / "file")
+    monkeypatch.setattr("kv.service.recovery.backup.time", lambda: 100.0)
+    assert service.backup(tmp_path, tmp_path / "file").kept
+
+
 def test_an_outdated_image_of_the_same_disks_keeps_the_later_backup(store, tmp_path):
     store.put(b"later")
     service.backup(tmp_path, tmp_path / "file")

@@ -17,12 +17,12 @@ START_S = 1.8e9
 
 
 class Board:
-    def __init__(self, last_arrival_s=inf, old_steps=()):
+    def __init__(self, last_arrival_s=inf, old_steps=(), error_s=0):
         self.ctx = ScriptedContext()
         self.ctx.store.put(b"n:clock-steps", msgspec.msgpack.encode(old_steps))
         self.true_s = START_S
         self._last_arrival_s = last_arrival_s
-        self.set_clock(0, restart=True)
+        self.set_clock(error_s, restart=True)
 
     def set_clock(self, error_s, restart):
         if restart:
@@ -94,6 +94,17 @@ def test_what_was_stored_during_a_week_in_1970_keeps_its_age(restart):
     board.set_clock(0, restart)
     board.run(2 * DAY_S)
     assert [board.is_due(stored_s, 3 * DAY_S + more_s) for more_s in (0, 1)] == [True, False]
+
+
+@pytest.mark.parametrize("restart", [False, True])
+def test_what_was_stored_after_a_first_start_in_1970_keeps_its_age(restart):
+    board = Board(error_s=-START_S)
+    stored_s = board.store()
+    board.run(HOUR_S)
+    board.set_clock(-START_S, restart=True)
+    board.set_clock(0, restart)
+    board.run(2 * DAY_S)
+    assert [board.is_due(stored_s, 49 * HOUR_S + more_s) for more_s in (0, 1)] == [True, False]
 
 
 def test_the_first_start_after_an_upgrade_doubts_the_gap_since_the_last_arrival():
