@@ -42,7 +42,7 @@ class Commands(TyperGroup):
             command.context_settings["max_content_width"] = shutil.get_terminal_size().columns
             _hide_types(command.params)
             vars(command)["format_options"] = _format_options
-            vars(command)["parse_args"] = _parse_args
+            vars(command)["make_parser"] = _make_parser
         return command
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
@@ -111,19 +111,24 @@ def _message(error: BirdhouseError, ctx: Any) -> str:
     return str(error)
 
 
-def _parse_args(ctx: Any, args: list[str]) -> Any:
-    """Parse a command's arguments, and report each option that takes one value but got several.
+def _make_parser(ctx: Any) -> Any:
+    """A command's parser, which also reports each option that takes one value but got several.
 
     That is no error, because scripts override an option by repeating it.
     """
-    command = ctx.command
-    _, _, occurrences = command.make_parser(ctx).parse_args(args=list(args))
-    for option, count in Counter(occurrences).items():
-        if count > 1 and not (option.multiple or option.is_flag or option.count):
-            print(
-                f"birdhouse: {option.opts[0]} is given {count} times; only the last counts", file=sys.stderr
-            )
-    return type(command).parse_args(command, ctx, args)
+    parser = type(ctx.command).make_parser(ctx.command, ctx)
+    parse = parser.parse_args
+
+    def parse_and_report(args: list[str]) -> Any:
+        values, remaining, occurrences = parse(args=args)
+        for option, count in Counter(occurrences).items():
+            if count > 1 and not (option.multiple or option.is_flag or option.count):
+                notice = f"{option.opts[0]} is given {count} times; only the last counts"
+                print(f"birdhouse: {notice}", file=sys.stderr)
+        return values, remaining, occurrences
+
+    parser.parse_args = parse_and_report
+    return parser
 
 
 def _format_options(ctx: Any, formatter: Any) -> None:
