@@ -5,7 +5,7 @@ import pytest
 from gateway.mapreduce import Job, JobSource, Observations
 from gateway.mapreduce.api.job_runs import run
 from gateway.mapreduce.model.job import with_table
-from tests.gateway.mapreduce.test_units import export
+from tests.gateway.mapreduce.exports import export
 from underlay.data.tables.options import TableOptions
 
 pytestmark = pytest.mark.integration

@@ -23,6 +23,7 @@ from gateway.mapreduce.engine.worker import WorkerConfig
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.jobs import ready_made
+from tests.gateway.mapreduce.exports import MAY_S, export
 from tests.gateway.mapreduce.scene import IMPORT, Scene
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
@@ -31,7 +32,6 @@ from underlay.support.pool import LOCAL_SCHEDULER
 
 pytestmark = pytest.mark.integration
 
-MAY_S = 1_714_557_600
 MEAN = 'Observations("power").key("kind").aggregate(mean=Mean())'
 MAPPER = (
     'Observations("power").map(lambda r: [(0, r.value)], lambda _, values: {"mean": fmean(list(values))})'
@@ -55,16 +55,6 @@ def table(folder, readings):
     )
     path = folder / "table.csv"
     path.write_text("device,kind,time,value,unit,site,room\n" + "".join(rows))
-    return path
-
-
-def export(folder, readings):
-    path = folder / "export.jsonl"
-    with path.open("w") as file:
-        for n, (device, value, unit) in enumerate(readings):
-            head = {"device": device, "sequence": n, "kind": "power", "t_event": MAY_S + n}
-            payload = {"value": value, "unit": unit, "site": "x", "room": f"r{device}"}
-            print(json.dumps(head | {"payload": payload}), file=file)
     return path
 
 
