@@ -151,14 +151,13 @@ def stored_rows(service, job, **parameters):
 
 
 @pytest.mark.slow
-def test_a_default_kind_that_the_store_lacks_is_a_question(service):
+def test_a_default_kind_that_the_store_lacks_gives_no_rows(service):
     store(service, "gauge", "rain", [2])
     Path("mean.py").write_text(
         "from birdhouse import *\ndef job(kind='co2'): return Observations(kind).aggregate(mean=Mean())"
     )
-    with pytest.raises(Ambiguous) as asked:
-        stored_rows(service, "mean.py")
-    assert {"kind": "rain"} in [choice.parameters for choice in asked.value.choices]
+    assert stored_rows(service, "mean.py") == []
+    assert stored_rows(service, "mean.py", kind="rain") == [{"mean": 2}]
 
 
 @pytest.mark.slow

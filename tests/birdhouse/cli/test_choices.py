@@ -82,6 +82,14 @@ def test_one_plausible_meaning_needs_no_question(command, text, expected):
     assert answer(run(command, text)) == expected
 
 
+def test_a_default_kind_that_the_table_lacks_gives_no_rows_and_a_flag_that_works():
+    text = f"time,rain,wind speed\n{A},2,7\n"
+    result = run(DAILY, text)
+    assert answer(result) == {}
+    assert "--set kind=rain" in result.stderr
+    assert answer(run(f"{DAILY} --set kind=rain", text)) == {"my log": 2}
+
+
 @pytest.mark.parametrize(
     ("command", "text", "expected"),
     [
@@ -97,7 +105,6 @@ def test_one_plausible_meaning_needs_no_question(command, text, expected):
             [{"n/x": 1, "n/y": 3}, {"n": 2}],
         ),
         (f"{DAILY} --kind temperature", f"time,in,out\n{A},20,5\n", [{"my log": 20}, {"my log": 5}]),
-        (DAILY, f"time,rain,wind speed\n{A},2,7\n", [{"my log": 2}, {"my log": 7}]),
         (DAILY, f"time\ttemperature\n{A}\t1,234\n", [{"my log": 1234}, {"my log": 1.234}]),
         ("job run values.py --shape events", f"time,a,b\n{A},2,7\n", [{"2": 1}, {"7": 1}]),
         (DAILY, f"time,depth,temperature\n{A},5,1\n{A},9,3\n", [{"5": 1, "9": 3}, {"my log": 2}]),
@@ -107,7 +114,6 @@ def test_one_plausible_meaning_needs_no_question(command, text, expected):
         "identifier",
         "stated device",
         "value",
-        "default kind",
         "decimal sign",
         "value of an event",
         "found while reading",
