@@ -19,7 +19,7 @@ added on a worker, inside the network or at the end. `aggregate` states the laws
 """
 
 from gateway.mapreduce.aggregates.aggregate import Aggregate, Unsuitable
-from gateway.mapreduce.aggregates.direction import MeanDirection, MeanOfRadians
+from gateway.mapreduce.aggregates.direction import MeanDirection
 from gateway.mapreduce.aggregates.distinct import Distinct
 from gateway.mapreduce.aggregates.extremes import First, Last, Max, Min, MinMax
 from gateway.mapreduce.aggregates.gaps import Gaps, SharedGaps
@@ -71,7 +71,6 @@ _OF_NUMBERS = (
     Coverage,
     Increase,
     MeanDirection,
-    MeanOfRadians,
     TimeOn,
 )
 

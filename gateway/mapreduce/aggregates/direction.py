@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from math import atan2, cos, degrees, hypot, radians, sin
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from gateway.mapreduce.aggregates.aggregate import Aggregate, Number, decode, encode, number
 from gateway.mapreduce.aggregates.moments import Mean, Moments
@@ -57,11 +57,17 @@ class MeanDirection(Aggregate[_Components, Number | str, "float | None"]):
 
 
 class MeanOfRadians(MeanDirection):
-    """A plain mean in the state of `MeanDirection`, so that a reducer does not need to know the unit."""
+    """Takes each value with whether it is in radians. Those get a plain mean.
 
-    def add(self, state: _Components, value: Number | str) -> _Components:
+    It has the state of `MeanDirection`, so that a reducer does not need to know the unit.
+    """
+
+    def add(self, state: _Components, value: Any) -> _Components:
+        angle, in_radians = value
+        if not in_radians:
+            return super().add(state, angle)
         east, north, plain = state
-        return east, north, _MEAN.add(plain, number(value))
+        return east, north, _MEAN.add(plain, number(angle))
 
 
 class _Packed(NamedTuple):

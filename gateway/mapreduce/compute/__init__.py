@@ -8,6 +8,7 @@ Start with `tasks`, whose arguments and outcomes are in `requests`.
   profiles on this machine.
 - Do stored series mix sensors or units? `stored_series`.
 - Which units has a task read? `unit_watch`. Where does each one go? `key_watch`.
+- Which directions are in radians? `radians`.
 - What does its format warn of? `format_watch`.
 - Does the result depend on the splits? `check` and `job_globals`.
 """

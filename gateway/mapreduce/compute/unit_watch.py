@@ -176,7 +176,7 @@ class UnitWatch:
                 named_units = [
                     (column.value.name, unit) for unit in sorted(self._field_units[column.value.name])
                 ]
-            if column.assumes_degrees and named_units and all(names_radians(unit) for _, unit in named_units):
+            if column.assumes_degrees and any(names_radians(unit) for _, unit in named_units):
                 raise InRadians
             for name, unit in named_units:
                 if names_radians(unit) or (is_direction(name) and names_radians(name)):

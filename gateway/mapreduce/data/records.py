@@ -45,6 +45,8 @@ class Record:
     """The fields that are not in the payload, such as other cells of an imported row."""
     conversion: tuple[str, str] | None = None
     """In a table or import with converted units: the unit in the file, and the unit of `value`."""
+    in_radians = False
+    """Set only for a ready-made job's mean of directions (`compute.radians`)."""
 
     def __init__(
         self, device: str, sequence: int, kind: str, t_event: float, t_gen: float, payload: bytes

@@ -37,11 +37,11 @@ _UNNAMED_KINDS = ("value", "state", "sensor")
 
 
 class InRadians(Exception):
-    """A map task assumed degrees, but has read only radians. It must start again with `for_radians`."""
+    """A map task assumed degrees, but has read radians. It must start again with `for_radians`."""
 
 
 def for_radians(job: Job) -> Job:
-    """A ready-made job with a plain mean instead of its circular one."""
+    """A ready-made job whose mean is circular for degrees, and plain for radians."""
     grouping = job.operator
     assert isinstance(grouping, Grouping)
     columns = [
@@ -92,10 +92,14 @@ def about_degrees(job: Job, units: UnitReport | None) -> Iterator[Diagnostic]:
             yield rules.SUSPECT_SERIES(f"{kind!r} is in degrees; {_PLAIN}", hint)
 
 
-def about_radians(job: Job) -> Iterator[Diagnostic]:
-    """Warn if the job comes from `for_radians`."""
+def expects_radians(job: Job) -> bool:
+    """Whether the job comes from `for_radians`."""
     columns = job.operator.columns if isinstance(job.operator, Grouping) else ()
-    if any(isinstance(column.aggregate, MeanOfRadians) for column in columns):
+    return any(isinstance(column.aggregate, MeanOfRadians) for column in columns)
+
+
+def about_radians(job: Job) -> Iterator[Diagnostic]:
+    if expects_radians(job):
         hint = "For a circular mean, convert them to degrees."
         yield rules.SUSPECT_SERIES(f"directions in radians are plain numbers; {_PLAIN}", hint)
 

@@ -20,6 +20,7 @@ from typing import Any, Protocol
 import msgspec
 
 from gateway.mapreduce.aggregates import Aggregate, Last, is_built_in, takes_numbers
+from gateway.mapreduce.aggregates.direction import MeanOfRadians
 from gateway.mapreduce.aggregates.exact import Exact
 from gateway.mapreduce.aggregates.gaps import SharedGaps
 from gateway.mapreduce.aggregates.ordered import OrderedAggregate, SortedPoints
@@ -342,6 +343,8 @@ class Column:
             return partial(held_value, self.value, field)
         if self.takes_times:
             return self._timed_value
+        if isinstance(self.aggregate, MeanOfRadians):
+            return self._marked_angle
         if self.takes_kinds:
             return lambda record: (record.kind, self.value(record))
         return self.value
@@ -366,6 +369,10 @@ class Column:
         if not isinstance(self.aggregate, QuantileSketch):
             return None
         return self.aggregate.shared
+
+    def _marked_angle(self, record: Any) -> tuple[Any, bool] | None:
+        value = self.value(record)
+        return None if value is None else (value, record.in_radians)
 
     def _timed_value(self, record: Any) -> tuple[float, Any] | None:
         value = self.value(record)

@@ -78,3 +78,41 @@ def test_hourly_takes_the_plain_mean_of_radians(tmp_path, monkeypatch, route, ch
         result = run_local(source, [Path(name)])
     assert [(row["n"], row["mean"]) for _, row in result.rows()] == [(3, -2), (0, -0.5), (1, 1)]
     assert [warning.code for warning in task_diagnostics(result)] == ["suspect-series"]
+
+
+@pytest.mark.parametrize("by", ["device", "device,site"])
+@pytest.mark.parametrize(
+    ("route", "shape", "choice"),
+    [
+        ("rows", "long", "kind"),
+        ("columns", "long", "kind"),
+        ("import", "long", "kind"),
+        ("import", "wide", "kind"),
+        ("import", "wide", "value"),
+    ],
+)
+def test_each_device_gets_the_mean_for_its_own_unit(tmp_path, monkeypatch, route, by, shape, choice):
+    monkeypatch.chdir(tmp_path)
+    if route == "columns":
+        monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+    files = {}
+    for device, unit, angles in [("a", "rad", (-1, -2)), ("b", "deg", (350, 20))]:
+        for minute, angle in enumerate(angles):
+            start = f"2025-05-01T10:0{minute}Z,{device},roof"
+            if shape == "long":
+                rows = files.setdefault("all.csv", ["time,device,site,kind,value,unit"])
+                rows.append(f"{start},wind_direction,{angle},{unit}")
+            else:
+                rows = files.setdefault(f"{device}.csv", [f"time,device,site,speed,wind_direction ({unit})"])
+                rows.append(f"{start},3,{angle}")
+    for name, rows in files.items():
+        Path(name).write_text("\n".join(rows))
+    source = ready_made("hourly", {choice: "wind_direction", "by": by})
+    if route == "import":
+        store = Store()
+        for name in files:
+            store.add(name)
+        result = store.result(source)
+    else:
+        result = run_local(source, list(map(Path, files)))
+    assert [row["mean"] for _, row in result.rows()] == [-1.5, 5]
