@@ -1,4 +1,4 @@
-"""The time that a leader writes into log entries. Keys and sessions expire by this *log time*.
+"""The time that a leader writes into log entries. Keys expire by this *log time*.
 
 Log time cannot go back, so a service must not take it from the time of day: one entry with a wrong year would
 expire every key, and then nothing for a year. Its leader continues from the last entry on the monotonic clock

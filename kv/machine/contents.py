@@ -38,7 +38,7 @@ def facts(frozen: Keyspace, includes: Callable[[int], bool]) -> Iterator[Fact]:
         session = decode_session(data)
         # The sessions of commands without keys are under a number above all slots.
         is_included = slot >= SLOTS or includes(slot)
-        if is_included and now_ms < session.time_ms + SESSION_TTL_MS:
+        if is_included and frozen.running_ms < session.time_ms + SESSION_TTL_MS:
             yield record[len(SESSION) :], session.sequence
         else:
             yield ()

@@ -5,12 +5,16 @@ Keys expire during a long *pause* between two log entries. But the pause may be 
 Clients cannot see them. If the clock is set back meanwhile, that time is *refunded*: each key from before the
 pause gets a later deadline, and one that was set aside returns unless it has been written again.
 
+A slot that moves meanwhile takes along what is set aside, and its `Doubt`. Its keys keep their revisions,
+which say nothing about the receiver's own pause. So the receiver notes for the slot which of them have aged.
+
 Ticks do this work in batches. Nothing here happens before the first `@LEAD`, so older logs replay unchanged.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from heapq import merge
 from itertools import islice
 from typing import Protocol
 
@@ -19,7 +23,7 @@ from msgspec.structs import replace
 
 from kv.log_clock import DOUBT_S, GAP_S_MAX
 from kv.machine.indexes import References
-from kv.machine.records import ASIDE, DATES, DEADLINE, Reference, Value, Version, decode_version, encode
+from kv.machine.records import AGED, ASIDE, DATES, DEADLINE, Reference, Value, Version, decode_version, encode
 from kv.state.records import Record, Records
 from underlay.store import prefix_end
 
@@ -60,6 +64,16 @@ class Dates(msgspec.Struct, frozen=True):
     refund: Refund | None = None
     discard_at_ms: int | None = None
     """No key that is set aside is discarded before this running time. None if there is none."""
+    generation: int = 0
+    """Rises whenever `revision` is set for all slots, which outdates the records under `AGED`."""
+
+
+class Doubt(msgspec.Struct, frozen=True, array_like=True):
+    """What a moving slot takes along of its group's `Dates`."""
+
+    revision: int
+    refundable_ms: int
+    remaining_ms: int
 
 
 class Keyspace(Protocol):
@@ -108,27 +122,25 @@ def before_advance(space: Keyspace, dates: Dates, gap_ms: int) -> None:
         refundable_ms=earlier_ms + gap_ms,
         doubt_until_ms=_running_ms(space, dates) + _DOUBT_MS,
         revision=space.revision,
+        generation=dates.generation + 1,
     )
     _save(space, paused)
 
 
-def on_deletion(space: Keyspace, dates: Dates, name: bytes) -> None:
+def on_deletion(space: Keyspace, name: bytes) -> None:
     """A key has been written again and is now deleted, so a value from before that must not return."""
-    if dates.discard_at_ms is None:
-        return
-    # The records are grouped by the end of their doubt, and there is one group for each recent pause.
-    first_record = ASIDE
-    while found := next(iter(space.records.scan(first_record, prefix_end(ASIDE))), None):
-        group = ASIDE + found[0][_TIME]
+    for group in _aside_groups(space):
         data = space.records.get(group + name)
         if data is not None:
             _discard(space, group + name, data)
-        first_record = group + _AFTER_ALL_SLOTS
 
 
-def after_expiry(space: Keyspace, dates: Dates, name: bytes, version: Version) -> None:
+def after_expiry(space: Keyspace, name: bytes, version: Version) -> None:
     """Set a key aside if it may have expired early. `name` is its slot and key."""
-    if version.revision > dates.revision or not _is_in_doubt(space, dates):
+    dates = space.dates
+    if dates is None or not _is_in_doubt(space, dates):
+        return
+    if version.revision > _aged_revision(space, int.from_bytes(name[:2]), dates.revision):
         return
     record = ASIDE + dates.doubt_until_ms.to_bytes(8) + name
     space.records.put(record, encode(version))
@@ -136,6 +148,47 @@ def after_expiry(space: Keyspace, dates: Dates, name: bytes, version: Version) -
         space.references.count(version.value, 1)
     if dates.discard_at_ms is None:
         _save(space, replace(dates, discard_at_ms=dates.doubt_until_ms))
+
+
+def scan_aside(space: Keyspace, start: bytes, end: bytes) -> Iterator[Record]:
+    """The name and version of the keys that are set aside, from the name `start` to before `end`."""
+
+    def scan(group: bytes) -> Iterator[Record]:
+        for record, data in space.records.scan(group + start, group + end):
+            yield record.removeprefix(group), data
+
+    return iter(merge(*map(scan, _aside_groups(space))))
+
+
+def returnable(space: Keyspace) -> Iterator[tuple[int, bytes, Version]]:
+    """The slot, key and version of each key that a refund could bring back."""
+    for name, data in scan_aside(space, b"", _AFTER_ALL_SLOTS):
+        slot, key = int.from_bytes(name[:2]), name[2:]
+        if space.present(slot, key) is None:
+            yield slot, key, decode_version(data)
+
+
+def doubt_of(space: Keyspace, slot: int) -> Doubt | None:
+    dates = space.dates
+    if dates is None or not _is_in_doubt(space, dates):
+        return None
+    remaining_ms = dates.doubt_until_ms - _running_ms(space, dates)
+    return Doubt(_aged_revision(space, slot, dates.revision), dates.refundable_ms, remaining_ms)
+
+
+def on_arrival(space: Keyspace, slot: int, doubt: Doubt | None) -> None:
+    """Note which keys of an arriving slot have aged by a pause. Without a doubt, none has."""
+    dates = space.dates or Dates()
+    if not _is_in_doubt(space, dates):
+        if doubt is None:
+            return
+        dates = replace(dates, refundable_ms=0, revision=0, generation=dates.generation + 1)
+    if doubt:
+        until_ms = max(dates.doubt_until_ms, _running_ms(space, dates) + doubt.remaining_ms)
+        refundable_ms = max(dates.refundable_ms, doubt.refundable_ms)
+        _save(space, replace(dates, doubt_until_ms=until_ms, refundable_ms=refundable_ms))
+    aged = (dates.generation, doubt.revision if doubt else 0)
+    space.records.put(AGED + slot.to_bytes(2), msgspec.msgpack.encode(aged))
 
 
 def next_tick_s(space: Keyspace) -> float | None:
@@ -182,7 +235,7 @@ def _continue_refund(space: Keyspace, dates: Dates, refund: Refund) -> None:
     elif refund.next_record.startswith(DEADLINE):
         dates = replace(dates, refund=replace(refund, next_record=ASIDE))
     else:  # The keys have new revisions now, and a further correction must find them again.
-        dates = replace(dates, refund=None, revision=space.revision)
+        dates = replace(dates, refund=None, revision=space.revision, generation=dates.generation + 1)
     _save(space, dates)
 
 
@@ -192,7 +245,7 @@ def _refund_key(space: Keyspace, refund: Refund, record: bytes, data: bytes) -> 
     present = space.present(slot, key)
     is_aside = record.startswith(ASIDE)
     version = decode_version(data) if is_aside else present
-    if version is None or version.revision > refund.revision:
+    if version is None or version.revision > _aged_revision(space, slot, refund.revision):
         return
     expires_ms = version.expires_ms + refund.size_ms
     if not is_aside:
@@ -210,6 +263,26 @@ def _discard(space: Keyspace, record: bytes, data: bytes) -> None:
     value = decode_version(data).value
     if type(value) is Reference:
         space.references.count(value, -1)
+
+
+def _aged_revision(space: Keyspace, slot: int, of_group: int) -> int:
+    """The revision up to which a slot's keys may have aged by a pause."""
+    data = space.records.get(AGED + slot.to_bytes(2))
+    if data is None or space.dates is None:
+        return of_group
+    generation, revision = msgspec.msgpack.decode(data, type=tuple[int, int])
+    return revision if generation == space.dates.generation else of_group
+
+
+def _aside_groups(space: Keyspace) -> Iterator[bytes]:
+    """The prefixes under `ASIDE`. Records are grouped by the end of their doubt, so there are only a few."""
+    if space.dates is None or space.dates.discard_at_ms is None:
+        return
+    first_record = ASIDE
+    while found := next(iter(space.records.scan(first_record, prefix_end(ASIDE))), None):
+        group = ASIDE + found[0][_TIME]
+        yield group
+        first_record = group + _AFTER_ALL_SLOTS
 
 
 def _first_aside(space: Keyspace) -> list[Record]:

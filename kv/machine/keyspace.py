@@ -162,6 +162,11 @@ class Keyspace:
         """How far log time is ahead of Unix time (`kv.log_clock`)."""
         return self.dates.lead_ms if self.dates else 0
 
+    @property
+    def running_ms(self) -> int:
+        """Log time without the long pauses, which a wrong date may have caused. Sessions expire by it."""
+        return self.now_ms - self.dates.paused_ms if self.dates else self.now_ms
+
     def date_ms(self, expires_ms: int) -> int:
         """The Unix time of a deadline, or 0 for none."""
         return shifted_deadline(expires_ms, -self.lead_ms)
@@ -299,7 +304,7 @@ class Keyspace:
             if self.dates:
                 dates.before_advance(self, self.dates, now_ms - self.now_ms)
             self.now_ms = now_ms
-        return self.now_ms >= self._deadlines.due_ms or self.now_ms >= self.sessions.deadlines.due_ms
+        return self.now_ms >= self._deadlines.due_ms or self.running_ms >= self.sessions.deadlines.due_ms
 
     def expire(self) -> Steps[None]:
         """Delete the keys and sessions that have expired. The keys are deleted in a separate revision."""
@@ -307,9 +312,9 @@ class Keyspace:
         if self.progress.expired is None:
             self.progress.expired = (Expired(), Expired())
         keys, sessions = self.progress.expired
-        yield from self._expire(self._deadlines, self._expire_key, keys)
+        yield from self._expire(self._deadlines, self.now_ms, self._expire_key, keys)
         self.progress.changing = False
-        yield from self._expire(self.sessions.deadlines, self.sessions.expire, sessions)
+        yield from self._expire(self.sessions.deadlines, self.running_ms, self.sessions.expire, sessions)
 
     def end(self) -> None:
         """Note that the operation's command has executed."""
@@ -360,7 +365,7 @@ class Keyspace:
             overwrites.cancel(record, revision)
         self._replace(number, record, waiting or self.records.get(record), value, expires_ms)
         if value is None and self.dates:
-            dates.on_deletion(self, self.dates, number.to_bytes(2) + key)
+            dates.on_deletion(self, number.to_bytes(2) + key)
 
     def _is_plain(self, record: bytes) -> bool:
         data = self.records.get(record)
@@ -484,7 +489,7 @@ class Keyspace:
         """Store the session's latest outcome in this slot."""
         if slot < SLOTS and not self.used.values[slot]:
             self.used.set(slot, 1)
-        self.sessions.put(name_of(slot, operation), Session.of(operation.sequence, self.now_ms, outcome))
+        self.sessions.put(name_of(slot, operation), Session.of(operation.sequence, self.running_ms, outcome))
 
     def _older(self, slot: int, key: bytes, first: int, end: int) -> Iterator[Version]:
         start = older_key(slot, key, first)
@@ -492,11 +497,13 @@ class Keyspace:
             if len(record) == len(start):  # otherwise it belongs to a longer key
                 yield decode_version(data)
 
-    def _expire(self, deadlines: Deadlines, delete: Callable[[bytes], int], expired: Expired) -> Steps[None]:
+    def _expire(
+        self, deadlines: Deadlines, now_ms: int, delete: Callable[[bytes], int], expired: Expired
+    ) -> Steps[None]:
         """Delete a bounded batch of what has expired. `delete` returns the size of what it deleted."""
-        if self.now_ms < deadlines.due_ms:
+        if now_ms < deadlines.due_ms:
             return
-        for name in deadlines.due(self.now_ms, EXPIRE_BATCH_MAX - expired.count):
+        for name in deadlines.due(now_ms, EXPIRE_BATCH_MAX - expired.count):
             if expired.size_bytes > EXPIRE_BYTES_MAX:
                 break
             yield 2
@@ -513,8 +520,7 @@ class Keyspace:
             self._deadlines.remove(version.expires_ms, name)
         else:
             self.put(number, key, None)
-            if self.dates:
-                dates.after_expiry(self, self.dates, name, version)
+            dates.after_expiry(self, name, version)
         if type(version.value) is bytes:
             return len(key) + len(version.value)
         return len(key)

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from copy import copy
+from itertools import chain
 
 from kv.limits import KEY_BYTES_MAX
 from kv.machine import contents, dates, moving
@@ -218,12 +219,15 @@ class KeyValueMachine(StepwiseMachine):
         return min((at_s for at_s in due if at_s is not None), default=None)
 
     def export(self) -> Iterator[tuple[int, bytes, Value, int]]:
-        """Slot, key, value and deadline in Unix ms of all keys as of this call, by slot. It reads lazily."""
+        """Slot, key, value and deadline in Unix ms of all keys as of this call, by slot. It reads lazily.
+
+        The keys that are set aside follow. Their deadlines have passed, unless the date is wrong.
+        """
         assert self._visible is not None, "a leader has no interrupted operation"
         frozen = _frozen(self._visible)
         return (
             (number, key, version.value, frozen.date_ms(version.expires_ms))
-            for number, key, version in frozen.walk(0, b"", SLOTS - 1)
+            for number, key, version in chain(frozen.walk(0, b"", SLOTS - 1), dates.returnable(frozen))
             if version.value is not None
         )
 

@@ -4,20 +4,25 @@ Records travel without the indexes, under these keys:
 
 | record | key |
 |---|---|
+| doubt, after a long pause (`kv.machine.dates`) | `s` slot `d` |
 | newest version or tombstone | `s` slot `k` key |
 | older version | `s` slot `o` key revision |
-| session | `s` slot `s` session |
+| session, in log time | `s` slot `s` session |
+| key that is set aside | `s` slot `z` key |
 
-Layout 1 stored exactly these. Upgrading a store is therefore like installing its own records.
+Layout 1 stored the same keys. Upgrading a store is therefore like installing its own records.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from functools import partial
 from heapq import merge
 
+import msgspec
 from msgspec.structs import replace
 
+from kv.machine import dates
 from kv.machine.keyspace import Keyspace
 from kv.machine.records import (
     NEWEST,
@@ -39,9 +44,11 @@ UPGRADE_RECORDS = 400
 """Limit of the records that one handler upgrades."""
 
 # The kinds of record.
+_DOUBT = b"d"
 _NEWEST = b"k"
 _OLDER = b"o"
 _SESSION = b"s"
+_ASIDE = b"z"
 
 # The parts of a travelling record's key, as in the table above.
 _PREFIX_BYTES = 4
@@ -58,7 +65,7 @@ def slot_records(
 ) -> Iterator[Record]:
     """A slot's records above `after`, in key order. The iterator is valid until the next operation.
 
-    Without `packed`, it omits the older versions that are deleted only with their page or their key.
+    Without `packed`, it omits the doubt, and older versions that are deleted only with their page or key.
     """
     if not space.used.values[number]:
         return
@@ -67,13 +74,20 @@ def slot_records(
     def scan_all_older(start: bytes, end: bytes) -> Iterator[Record]:
         return iter(merge(space.older.scan(start, end), space.overwrites.bases(number, start)))
 
+    def scan_sessions(start: bytes, end: bytes) -> Iterator[Record]:
+        for key, data in space.records.scan(start, end):
+            yield key, _shifted_session(data, space.now_ms - space.running_ms)
+
+    if packed and not after and (doubt := dates.doubt_of(space, number)):
+        yield NEWEST + slot + _DOUBT, msgspec.msgpack.encode(doubt)
     scan_newest = space.scan_with_tombstones if space.deletions.values[number] else space.scan_present
     scan_older = scan_all_older if packed else space.records.scan
     after_prefix = after[:_PREFIX_BYTES]
     for kind, stored_prefix, scan in (
         (_NEWEST, newest_key(number, b""), scan_newest),
         (_OLDER, OLDER + slot, scan_older),
-        (_SESSION, SESSION + slot, space.records.scan),
+        (_SESSION, SESSION + slot, scan_sessions),
+        (_ASIDE, slot, partial(dates.scan_aside, space)),
     ):
         prefix = NEWEST + slot + kind
         # Skip the kinds that lie before `after`, and continue just above it within its own kind.
@@ -101,9 +115,10 @@ def data_bytes(records: Iterable[Record]) -> int:
 def shifted(records: Iterable[Record], shift_ms: int) -> Iterator[Record]:
     """A moving slot's records, for a group whose log time is `shift_ms` ahead of the source's."""
     for key, data in records:
-        if key[_KIND] == _SESSION:
-            session = decode_session(data)
-            yield key, encode(replace(session, time_ms=max(0, session.time_ms + shift_ms)))
+        if key[_KIND] == _DOUBT:
+            yield key, data
+        elif key[_KIND] == _SESSION:
+            yield key, _shifted_session(data, shift_ms)
         else:
             version = decode_version(data)
             yield key, encode(replace(version, expires_ms=shifted_deadline(version.expires_ms, shift_ms)))
@@ -140,6 +155,9 @@ def drop(space: Keyspace, number: int, records_max: int) -> int:
         name = key[_SLOT] + key[_SUFFIX]
         if kind == _SESSION:
             space.sessions.put(name, None)
+            continue
+        if kind == _ASIDE:
+            dates.on_deletion(space, name)
             continue
         version = decode_version(value)
         if kind == _NEWEST:
@@ -182,10 +200,18 @@ def _adopt(space: Keyspace, key: bytes, value: bytes) -> None:
     name = key[_SLOT] + key[_SUFFIX]
     if not space.used.values[number]:
         space.used.set(number, 1)
+        dates.on_arrival(space, number, doubt=None)
+    if kind == _DOUBT:
+        dates.on_arrival(space, number, msgspec.msgpack.decode(value, type=dates.Doubt))
+        return
     if kind == _SESSION:
-        space.sessions.put(name, decode_session(value))
+        space.sessions.put(name, decode_session(_shifted_session(value, space.running_ms - space.now_ms)))
         return
     version = decode_version(value)
+    if kind == _ASIDE:
+        dates.on_deletion(space, name)  # The key may have expired in both groups while its slot was moving.
+        dates.after_expiry(space, name, version)
+        return
     if kind == _NEWEST:
         space.index(number, key[_SUFFIX], None, version)
         if version.value is None:
@@ -197,6 +223,13 @@ def _adopt(space: Keyspace, key: bytes, value: bytes) -> None:
         return
     if type(version.value) is Reference:
         space.references.count(version.value, 1)
+
+
+def _shifted_session(data: bytes, shift_ms: int) -> bytes:
+    if not shift_ms:
+        return data
+    session = decode_session(data)
+    return encode(replace(session, time_ms=max(0, session.time_ms + shift_ms)))
 
 
 def _first(records: Iterable[Record], count_max: int) -> tuple[list[Record], int]:

@@ -2,6 +2,7 @@
 
 | record | key | value |
 |---|---|---|
+| last revision that a pause aged, in a slot that has arrived | `A` slot | `kv.machine.dates` |
 | dates, once the lead was set | `D` | `kv.machine.dates` |
 | an interrupted operation | `P`, `P` page | `kv.machine.progress` |
 | references of sessions | `R` digest | count |
@@ -38,6 +39,7 @@ import msgspec
 from kv.operations import Outcome
 
 # The prefixes of the table above, in the same order.
+AGED = b"A"
 DATES = b"D"
 PROGRESS = b"P"
 SESSION_REFERENCES = b"R"

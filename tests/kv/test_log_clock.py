@@ -11,7 +11,7 @@ from kv.machine.dates import BATCH_MAX
 from kv.messages import Submit
 from kv.operations import Operation
 from kv.server import Server
-from kv.slots import SLOTS
+from kv.slots import SLOTS, slot_of
 from kv.tiers import tier
 from tests.kv.sharding.service import Service, keys_in
 from tests.kv.simulated_tier import HOSTS, ask, running
@@ -226,3 +226,68 @@ def test_a_key_keeps_its_time_to_live_in_a_group_with_another_log_time(ahead):
     for key in keys:
         (left_ms,) = service.do((b"PTTL", key))
         assert round(service.world.now + left_ms / 1000 - deadline_s) == 0
+
+
+def test_a_backup_under_a_wrong_year_has_each_key_once_with_its_true_date():
+    store = Store("paxos", 1)
+    store.do("SET rewritten old EX", LIFE_S)
+    store.set_clocks(store.hosts, YEAR_S, restart=True)
+    assert [store.do("GET long"), store.do("SET rewritten new NX")] == [None, "OK"]
+    exported = store.world.node(store.leader).machine.export()
+    assert sorted((key, value, date_ms // 1000) for _, key, value, date_ms in exported) == [
+        (b"long", b"1", int(START_S + store.deadline_s)),
+        (b"rewritten", b"new", 0),
+    ]
+
+
+def paused(machine):
+    """The machine after a start with a wrong year."""
+    machine.execute(Operation((b"@LEAD", b"0")), 1)
+    machine.execute(Operation((b"@tick",)), YEAR_S)
+    return machine
+
+
+def moved(source, slot, receiver_revision):
+    """The machine that has got a slot, one record at a time. With a revision, it has had a pause itself."""
+    receiver = KeyValueMachine()
+    if receiver_revision:
+        receiver.skip_to(receiver_revision)
+        paused(receiver)
+    receiver.execute(Operation((b"@tick",)), YEAR_S)
+    after = b""
+    while record := next(source.slot_records(slot, after), None):
+        receiver.install([record], source.revision)
+        after, _ = record
+    source.drop(slot, 1000)
+    assert list(source.export()) == []
+    return receiver
+
+
+MOVES = [(), (0,), (1,), (1000,), (1000, 1)]
+
+
+@pytest.mark.parametrize("moves", MOVES, ids=str)
+def test_a_session_lasts_a_day_of_running_time(moves):
+    machine = KeyValueMachine()
+    increment = Operation((b"INCR", b"a"), session=7, sequence=1)
+    machine.execute(increment, 1)
+    paused(machine)
+    for revision in moves:
+        machine = moved(machine, slot_of(b"a"), revision)
+    assert [machine.execute(increment, YEAR_S + step * 3500).value for step in range(26)] == [1] * 25 + [2]
+
+
+@pytest.mark.parametrize("moves", MOVES, ids=str)
+def test_a_correction_reaches_the_keys_of_a_slot_that_has_moved(moves):
+    machine = KeyValueMachine()
+    lives_s = {b"{a}expired": LIFE_S, b"{a}aged": 2 * YEAR_S, b"{a}expires later": YEAR_S + 5}
+    for key, life_s in lives_s.items():
+        machine.execute(Operation((b"SET", key, b"1", b"EX", b"%d" % life_s)), 1)
+    paused(machine).execute(Operation((b"SET", b"{a}new", b"1", b"EX", b"100")), YEAR_S)
+    lives_s[b"{a}new"] = 100
+    for revision in moves:
+        machine = moved(machine, slot_of(b"a"), revision)
+    machine.execute(Operation((b"@LEAD", b"%d" % (YEAR_S * 1000))), YEAR_S + 10)
+    while machine.wakes_at_s <= YEAR_S + 10:
+        machine.execute(Operation((b"@tick",)), YEAR_S + 10)
+    assert {key: machine.query((b"TTL", key)).value + 10 for key in lives_s} == lives_s
