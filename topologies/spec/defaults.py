@@ -9,8 +9,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final, Literal
 
-Release = Literal["0.4", "0.5"]
-CURRENT: Final = "0.5"
+Release = Literal["0.4", "0.5", "0.6"]
+CURRENT: Final = "0.6"
 BEFORE_THE_KEY: Final = "0.4"
 """The row of the runs and campaigns that were stored without one. `legacy` adds what changed before 0.4."""
 
@@ -43,6 +43,14 @@ DEFAULTS: Final[dict[Release, Defaults]] = {
         tcp_ignores_old_timestamps=False,
     ),
     "0.5": Defaults(
+        radios_share_the_air=True,
+        timing_follows_workload=True,
+        stated_batteries_run_out=True,
+        gps_altitudes_are_noisy=True,
+        sources_have_timing_noise=True,
+        tcp_ignores_old_timestamps=True,
+    ),
+    "0.6": Defaults(
         radios_share_the_air=True,
         timing_follows_workload=True,
         stated_batteries_run_out=True,
