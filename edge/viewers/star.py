@@ -1,10 +1,6 @@
-"""Viewers of the star read the broker's retained messages, over an MQTT connection of their own.
+"""Viewers of the star read from the brokers, over an MQTT connection of their own.
 
-A read subscribes and unsubscribes at once. A lasting subscription would hide from a publisher that a
-restarted broker has lost the sink's subscription, and observations would be lost.
-
-MQTT does not say that a topic has no retained message. So a slow read is followed by a ping. If the ping's
-response comes first, there was no message.
+`StarViewers` cost one transfer for each request, and `SubscribedViewers` one for each observation.
 """
 
 from __future__ import annotations
@@ -28,6 +24,12 @@ CLIENT = "@mqtt-viewers"
 
 
 class StarViewers(Viewers):
+    """Reads a retained message for each request, by subscribing and unsubscribing at once.
+
+    MQTT does not say that a topic has no retained message. So a slow read is followed by a ping. If the
+    ping's response comes first, there was no message.
+    """
+
     def __init__(
         self, requests: Sequence[Request], deadline_s: float, brokers: Sequence[str], session: SessionConfig
     ) -> None:
@@ -95,3 +97,67 @@ class StarViewers(Viewers):
         ctx.cancel_timer(("slow", series))
         self._asked_at.pop(series, None)
         self._slow.discard(series)
+
+
+class SubscribedViewers(Viewers):
+    """Subscribes to a series at its first request, and from then on answers with the newest message.
+
+    It subscribes at all brokers, because a publisher may use any of them.
+    """
+
+    def __init__(
+        self, requests: Sequence[Request], deadline_s: float, brokers: Sequence[str], session: SessionConfig
+    ) -> None:
+        super().__init__(requests, deadline_s)
+        self._sessions = {broker: Session(broker, session, CLIENT) for broker in brokers}
+        self._newest: dict[Series, Observation | None] = {}
+        """Has an entry for each subscription."""
+
+    def on_start(self, ctx: Context) -> None:
+        super().on_start(ctx)
+        for session in self._sessions.values():
+            session.start(ctx)
+
+    def fetch(self, ctx: Context, series: Series) -> None:
+        if series not in self._newest:
+            self._newest[series] = None
+            for broker, session in self._sessions.items():
+                if session.state == "connected":
+                    self._subscribe(ctx, broker, series)
+        newest = self._newest[series]
+        if newest is None:
+            self.retry(ctx, series)
+        else:
+            self.answer(ctx, newest)
+
+    def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
+        match message:
+            case Received():
+                with suppress(msgspec.DecodeError):  # a user's program may publish anything
+                    self._on_observation(ctx, Observation.decode(message.payload))
+            case Connected(broker):
+                self._sessions[broker].on_connected(ctx, message)
+                for series in self._newest:
+                    self._subscribe(ctx, broker, series)
+            case Disconnected(broker):
+                self._sessions[broker].on_disconnected(ctx, message)
+
+    def on_timer(self, ctx: Context, timer: Timer) -> None:
+        match timer:
+            case ("connect", str(broker)):
+                self._sessions[broker].on_retry(ctx)
+            case _:
+                super().on_timer(ctx, timer)
+
+    def _subscribe(self, ctx: Context, broker: str, series: Series) -> None:
+        ctx.send(CLIENT, Subscribe(broker, topic_for(series.source, series.kind), qos=0))
+
+    def _on_observation(self, ctx: Context, observation: Observation) -> None:
+        series = Series.of(observation)
+        if series not in self._newest:
+            return  # A user's program published it under another series' topic.
+        newest = self._newest[series]
+        # A broker that the publisher has left still retains an older message.
+        if newest is None or observation.id.sequence > newest.id.sequence:
+            self._newest[series] = observation
+            self.answer(ctx, observation)

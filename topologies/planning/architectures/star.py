@@ -36,7 +36,7 @@ from edge.sleeping.cycle import DutyCycle, SleepConfig
 from edge.sleeping.star import SleepingStar
 from edge.star import FILTER, PublishConfig, Star, StarConfig, SubscribeConfig
 from edge.viewers.star import CLIENT as VIEWERS_CLIENT
-from edge.viewers.star import StarViewers
+from edge.viewers.star import StarViewers, SubscribedViewers
 from gateway.delivery.destinations.topics import paho_client
 from gateway.delivery.routing.targets import Topic
 from gateway.observations.formats.decoder import MALFORMED_TOPICS, Decoder, subscriptions
@@ -132,8 +132,9 @@ def deploy(experiment: Experiment) -> Deployment:
             shards = _shards(experiment, options, brokers, sources, clients.session(sink))
             devices[sink] = merge_plans(devices[sink], shard_plan(shards, paho_client))
     if options.retain:
+        viewers = SubscribedViewers if options.viewers_stay_subscribed else StarViewers
         for device, session in clients.viewer_sessions().items():
-            node = experiment.viewers_node(device, StarViewers, brokers, session)
+            node = experiment.viewers_node(device, viewers, brokers, session)
             bindings = (BindingPlan(VIEWERS_CLIENT, ModelClient, paho_client, PORT),)
             devices[device] = merge_plans(devices[device], DevicePlan(nodes=(node,), bindings=bindings))
     return Deployment(devices, carries_publish, shards_observations=True)
@@ -493,15 +494,16 @@ def _shards(
 
 def broker_devices(experiment: Experiment, options: StarOptions) -> tuple[str, ...]:
     topology = experiment.topology
+    broker = topology.device(options.broker, "star.broker")
     if not options.standby:
-        return (topology.hub,)
+        return (broker,)
     if not topology.relays:
         raise InputError(
             "a standby broker needs a relay to run on",
             key="network.relays",
             hint="use at least 1, or set standby = false",
         )
-    return (topology.hub, topology.relays[0])
+    return (broker, topology.relays[0])
 
 
 def _keepalive_s(session: SessionConfig, wanted_s: float) -> int:

@@ -20,7 +20,7 @@ _BrokerInt = Annotated[int, msgspec.Meta(ge=1, le=_INT_MAX)]
 
 
 class StarOptions(Options, frozen=True):
-    """MQTT: birdhouses publish to a broker on the hub, which forwards to the subscribers."""
+    """MQTT: birdhouses publish to a broker, by default on the hub, which forwards to the subscribers."""
 
     qos: Literal[0, 1, 2] = 1
     """MQTT's quality of service: 0 is at most once, 1 at least once, and 2 exactly once."""
@@ -32,7 +32,8 @@ class StarOptions(Options, frozen=True):
     """MQTT keep-alive. A client disconnects from a broker that is silent for 1.5 times as long. By default it
     follows the client's route and the workload, and is at least 5 s."""
     standby: bool = False
-    """Whether the first relay runs a second broker, which clients use while the hub does not answer."""
+    """Whether there is a second broker, which clients use while the first does not answer. It runs on the
+    relay or hub that has the fewest hops to the sink without the first broker's device."""
     queue_bytes: PositiveInt | None = None
     """Overrides `device.queue_bytes` for the star."""
     durable_queue: bool = False
@@ -67,6 +68,11 @@ class StarOptions(Options, frozen=True):
     it applies only to birdhouses. Default: one day, or more for a device that sleeps long."""
     failover_after: PositiveInt = 2
     """With `standby`: consecutive connection failures after which a client switches brokers."""
+    broker: str = "hub"
+    """The device that runs the broker, by name or role, such as `sink`. Faults do not move with it."""
+    viewers_stay_subscribed: bool = False
+    """Whether a device stays subscribed to what its viewers have asked for, and answers from the last
+    message. Otherwise each request subscribes anew. This saves traffic if requests outnumber observations."""
 
     def with_base_values(self) -> Self:
         return msgspec.structs.replace(self, session_expiry_s=self.session_expiry_s or SESSION_EXPIRY_S)
