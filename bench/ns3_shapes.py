@@ -3,6 +3,7 @@
 A shape does not say how far apart its devices are. So ns-3 runs each case on a sparse, a medium and a dense
 site, with its own thresholds and the same routes. Birdhouse runs it with the default, and with the other
 values of `sensing_hops`. The loads are near the capacity, because all models deliver a light load.
+ns-3 takes no time to process a packet, so the specs set `delay_ms = 0`.
 
 Usage: `python -m bench.ns3_shapes [FOLDER]`. The folder keeps the compiled programs.
 """
@@ -74,7 +75,7 @@ class Case(NamedTuple):
             architectures = ["unconfirmed"]
             unconfirmed.spread_s = {self.period_s}
             network = {{ shape = "{self.shape}", birdhouses = {self.birdhouses}, relays = 0 }}
-            links.radio = {{ profile = "{self.radio.profile}"{self.radio.keys} }}
+            links.radio = {{ profile = "{self.radio.profile}", delay_ms = 0{self.radio.keys} }}
             [[sensor]]
             kind = "temperature"
             devices = {self.senders}

@@ -21,6 +21,7 @@ RADIOS: tuple[dict[str, Any], ...] = (
     {"profile": "wifi-good"},
     {"profile": "wifi-good", "sensing_hops": 1},
     {"profile": "wifi-edge"},
+    {"profile": "wifi-edge", "loss_ratio": 0.1},
     {"profile": "wifi-edge", "loss_ratio": 0.002},
 )
 

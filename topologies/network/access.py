@@ -13,6 +13,7 @@ from topologies.network.roles import Roles
 from topologies.spec.graph import hops_from
 from topologies.spec.model import ChannelSettings, ExplicitChannel, LinkClass, Spec
 from topologies.spec.profiles import LinkProfile, link_profile
+from topologies.spec.shapes import Geometric
 from topologies.spec.tables.lorawan import LorawanSettings
 from underlay.errors import InputError
 from underlay.links.link import LinkSpec
@@ -61,12 +62,14 @@ def with_access(channel: Channel, settings: ChannelSettings, spec: Spec, names: 
         class_a=class_a,
         deaf_backoff=bool(settings.deaf_backoff),
         sends_all_fragments=bool(settings.sends_all_fragments),
-        sensing_hops=_sensing_hops(channel, settings, key) if csma else 1,
+        sensing_hops=_sensing_hops(channel, settings, spec, key) if csma else 1,
         frequencies=1 if csma else _frequency_count(channel, settings),
     )
     if not csma and _is_default(settings):
         access = replace(access, pause_jitter_ratio=_PAUSE_JITTER_RATIO)
-    medium = _without_access_delay(channel.spec, settings, profile) if csma else channel.spec
+    medium = channel.spec
+    if csma:
+        medium = _without_access_delay(medium, settings, profile, spec.release_defaults.hop_processing_ms)
     return replace(channel, spec=medium, access=access)
 
 
@@ -105,12 +108,14 @@ def _check_keys_apply(settings: ChannelSettings, kind: str, key: str) -> None:
             raise InputError(f'has no effect with access = "{kind}"', key=f"{key}.{name}", hint=hint)
 
 
-def _sensing_hops(channel: Channel, settings: ChannelSettings, key: str) -> int:
+def _sensing_hops(channel: Channel, settings: ChannelSettings, spec: Spec, key: str) -> int:
     if channel.signal:
         if settings.sensing_hops is not None:
             problem = "has no effect, because the signal decides who senses whom"
             raise InputError(problem, key=f"{key}.sensing_hops", hint="remove it")
-        return 1
+        links_all_in_range = isinstance(spec.network, Geometric) and spec.network.range_m is None
+        if links_all_in_range or not spec.release_defaults.positions_decide_range:
+            return 1
     if settings.sensing_hops is not None:
         return settings.sensing_hops
     return DEFAULT_SENSING_HOPS if _is_default(settings) else 1
@@ -171,13 +176,19 @@ def _with_gateways(channel: Channel, settings: ChannelSettings, end_devices: tup
     return replace(channel, pairs=pairs, end_devices=end_devices)
 
 
-def _without_access_delay(spec: LinkSpec, settings: ChannelSettings, profile: LinkProfile) -> LinkSpec:
-    """Subtract the profile's access delay. CSMA models that wait itself, so it would count twice."""
+def _without_access_delay(
+    spec: LinkSpec, settings: ChannelSettings, profile: LinkProfile, processing_ms: float
+) -> LinkSpec:
+    """Subtract the profile's access delay. CSMA models that wait itself, so it would count twice.
+
+    At least `processing_ms` remains, for the drivers and network stacks at the two ends of a hop.
+    """
     if not profile.access_ms or settings.given().keys() & {"delay_ms", "jitter_ms"}:
         return spec
     delay_ms = spec.delay_ms - profile.access_ms
     # The jitter shrinks in the same proportion as the delay.
-    return replace(spec, delay_ms=delay_ms, jitter_ms=spec.jitter_ms * delay_ms / spec.delay_ms)
+    jitter_ms = spec.jitter_ms * delay_ms / spec.delay_ms
+    return replace(spec, delay_ms=max(delay_ms, processing_ms), jitter_ms=jitter_ms)
 
 
 def _class_a(

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 
+from msgspec.structs import asdict
+
 from topologies.network.file_links import with_profile
 from topologies.network.link_classes import class_of, links_by_class
 from topologies.network.roles import Roles
@@ -108,18 +110,19 @@ def _default_loss(spec: Spec, network: Network) -> Iterator[Diagnostic]:
     written_keys = radio.given()
     sets_rate_or_delay = "rate_kbps" in written_keys or "delay_ms" in written_keys
     if sets_rate_or_delay and "loss_ratio" not in written_keys:
-        message = f"not set, so the {link_profile(default).loss_ratio:.0%} frame loss of {default} applies"
+        loss_ratio = spec.release_defaults.loss_ratio(default)
+        message = f"not set, so the {loss_ratio:.0%} frame loss of {default} applies"
         yield rules.DEFAULT_LOSS(message, key="links.radio.loss_ratio")
 
 
 def _loss_beside_signal(spec: Spec, network: Network) -> Iterator[Diagnostic]:
     """Report a profile's loss on a channel with `signal`, where a user may expect only the path loss."""
-    explicit = {table.name: (f"channel[{n}]", table) for n, table in enumerate(spec.channel)}
+    tables = {name: (f"links.{name}", table) for name, table in asdict(spec.links).items()}
+    tables |= {table.name: (f"channel[{n}]", table) for n, table in enumerate(spec.channel)}
     for channel in network.channels:
-        if channel.signal is None or not channel.spec.loss_ratio:
+        if channel.signal is None or not channel.spec.loss_ratio or channel.name not in tables:
             continue
-        name = channel.name
-        table, settings = explicit.get(name) or (f"links.{name}", getattr(spec.links, name))
+        table, settings = tables[channel.name]
         if "loss_ratio" not in settings.given():
             loss = f"{channel.spec.loss_ratio * 100:g}% frame loss of {channel.profile}"
             message = f"not set, so the {loss} applies in addition to the path loss"

@@ -80,7 +80,7 @@ def build_links(
 
 def link_specs(settings: LinkSettings, key: str, folder: Path, spec: Spec) -> tuple[LinkSpec, LinkSpec]:
     """The forward and backward parameters of a link. Raises InputError."""
-    profile = link_profile_with_loss(settings.profile or "ideal", spec.profile_loss, f"{key}.profile")
+    profile = link_profile_with_loss(settings.profile or "ideal", _profile_loss(spec), f"{key}.profile")
     overrides = settings.given()
     if spec.duty_cycle_pauses:
         overrides.setdefault("duty_cycle_period_s", 0.0)
@@ -95,6 +95,10 @@ def link_specs(settings: LinkSettings, key: str, folder: Path, spec: Spec) -> tu
     if file is not None:
         down["opportunities_ms"] = _opportunities(folder / file, f"{key}.down")
     return forward, _changed(backward, down, f"{key}.down", settings.profile)
+
+
+def _profile_loss(spec: Spec) -> dict[str, float]:
+    return spec.release_defaults.profile_loss | spec.profile_loss
 
 
 def _check_channel_only_keys(spec: Spec, layout: Layout, names: Roles, groups: Sequence[Group]) -> None:
@@ -153,7 +157,7 @@ def _edges(
     def add(pair: frozenset[str], edge: Edge) -> None:
         kind = class_of(edge, names)
         by_pair[pair] = _ConfiguredEdge(
-            edge, edge_settings(edge, classes[kind], spec.profile_loss), f"links.{kind}"
+            edge, edge_settings(edge, classes[kind], _profile_loss(spec)), f"links.{kind}"
         )
         origins.apply(pair, class_keys[kind])
 
@@ -372,6 +376,11 @@ def _channel(
     forward, _ = link_specs(settings, key, folder, spec)
     forward = regional_spec(forward, settings, spec.lorawan, key)
     profile = settings.profile
+    is_loss_assumed = "loss_ratio" not in settings.given() and profile not in spec.profile_loss
+    if settings.common and is_loss_assumed:
+        # The total includes the common loss, so an assumed total gives way to a stated part.
+        common_ratio = settings.common.given().get("loss_ratio", 0.0)
+        forward = msgspec.structs.replace(forward, loss_ratio=max(forward.loss_ratio, common_ratio))
     signal = None
     if settings.signal:
         signal = signal_model(settings.signal, profile or "ideal", f"{key}.signal", regional_signal(settings))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -17,6 +18,7 @@ from topologies.network.leaves import check_leaves, leaves_of, sleep_of
 from topologies.network.link_classes import class_of, links_by_class, with_surveyed_radios
 from topologies.network.links import build_links
 from topologies.network.measured import unheard_devices
+from topologies.network.motion.default_signals import default_signals
 from topologies.network.motion.placement import Placement
 from topologies.network.motion.reach import (
     behind_terrain,
@@ -36,14 +38,17 @@ from topologies.network.sink import default_attachment
 from topologies.network.sites import with_site_radio
 from topologies.network.terrain.channels import terrain_of
 from topologies.network.tier import with_storage
+from topologies.rules import specs as rules
 from topologies.spec.graph import cut_off_by, hops_from, part_sizes
 from topologies.spec.layout import Layout, Provenance
 from topologies.spec.model import Spec
 from topologies.spec.shapes import Geometric, NetworkFile
 from topologies.spec.validation.changes import host_count
+from topologies.spec.validation.fault_rules import fault_tables
 from underlay.diagnostics import Diagnostic, grouped
-from underlay.errors import InputError
+from underlay.errors import InputError, Unavailable
 from underlay.network import Channel, Link, Network
+from underlay.radio.path_loss import SignalModel
 from underlay.wording import abridged_list
 
 if TYPE_CHECKING:
@@ -106,15 +111,39 @@ def build_topology(spec: Spec, folder: Path = Path()) -> Topology:
 def _build(
     spec: Spec, layout: Layout, folder: Path, *, share_radios: bool = False, why_private: str = ""
 ) -> Topology:
+    """Assemble the network. If that shows channels whose range follows from positions, assemble it again."""
+    assemble = partial(_assemble, spec, layout, folder, share_radios=share_radios, why_private=why_private)
+    topology = assemble(signals={})
+    signals = default_signals(spec, layout, topology.network.channels, topology.placement.tracks)
+    if not signals:
+        return topology
+    try:
+        return assemble(signals=signals)
+    except (InputError, Unavailable) as refusal:
+        # The spec did not ask for a signal model, so it must still run without one.
+        warning = rules.UNUSED_KEY(f"the positions do not decide the range: {refusal}", key="device")
+        return replace(topology, diagnostics=(*topology.diagnostics, warning))
+
+
+def _assemble(
+    spec: Spec,
+    layout: Layout,
+    folder: Path,
+    *,
+    signals: Mapping[str, SignalModel],
+    share_radios: bool,
+    why_private: str,
+) -> Topology:
     names = roles_of(layout)
     placement = placement_of(spec, layout, names, folder)
     tracks = placement.tracks
     origins = Origins()
     links, channels = build_links(spec, layout, names, folder, origins, share_radios=share_radios)
+    channels = [replace(channel, signal=signals.get(channel.name, channel.signal)) for channel in channels]
     settings_of = settings_by_device(spec, layout, names, origins)
     leaves = leaves_of(settings_of, names, links, channels)
     terrain = terrain_of(tuple(with_antennas(channels, settings_of, names)), placement, leaves, spec, folder)
-    channels = within_range(terrain.channels, links, tracks, spec, leaves)
+    channels = within_range(terrain.channels, links, tracks, spec, leaves, _fault_pairs(spec, names))
     sleepers = {name for name, settings in settings_of.items() if sleep_of(settings)}
     channels = [with_class_a(channel, sleepers) for channel in channels]
     devices = build_devices(
@@ -160,6 +189,16 @@ def _build(
     _check_connected(topology)
     check_leaves(network, names)
     return topology
+
+
+def _fault_pairs(spec: Spec, names: Roles) -> set[frozenset[str]]:
+    """The pairs of devices that the spec's faults name."""
+    pairs = set()
+    for table in fault_tables(spec).values():
+        if table.between:
+            with suppress(InputError):  # reported when the faults are planned
+                pairs.add(frozenset(names.device(end, key="") for end in table.between))
+    return pairs
 
 
 def _heard(network: Network, silent: frozenset[tuple[str, str]]) -> list[tuple[str, str]]:

@@ -9,6 +9,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final, Literal
 
+from topologies.spec.profiles import link_profile
+
 Release = Literal["0.4", "0.5", "0.6"]
 CURRENT: Final = "0.6"
 BEFORE_THE_KEY: Final = "0.4"
@@ -31,6 +33,23 @@ class Defaults:
     """Whether flows, closed-loop clients and the timers of devices on ALOHA have timing noise."""
     tcp_ignores_old_timestamps: bool
     """Whether a simulated receiver ignores the timestamp of an old duplicate, as Linux does."""
+    positions_decide_range: bool
+    """Whether a channel whose members all have positions gets a signal model, and radios with such a model
+    sense beyond their links."""
+    hop_processing_ms: float
+    """The least that a channel with CSMA keeps of its profile's delay. Fitted: see docs/validation.md."""
+    profile_loss: dict[str, float]
+    """The `loss_ratio` of the link profiles in which it differs from `profile_data/links.toml`."""
+    standby_is_near_the_sink: bool
+    """Whether the star's standby broker is on the relay nearest the sink, rather than on the first."""
+    brokers_start_with_sessions: bool
+    """Whether the star's brokers have saved their subscribers' sessions before a run begins."""
+    mqtt_timers_follow_readings: bool
+    """Whether readings replace pings at any period, and the deadline limits the wait for a failover."""
+
+    def loss_ratio(self, profile: str) -> float:
+        """The loss that a link profile assumes."""
+        return self.profile_loss.get(profile, link_profile(profile).loss_ratio)
 
 
 DEFAULTS: Final[dict[Release, Defaults]] = {
@@ -41,6 +60,12 @@ DEFAULTS: Final[dict[Release, Defaults]] = {
         gps_altitudes_are_noisy=False,
         sources_have_timing_noise=False,
         tcp_ignores_old_timestamps=False,
+        positions_decide_range=False,
+        hop_processing_ms=0.0,
+        profile_loss={"wifi-edge": 0.1},
+        standby_is_near_the_sink=False,
+        brokers_start_with_sessions=False,
+        mqtt_timers_follow_readings=False,
     ),
     "0.5": Defaults(
         radios_share_the_air=True,
@@ -49,6 +74,12 @@ DEFAULTS: Final[dict[Release, Defaults]] = {
         gps_altitudes_are_noisy=True,
         sources_have_timing_noise=True,
         tcp_ignores_old_timestamps=True,
+        positions_decide_range=False,
+        hop_processing_ms=0.0,
+        profile_loss={"wifi-edge": 0.1},
+        standby_is_near_the_sink=False,
+        brokers_start_with_sessions=False,
+        mqtt_timers_follow_readings=False,
     ),
     "0.6": Defaults(
         radios_share_the_air=True,
@@ -57,5 +88,11 @@ DEFAULTS: Final[dict[Release, Defaults]] = {
         gps_altitudes_are_noisy=True,
         sources_have_timing_noise=True,
         tcp_ignores_old_timestamps=True,
+        positions_decide_range=True,
+        hop_processing_ms=2.0,
+        profile_loss={},
+        standby_is_near_the_sink=True,
+        brokers_start_with_sessions=True,
+        mqtt_timers_follow_readings=True,
     ),
 }

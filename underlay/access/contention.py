@@ -40,7 +40,7 @@ from underlay.access.air import Air, Transmission
 from underlay.access.backoff import Draws, Wait, backoff_of
 from underlay.access.channel import ChannelBase, ChannelModel
 from underlay.access.class_a import ClassADownlinks
-from underlay.access.hop_air import HopAir
+from underlay.access.hop_air import HopAir, PlacedAir
 from underlay.access.measured_air import MeasuredAir
 from underlay.access.station import Decided, Packet, Process, Station
 from underlay.event_queue import EventQueue
@@ -81,6 +81,8 @@ class ContendedChannel(ChannelBase):
         self._air: Air
         if channel.measured:
             self._air = MeasuredAir(channel.access, channel.measured)
+        elif channel.access.sensing_hops > 1 and coverage:
+            self._air = PlacedAir(channel.access, coverage, lambda device: self._stations[device].reach)
         elif channel.access.sensing_hops > 1:
             self._air = HopAir(channel.access, lambda device: self._stations[device].reach)
         else:

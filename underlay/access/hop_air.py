@@ -1,4 +1,4 @@
-"""Carrier sense beyond a device's neighbours, on a channel without positions.
+"""Carrier sense beyond a device's neighbours: `HopAir` without positions, and `PlacedAir` with them.
 
 A radio detects frames that are too weak to decode. In ns-2's model of a WaveLAN card, it decodes up to 250 m
 and senses up to 550 m. Here it decodes its neighbours, and senses the devices within `sensing_hops`.
@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from underlay.access.air import Air, Transmission
 from underlay.radio.access_rules import Access
+from underlay.radio.coverage import Coverage
 from underlay.radio.sensing import Neighbours, within_hops
 
 _ROUNDING_S = 1e-7
@@ -38,3 +39,21 @@ class HopAir(Air):
                     occupied.append(hearer)
                     break
         return occupied
+
+
+class PlacedAir(Air):
+    """A radio senses the senders within `sensing_hops` whose signal it can hear.
+
+    The leaves of a star have no links to each other, but take turns if they are in range of each other.
+    """
+
+    def __init__(self, access: Access, coverage: Coverage, neighbours: Neighbours) -> None:
+        super().__init__(access, coverage)
+        self._audible = coverage.model.audible
+        self._neighbours = neighbours
+
+    def senses(self, device: str, frame: Transmission) -> bool:
+        if device == frame.sender or device in frame.reach:
+            return super().senses(device, frame)
+        is_near = within_hops(frame.sender, device, self._access.sensing_hops, self._neighbours)
+        return is_near and self._audible(self._despread_dbm(frame, device))

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from itertools import combinations_with_replacement, islice
+from itertools import chain, combinations_with_replacement, islice
 from math import dist
 
 import msgspec
@@ -57,11 +57,13 @@ def within_range(
     tracks: Mapping[str, Track],
     spec: Spec,
     leaves: Collection[str] = (),
+    needed: Collection[frozenset[str]] = (),
 ) -> list[Channel]:
     """The channels without the pairs that are never in range. Raises InputError.
 
     A device that is out of everyone's range is a valid result, not an error. So if a channel would become
     empty, or the network disconnected, the nearest out-of-range pairs are kept. These pairs deliver nothing.
+    A pair that is `needed`, such as the target of a fault, is also kept if nothing else joins its ends.
     """
     if not any(channel.signal for channel in channels):
         return list(channels)
@@ -85,6 +87,10 @@ def within_range(
                 spare_pairs.append((dist(starts_m[a], starts_m[b]), number, a, b))
     if spare_pairs:
         _keep_connected(kept_pairs, edges, spare_pairs, leaves)
+        missing = set(needed).difference(map(frozenset, chain(edges, *kept_pairs)))
+        for _, number, a, b in spare_pairs:
+            if frozenset((a, b)) in missing:
+                kept_pairs[number].add((a, b))
     return [_with_pairs(channel, pairs) for channel, pairs in zip(channels, kept_pairs, strict=True)]
 
 
