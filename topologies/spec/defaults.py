@@ -33,6 +33,10 @@ class Defaults:
     """Whether flows, closed-loop clients and the timers of devices on ALOHA have timing noise."""
     tcp_ignores_old_timestamps: bool
     """Whether a simulated receiver ignores the timestamp of an old duplicate, as Linux does."""
+    gossip_grafts_on_channels: bool
+    """Whether a device that keeps missing broadcasts asks a neighbour to relay them."""
+    compares_plain_lorawan: bool
+    """Whether the default `architectures` of a spec with LoRaWAN include `star-lorawan`."""
     positions_decide_range: bool
     """Whether a channel whose members all have positions gets a signal model, and radios with such a model
     sense beyond their links."""
@@ -60,6 +64,8 @@ DEFAULTS: Final[dict[Release, Defaults]] = {
         gps_altitudes_are_noisy=False,
         sources_have_timing_noise=False,
         tcp_ignores_old_timestamps=False,
+        gossip_grafts_on_channels=False,
+        compares_plain_lorawan=False,
         positions_decide_range=False,
         hop_processing_ms=0.0,
         profile_loss={"wifi-edge": 0.1},
@@ -74,6 +80,8 @@ DEFAULTS: Final[dict[Release, Defaults]] = {
         gps_altitudes_are_noisy=True,
         sources_have_timing_noise=True,
         tcp_ignores_old_timestamps=True,
+        gossip_grafts_on_channels=False,
+        compares_plain_lorawan=False,
         positions_decide_range=False,
         hop_processing_ms=0.0,
         profile_loss={"wifi-edge": 0.1},
@@ -88,6 +96,8 @@ DEFAULTS: Final[dict[Release, Defaults]] = {
         gps_altitudes_are_noisy=True,
         sources_have_timing_noise=True,
         tcp_ignores_old_timestamps=True,
+        gossip_grafts_on_channels=True,
+        compares_plain_lorawan=True,
         positions_decide_range=True,
         hop_processing_ms=2.0,
         profile_loss={},
