@@ -224,7 +224,7 @@ class Manifest(msgspec.Struct, frozen=True):
     rare_events: dict[str, tuple[RareEvent, ...]] = {}
     """By source. `periods_s` leaves these sensors out."""
     tcp_window_bytes: dict[str, int] = {}
-    """By source, the window of its connections to the hub, if the spec sets `tcp.window_segments`."""
+    """By source, the window of its connections to the broker, if the spec sets `tcp.window_segments`."""
     workloads: dict[str, Workload] = {}
     """By source. Older runs have only `daylight_sources` and `rare_events`."""
     dilation_needed: float | None = None

@@ -158,6 +158,8 @@ class ProgramPlan(msgspec.Struct, frozen=True):
 
     None means yes if the plan is `plain` and offsets the device's clock.
     """
+    binary_files: Mapping[str, bytes] = {}
+    """Like `files`, but not expanded."""
 
     @property
     def wants_disk(self) -> bool:

@@ -16,10 +16,10 @@ from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
 
-from edge.mqtt.durable_broker import DATABASE_FILE
 from edge.mqtt.model_broker import BrokerConfig
 from edge.mqtt.mosquitto import CONFIGURATION_FILE, LOOPBACK, find_mosquitto, mosquitto
 from edge.mqtt.private_broker import ACL_FILE, FOLDER, LOG_FILE, SOCKET, PrivateBroker
+from edge.mqtt.saved_sessions import DATABASE_FILE
 from underlay.errors import Unavailable
 from underlay.plan import expand_placeholders
 

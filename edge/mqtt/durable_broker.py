@@ -44,12 +44,11 @@ from edge.mqtt.ignored_topics import REPORT_TOPIC, IgnoredTopics
 from edge.mqtt.messages import topic_matches
 from edge.mqtt.mosquitto import LOOPBACK, ProxyConfig, SinkSession, find_mosquitto
 from edge.mqtt.packet_scanner import ACKNOWLEDGEMENTS, CONNECT, PUBLISH, PacketScanner, ScannedPacket
-from edge.mqtt.saved_sessions import restart_expiry, subscribed_filters
+from edge.mqtt.saved_sessions import DATABASE_FILE, restart_expiry, subscribed_filters
 from edge.mqtt.sink_queue import Admissions, SinkQueue
 from underlay.kernel.processes import die_with_parent
 from underlay.kernel.users import GUEST_IP
 
-DATABASE_FILE = "mosquitto.db"
 DELIVERED_SAVE_S = 1.0
 """Deliveries are saved within this time, so that a restarted broker repeats only the most recent ones."""
 RETRY_S = 1.0

@@ -17,6 +17,9 @@ from underlay.messages import Message
 CLIENT = "@mqtt"
 """The client's address on every device."""
 
+VIEWERS_SUFFIX = ".viewers"
+"""Follows the device's name in the client id of its viewers."""
+
 NO_MATCHING_SUBSCRIBERS = 0x10
 """PUBACK reason code: the broker accepted the message, but had no subscriber for it (MQTT 5, 3.4.2.1)."""
 

@@ -17,7 +17,7 @@ from math import inf
 
 import msgspec
 
-from edge.mqtt.messages import NO_MATCHING_SUBSCRIBERS, QUOTA_EXCEEDED, topic_matches
+from edge.mqtt.messages import NO_MATCHING_SUBSCRIBERS, QUOTA_EXCEEDED, VIEWERS_SUFFIX, topic_matches
 from edge.mqtt.model_client import SILENCE_KEEPALIVES, last_progress_s
 from edge.mqtt.packets import (
     MQTT,
@@ -38,6 +38,7 @@ from edge.mqtt.packets import (
     SubscribePacket,
     UnsubscribePacket,
 )
+from edge.mqtt.saved_sessions import SavedSession
 from underlay.messages import Message
 from underlay.node import Address, Context, Node, Timer, device_of
 from underlay.tracing.holdings import Holder, Holding, record_drop, record_unsent
@@ -61,6 +62,8 @@ class BrokerConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """How long a session is kept without a connection. An MQTT 5 client can ask for less, not for more."""
     max_queued_bytes: int = 256 * 1024 * 1024
     """Like `max_queued`, for the payloads of these messages."""
+    saved_sessions: tuple[SavedSession, ...] = ()
+    """The contents of the database until the first save."""
 
     @property
     def session_expiry_h(self) -> int:
@@ -131,14 +134,16 @@ class ModelBroker(Node, Holder):
         """Client id by peer and connection number."""
         self._subscribers: list[str] = []
         """The ids of the sessions that have subscribed, some of which may have ended since."""
-        self._devices: dict[str, str] = {}
-        """The device of each client that has connected, by client id."""
+        self._devices = {session.client_id: session.device for session in config.saved_sessions}
+        """The device of each known client, by client id."""
 
     def on_start(self, ctx: Context) -> None:
         saved = ctx.store.get(_DATABASE)
-        if saved is not None:
+        if saved is None:
+            self._database = _first_database(self._config)
+        else:
             self._database = msgspec.msgpack.decode(saved, type=Database)
-            self._list_subscribers()
+        self._list_subscribers()
         for session in self._database.sessions.values():
             ctx.set_timer(("expire", session.client_id), session.expiry_s)
         if not self._config.autosave_on_changes:
@@ -347,6 +352,7 @@ class ModelBroker(Node, Holder):
         """Enqueue a message for every matching subscription. Returns whether there was any."""
         if packet.retain:
             self._retain(packet)
+        has_matched = False
         matched_devices: list[str] = []
         for client_id in self._subscribers:
             session = self._database.sessions.get(client_id)
@@ -358,7 +364,9 @@ class ModelBroker(Node, Holder):
                 if topic_matches(subscription.filter, packet.topic)
             ]
             if matching:
-                matched_devices.append(self._device(session))
+                has_matched = True
+                if not client_id.endswith(VIEWERS_SUFFIX):  # A copy for viewers is no delivery.
+                    matched_devices.append(self._device(session))
             granted_levels = [
                 subscription.qos
                 for subscription in matching
@@ -371,7 +379,7 @@ class ModelBroker(Node, Holder):
                 qos = min(packet.qos, granted_qos)
                 self._enqueue(ctx, session, Outgoing(packet.topic, packet.payload, qos, retain=False))
         record_unsent(ctx, packet.payload, matched_devices)
-        return bool(matched_devices)
+        return has_matched
 
     def _retain(self, packet: PublishPacket) -> None:
         if packet.payload:
@@ -421,6 +429,22 @@ class Link(msgspec.Struct):
     peer: Address
     number: int
     heard_s: float
+
+
+def _first_database(config: BrokerConfig) -> Database:
+    database = Database()
+    for saved in config.saved_sessions:
+        database.sessions[saved.client_id] = Session(
+            saved.client_id,
+            MQTT_5,
+            expiry_s=saved.expiry_s,
+            keepalive_s=0,
+            receive_maximum=config.max_in_flight,
+            subscriptions={
+                filter_: Subscription(filter_, saved.qos, no_local=True) for filter_ in saved.filters
+            },
+        )
+    return database
 
 
 def _resume_exchanges(ctx: Context, link: Link, session: Session) -> None:

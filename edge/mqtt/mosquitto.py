@@ -20,6 +20,7 @@ from msgspec.structs import replace
 
 from edge.mqtt.model_broker import BrokerConfig, ModelBroker
 from edge.mqtt.packets import BROKER, PORT
+from edge.mqtt.saved_sessions import DATABASE_FILE, database_with
 from underlay.kernel.system import find_program
 from underlay.own_packages import PREFER_OWN
 from underlay.plan import ProgramPlan
@@ -73,10 +74,14 @@ def find_mosquitto() -> str | None:
 
 def mosquitto(config: BrokerConfig, *, port: int = PORT) -> ProgramPlan:
     """Return the broker's plan. The database in its folder survives a crash of the device."""
+    binary_files = {}
+    if config.saved_sessions:
+        binary_files[DATABASE_FILE] = database_with(config.saved_sessions)
     return ProgramPlan(
         name=BROKER,
         argv=("mosquitto", "-c", f"{{dir}}/{CONFIGURATION_FILE}"),
         files={CONFIGURATION_FILE: configuration(config, port)},
+        binary_files=binary_files,
         ready_port=port,
         model=partial(ModelBroker, config),
         dilated=partial(_dilated, partial(mosquitto, port=port), config),

@@ -1,4 +1,4 @@
-"""Reads the sessions in mosquitto's database, and restarts their expiry.
+"""Reads and writes the sessions in mosquitto's database, and restarts their expiry.
 
 Source: src/persist.h and src/persist_write_v5.c of mosquitto 2.1. All of 2.0 and 2.1 write format 6.
 """
@@ -7,9 +7,12 @@ from __future__ import annotations
 
 import os
 import struct
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path
 
+import msgspec
+
+DATABASE_FILE = "mosquitto.db"
 _FILE_HEADER = b"\0\xb5\0mosquitto db" + struct.pack("!II", 0, 6)
 _CHUNK_HEADER = struct.Struct("!II")
 _MESSAGE_CHUNK, _QUEUED_CHUNK, _SUBSCRIPTION_CHUNK, _SESSION_CHUNK = 2, 3, 5, 6
@@ -23,6 +26,36 @@ _QUEUED = struct.Struct("!8s2xH4x")
 _SUBSCRIPTION = struct.Struct("!4xHH4x")
 """The lengths of the client identifier and of the filter that follow."""
 _FIELDS_BYTES_MAX = _SUBSCRIPTION.size + 2 * 0xFFFF
+_NEW_SESSION = struct.Struct("!I2xH8x")
+"""After the expiry date: the expiry interval, and the length of the client identifier that follows."""
+_NEW_SUBSCRIPTION = struct.Struct("!4xHHBB2x")
+"""Like `_SUBSCRIPTION`, with the QoS and the options."""
+_NO_LOCAL = 0b100
+_DISTANT_DATE_S = 2**40
+"""A plan does not know when it will run, so its sessions must not have expired by any real date."""
+
+
+class SavedSession(msgspec.Struct, frozen=True):
+    """A subscriber's session that a broker has on disk before its first start."""
+
+    client_id: str
+    device: str
+    filters: tuple[str, ...]
+    qos: int
+    expiry_s: int
+
+
+def database_with(sessions: Iterable[SavedSession]) -> bytes:
+    """The contents of a database that has these sessions, and no messages."""
+    chunks = []
+    for session in sessions:
+        client_id = session.client_id.encode()
+        fields = _EXPIRY_DATE.pack(_DISTANT_DATE_S) + _NEW_SESSION.pack(session.expiry_s, len(client_id))
+        chunks.append((_SESSION_CHUNK, fields + client_id))
+        for filter_ in map(str.encode, session.filters):
+            fields = _NEW_SUBSCRIPTION.pack(len(client_id), len(filter_), session.qos, _NO_LOCAL)
+            chunks.append((_SUBSCRIPTION_CHUNK, fields + client_id + filter_))
+    return _FILE_HEADER + b"".join(_CHUNK_HEADER.pack(kind, len(body)) + body for kind, body in chunks)
 
 
 def restart_expiry(database: Path, now_s: int) -> None:

@@ -1,6 +1,6 @@
-"""Failure detection for a client that publishes rarely. The model and the paho binding share it.
+"""Failure detection for a client that only publishes. The model and the paho binding share it.
 
-Regular pings would be most of such a client's traffic, and each would wake a cellular modem. So it pings only
+Regular pings can be most of such a client's traffic, and each would wake a cellular modem. So it pings only
 after a whole keep-alive without sending, which is all that MQTT 5 requires (section 3.1.2.10). It notices a
 dead broker when a request stays unanswered.
 """

@@ -1,4 +1,4 @@
-"""Star dissemination: birdhouses publish to an MQTT broker on the hub, and subscribers read from it.
+"""Star dissemination: birdhouses publish to an MQTT broker, and subscribers read from it.
 
 Start at `node`. The MQTT client, reconnection and the outbox are in `edge.mqtt`.
 

@@ -105,6 +105,10 @@ def shard_plan(
     return DevicePlan(nodes, clients)
 
 
+def client_id_of(shard: int) -> str:
+    return f"gateways-shard{shard}"
+
+
 def _name(shard: int) -> str:
     return f"shard{shard}"
 
@@ -121,7 +125,7 @@ class Shard(Node):
     def __init__(self, config: ShardsConfig, number: int) -> None:
         self._config = config
         self._preference = preference(number, config.gateways)
-        session = msgspec.structs.replace(config.session, client_id=f"gateways-shard{number}")
+        session = msgspec.structs.replace(config.session, client_id=client_id_of(number))
         self._sessions = {broker: Session(broker, session, _client(number)) for broker in config.brokers}
         subscribe = SubscribeConfig(
             qos=config.qos,

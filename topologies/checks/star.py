@@ -41,12 +41,12 @@ def tcp_timeouts(experiment: Experiment) -> Iterator[Diagnostic]:
 
 def distant_broker(experiment: Experiment) -> Iterator[Diagnostic]:
     network = experiment.topology.network
-    hub = experiment.topology.hub
-    hops = hops_from(network.edges(), hub, network.leaves)
+    broker = experiment.brokers[0]
+    hops = hops_from(network.edges(), broker, network.leaves)
     far = [device for device in experiment.sources if hops[device] > TTL]
     if far:
         yield rules.TTL_EXCEEDED(f"the broker is over {TTL} hops away, so IP packets expire", subjects=far)
-    source_paces = paces(network, list(experiment.sources), [hub])
+    source_paces = paces(network, list(experiment.sources), [broker])
     # The TCP and MQTT handshakes take a round trip each.
     connect_s = 2 * max(pace.round_trip_s for pace in source_paces.values())
     if connect_s > experiment.spec.warmup_s + NOTICEABLE_S:
@@ -57,12 +57,12 @@ def distant_broker(experiment: Experiment) -> Iterator[Diagnostic]:
 
 
 def segment_loss(experiment: Experiment) -> Iterator[Diagnostic]:
-    hub = experiment.topology.hub
+    broker = experiment.brokers[0]
     tuning = TcpTuning(experiment.topology.network, experiment.spec.tcp.config())
     for source, sensors in experiment.sources.items():
-        segment_bytes = tuning.between(source, hub).segment_bytes
+        segment_bytes = tuning.between(source, broker).segment_bytes
         if any(observation_bytes(sensor) > segment_bytes for sensor in sensors):
-            loss_ratio = tuning.fragment_loss_ratio(source, hub)
+            loss_ratio = tuning.fragment_loss_ratio(source, broker)
             if loss_ratio > SEGMENT_LOSS_RATIO:
                 message = (
                     f"{loss_ratio:.0%} of {segment_bytes}-byte segments lose a fragment, which can stall TCP"

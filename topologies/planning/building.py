@@ -110,7 +110,7 @@ def _validate(experiment: Experiment) -> None:
             raise InputError(f"{sink} is a sink and cannot have a sensor", key="sensor")
     workload(experiment)  # Rejects invalid traffic and programs before anything starts.
     cells_of(experiment.spec, experiment.topology)  # Likewise for roaming.
-    _check_sleepers(experiment)
+    _check_sleepers(experiment)  # This also rejects a broker that has no device.
     _check_queues(experiment)
     for device in experiment.requests:
         if device in experiment.topology.storage:
@@ -159,6 +159,7 @@ def _waking_tasks(experiment: Experiment) -> Iterator[tuple[str, Iterable[str]]]
     spec = experiment.spec
     topology = experiment.topology
     yield 'subscribers = "all"', experiment.subscribers
+    yield "star.broker", experiment.brokers[:1]
     yield "a gateway", experiment.gateways
     yield "a [[client]]", [group.device for group in experiment.clients]
     yield "a [[viewer]]", experiment.requests

@@ -170,8 +170,10 @@ def _built_in_ports(experiment: Experiment, plan: Plan) -> list[PortRequest]:
         return requests
 
     endpoints = one_each("http", gateways, HTTP_PORT, HTTP_PORT, "tcp")
-    if hub in _devices_running(plan, MQTT):
-        endpoints.append(PortRequest("mqtt", hub, MQTT_PORT, MQTT_PORT))
+    brokers = list(experiment.brokers[:1])
+    if hub not in brokers and hub in _devices_running(plan, MQTT):  # as for a gateway's MQTT destination
+        brokers.append(hub)
+    endpoints += one_each("mqtt", brokers, MQTT_PORT, MQTT_PORT, "tcp")
     coap_servers = _devices_running(plan, COAP)
     for device in (hub, *experiment.sources):
         if device in coap_servers:

@@ -29,6 +29,7 @@ from kv.node_names import CLIENTS, OPERATOR
 from topologies.faults.timeline import timeline
 from topologies.faults.victims import crashing
 from topologies.network.topology import Topology
+from topologies.planning.brokers import brokers_of
 from topologies.planning.gateways import gateways_of
 from topologies.planning.sensing.replays import Replay
 from topologies.planning.sensing.sensors import sensors_of
@@ -40,6 +41,7 @@ from topologies.protocols.source import ProtocolSource
 from topologies.schedule import PlacedClients
 from topologies.spec.architectures import Options
 from topologies.spec.architectures.program import PROGRAM
+from topologies.spec.architectures.star import StarOptions
 from topologies.spec.model import Spec
 from topologies.spec.options import ARCHITECTURES, QUEUE_OPTIONS
 from topologies.spec.sun import sun_of
@@ -90,6 +92,15 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
     """The spec's folder."""
     drains_batteries: bool = True
     """False in a study that decides by itself when the stated batteries are empty."""
+    former_standby: str | None = None
+    """Where a network that resumes from saved data had its standby broker."""
+
+    @cached_property
+    def brokers(self) -> tuple[str, ...]:
+        """The devices with the star's brokers, the preferred one first. Empty in other architectures."""
+        if not isinstance(self.options, StarOptions):
+            return ()
+        return brokers_of(self.options, self.topology, self.spec.release_defaults, self.former_standby)
 
     @cached_property
     def subscribers(self) -> tuple[str, ...]:
@@ -123,7 +134,9 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
     def sleep(self) -> dict[str, SleepConfig]:
         """The devices that sleep."""
         crystals = Crystals(self.spec, self.topology.network, self.sources)
-        configs = sleep_configs(self.topology, self.sources)
+        # The route to the sink covers a broker on the hub, but one elsewhere may be slower to reach.
+        servers = [broker for broker in self.brokers[:1] if broker != self.topology.hub]
+        configs = sleep_configs(self.topology, self.sources, servers)
         return {device: crystals.sleep(device, config) for device, config in configs.items()}
 
     def placement(self, device: str, roles: Mapping[str, str], neighbours: tuple[str, ...]) -> Placement:

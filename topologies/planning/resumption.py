@@ -21,6 +21,7 @@ from msgspec.structs import replace
 
 from edge.sensors.sensor import SensorConfig, Sensors
 from topologies.planning.experiment import Experiment
+from topologies.spec.layout import HUB
 from underlay.clock import DeviceClock
 from underlay.errors import InputError
 from underlay.network import seeded
@@ -52,6 +53,8 @@ class Checkpoint(msgspec.Struct, frozen=True):
     downtime_s: float
     """The part of `clock_s` for which the network was down."""
     numbering: dict[str, Numbering]
+    brokers: tuple[str, ...] = ()
+    """The devices with the star's brokers. Empty in older checkpoints."""
 
 
 def resume(experiment: Experiment, last: Checkpoint | None, unix_s: float) -> tuple[Experiment, Checkpoint]:
@@ -62,6 +65,10 @@ def resume(experiment: Experiment, last: Checkpoint | None, unix_s: float) -> tu
     placement = _placement(experiment)
     if last is None:
         last = Checkpoint(placement, starts=0, unix_s=unix_s, clock_s=0.0, downtime_s=0.0, numbering={})
+    elif experiment.brokers:
+        last = _with_brokers(last, experiment)
+        if len(last.brokers) > 1:
+            experiment = replace(experiment, former_standby=last.brokers[1])
     for key, stored_value in last.placement.items():
         if placement.get(key) != stored_value:
             raise InputError(
@@ -86,7 +93,9 @@ def resume(experiment: Experiment, last: Checkpoint | None, unix_s: float) -> tu
             new = replace(new, offset=first_unused - new.next_at(name, clock_s))
         numbering[name] = new
         sources[name] = tuple(replace(sensor, sequence_offset=new.offset) for sensor in delayed)
-    checkpoint = Checkpoint(placement, last.starts + 1, unix_s, clock_s, downtime_s, numbering)
+    checkpoint = Checkpoint(
+        placement, last.starts + 1, unix_s, clock_s, downtime_s, numbering, experiment.brokers
+    )
     return replace(experiment, resumed_sources=sources), checkpoint
 
 
@@ -99,6 +108,15 @@ def resumed_plan(plan: Plan, start: Checkpoint) -> Plan:
     )
     seed = seeded(plan.seed, "start", start.starts).getrandbits(53)
     return replace(plan, seed=seed, network=replace(plan.network, devices=devices))
+
+
+def _with_brokers(last: Checkpoint, experiment: Experiment) -> Checkpoint:
+    """Complete an older checkpoint. Its broker was on the hub, and any standby on the first relay."""
+    if last.brokers:
+        return last
+    topology = experiment.topology
+    placement = last.placement | {"star.broker": HUB}
+    return replace(last, placement=placement, brokers=(topology.hub, *topology.relays[:1]))
 
 
 def _placement(experiment: Experiment) -> dict[str, str | int]:
@@ -114,4 +132,7 @@ def _placement(experiment: Experiment) -> dict[str, str | int]:
     placement: dict[str, str | int] = {"architecture": architecture, "sink": experiment.topology.sink}
     for key in keys:
         placement[f"storage.{key}"] = getattr(storage, key)
+    if experiment.brokers:
+        broker = experiment.brokers[0]
+        placement["star.broker"] = HUB if broker == experiment.topology.hub else broker
     return placement

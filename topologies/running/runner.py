@@ -423,5 +423,6 @@ def _tcp_window_bytes(experiment: Experiment) -> dict[str, int]:
     if settings.window_segments is None:
         return {}
     tuning = TcpTuning(topology.network, settings.config())
-    windows = {source: tuning.between(source, topology.hub).window_bytes for source in experiment.sources}
+    server = experiment.brokers[0] if experiment.brokers else topology.hub
+    windows = {source: tuning.between(source, server).window_bytes for source in experiment.sources}
     return {source: size_bytes for source, size_bytes in windows.items() if size_bytes}

@@ -1,4 +1,4 @@
-"""Star: every birdhouse is an MQTT client of a broker on the hub, the single point of failure.
+"""Star: every birdhouse is an MQTT client of one broker, the single point of failure.
 
 Timers and windows that the spec omits follow each client's route to the brokers
 (`topologies.planning.timing.pace`). On fast links the defaults of `edge.mqtt` apply. On a quiet workload the
@@ -12,12 +12,14 @@ are derived from it:
 The *turn* is the time that the busiest link, channel or duty cycle on the route needs to carry a small packet
 each way for all its clients. The *backlog* is the time that it needs for each client's largest observation.
 The constants below give the reason for each factor. Where a radio must pause after each frame, the patience
-also covers `HANDSHAKE_PAUSES` such pauses.
+also covers `HANDSHAKE_PAUSES` such pauses. With a standby, and for viewers that stay subscribed, the deadline
+limits the last term.
 """
 
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from functools import partial
 from math import ceil, inf
 from typing import TYPE_CHECKING
@@ -26,11 +28,12 @@ import msgspec
 
 from edge.mqtt.frames import carries_publish
 from edge.mqtt.ignored_topics import REPORT_TOPIC
-from edge.mqtt.messages import CLIENT, subscription_identifier
+from edge.mqtt.messages import CLIENT, VIEWERS_SUFFIX, subscription_identifier
 from edge.mqtt.model_broker import BrokerConfig
 from edge.mqtt.model_client import SILENCE_KEEPALIVES, ModelClient
 from edge.mqtt.mosquitto import NEVER_EXPIRES, SinkSession, durable_mosquitto, mosquitto
 from edge.mqtt.packets import PORT
+from edge.mqtt.saved_sessions import SavedSession
 from edge.mqtt.session import SessionConfig
 from edge.sleeping.cycle import DutyCycle, SleepConfig
 from edge.sleeping.star import SleepingStar
@@ -39,13 +42,14 @@ from edge.viewers.star import CLIENT as VIEWERS_CLIENT
 from edge.viewers.star import StarViewers, SubscribedViewers
 from gateway.delivery.destinations.topics import paho_client
 from gateway.delivery.routing.targets import Topic
+from gateway.ingest.precedence import preference
 from gateway.observations.formats.decoder import MALFORMED_TOPICS, Decoder, subscriptions
 from gateway.observations.formats.source import Source
 from topologies.planning.airtime import observation_bytes
 from topologies.planning.architectures import Deployment
 from topologies.planning.experiment import Experiment
 from topologies.planning.gateways import sources_of
-from topologies.planning.timing.idle import IdleScale
+from topologies.planning.timing.idle import IdleScale, idle_scale_of
 from topologies.planning.timing.pace import Pace, paces
 from topologies.spec.architectures.star import SESSION_EXPIRY_S, StarOptions
 from underlay.errors import InputError
@@ -64,12 +68,14 @@ PATIENCE_TURNS = 10
 """Pings then use about a tenth of the route's capacity, and there is time for all clients' handshakes."""
 PATIENCE_BACKLOGS = 2
 """A ping waits behind the photographs in the queues, and its answer must come within half a keep-alive."""
+BACKLOG_DEADLINE_RATIO = 0.25
+"""A failover takes nearly three times the patience, and must leave time to deliver."""
 BACKOFF_PATIENCE_RATIO = 0.1
 WINDOW_ROUND_TRIPS = 2
 """A window that covers one round trip only keeps up. With two, a backlog drains as fast as it grew."""
 WINDOW_MAX = 1000
 KEEPALIVE_PERIODS = 1.5
-"""A quiet publisher's next reading comes before a ping is due, even with jitter."""
+"""A publisher's next reading comes before a ping is due, even with jitter."""
 REACTION_RATIO = 0.1
 """The share of the deadline, or of a shorter period, that may pass before a client finds its broker back."""
 EXPIRY_SLEEPS = 4
@@ -93,14 +99,15 @@ def deploy(experiment: Experiment) -> Deployment:
     """Place the brokers, and a client on every source and subscriber."""
     options = experiment.options
     assert isinstance(options, StarOptions)
-    brokers = broker_devices(experiment, options)
+    brokers = experiment.brokers
     client = BindingPlan(CLIENT, ModelClient, paho_client, PORT)
     clients = _Clients(experiment, options, brokers)
     sources = sources_of(experiment.spec, live=experiment.unending)
     if clients.durable:
         broker = _durable_broker(experiment, clients, sources)
     else:
-        broker = mosquitto(clients.broker)
+        saved_sessions = tuple(_saved_sessions(experiment, options, clients, sources))
+        broker = mosquitto(msgspec.structs.replace(clients.broker, saved_sessions=saved_sessions))
     gateway_client = partial(
         _gateway_client, sources=sources, own_topics=_own_topics(experiment), live=experiment.unending
     )
@@ -138,6 +145,35 @@ def deploy(experiment: Experiment) -> Deployment:
             bindings = (BindingPlan(VIEWERS_CLIENT, ModelClient, paho_client, PORT),)
             devices[device] = merge_plans(devices[device], DevicePlan(nodes=(node,), bindings=bindings))
     return Deployment(devices, carries_publish, shards_observations=True)
+
+
+def _saved_sessions(
+    experiment: Experiment, options: StarOptions, clients: _Clients, sources: tuple[Source, ...]
+) -> Iterator[SavedSession]:
+    """The subscribers' sessions. A run shows a deployed network, whose broker saved them long ago.
+
+    Without them, a broker that crashed before its first save would forget its subscribers. Publishers would
+    repeat each message until the sink is back, or lose it if a viewer has subscribed in the meantime.
+    """
+    if not options.persistent or options.qos == 0:
+        return  # The broker queues nothing for an absent subscriber.
+    if not (experiment.spec.release_defaults.brokers_start_with_sessions or options.viewers_stay_subscribed):
+        return
+    sinks = experiment.topology.sinks
+    for device in experiment.subscribers:
+        has_gateway = device in sinks and experiment.tier is not None
+        config = clients.config(device, subscriptions(sources if has_gateway else (), ()))
+        if config.subscribe:
+            expiry_s = config.session.session_expiry_s
+            yield SavedSession(device, device, config.subscribe.filters, options.qos, expiry_s)
+    if experiment.has_several_sinks:
+        from gateway.ingest.shards import client_id_of
+
+        session = clients.session(experiment.topology.sink)
+        shards = _shards(experiment, options, experiment.brokers, sources, session)
+        for shard, filters in enumerate(shards.filters):
+            owner = preference(shard, sinks)[0]
+            yield SavedSession(client_id_of(shard), owner, filters, options.qos, session.session_expiry_s)
 
 
 def _durable_broker(experiment: Experiment, clients: _Clients, sources: tuple[Source, ...]) -> ProgramPlan:
@@ -263,7 +299,7 @@ class _Clients:
 
     def session(self, device: str) -> SessionConfig:
         options = self._options
-        patience_s = max(_patience_s(self._paces[device]), self._handshake_s(device))
+        patience_s = max(self._patience_s(self._paces[device]), self._handshake_s(device))
         backoff_s = options.backoff_s or BACKOFF_PATIENCE_RATIO * patience_s
         window = self._receive_windows.get(device, 0)
         # A durable broker has no window of its own, and keeps a sink's queue however long the sink is away.
@@ -295,10 +331,10 @@ class _Clients:
         routes = paces(experiment.topology.network, clients, self._brokers, self._largest_bytes)
         sessions = {}
         for device in experiment.requests:
-            patience_s = _patience_s(routes[device])
+            patience_s = self._patience_s(routes[device], only_listens=options.viewers_stay_subscribed)
             keepalive_s = min(ceil(max(patience_s, self._reaction_s(device))), _KEEPALIVE_S_MAX)
             sessions[device] = SessionConfig(
-                client_id=f"{device}.viewers",
+                client_id=device + VIEWERS_SUFFIX,
                 clean_start=True,
                 session_expiry_s=0,
                 keepalive_s=options.keepalive_s or keepalive_s,
@@ -326,6 +362,20 @@ class _Clients:
             byte_s = TRANSFER_SLOWDOWN * byte_s + pace.round_trip_s / SEGMENT_BYTES_MAX
         linger_s = LINGER_ROUND_TRIPS * config.linger_s
         return msgspec.structs.replace(config, timeout_s=timeout_s, byte_s=byte_s, linger_s=linger_s)
+
+    def _patience_s(self, pace: Pace, *, only_listens: bool = False) -> float:
+        """How long a client waits for the broker, unless the spec says otherwise.
+
+        Giving up early gains nothing if there is one broker, and the client's next request reveals its
+        restart. Otherwise the client must not wait out the worst backlog while the deadline passes.
+        """
+        spec = self._experiment.spec
+        exchanges_s = PATIENCE_ROUND_TRIPS * pace.round_trip_s + PATIENCE_TURNS * pace.turn_s
+        backlogs_s = PATIENCE_BACKLOGS * pace.backlog_s
+        fails_over = self._options.standby and spec.release_defaults.mqtt_timers_follow_readings
+        if fails_over or only_listens:
+            backlogs_s = min(backlogs_s, BACKLOG_DEADLINE_RATIO * spec.deadline_s)
+        return max(PATIENCE_S_MIN, exchanges_s + backlogs_s)
 
     def _handshake_s(self, device: str) -> float:
         """How long pauses can delay connecting. With Linux's defaults, TCP would give up earlier."""
@@ -371,12 +421,15 @@ class _Clients:
 
     def _idle_scale(self, device: str) -> IdleScale | None:
         """A subscriber's timers follow the whole network's sensors, and a publisher's follow its own."""
-        if self._experiment.subscribes(device):
-            return self._experiment.idle_scale()
-        return self._experiment.idle_scale(device)
+        experiment = self._experiment
+        if experiment.subscribes(device):
+            return experiment.idle_scale()
+        if device in experiment.sources and experiment.spec.release_defaults.mqtt_timers_follow_readings:
+            return idle_scale_of(experiment.spec, experiment.sources[device], busy_period_s=0.0)
+        return experiment.idle_scale(device)
 
     def _reaction_s(self, device: str) -> float:
-        """How late a client may notice a change, or 0 if it is busy or sleeps between its readings."""
+        """How late a client may notice a change, or 0 if it has fixed timers or sleeps."""
         scale = self._idle_scale(device)
         if scale is None or device in self._experiment.sleep:
             return 0.0
@@ -389,6 +442,8 @@ class _Clients:
         them, so each message still has only one.
         """
         experiment = self._experiment
+        if self._options.viewers_stay_subscribed and not self._options.persistent:
+            return False  # A viewer's subscription hides that the sink has none.
         return self._options.qos == 1 and experiment.spec.subscribers != "all" and not experiment.unending
 
     def _failover_s(self, device: str, session: SessionConfig) -> float:
@@ -492,28 +547,8 @@ def _shards(
     )
 
 
-def broker_devices(experiment: Experiment, options: StarOptions) -> tuple[str, ...]:
-    topology = experiment.topology
-    broker = topology.device(options.broker, "star.broker")
-    if not options.standby:
-        return (broker,)
-    if not topology.relays:
-        raise InputError(
-            "a standby broker needs a relay to run on",
-            key="network.relays",
-            hint="use at least 1, or set standby = false",
-        )
-    return (broker, topology.relays[0])
-
-
 def _keepalive_s(session: SessionConfig, wanted_s: float) -> int:
     return max(session.keepalive_s, ceil(min(wanted_s, _KEEPALIVE_S_MAX)))
-
-
-def _patience_s(pace: Pace) -> float:
-    """How long a client waits for the broker, unless the spec says otherwise."""
-    exchanges_s = PATIENCE_ROUND_TRIPS * pace.round_trip_s + PATIENCE_TURNS * pace.turn_s
-    return max(PATIENCE_S_MIN, exchanges_s + PATIENCE_BACKLOGS * pace.backlog_s)
 
 
 def _largest_bytes(experiment: Experiment) -> dict[str, int]:

@@ -50,7 +50,9 @@ def workloads(experiment: Experiment) -> dict[str, Workload]:
     fixed_headers = set(fixed_header_sources(experiment))
     by_source = {}
     for device, sensors in experiment.sources.items():
-        route = {pair: hops[pair] for pair in pairwise(router.path(device, topology.sink) or ())}
+        route: dict[tuple[str, str], Hop] = {}
+        for start, end in pairwise((device, *experiment.brokers[:1], topology.sink)):
+            route |= {pair: hops[pair] for pair in pairwise(router.path(start, end) or ())}
         sleep = experiment.sleep.get(device)
         work = tuple(
             _sensor_work(

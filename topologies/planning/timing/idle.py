@@ -19,10 +19,12 @@ class IdleScale(NamedTuple):
     """A failure that holds up data must be noticed and repaired well within this."""
 
 
-def idle_scale_of(spec: Spec, own: Sequence[SensorConfig] = ()) -> IdleScale | None:
+def idle_scale_of(
+    spec: Spec, own: Sequence[SensorConfig] = (), busy_period_s: float = BUSY_PERIOD_S
+) -> IdleScale | None:
     """The scale of a device's `own` sensors, or else of the network. None where the fixed timers apply."""
     sensors = own or spec.sensor
     period_s = min((sensor.period_s for sensor in sensors), default=0.0)
-    if spec.idle_timers == "fixed" or period_s <= BUSY_PERIOD_S:
+    if spec.idle_timers == "fixed" or period_s <= busy_period_s:
         return None
     return IdleScale(period_s, spec.deadline_s)

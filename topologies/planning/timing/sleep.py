@@ -28,14 +28,17 @@ _BACKOFF_TIMEOUTS = 10
 
 
 def sleep_configs(
-    topology: Topology, sources: Mapping[str, Sequence[SensorConfig]]
+    topology: Topology, sources: Mapping[str, Sequence[SensorConfig]], servers: Sequence[str] = ()
 ) -> dict[str, SleepConfig]:
-    """The settings of each sleeping device, with a `linger_s` of one round trip. Raises InputError."""
+    """The settings of each sleeping device, with a `linger_s` of one round trip. Raises InputError.
+
+    They allow for the routes to the sinks and to any further `servers`.
+    """
     sleepers = {device.name: device for device in topology.network.devices if device.sleep}
     if not sleepers:
         return {}
     kinds = sorted({sensor.kind for sensors in sources.values() for sensor in sensors})
-    pace = paces(topology.network, sleepers, topology.sinks)
+    pace = paces(topology.network, sleepers, (*topology.sinks, *servers))
     media = defaultdict[str, list[LinkSpec]](list)
     hops = hops_of(topology.network)
     router = Router(topology.network)

@@ -140,6 +140,12 @@ def temporary_folder(name: str) -> Iterator[DataFolder]:
             raise
 
 
+def recorded_brokers(path: Path) -> tuple[str, ...]:
+    """The star's brokers in the network that runs from this folder."""
+    record = _read(path)
+    return record.checkpoint.brokers if record else ()
+
+
 def _with_advice(error: Exception, path: Path) -> RunFailed:
     return RunFailed(f"{error}\ndata and logs are kept; to continue, add --dir {shlex.quote(str(path))}")
 

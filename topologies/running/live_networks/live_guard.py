@@ -11,15 +11,14 @@ from contextlib import suppress
 from multiprocessing.connection import Connection
 from pathlib import Path
 
-from topologies.planning.architectures.star import broker_devices
 from topologies.planning.endpoint import Endpoint
 from topologies.planning.experiment import Experiment
 from topologies.running.child_calls import public_error
+from topologies.running.live_networks.data_folder import recorded_brokers
 from topologies.running.live_networks.live import keep_up, live_enforcer
 from topologies.running.live_networks.live_process import DATA, Launch, Running, remove_leftovers
 from topologies.running.live_networks.live_queries import Queries
 from topologies.running.single_experiment import single_experiment
-from topologies.spec.architectures.star import StarOptions
 from topologies.spec_source import SpecSource
 from underlay.diagnostics import collecting
 from underlay.errors import BirdhouseError
@@ -66,14 +65,12 @@ def main(channel_fd: str, caller_fd: str, queries_fd: str, scratch: str) -> None
 def _run(launch: Launch, channel: Connection, scratch: Path) -> None:
     def ready(endpoints: list[Endpoint]) -> None:
         run = _run_of(os.getpid())
-        options = experiment.options
-        brokers = broker_devices(experiment, options) if isinstance(options, StarOptions) else ()
         running = Running(
             id=run,
             endpoints=endpoints,
             sinks=experiment.topology.sinks,
             gateways=tuple(experiment.gateways),
-            brokers=brokers,
+            brokers=recorded_brokers(launch.keep or scratch / DATA),
             captured=_captured(experiment),
         )
         channel.send(running)
