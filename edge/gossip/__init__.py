@@ -11,7 +11,7 @@ main message. The node owns these helpers:
 - When is GRAFT sent, and to whom? `repair`, with `fetch`, `agenda` and `source`
 - How is it answered? `serving`
 - How is a dead edge found and replaced? `overlay`, with `tree`
-- Who repeats a broadcast on a shared channel? `channel`, with `relay`, `outbox` and `requests`
+- Who relays on a shared channel? `channel`, with `relay`, `channel_grafts`, `outbox` and `requests`
 - How does a quiet network notice a loss? `checking`
 - What if a picture's offer is lost, and who fetches the picture? `offers`, `on_demand`
 - What does a node keep, and how does it reach the sink? `retention`, with `item_store`; `delivery`

@@ -1,7 +1,8 @@
 """Gossip on a shared channel: broadcasts items and chunks, and requests the lost ones.
 
 One transmission reaches every neighbour there, so the tree is not used. `relay` decides whether a device
-repeats an item, and `outbox` when. `requests` asks for what was lost.
+repeats an item, and `outbox` when. `requests` asks for what was lost, and `channel_grafts` for a relay
+if the losses go on.
 
 An item waits for a random time of up to `relay_wait_s` before its broadcast. A missing item is requested
 after 0.5 to 1.5 times `graft_timeout_s`, unless the answer to another device's request brings it first.
@@ -17,10 +18,11 @@ from msgspec.structs import replace
 
 from edge.events import Paced
 from edge.gossip.addresses import address_of, broadcast_address
+from edge.gossip.channel_grafts import ChannelGrafts
 from edge.gossip.config import GossipConfig
 from edge.gossip.fetch import MISSING_MAX, FetchScheduler
 from edge.gossip.item_store import TOMBSTONE, ItemStore
-from edge.gossip.messages import Copy, Gossip, Graft, ItemId, Offer, Part, Want
+from edge.gossip.messages import Copy, Gossip, Graft, ItemId, Offer, Part, PruneOrigin, Want
 from edge.gossip.outbox import Entry, Outbox, Urgency
 from edge.gossip.relay import Relay
 from edge.gossip.requests import Requests
@@ -57,6 +59,7 @@ class OnChannel:
         self.relay = Relay(device, {**empty_reach, **config.reach}, config.on_channel, trust_s, config.leaves)
         self._outbox = Outbox(config)
         self._requests = Requests(config)
+        self._grafts = ChannelGrafts()
         self._broadcast_s = self._round_s = inf
         self._paced_s = -inf
         self._askers = BoundedMap[ItemId, set[str]](_SENT_MAX)
@@ -73,7 +76,7 @@ class OnChannel:
         if source in self.relay.bits and self._config.suppress:
             was_broadcast = source in self._config.on_channel
             reached = self.relay.left_to_others(source, ctx.now, broadcast=was_broadcast)
-            unreached &= ~reached
+            unreached &= ~self._without_grafted(reached, message.item, source)
         if unreached:
             content: Copy | Offer
             if isinstance(message, Gossip):
@@ -145,7 +148,12 @@ class OnChannel:
                 reached = self.relay.reached_by(peer)
             else:
                 reached = self.relay.left_to_others(peer, ctx.now)
-            self._outbox.strike_off(key, reached)
+            self._outbox.strike_off(key, self._without_grafted(reached, key, peer))
+
+    def _without_grafted(self, reached: int, key: ItemId, sender: str) -> int:
+        """A grafted neighbour counts as reached only if it has sent the item itself."""
+        waiting = self.relay.grafted(key.stream.device) & ~self.relay.bits[sender]
+        return reached & ~waiting
 
     # Missing items
 
@@ -182,6 +190,12 @@ class OnChannel:
             peer_is_origin = peer == key.stream.device
             self.on_missing(ctx, peer, reversed(gap), certain=peer_is_origin)
 
+    def on_first_copy(self, ctx: Context, peer: str, key: ItemId) -> None:
+        """Prune the relays that a new item or offer shows to be redundant. Call it before `on_found`."""
+        if self._config.on_channel and self._config.grafts_on_channel:
+            for relay in self._grafts.on_first_copy(key, peer, was_missing=self.is_missing(key)):
+                ctx.send(address_of(ctx, relay), PruneOrigin(key.stream.device))
+
     def on_found(self, ctx: Context, key: ItemId) -> None:
         """Stop requesting an item."""
         if self._requests.done(key):
@@ -192,8 +206,12 @@ class OnChannel:
         request = self._requests.round(ctx.now, ctx.rng)
         if request:
             peer, items = request
-            wants = tuple(Want(key, chunks=b"") for key in items)
-            ctx.send(address_of(ctx, peer), Graft(wants, eager=False))
+            wants_by_eager: dict[bool, list[Want]] = {}
+            for key in items:
+                eager = self._grafts.on_request(key, peer)
+                wants_by_eager.setdefault(eager, []).append(Want(key, chunks=b""))
+            for eager, wants in wants_by_eager.items():
+                ctx.send(address_of(ctx, peer), Graft(tuple(wants), eager))
         self._schedule_round(ctx)
 
     def hold_s(self, ctx: Context, peer: str, mean_s: float) -> float:

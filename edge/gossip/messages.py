@@ -125,7 +125,10 @@ class IHave(Message, frozen=True, array_like=True, tag=3):
 
 
 class Graft(Message, frozen=True, array_like=True, tag=4):
-    """Requests items and, if `eager` is set, adds the edge to the tree."""
+    """Requests items and, if `eager` is set, adds the edge to the tree.
+
+    On a shared channel, `eager` asks the receiver to relay all further items from the same origins.
+    """
 
     wants: Annotated[tuple[Want, ...], Meta(max_length=WANTS_MAX)]
     eager: bool
@@ -141,6 +144,13 @@ class Gone(Message, frozen=True, array_like=True, tag=14):
 
 class Prune(Message, frozen=True, array_like=True, tag=5):
     """Makes the edge lazy, because it is redundant or the sender has too many eager neighbours."""
+
+
+class PruneOrigin(Message, frozen=True, array_like=True, tag=15):
+    """Ends a graft on a shared channel: the sender gets this device's items from another neighbour."""
+
+    counted_as = "Prune"
+    origin: Name
 
 
 class Batch(Message, frozen=True, array_like=True, tag=6):
@@ -246,4 +256,5 @@ GOSSIP_PROTOCOL = Protocol(
     Alarm,
     Part,
     Gone,
+    PruneOrigin,
 )

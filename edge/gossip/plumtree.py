@@ -53,6 +53,7 @@ from edge.gossip.messages import (
     ItemId,
     Offer,
     Prune,
+    PruneOrigin,
     StreamId,
 )
 from edge.gossip.offers import OFFER, Offering
@@ -111,6 +112,7 @@ class Plumtree(Node, Holder):
         if self.item_store.evicted:
             self._retention.trace_evictions(ctx)
         self._on_first_copy(ctx, peer, gossip.eager)
+        self._channel.on_first_copy(ctx, peer, key)
         if gossip.eager and peer in self.tree.edges:
             self.fetch.on_tree_delivery(key, now)
         else:
@@ -157,6 +159,8 @@ class Plumtree(Node, Holder):
             else:  # This node has `eager_max` eager neighbours already.
                 self._overlay.refuse_graft(ctx, peer)
         for want in graft.wants:
+            if graft.eager and peer in self.config.on_channel:
+                self._channel.relay.on_graft(peer, want.item.stream.device)
             self._offering.on_aware(peer, want.item)
         self._server.serve(ctx, peer, graft)
 
@@ -358,6 +362,8 @@ class Plumtree(Node, Holder):
                 self.on_graft(ctx, peer, message)
             case Prune():
                 self.on_prune(ctx, peer)
+            case PruneOrigin() if peer in self.config.on_channel:
+                relay.on_prune(peer, message.origin)
             case Offer():
                 self.on_offer(ctx, peer, message)
             case Gone():

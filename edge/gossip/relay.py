@@ -14,6 +14,8 @@ neighbour lacks it. It kept silent, so a chain of better-ranked devices leads fr
 One of those has the item while the next lacks it, which is a contradiction.
 
 A dead neighbour would break that chain, so a device relies only on neighbours that it has heard recently.
+A cut between two others breaks it too. The device behind the cut then asks for a relay (`channel_grafts`).
+
 Sets of neighbours are bit masks, because they are combined for every copy.
 """
 
@@ -54,6 +56,18 @@ class Relay:
         self._masks: dict[str, int] = {}
         self._heard_s: dict[str, float] = {}
         self._relayed_s: dict[str, float] = {}
+        self._grafted: dict[str, int] = {}
+
+    def on_graft(self, peer: str, origin: str) -> None:
+        self._grafted[origin] = self.grafted(origin) | self.bits[peer]
+
+    def on_prune(self, peer: str, origin: str) -> None:
+        if origin in self._grafted:
+            self._grafted[origin] &= ~self.bits[peer]
+
+    def grafted(self, origin: str) -> int:
+        """The neighbours that rely on this device for the items of `origin`, whoever else is in range."""
+        return self._grafted.get(origin, 0)
 
     def on_heard(self, peer: str, now: float, *, relaying: bool = False) -> None:
         """Record a message from `peer`, and whether it carried another device's item."""

@@ -106,6 +106,7 @@ class Repair:
                 self.schedule(ctx, ctx.now)
             return False
         missing.eager = offer.eager
+        self._channel.on_first_copy(ctx, peer, key)
         self._channel.on_found(ctx, key)
         return True
 

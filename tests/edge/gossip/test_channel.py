@@ -9,11 +9,12 @@ from unittest.mock import Mock
 import pytest
 
 from edge.gossip import GossipConfig
+from edge.gossip.channel_grafts import ChannelGrafts
 from edge.gossip.messages import Batch, Copy, ItemId, StreamId
 from edge.gossip.outbox import Entry, Outbox, Urgency
 from edge.gossip.requests import Requests
 from tests.edge.gossip.networks import WIRE, GossipNetwork
-from underlay.faults import Crash, Heal, Partition
+from underlay.faults import Crash, Heal, LinkDown, LinkUp, Partition
 from underlay.network import Channel, seeded
 
 CAM = StreamId("cam1", 7)
@@ -73,6 +74,43 @@ def test_the_last_item_of_a_known_stream_is_repaired_on_a_quiet_channel(size_byt
     gossip.world.apply(Heal())
     gossip.run(60.0)
     assert not gossip.late(70.0)
+
+
+@pytest.mark.parametrize("devices", ["abc", "abcdefgh"])
+@pytest.mark.parametrize("size_bytes", [10, 2000], ids=["readings", "photographs"])
+def test_a_neighbour_relays_for_as_long_as_a_cut_lasts(devices: str, size_bytes: int) -> None:
+    """A repair takes at least 1 s here, so anything faster was relayed."""
+    clique = Channel("air", WIRE, tuple(combinations(devices, 2)))
+    gossip = GossipNetwork(channels=[clique], graft_timeout_s=2.0)
+
+    def broadcasts_for(items: int) -> int:
+        before = gossip.sent()
+        gossip.made.clear()
+        for _ in range(items):
+            gossip.tell("a", bytes(size_bytes))
+            gossip.run(10.0)
+        sent = gossip.sent() - before
+        return sent["Batch"] + sent["Offer"]
+
+    healthy = broadcasts_for(5)
+    gossip.world.apply(LinkDown("a", "c"))
+    broadcasts_for(2)
+    assert gossip.late(1.0)
+    broadcasts_for(5)
+    assert not gossip.late(1.0)
+    gossip.world.apply(LinkUp("a", "c"))
+    broadcasts_for(1)
+    assert broadcasts_for(5) == healthy
+
+
+def test_only_the_second_new_item_in_a_row_that_is_missing_grafts() -> None:
+    grafts = ChannelGrafts()
+    grafts.on_first_copy(ItemId(CAM, 2), "cam1", was_missing=False)
+    eager = []
+    for number in (0, 1, 3, 4):
+        eager.append(grafts.on_request(ItemId(CAM, number), "b"))
+        grafts.on_first_copy(ItemId(CAM, number), "b", was_missing=True)
+    assert eager == [False, False, False, True]
 
 
 def test_a_batch_takes_own_items_first_and_is_followed_by_a_pause() -> None:

@@ -156,6 +156,7 @@ class _Overlay:
             quiet=self._quiet.get(device),
             on_channel=self._heard[device],
             reach=reach,
+            grafts_on_channel=experiment.spec.release_defaults.gossip_grafts_on_channels,
             exchanges_s={medium.peer: medium.exchange_s for medium in self._media[device] if medium.peer},
             other_speeds=tuple(other_speeds),
             subscriber=experiment.subscribes(device),
