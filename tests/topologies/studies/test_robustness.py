@@ -101,7 +101,8 @@ def test_the_assumed_attempt_loss_is_varied_where_frames_are_sent_once(architect
 )
 def test_path_loss_is_varied_where_the_range_is_predicted(signals, ranges_m):
     channel = {"name": "air", "profile": "wifi-good", "members": ["hub", "cam*"], "signal": {}}
-    source = source_of({"channel": [channel], "device": [{"devices": "*", "position_m": [0, 0]}]})
+    placed = {"devices": "*", "position_m": [0, 0]}
+    source = source_of({"links": {"radio": {"profile": "ideal"}}, "channel": [channel], "device": [placed]})
     assumptions = dict(open_assumptions(source, [{"channel.0.signal": signal} for signal in signals]))
     specs = [source.read(case.overrides.items()) for case in assumptions.get("path loss", [])]
     assert [round(build_topology(spec).network.channels[0].signal.range_m) for spec in specs] == ranges_m
@@ -121,6 +122,25 @@ def test_path_loss_is_varied_where_the_range_is_predicted(signals, ranges_m):
 def test_the_sensing_range_is_varied_where_it_changes_who_senses_whom(variants, hops):
     cases = dict(open_assumptions(source_of(YARD), variants)).get("sensing range", [])
     assert [case.overrides[SENSING] for case in cases] == hops
+
+
+@pytest.mark.parametrize(
+    ("spec", "variants", "architecture", "is_tried"),
+    [
+        pytest.param(YARD, [{"caching.window": 4}], "caching", True, id="no timer is set"),
+        pytest.param(source_of(YARD).read(), [{}], "caching", True, id="a Spec lists its defaults"),
+        pytest.param(YARD, [{}], "gossip", False, id="no CoAP"),
+        pytest.param(YARD, [{}, {"caching.ack_timeout_s": 1}], "caching", False, id="one variant sets one"),
+        pytest.param(YARD, [{"caching.renewal": "quick"}], "caching", False, id="an override of a default"),
+        pytest.param(YARD | {"caching": {"max_retransmit": 3}}, [{}], "caching", False, id="the file's"),
+    ],
+)
+def test_standard_coap_is_tried_unless_a_timer_is_set(spec, variants, architecture, is_tried):
+    source = source_of(spec)
+    cases = dict(open_assumptions(source, variants, architectures=[architecture])).get("CoAP's timers", [])
+    tried = [source.read(case.overrides.items()).caching for case in cases]
+    timers = [(options.ack_timeout_s, options.max_retransmit, options.renewal) for options in tried]
+    assert timers == ([(2, 4, "rfc7641")] if is_tried else [])
 
 
 def rows(cheap):
@@ -193,14 +213,14 @@ def test_each_profile_gets_less_and_more_of_its_own_loss(tmp_path):
         tmp_path / "a", settings, architectures="unconfirmed", seeds=2, robust=True, report=False
     )
     less, more = comparison.robustness.checks[0].trials
-    assert less.overrides == {LOSS: {"802.15.4": 0.00001, "wifi-edge": 0.01}}
-    assert more.overrides == {LOSS: {"802.15.4": 0.01, "wifi-edge": 0.3}}
+    assert less.overrides == {LOSS: {"802.15.4": 0.00001, "wifi-edge": 0.002}}
+    assert more.overrides == {LOSS: {"802.15.4": 0.01, "wifi-edge": 0.06}}
     assert parse_settings(shlex.split(less.arguments)[1::2]) == {LOSS: [less.overrides[LOSS]]}
 
 
 @pytest.mark.experiment
 def test_a_swept_assumption_leaves_nothing_to_vary(tmp_path):
-    settings = {"links.radio.profile": "ideal", REPAIR: [1, 5]}
+    settings = {"links.radio.profile": "ideal", REPAIR: [1, 5], "caching.renewal": "quick"}
     robustness = compare(tmp_path / "a", settings, seeds=2, robust=True, report=False).robustness
     assert robustness.holds is None
     assert [(check.settings, check.trials) for check in robustness.checks] == [

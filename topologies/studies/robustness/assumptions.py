@@ -14,11 +14,13 @@ from topologies.faults.timeline import timeline
 from topologies.network.assumptions import shareable_profile
 from topologies.network.sharing import shares_by_default
 from topologies.network.topology import build_topology
+from topologies.spec.architectures.caching import CachingOptions
 from topologies.spec.model import LinkSettings
 from topologies.spec.profiles import link_profile
 from topologies.spec.reader import errors_in_file, parse_toml, to_toml
 from topologies.spec.tables.motion import SignalSettings
 from topologies.spec.tables.route_repair import DEFAULT_REPAIR_S, repair_s
+from topologies.spec.variants import options_of
 from topologies.spec_source import SpecSource
 from underlay.faults import Crash, LinkDown, OneWayCut, Partition
 from underlay.links.link import LinkSpec
@@ -43,6 +45,8 @@ _SENSING_HOPS = {
     2: "carrier sense over 2 hops",
     3: "carrier sense over 3 hops",
 }
+_COAP_TIMERS = {"ack_timeout_s": 2, "max_retransmit": 4, "renewal": "rfc7641"}
+"""The options of caching with the values of RFC 7252 §4.8 and RFC 7641 §3.3.1."""
 _CHANGE_ROUTES = (Crash, LinkDown, OneWayCut, Partition)
 
 
@@ -80,7 +84,7 @@ def open_assumptions(
     Args:
         variants: the overrides of each version of the spec that is compared.
         crashes: whether the caller adds crashes, as `--kill` does.
-        architectures: those that are run, without their variants' names. Only some of them broadcast.
+        architectures: those that are run, without their variants' names.
     """
     with errors_in_file(source.file):
         specs = [_Variant(source, overrides) for overrides in variants]
@@ -98,6 +102,7 @@ def open_assumptions(
         Assumption("channel sharing", sharing),
         Assumption("sensing range", _sensing_cases(specs)),
         Assumption("radio stack", _stack_cases(specs)),
+        Assumption("CoAP's timers", _coap_cases(specs, architectures)),
     ]
     return [assumption for assumption in assumptions if assumption.cases]
 
@@ -134,7 +139,7 @@ def _loss_cases(variants: Sequence[_Variant]) -> list[Alternative]:
     if any(variant.profile_loss != user_losses for variant in variants):
         return []  # The user sweeps the key.
     assumed = {
-        name: link_profile(name).loss_ratio for variant in variants for name in variant.lossy_profiles()
+        name: variant.defaults.loss_ratio(name) for variant in variants for name in variant.lossy_profiles()
     }
     if not assumed:
         return []
@@ -203,6 +208,17 @@ def _stack_cases(variants: Sequence[_Variant]) -> list[Alternative]:
     return [Alternative("IoT-LAB's radio stack", dict.fromkeys(sorted(keys), True), "RIOT, measured")]
 
 
+def _coap_cases(variants: Sequence[_Variant], architectures: Sequence[str]) -> list[Alternative]:
+    """Caching fits its timers to the network, but many devices have the standard's built in.
+
+    If the user has set one of them, the others alone would not make the case standard.
+    """
+    if "caching" not in architectures or any(variant.sets_coap_timers() for variant in variants):
+        return []
+    overrides = {f"caching.{option}": value for option, value in _COAP_TIMERS.items()}
+    return [Alternative("standard CoAP timers", overrides, "RFC 7252, RFC 7641")]
+
+
 class _Variant:
     """One version of the spec, and the keys that would have an effect on it."""
 
@@ -212,6 +228,7 @@ class _Variant:
         self._spec = spec = source.read(overrides.items())
         self._topology = build_topology(spec, source.file.parent)
         self.profile_loss = spec.profile_loss
+        self.defaults = spec.release_defaults
         self._classes = msgspec.structs.asdict(spec.links)
         self._tables: dict[str, LinkSettings] = {
             **{f"links.{kind}": table for kind, table in self._classes.items()},
@@ -239,13 +256,23 @@ class _Variant:
         if in_file or _REPAIR_KEY in self._overrides or self._spec.route_convergence_s != DEFAULT_REPAIR_S:
             yield _REPAIR_KEY
 
+    def sets_coap_timers(self) -> bool:
+        _, options = options_of(self._spec, "caching")
+        defaults = CachingOptions()
+        for option in _COAP_TIMERS:
+            key = f"caching.{option}"
+            differs = getattr(options, option) != getattr(defaults, option)
+            if differs or _has_key(self._overrides, key) or self._file_chooses(key):
+                return True
+        return False
+
     def _file_chooses(self, key: str) -> bool:
-        file_keys = parse_toml(self._source.text).keys()
-        if key not in file_keys:
+        written = parse_toml(self._source.text)
+        if not _has_key(written, key):
             return False
         # A loaded `Spec` and the spec stored with a run list every default. There, the key's presence does
         # not show that the user chose its value.
-        lists_every_key = file_keys >= parse_toml(to_toml(self._spec)).keys()
+        lists_every_key = written.keys() >= parse_toml(to_toml(self._spec)).keys()
         return not lists_every_key
 
     def fade_keys(self, fade_s: float, user_keys: set[str]) -> Iterator[str]:
@@ -345,6 +372,12 @@ class _Variant:
             return True
         faults = timeline(self._spec, self._topology)
         return any(isinstance(planned.fault, _CHANGE_ROUTES) for planned in faults)
+
+
+def _has_key(tables: Mapping[str, Any], key: str) -> bool:
+    """Whether a dotted key is present, as it is or inside its table."""
+    table, _, name = key.partition(".")
+    return key in tables or name in tables.get(table, ())
 
 
 def _lossy(network: Network) -> list[LinkSpec]:
