@@ -15,7 +15,7 @@ from topologies.planning.airtime import HEADER_BYTES, airtime_s, observation_byt
 from topologies.planning.experiment import Experiment
 from topologies.rules import capacity as rules
 from topologies.rules.specs import ONE_WAY_RANGE, UNUSED_KEY
-from topologies.spec.options import UnconfirmedOptions
+from topologies.spec.options import PLAIN_LORAWAN, UnconfirmedOptions
 from topologies.spec.profiles import link_profiles, radio_of
 from underlay.diagnostics import Diagnostic
 from underlay.network import Channel
@@ -86,7 +86,8 @@ def downlinks(experiment: Experiment) -> Iterator[Diagnostic]:
         if experiment.architecture != "unconfirmed" or class_a_subscribers:
             message = "class A devices receive no broadcasts and only one frame per uplink"
             hint = "LoRaWAN sensors usually send each reading once: add unconfirmed to `architectures`."
-            if "unconfirmed" in (experiment.architecture, *experiment.spec.architectures):
+            compared = (experiment.architecture, *experiment.spec.architectures)
+            if "unconfirmed" in compared or PLAIN_LORAWAN in compared:
                 hint = ""
             yield rules.CLASS_A_DOWNLINK(message, hint, subjects=[channel.name])
 

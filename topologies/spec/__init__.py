@@ -5,6 +5,7 @@ Start with `model`, which has the keys (re-exported here), and `reader`, which t
 
 - Where is a key declared? `model` or `tables`, with the shared types in `values`.
 - Which architectures exist, with which options? `options`, `architectures`, `variants`.
+- Which of them are compared by default? `contenders`.
 - Why is a spec refused? `validation`, `limits`.
 - How long is a run without `duration_s`? `length`.
 - What may `--set` abbreviate? `shorthands`. Text such as "10m" is read by `underlay.durations`.

@@ -56,7 +56,14 @@ architecture("gossip", "UDP between neighbours: tree, announcements, repair", go
 )
 
 
-@architecture("unconfirmed", "UDP: each observation is sent once, as in LoRaWAN")
+PLAIN_LORAWAN = "star-lorawan"
+
+
+@architecture(
+    "unconfirmed",
+    "UDP: each observation is sent once, as in LoRaWAN",
+    {PLAIN_LORAWAN: ("Plain LoRaWAN: a star without MQTT or TCP", {})},
+)
 class UnconfirmedOptions(Options, frozen=True):
     """UDP: one datagram to each subscriber, without acknowledgements. Lost packets are not resent."""
 

@@ -21,6 +21,7 @@ import tomli_w
 
 from topologies.rules.specs import SHORTENED_DEFAULTS
 from topologies.spec import shorthands
+from topologies.spec.contenders import with_default_architectures
 from topologies.spec.defaults import BEFORE_THE_KEY
 from topologies.spec.legacy.migration import has_old_format, is_stored, migrated
 from topologies.spec.length.choice import default_duration_s
@@ -123,6 +124,8 @@ def parse_spec(
         draft.spec = with_own_names(_with_auto_profiles(draft))
         draft.spec = with_sensors_on_all_birdhouses(draft.spec, draft.written("sensor"))
         check_rules(draft)
+        if draft.written("architectures") is None and not draft.errors:
+            draft.spec = with_default_architectures(draft.spec)
         unfitted = draft.spec
         if not unending and not draft.spec.is_plain:
             if draft.has_default_length and not draft.errors:

@@ -153,7 +153,7 @@ def test_a_flow_has_its_rate() -> None:
 
 
 @pytest.mark.experiment
-@pytest.mark.parametrize("name", [name for name in VARIANTS if name != "unconfirmed"])
+@pytest.mark.parametrize("name", [name for name in VARIANTS if VARIANTS[name].of != "unconfirmed"])
 def test_a_run_without_faults_delivers_everything(name: str) -> None:
     """Spec to trace on the simulation: each observation reaches the sink and is stored."""
     records = simulated(build_plan(experiment_of(name=name)))

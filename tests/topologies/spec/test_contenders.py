@@ -1,0 +1,46 @@
+"""A default comparison on LoRaWAN includes plain LoRaWAN."""
+
+import pytest
+
+import birdhouse
+from topologies.spec_source import source_of
+
+THREE = ("star", "caching", "gossip")
+FOUR = (*THREE, "star-lorawan")
+PROFILE = {"profile": "lorawan-sf9"}
+LORAWAN = {"links": {"radio": PROFILE}}
+
+
+@pytest.mark.parametrize(
+    ("spec", "architectures"),
+    [
+        pytest.param(LORAWAN, FOUR, id="the radios"),
+        pytest.param({"link": [PROFILE | {"between": ["cam1", "hub"]}]}, FOUR, id="a link"),
+        pytest.param(
+            {"channel": [PROFILE | {"name": "air", "members": ["hub", "cam*"]}]}, FOUR, id="a channel"
+        ),
+        pytest.param({"links": {"radio": {"profile": "lora-sf9"}}}, THREE, id="a LoRa mesh"),
+        pytest.param(LORAWAN | {"architectures": THREE}, THREE, id="the user's list"),
+        pytest.param(LORAWAN | {"defaults": "0.5"}, THREE, id="an earlier release"),
+    ],
+)
+def test_lorawan_adds_to_the_default_only(spec, architectures):
+    loaded = source_of(spec).read()
+    assert loaded.architectures == architectures
+    assert source_of(loaded).read().architectures == architectures
+
+
+@pytest.mark.experiment
+def test_plain_lorawan_delivers_with_the_least_traffic(tmp_path):
+    spec = {
+        "duration_s": 3000,
+        "network": {"shape": "star", "birdhouses": 2, "relays": 0},
+        "links": {"radio": PROFILE | {"loss_ratio": 0}},
+        "sensor": [{"kind": "temperature", "period_s": 900}],
+        "device": [{"devices": "cam*", "profile": "sensor-node", "sleep": True}],
+    }
+    comparison = birdhouse.compare(spec, fabric="simulation", workers=1, report=False, out=tmp_path)
+    rows = {run.manifest.architecture: run.summary.row for run in comparison.runs}
+    assert tuple(rows) == FOUR
+    assert rows["star-lorawan"]["scheduled_ratio"] == 1
+    assert 2 * rows["star-lorawan"]["bytes_per_delivered"] < rows["caching"]["bytes_per_delivered"]

@@ -1,0 +1,21 @@
+"""Chooses the architectures of a spec that names none."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from topologies.spec.model import Spec
+from topologies.spec.options import PLAIN_LORAWAN
+
+
+def with_default_architectures(spec: Spec) -> Spec:
+    """Add plain LoRaWAN if the spec names a LoRaWAN profile.
+
+    A real LoRaWAN is a star, but without the TCP that makes `star` fail there. It comes last, because a
+    single run takes the first architecture.
+    """
+    tables = (spec.links.radio, spec.links.backhaul, *spec.link, *spec.channel)
+    has_lorawan = any((table.profile or "").startswith("lorawan-") for table in tables)
+    if has_lorawan and spec.release_defaults.compares_plain_lorawan:
+        return replace(spec, architectures=(*spec.architectures, PLAIN_LORAWAN))
+    return spec
