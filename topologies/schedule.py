@@ -10,6 +10,7 @@ from typing import Any, Literal
 import msgspec
 
 from edge.sleeping.cycle import SleepConfig
+from topologies.manifest import Manifest
 from topologies.ratings import SitePlace
 from topologies.spec.validation.changes import Change
 from underlay.errors import InputError
@@ -50,6 +51,8 @@ class PlacedSensor(msgspec.Struct, frozen=True, array_like=True):
     """The number of its observations, including those of the warm-up."""
     measured: bool
     """Whether any of them is due in the measurement window."""
+    regular: bool = True
+    """Whether the gaps between them are equal. Otherwise `period_s` is their mean."""
 
 
 class Flow(msgspec.Struct, frozen=True):
@@ -217,6 +220,17 @@ class RunSchedule(msgspec.Struct, frozen=True, kw_only=True):
     """By device, the time, source and kind of each viewer's request. None without a `[[viewer]]`."""
     viewers_unserved: str = ""
     """Why the architecture cannot serve viewers."""
+    brokers: tuple[str, ...] = ()
+    """The devices with the star's brokers, the preferred one first. Empty in older runs."""
+
+    def star_brokers(self, manifest: Manifest) -> tuple[str, ...]:
+        """The brokers of a star's run. Older runs had them on the hub and the first relay."""
+        if self.brokers:
+            return self.brokers
+        brokers = [device.name for device in manifest.devices if device.role == "hub"]
+        if self.options.get("standby"):
+            brokers += [device.name for device in manifest.devices if device.role == "relay"][:1]
+        return tuple(brokers)
 
     def write(self, folder: Path) -> None:
         (folder / FILE).write_bytes(msgspec.json.encode(self) + b"\n")

@@ -87,6 +87,7 @@ def schedule_of(experiment: Experiment) -> RunSchedule:
         clients=experiment.clients,
         requests=requests if spec.viewer else None,
         viewers_unserved=experiment.options.viewers_unserved(),
+        brokers=experiment.brokers,
         silence_s=silence_s,
         changes=changes_of(spec),
         replicas=experiment.tier.names() if experiment.tier else {},
@@ -196,6 +197,7 @@ def _placed_sensors(
                 size_bytes=observation_bytes(sensor),
                 due=len(times_s),
                 measured=measured,
+                regular=sensor.is_regular,
             )
 
 

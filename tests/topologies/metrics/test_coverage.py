@@ -76,6 +76,22 @@ def test_a_load_of_80_percent_keeps_up(bottleneck, tmp_path):
     assert not run(tmp_path, **LOADS[bottleneck](0.8)).verdict.overload
 
 
+@pytest.mark.parametrize(("rate_kbps", "overloaded"), [(10, False), (6, True)])
+@pytest.mark.parametrize("others", [[], [READINGS | {"period_s": 5}]], ids=["alone", "before readings"])
+def test_the_mean_rate_of_a_motion_trigger_decides(others, rate_kbps, overloaded, tmp_path):
+    """The camera needs 6.9 kbit/s on average. With this seed, it takes ten photographs in a minute."""
+    camera = {"kind": "photograph", "payload_bytes": 8000, "period_s": 10, "trigger": "motion"}
+    result = run(
+        tmp_path,
+        seed=10,
+        network={"shape": "star", "birdhouses": 1, "relays": 0},
+        links={"radio": {"profile": "wifi-good"}, "backhaul": {"rate_kbps": rate_kbps}},
+        sensor=[camera, *others],
+    )
+    assert result.summary.row["latency_p50_s"] > 10
+    assert bool(result.verdict.overload) == overloaded
+
+
 def slowed(at_s, **keys):
     return {"kind": "degrade", "between": ["cam1", "hub"], "at_s": at_s, "changes": {"rate_kbps": 40}} | keys
 

@@ -14,7 +14,7 @@ summary stores.
 - Which outage blocked it? `blockages`. Which hop lost its frames, and why? `frame_loss`.
 - Which hosts and hops did it need? `routes`, from the paths in `reachability`.
 - Which of them were down? `outage_index`. Which were saturated? `resources`, `airtime_budget`, `rate_limits`.
-- Would a backlog keep growing in a longer run? `backlog` and `demand`.
+- Would a backlog keep growing in a longer run? `backlog`, with `demand` and `bunching`.
 - When did storage stall? `stalls`. Why? `storage`, which asks `replication` why the store could make no
   progress, and `slow_store` why it was slow.
 - How is a cause worded and ranked? `causes`, `mechanisms` and `reasons`.

@@ -78,6 +78,8 @@ class Architecture:
     """Whether the sender waits for answers, so that it needs the route back too."""
     retries = False
     """Whether the protocol is known to repair a lost frame."""
+    repair_timer_s = 0.0
+    """How long the protocol is known to wait before it repairs a lost frame, even on a fast route."""
     finds_detours = False
     """Whether the protocol gets around an outage by itself, without waiting for new routes."""
     subscriber = NODES
@@ -198,9 +200,7 @@ class Star(Architecture):
             silence_s = SILENCE_KEEPALIVES * ping_interval_s
             self.patience_s = max(self.patience_s, silence_s + sum(retry_s))
         self._rate_limits = RateLimits(trace)
-        hubs = [device.name for device in trace.manifest.devices if device.role == "hub"]
-        relays = [device.name for device in trace.manifest.devices if device.role == "relay"]
-        self.brokers = hubs[:1] + relays[: self.options["standby"]]
+        self.brokers = trace.schedule.star_brokers(trace.manifest)
 
     def legs(self, case: Case) -> tuple[Leg, ...]:
         """The legs on which the pair waited: source to broker, broker to subscriber, or both.
@@ -228,14 +228,14 @@ class Star(Architecture):
         return to_broker
 
     def ahead(self, case: Case, holder: str) -> tuple[Leg, ...]:
-        if holder != case.source:
+        if holder != case.source or holder in self.brokers:
             _, broker = self._last_handover(case)
             if broker:
                 return super().ahead(case, holder)
-        return tuple(Leg(Host(case.source), Host(name, BROKER)) for name in self.brokers)
+        return self._to_brokers(case)
 
     def all_legs(self, case: Case) -> tuple[Leg, ...]:
-        to_broker = self.ahead(case, case.source)
+        to_broker = self._to_brokers(case)
         return (*to_broker, *(onward for leg in to_broker for onward in self._onward(leg.end, case)))
 
     def claims(self, wait: Wait) -> Iterator[DelayClaim]:
@@ -311,6 +311,9 @@ class Star(Architecture):
         if repeats and load_ratio < 1 and self._is_offline(case.source, case.made_s + wait.seconds / 4):
             return Finding("tcp-handshake", case.source, keys=finding.keys)
         return finding
+
+    def _to_brokers(self, case: Case) -> tuple[Leg, ...]:
+        return tuple(Leg(Host(case.source), Host(name, BROKER)) for name in self.brokers)
 
     def _doublings(self, case: Case) -> int:
         """How often TCP's congestion window doubles until the observation has been sent."""
@@ -415,6 +418,7 @@ class Gossip(Architecture):
         announce_s = self.options.get("announce_interval_s") or ANNOUNCE_TURNS * self._longest_turn_s()
         retry_s = self.options.get("retry_max_s", _GOSSIP.retry_max_s)
         self.patience_s = max(retry_s, ANNOUNCE_SLOWEST * announce_s) + 30.0
+        self.repair_timer_s = self.options.get("graft_timeout_s") or _GOSSIP.graft_timeout_s
         self._part_bytes = self.options.get("part_bytes") or _GOSSIP.part_bytes
         self._bytes_per_s = self._per_s(
             sum(observation.size_bytes for observation in trace.counted.made.values())

@@ -11,7 +11,8 @@ short run on time. Any of four signs reveals the overload:
 2. *Rising latency.* The median latency rises from each quarter of the window to the next, and the queue is
    never empty in the second half. This needs more observations, but finds any bottleneck, such as a
    protocol's window or a slow store. An outage, a sleeper's batch or a TCP timeout has the opposite sign:
-   all that waited arrives together, so the later observations have the lower latency.
+   all that waited arrives together, so the later observations have the lower latency. Sensors with
+   random gaps cause a rise whenever they fire more often than usual, so that part is deducted (`bunching`).
 3. *Growing queues under collisions.* Senders that collide back off, so their channel is not fully busy, and
    their latencies are erratic. Here the sign is that the queued data grows in the last two quarters,
    or that most of their data is queued.
@@ -25,8 +26,8 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterator, Sequence
-from functools import cached_property
+from collections.abc import Callable, Collection, Iterator, Sequence
+from functools import cached_property, partial
 from itertools import pairwise, product, zip_longest
 from math import inf, isclose
 from statistics import median_low
@@ -34,6 +35,7 @@ from typing import NamedTuple
 
 from topologies.metrics.failures.outages import Outage
 from topologies.metrics.ledger.accounts import Accounts
+from topologies.metrics.ledger.bunching import Bunching
 from topologies.metrics.ledger.causes import UNKNOWN, Finding
 from topologies.metrics.ledger.demand import Demand
 from topologies.metrics.ledger.flows import Case, Flows
@@ -96,8 +98,12 @@ class Wait(NamedTuple):
         return max(0.0, min(self.end_s, end_s) - max(self.start_s, start_s))
 
 
-def latency_rise_s(waits: Sequence[Wait], run_end_s: float) -> float:
+def latency_rise_s(
+    waits: Sequence[Wait], run_end_s: float, lead_s: Callable[[Wait, Wait], float] | None = None
+) -> float:
     """By how much the latency of some waits, in order of their start, rose. 0 unless it rose steadily.
+
+    `lead_s` gives the part of the rise between two waits that chance explains, which is deducted.
 
     >>> latency_rise_s([Wait(0, 11), Wait(10, 22), Wait(20, 33), Wait(30, 44)], 100)
     3.0
@@ -115,7 +121,11 @@ def latency_rise_s(waits: Sequence[Wait], run_end_s: float) -> float:
     part_count = min(_PARTS, count)
     parts = [waits[n * count // part_count : (n + 1) * count // part_count] for n in range(part_count)]
     times_s = [median_low(wait.start_s for wait in part) for part in parts]
-    by_part_s = [sorted(min(wait.end_s, run_end_s) - wait.start_s for wait in part) for part in parts]
+
+    def latency_s(wait: Wait) -> float:
+        return min(wait.end_s, run_end_s) - wait.start_s
+
+    by_part_s = [sorted(map(latency_s, part)) for part in parts]
     latencies_s = [median_low(part_s) for part_s in by_part_s]
     # Retransmissions make latency erratic, so medians can rise by chance. A backlog delays nearly all.
     outliers = len(by_part_s[0]) // 10
@@ -128,6 +138,10 @@ def latency_rise_s(waits: Sequence[Wait], run_end_s: float) -> float:
         rise_s += step_s
         if step_s <= max(GROWTH_RATIO_MIN * (times_s[n] - times_s[n - 1]), _STEP_RATIO_MIN * rise_s):
             return 0.0
+    if lead_s:
+        first_median = next(wait for wait in parts[0] if latency_s(wait) == latencies_s[0])
+        last_median = next(wait for wait in parts[-1] if latency_s(wait) == latencies_s[-1])
+        rise_s -= lead_s(first_median, last_median)
     return rise_s if rise_s >= GROWTH_S_MIN else 0.0
 
 
@@ -369,7 +383,7 @@ class Backlogs:
                     if arrived_s < inf:  # One source that is cut off would keep the queue from emptying.
                         queues["", kind].append(wait)
             for waits in queues.values():
-                for backlog, sample in self._rises(waits):
+                for backlog, sample in self._rises(waits, partial(self._lead_s, waits)):
                     yield backlog._replace(finding=self._cause(sample, column))
 
     def _rising_in_storage(self) -> Iterator[Backlog]:
@@ -379,7 +393,7 @@ class Backlogs:
             for row, id_ in enumerate(self._ids)
             if given_s.get(id_, inf) < self._manifest.stop_s and id_ not in self._trace.evicted
         )
-        for backlog, sample in self._rises(waits):
+        for backlog, sample in self._rises(waits, partial(self._lead_s, waits)):
             findings = [
                 self._storage.of_wait(self._pairs.made[wait.row].source, wait.start_s, wait.end_s)
                 for wait in sample
@@ -480,7 +494,19 @@ class Backlogs:
         cases = [self._case(wait.row, column) for wait in waits]
         return main_finding(Counter(self._journeys.held_back(case, case.arrived_s) for case in cases))
 
-    def _rises(self, waits: Sequence[Wait]) -> Iterator[tuple[Backlog, Sequence[Wait]]]:
+    def _lead_s(self, queue: Sequence[Wait], first: Wait, last: Wait) -> float:
+        """The lead that the sensors behind a queue gained between two of its observations."""
+        made = self._pairs.made
+        sources = {made[wait.row].source for wait in queue}
+        return self._bunching.lead_s(sources, made[first.row].t_s, made[last.row].t_s)
+
+    @cached_property
+    def _bunching(self) -> Bunching:
+        return Bunching(self._trace.schedule)
+
+    def _rises(
+        self, waits: Sequence[Wait], lead_s: Callable[[Wait, Wait], float] | None = None
+    ) -> Iterator[tuple[Backlog, Sequence[Wait]]]:
         """A backlog without a cause for each period in which latency rose, with a few of its later waits."""
         stop_s = self._manifest.stop_s
         for start_s in self._starts_s:
@@ -488,7 +514,7 @@ class Backlogs:
             # A single burst also queues up, but it does not last.
             if not recent or recent[-1].start_s - recent[0].start_s < (stop_s - start_s) / 2:
                 continue
-            rise_s = latency_rise_s(recent, self._manifest.duration_s)
+            rise_s = latency_rise_s(recent, self._manifest.duration_s, lead_s)
             if rise_s:
                 yield Backlog(UNKNOWN, start_s, stop_s, rise_s), _sample(recent[len(recent) // 2 :])
 

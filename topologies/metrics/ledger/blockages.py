@@ -73,7 +73,7 @@ class Blockages:
         start_s = outage.start_s
         end_s = outage.until(inf)
         lasted_s = end_s - start_s
-        host = route.hosts.get(outage.subject)
+        host = route.host_hit_by(outage)
         has_detour = not self._has_no_detour(outage, route, case.made_s)
         if outage.kind == "out-of-range" and start_s == 0 and has_detour:  # No route ever used this hop.
             return Blockage(seconds=0.0)
@@ -110,7 +110,7 @@ class Blockages:
 
     def _has_no_detour(self, outage: Outage, route: Route, t_s: float) -> bool:
         """Whether the pair could not get around an outage, at the moment of it nearest to `t_s`."""
-        host = route.hosts.get(outage.subject)
+        host = route.host_hit_by(outage)
         if host and not host.replaceable:
             return True
         # A stopped process relays nothing, although its device stays connected.
@@ -154,7 +154,7 @@ class Blockages:
             return Finding("handover", outage.subject, keys=("roaming.controller",))
         if outage.kind == "out-of-range":
             return self._out_of_range(outage, route, t_s)
-        host = route.hosts.get(outage.subject)
+        host = route.host_hit_by(outage)
         others = []
         if host is None or host.replaceable:
             # A detour was possible in principle, so find the outages that blocked it.
@@ -210,7 +210,7 @@ def blocks(outage: Outage, route: Route) -> bool:
     """Whether an outage on a route blocks it entirely. For example, a paused router still forwards."""
     if outage.kind in ("crash", "handover", *CUTS):
         return True
-    host = route.hosts.get(outage.subject)
+    host = route.host_hit_by(outage)
     return host is not None and stops(outage, host.process)
 
 

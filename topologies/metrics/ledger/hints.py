@@ -39,10 +39,11 @@ _CAUSES_OF_KEYS: dict[str, tuple[str, ...]] = {
 
 
 def with_options(architecture: Architecture, finding: Finding) -> Finding:
-    if finding.cause == "fault" and finding.place in architecture.brokers:
+    is_only_sink = architecture.trace.manifest.sinks == {finding.place}  # No other broker replaces that.
+    if finding.cause == "fault" and finding.place in architecture.brokers and not is_only_sink:
         if len(architecture.brokers) > 1:
             return finding.with_keys("star.failover_after")
-        return finding.with_keys("star.standby")
+        return finding.with_keys("star.standby", "star.broker")
     table = architecture.trace.schedule.architecture
     if finding.cause in ("queue-full", "evicted"):
         finding = finding.with_keys(*_queue_keys(architecture, finding))

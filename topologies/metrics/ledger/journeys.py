@@ -184,11 +184,15 @@ class Journeys:
 
         Until gossip has repaired its tree, each observation waits for a digest. The flow has resumed, so the
         outage claims nothing. But the flow is now so slow that ordinary loss makes it miss deadlines.
+        The detour itself may also be slow, for example if its relay listens only at intervals.
         """
         case = wait.case
         if finding.cause == "convergence" and finding.faults[0].until(inf) > case.made_s:
             return by_fault(*finding.faults)
-        if finding.cause not in ("air", "unknown") or case.arrived_s == inf:
+        if finding.cause in ("listen-window", "delay"):
+            if self._is_slow_when_healthy(wait):
+                return None
+        elif finding.cause not in ("air", "unknown") or case.arrived_s == inf:
             return None
         if any(mean_loss_ratio(medium) > SHARE_MIN for medium in wait.route.hops.values()):
             return None  # Such loss explains the wait by itself.
@@ -204,12 +208,23 @@ class Journeys:
                 return by_fault(outage)
         return None
 
+    def _is_slow_when_healthy(self, wait: Wait) -> bool:
+        """Whether transit and listen windows would claim the wait on the route without faults, too."""
+        answered = self.architecture.round_trips(wait) > 0
+        legs = tuple(leg._replace(answered=answered) for leg in self.architecture.legs(wait.case))
+        healthy_route = self.routes.at(legs, -inf)
+        seconds, _ = healthy_route.transit(wait.case.size_bytes)
+        listening = self._listen_windows(wait._replace(route=healthy_route))
+        if listening:
+            seconds += listening.seconds
+        return seconds >= SHARE_MIN * wait.seconds
+
     def _slow_repair(self, clue: Finding, wait: Wait) -> Finding | None:
         """Blame listen windows instead of frame loss, if they made the retransmission's round trip slow."""
         if clue.cause != "air" or not self.architecture.retries:
             return None
         claim = self._listen_windows(wait, repairs=1)
-        if claim and claim.seconds >= SHARE_MIN * wait.seconds:
+        if claim and claim.seconds >= max(SHARE_MIN * wait.seconds, self.architecture.repair_timer_s):
             return claim.finding
         return None
 

@@ -58,6 +58,8 @@ class Locator:
         # A device to which sources handed observations over, such as a broker, is not a dead end.
         self._dead_ends -= {to for copies in trace.sightings.copies.values() for _, to in copies}
         self._storage_hosts = {device.name for device in manifest.devices if device.role == "storage"}
+        self._dead_ends.difference_update(trace.schedule.brokers)
+        self._storage_hosts.difference_update(trace.schedule.brokers)
 
     def of(self, case: Case, targets: Targets, *, retained: bool = True) -> Location:
         """Locate an observation that has not reached the subscriber.

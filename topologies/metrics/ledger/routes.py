@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from topologies.manifest import LinkInfo
 from topologies.metrics.failures.outages import Outage
-from topologies.metrics.ledger.outage_index import CUTTING_FAULTS, OutageIndex, Timeline
+from topologies.metrics.ledger.outage_index import CUTTING_FAULTS, OutageIndex, Timeline, stops
 from topologies.metrics.ledger.reachability import DevicePath, Reachability, spec_of
 from topologies.metrics.ledger.resources import Resource, Resources
 from underlay.faults.verb import Pair
@@ -64,6 +64,12 @@ class Route:
                 self.forward[a, b] = self.hops[a, b] = media[a, b]
                 if leg.answered:
                     self.hops[b, a] = media[b, a]
+
+    def host_hit_by(self, outage: Outage) -> Host | None:
+        """The process on an outage's device. Of a broker and a client there, it is the one that stops."""
+        ends = [host for leg in self.legs for host in (leg.start, leg.end) if host.device == outage.subject]
+        stopped = [host for host in ends if stops(outage, host.process)]
+        return min(stopped, key=lambda host: host.replaceable, default=self.hosts.get(outage.subject))
 
     def outages(self, start_s: float, end_s: float) -> Iterator[Outage]:
         return (outage for timeline in self.timelines for outage in timeline.during(start_s, end_s))

@@ -56,13 +56,8 @@ def _fixed(records: StorageRecords, schedule: RunSchedule) -> Iterator[tuple[str
             yield sink, Role("gateway")
     architecture = schedule.architecture or manifest.architecture
     if manifest.has_sensors and architecture == "star":
-        hubs = [device.name for device in manifest.devices if device.role == "hub"]
-        relays = [device.name for device in manifest.devices if device.role == "relay"]
-        if hubs:
-            yield hubs[0], Role("broker")
-        standby_count = schedule.options.get("standby", 0)
-        for relay in relays[:standby_count]:
-            yield relay, Role("standby broker")
+        roles = Role("broker"), Role("standby broker")
+        yield from zip(schedule.star_brokers(manifest), roles, strict=False)
 
 
 def _in_views(records: StorageRecords) -> Iterator[tuple[str, Role]]:

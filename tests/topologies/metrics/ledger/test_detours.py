@@ -21,6 +21,9 @@ TRIANGLE = {
     "fault": [{"kind": "link-down", "between": ["cam1", "hub"], "at_s": 10}],
 }
 FIXED = {"route_convergence_s": "never"}
+NO_GRAFTS = {"defaults": "0.5"}
+"""Every reading after the cut needs a repair."""
+HALOW = {"link": [link | {"profile": "802.11ah"} for link in TRIANGLE["link"]]}
 CUT = "the link cam1 – hub was cut"
 
 
@@ -28,16 +31,41 @@ def reasons(spec, folder):
     return [reason.text for reason in simulate(spec, folder).summary.ledger.reasons]
 
 
-@pytest.mark.parametrize("keys", [{}, FIXED, FIXED | {"gossip": {"announce_interval_s": 5}, "deadline_s": 2}])
+@pytest.mark.parametrize(
+    "keys",
+    [
+        {"deadline_s": 1},
+        NO_GRAFTS,
+        NO_GRAFTS | FIXED,
+        NO_GRAFTS | HALOW | {"deadline_s": 1},
+        FIXED | {"gossip": {"announce_interval_s": 5}, "deadline_s": 2},
+    ],
+)
 def test_gossip_is_late_because_of_the_cut(tmp_path, keys):
     assert reasons(TRIANGLE | keys, tmp_path / "run") == [CUT]
 
 
 @pytest.mark.parametrize("at_s", [0, 1])
 def test_a_cut_in_the_warm_up_is_blamed_too(tmp_path, at_s):
-    spec = TRIANGLE | {"deadline_s": 1, "fault": [TRIANGLE["fault"][0] | {"at_s": at_s}]}
+    spec = TRIANGLE | NO_GRAFTS | {"deadline_s": 1, "fault": [TRIANGLE["fault"][0] | {"at_s": at_s}]}
     assert reasons(spec, tmp_path / "run") == [CUT]
     assert reasons(spec | {"fault": []}, tmp_path / "whole") == []
+
+
+@pytest.mark.parametrize("keys", [{}, HALOW], ids=["Wi-Fi", "HaLow"])
+def test_long_after_a_cut_only_lost_frames_delay_gossip(tmp_path, keys):
+    """Each of the detour's two broadcasts is lost with a chance of 5 %."""
+    spec = TRIANGLE | keys | {"deadline_s": 1, "warmup_s": 40, "duration_s": 300}
+    summary = simulate(spec, tmp_path / "run").summary
+    assert summary.row["scheduled_ratio"] > 0.85
+    assert summary.ledger.reasons[0].cause == "air"
+
+
+@pytest.mark.parametrize(("listener", "cause"), [("cam2", "fault"), ("hub", "listen-window")])
+def test_a_listen_window_is_blamed_only_if_the_healthy_route_has_it(tmp_path, listener, cause):
+    device = {"devices": listener, "profile": "sensor-node", "listen_ratio": 0.001}
+    spec = TRIANGLE | HALOW | {"deadline_s": 1, "warmup_s": 40, "duration_s": 100, "device": [device]}
+    assert simulate(spec, tmp_path / "run").summary.ledger.reasons[0].cause == cause
 
 
 def test_gossip_is_on_time_without_the_cut(tmp_path):
