@@ -50,6 +50,8 @@ class Broker:
         folder.mkdir(exist_ok=True)
         for name, text in self._plan.files.items():
             (folder / name).write_text(text.format(**self._places))
+        for name, content in self._plan.binary_files.items():
+            (folder / name).write_bytes(content)
 
     async def start(self) -> None:
         """Start it, and wait until it accepts connections. This blocks the loop, so that no client tries

@@ -25,6 +25,7 @@ from edge.mqtt.messages import (
 )
 from edge.mqtt.model_broker import BrokerConfig
 from edge.mqtt.mosquitto import configuration, mosquitto
+from edge.mqtt.saved_sessions import SavedSession
 from edge.mqtt.session import SessionConfig
 from edge.observation import Observation, ObservationId, Observed
 from edge.sink import Kept, Sink
@@ -110,6 +111,26 @@ def test_mosquitto_sub_sees_each_observation_under_its_topic(tmp_path: Path) -> 
         f"birdhouse/cam/motion {sizes[1]} 0",
         f"birdhouse/cam/photograph {sizes[2]} 0",
     ]
+
+
+def test_a_saved_session_queues_for_a_sink_that_has_never_connected(tmp_path: Path) -> None:
+    sessions = [
+        SavedSession(name, name, ("other/#", "birdhouse/+/+"), qos=1, expiry_s=3600) for name in ("a", "sink")
+    ]
+
+    async def scenario() -> None:
+        port = free_port()
+        async with brokers(tmp_path, port, HUB, config=BrokerConfig(saved_sessions=tuple(sessions))):
+            world = Loopback({"hub": HUB}, port)
+            await world.add("cam", cam(publish=PublishConfig(retain=False)))
+            world.tell("cam/star", "cam/sensors", observed(0))
+            await until(lambda: heard(world, "cam", Published) != [])
+            assert heard(world, "cam", Published)[0].reason_code == 0
+            await world.add("sink", sink())
+            await until(lambda: stored(world) == ["cam:0"])
+            await world.close()
+
+    asyncio.run(scenario())
 
 
 def test_a_stalled_broker_times_out_and_its_messages_arrive_later(tmp_path: Path) -> None:

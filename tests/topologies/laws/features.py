@@ -164,6 +164,14 @@ def _viewers(draw):
     return {"viewer": [viewer | {"distribution": draw.rng.choice(("uniform", "zipf"))}]}
 
 
+def _moved_broker(draw):
+    return {"star": {"broker": draw.rng.choice(("sink", "sink", "relay1", "cam1", "storage"))}}
+
+
+def _subscribed_viewers(draw):
+    return _viewers(draw) | {"star": {"viewers_stay_subscribed": True}}
+
+
 def _change(kind, **keys):
     return lambda draw: {"change": [{"kind": kind, "at_s": draw.time_s(), **keys}]}
 
@@ -346,7 +354,9 @@ ADDITIONS = {
     "replace": Feature(_change("replace", host="store2"), needs=TIERS),
     "switch-on": Feature(_change("switch-on", devices="cam2")),
     "traffic": Feature(_traffic),
-    "viewers": Feature(_viewers, needs=("star", "caching", "gossip")),
+    "viewers": Feature(_viewers, axis="viewers", needs=("star", "caching", "gossip")),
+    "subscribed-viewers": Feature(_subscribed_viewers, axis="viewers", needs=("star",)),
+    "moved-broker": Feature(_moved_broker, needs=("star",)),
 }
 
 # These may do so without any fault.

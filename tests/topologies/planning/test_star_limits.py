@@ -143,7 +143,14 @@ def test_clients_start_and_ping_at_times_of_their_own(run, monkeypatch, star, in
         send(connection, ctx, packet)
 
     monkeypatch.setattr(Connection, "_send", noting)
-    run(spec(birdhouses=6, radio={"profile": "802.15.4", "shared": True, "access": "queue"}, star=star))
+    run(
+        spec(
+            birdhouses=6,
+            radio={"profile": "802.15.4", "shared": True, "access": "queue"},
+            star=star,
+            idle_timers="fixed",
+        )
+    )
     starts_s, pings_s = first_s.values()
     assert (set(starts_s.values()) == {0.0}) == in_step
     assert (max(pings_s.values()) - min(pings_s.values()) < 1.5) == in_step

@@ -114,8 +114,10 @@ def test_the_default_session_outlasts_the_sleep(star, expiry_s):
     assert node.make().node._sessions["hub"]._config.session_expiry_s == expiry_s
 
 
-def test_an_awake_publisher_does_not_ping_between_regular_readings(run, sent):
-    run(spec())
+@pytest.mark.parametrize("period_s", [1, 10, 11, 60])
+def test_an_awake_publisher_does_not_ping_between_regular_readings(run, sent, period_s):
+    sensor = [TEMPERATURE | {"period_s": period_s}]
+    run(spec(sensor=sensor, warmup_s=0, duration_s=10.4 * period_s, deadline_s=0.4 * period_s))
     assert (sent["ConnectPacket"], sent["PingreqPacket"]) == (1, 0)
 
 
