@@ -166,6 +166,15 @@ class Grid:
             runs += len(spec.architectures) * (1 + (kill or 0)) * seeds
             if runs > RUNS_MAX:
                 raise InputError(f"a study has at most {RUNS_MAX:,} runs", key="--seeds", hint="use fewer")
+        if not any(key.startswith("architectures") for key in settings):
+            self._keep_common_architectures()
+
+    def _keep_common_architectures(self) -> None:
+        """The default architectures depend on the radio, but a sweep compares the same at every point."""
+        common = set.intersection(*(set(point.spec.architectures) for point in self.points))
+        for point in self.points:
+            names = tuple(name for name in point.spec.architectures if name in common)
+            point.spec = replace(point.spec, architectures=names)
 
     def walk(self) -> Iterator[tuple[Point, Condition]]:
         """Every condition with its point: by point, then by architecture, then by number of failures."""

@@ -3,6 +3,7 @@
 import pytest
 
 import birdhouse
+from topologies.running.grid import Grid
 from topologies.spec_source import source_of
 
 THREE = ("star", "caching", "gossip")
@@ -28,6 +29,13 @@ def test_lorawan_adds_to_the_default_only(spec, architectures):
     loaded = source_of(spec).read()
     assert loaded.architectures == architectures
     assert source_of(loaded).read().architectures == architectures
+
+
+@pytest.mark.parametrize(("other", "architectures"), [("lorawan-sf7", FOUR), ("802.15.4", THREE)])
+def test_a_sweep_has_the_same_architectures_at_every_point(other, architectures):
+    source = source_of(LORAWAN)
+    grid = Grid(source.read, source.file, settings={"links.radio.profile": ["lorawan-sf9", other]})
+    assert [point.spec.architectures for point in grid.points] == [architectures, architectures]
 
 
 @pytest.mark.experiment
