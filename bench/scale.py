@@ -80,7 +80,7 @@ def spec_of(
         warmup_s = 2
         deadline_s = 5
         network = {{ shape = "{shape}", birdhouses = {birdhouses}, relays = {relays} }}
-        links.radio.shared = false
+        links.radio = {{ shared = false, loss_ratio = 0.1 }}
         sensor = [{{ kind = "temperature", period_s = {period_s} }}]
         storage.kind = "{store}"
     """

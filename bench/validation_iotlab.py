@@ -77,7 +77,7 @@ HELD_OUT = (
     Case("OSCORE POST, A", (125, 45), (125, 51), 0.457),
     Case("OSCORE POST, AAAA", (125, 45), (125, 63), 0.453),
 )
-"""Their results were first read after the model was final."""
+"""Their results were first read after the two keys of `TESTBED_STACK` were chosen."""
 
 
 @dataclass

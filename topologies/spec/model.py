@@ -106,7 +106,8 @@ class ChannelSettings(LinkSettings, frozen=True, kw_only=True):
     """The keys that apply only to a shared channel."""
 
     signal: SignalSettings | None = None
-    """Makes the channel's rate and loss depend on distance. `{}` uses the profile's values."""
+    """Makes the channel's rate and loss depend on distance. `{}` uses the profile's values.
+    That is the default if all members have positions (docs/motion.md)."""
     access: Literal["queue", "aloha", "csma"] | None = None
     """Senders take ideal turns (`queue`), do not listen (`aloha`), or listen and back off (`csma`)."""
     capture_db: Annotated[float, msgspec.Meta(gt=0, le=100)] | Literal["never"] | None = None
@@ -393,7 +394,8 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     replay_speed: PositiveSeconds = 600.0
     """Seconds of the data set that pass in one second of the run."""
     architectures: Annotated[tuple[str, ...], msgspec.Meta(min_length=1)] = ("star", "caching", "gossip")
-    """The variants to compare: from `birdhouse list architectures` or `[variant.NAME]`, or `.py` files."""
+    """The variants to compare: from `birdhouse list architectures` or `[variant.NAME]`, or `.py` files.
+    If the spec names a `lorawan` profile, the default also has `star-lorawan`."""
     network: AnyShape = Tree()
     """The devices and which of them are linked. `shape` selects the other keys. Default: a tree."""
     links: Links = Links()

@@ -49,7 +49,7 @@ def about(ratio):
     [
         ({}, 0.9999, 0.9999 * 0.95),
         ({"access": "queue"}, 0.9999, 0.9999 * 0.95),
-        ({"profile": "wifi-edge"}, 0.9, 0.9 * 0.8),
+        ({"profile": "wifi-edge"}, 0.98, 0.98 * 0.8),
         ({"profile": "lora-sf7", "duty_cycle_ratio": 1}, 0.95, 0.95),
         ({"loss_ratio": 0.02}, 0.98, 0.98 * 0.95),
         ({"loss_ratio": 0.02, "common": {"loss_ratio": 0.02}}, 0.98, 0.98 * 0.95),

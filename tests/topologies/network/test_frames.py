@@ -82,7 +82,7 @@ def test_warns_of_batches_that_save_nothing(profile, sleep, keys, tmp_path):
     assert [diagnostic.key for diagnostic in diagnostics if diagnostic.code == "unused-key"] == keys
 
 
-@pytest.mark.parametrize(("settings", "added_ms"), [({}, 0), ({"channel.0.delay_ms": 6}, 6)])
+@pytest.mark.parametrize(("settings", "added_ms"), [({}, 2), ({"channel.0.delay_ms": 6}, 6)])
 def test_a_frame_under_csma_takes_its_back_off_and_airtime_once(settings, added_ms, tmp_path):
     often = {"sensor.0.period_s": 2, "channel.0.profile": "802.15.4", "links.backhaul.profile": "ideal"}
     summary = summary_of(tmp_path, ALONE | often | settings)

@@ -55,7 +55,7 @@ def test_bursts_and_fades_replace_each_other(radio, link, expected):
 
 @pytest.mark.experiment
 def test_fades_are_the_same_on_both_fabrics_with_other_traffic_and_after_a_degrade():
-    network = network_of("links.radio.shared = false")
+    network = network_of("links.radio = { shared = false, loss_ratio = 0.1 }")
     (simulated,) = Media(network, SEED, EventQueue()).hops["cam1"]["hub"]
     (emulated,) = (hop for hop in ether_of(network).link_hops if hop.source == "cam1")
     emulated.reconfigure(simulated.spec.changed({"delay_ms": 99}), 1)
@@ -101,7 +101,7 @@ def test_the_manifest_has_the_loss_of_each_direction():
 def test_probes_meet_the_mean_loss_without_outages():
     streams = plan_streams(network_of("links.radio.outage_ratio = 0.5"))
     (spec,) = (stream.probe_spec for stream in streams if stream.source == "cam1")
-    assert (spec.loss_ratio, spec.fade_s, spec.outage_ratio) == (0.1, 0, 0)
+    assert (spec.loss_ratio, spec.fade_s, spec.outage_ratio) == (0.02, 0, 0)
 
 
 @pytest.mark.parametrize(

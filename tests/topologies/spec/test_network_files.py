@@ -42,7 +42,7 @@ def data(attributes):
     return "".join(f'<data key="{key}">{value}</data>' for key, value in attributes.items())
 
 
-DEFAULT_CHANNEL = (1500, 12, 0.1)
+DEFAULT_CHANNEL = (1500, 12, 0.02)
 """The values of `wifi-edge`, without the 3 ms of its delay that CSMA simulates."""
 
 
@@ -80,7 +80,7 @@ def values(topology, a="a", b="b"):
         ({"bw": "1,200.5", "delay": "1.200,5 µs", "packetloss": "1.0E-4"}, (1_200_500, 1.2005, 1e-4)),
         ({"length_km": 1000}, (inf, 5, 0)),
         ({"length_m": 20, "weight": 3}, DEFAULT_CHANNEL),
-        ({"delay_ms": 70}, (1500, 70, 0.1)),
+        ({"delay_ms": 70}, (1500, 70, 0.02)),
     ],
 )
 def test_link_values_are_converted(load, attributes, expected):
@@ -101,7 +101,7 @@ def test_a_file_may_set_the_keys_of_links_and_devices():
 @pytest.mark.parametrize(
     ("more", "expected", "left"),
     [
-        ('[links.radio]\nprofile = "wifi-edge"', (5000, 2, 0.1), ""),
+        ('[links.radio]\nprofile = "wifi-edge"', (5000, 2, 0.02), ""),
         ("[links.radio]\njitter_ms = 9", (5000, 2, 0), ""),
         ("[links.radio]\ndelay_ms = 9", (5000, 9, 0), "1 link that links.radio.delay_ms overrides"),
         ('[[link]]\nbetween = ["a", "b"]\ndelay_ms = 0', (5000, 0, 0), ""),
@@ -164,7 +164,7 @@ def directed(*elements):
             {"bw": 1},
             {"latency": 4},
             '[links.radio]\nprofile = "wifi-edge"',
-            [(1000, 15, 0.1), (1500, 4, 0.1)],
+            [(1000, 15, 0.02), (1500, 4, 0.02)],
         ),
     ],
 )

@@ -128,7 +128,7 @@ def test_only_lorawan_relays_are_wired(load, profile, wired):
 
 
 def test_a_channel_of_the_spec_replaces_the_default_one(load):
-    rest = 'channel = [{ name = "air", profile = "ble", members = ["hub", "cam*"] }]'
+    rest = 'channel = [{ name = "air", profile = "802.11ah", members = ["hub", "cam*"] }]'
     topology = load("a", geojson(), rest)
     assert [channel.name for channel in topology.network.channels] == ["air"]
     assert not warnings(topology)

@@ -65,7 +65,7 @@ def test_a_star_behaves_like_one_room(standard):
 
 @pytest.mark.parametrize("senders", [1, 5])
 def test_collisions_that_retries_repair_add_nothing_to_the_profiles_loss(senders):
-    spec = parse_spec('links.radio = { profile = "wifi-edge", fade_s = 0 }')
+    spec = parse_spec('links.radio = { profile = "wifi-edge", loss_ratio = 0.1, fade_s = 0 }')
     channel = build_topology(spec).network.channels[0]
     cell = Cell(senders, channel.spec, channel.access, hidden=True)
     cell.saturate(3000, 100)

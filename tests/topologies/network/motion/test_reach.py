@@ -58,7 +58,8 @@ def test_check_tells_the_range_the_way_and_the_time_out_of_range(spec):
     )
     gap = diagnostics_by_code(spec, {})["out-of-range"]
     assert (gap.subjects, round(gap.magnitude * 100)) == (("cam1",), 20)
-    assert diagnostics_by_code(spec, {"channel": []})["unused-key"].key.endswith(".track")
+    private = {"channel": [], "links.radio.shared": False}
+    assert diagnostics_by_code(spec, private)["unused-key"].key.endswith(".track")
 
 
 @pytest.mark.experiment
