@@ -190,7 +190,7 @@ def test_a_long_fault_takes_over_from_a_short_one_before_it(run, at_s):
 
 def test_overlapping_faults_of_one_device_are_all_named(run):
     faults = [fault("crash", 6, "cam1", for_s=4), fault("empty-battery", 8, "cam1", for_s=9)]
-    first = run(fault=faults).summary.ledger.reasons[0]
+    first = run(fault=faults, route_convergence_s=0).summary.ledger.reasons[0]
     assert first.faults == ("crash cam1 at 6.0 s + empty-battery at 8.0 s",)
     assert first.keys == ("fault[0]", "fault[1]")
 
@@ -303,7 +303,10 @@ def test_a_subscriber_that_stays_deaf_is_broken_once_its_timers_have_run_out(
         Subscriber, "on_connected", lambda self, ctx, m: ctx.now < 5 and subscribe(self, ctx, m)
     )
     verdict = run(
-        fault=[fault("crash", 10, "hub", for_s=1)], duration_s=25 + cooldown_s, cooldown_s=cooldown_s
+        fault=[fault("crash", 10, "hub", for_s=1)],
+        duration_s=25 + cooldown_s,
+        cooldown_s=cooldown_s,
+        star={"persistent": False},
     ).verdict
     assert verdict.checks["not_recovered"].result == result
 
@@ -371,7 +374,7 @@ def test_a_dead_relay_beside_the_route_is_not_blamed_for_a_flow_that_never_worke
         warmup_s=3,
         deadline_s=6,
         network=GRID,
-        links={"radio": {"profile": "wifi-edge", "shared": False}},
+        links={"radio": {"profile": "wifi-edge", "shared": False, "loss_ratio": 0.1}},
         sensor=CAMERA,
         fault=[fault("crash", 5, "relay1")],
     )
