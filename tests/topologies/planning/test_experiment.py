@@ -108,7 +108,7 @@ def test_the_broker_is_on_the_hub_and_the_standby_on_a_relay() -> None:
     """Programs called mosquitto, and nowhere else."""
     plain, standby = (build_plan(experiment_of(name=name)) for name in ("star", "star-standby"))
     assert [name for name, device in plain.devices.items() if device.programs] == ["hub"]
-    assert [name for name, device in standby.devices.items() if device.programs] == ["hub", "relay1"]
+    assert [name for name, device in standby.devices.items() if device.programs] == ["hub", "relay2"]
 
 
 def test_a_standby_needs_a_relay() -> None:
