@@ -50,6 +50,7 @@ from topologies.studies.campaigns.results import Campaign as Campaign
 from topologies.studies.questions.asking import Answer as Answer
 from topologies.studies.questions.asking import question as question
 from topologies.studies.robustness.study import RobustnessStudy
+from topologies.studies.tuning.study import TuningStudy, check_tunable
 from topologies.study_folders import is_campaign, is_study
 from underlay import diagnostics
 from underlay.errors import InputError
@@ -118,6 +119,7 @@ def compare(
     workers: int | None = None,
     messages: bool = False,
     robust: bool = False,
+    tune: bool = False,
     figure: str | None = None,
     plot: Path | str | None = None,
 ) -> Comparison:
@@ -135,6 +137,8 @@ def compare(
         workers: simulations to run at once. The default is one per core.
         robust: also simulate other values of the assumptions that the spec leaves open, and store in
             `Comparison.robustness` whether the winner changes. A single seed becomes five in the simulation.
+        tune: also simulate each architecture with its best settings. `Comparison.tuning` has the result, and
+            `Comparison.tuned` its runs. A single seed becomes three.
         figure: the column of `summary.csv` that a sweep's curves show. The default is the key figures.
         plot: an SVG, PNG or PDF file for the chart of a sweep.
 
@@ -165,7 +169,14 @@ def compare(
             fabric=fabric,
         )
 
-    study = RobustnessStudy(source_of(spec, architectures), plan, settings, seeds, fabric) if robust else None
+    study: RobustnessStudy | TuningStudy | None = None
+    if tune:
+        check_tunable(settings, fabric, robust=robust, targeted=targeted)
+        fabric = "simulation"
+        source = source_of(spec, architectures)
+        study = TuningStudy(source, settings, seed=seed, seeds=seeds, kill=kill, report=report)
+    elif robust:
+        study = RobustnessStudy(source_of(spec, architectures), plan, settings, seeds, fabric)
     cases = study.cases if study else plan(settings, seeds)
     with warnings_to(say):
         comparison = run_comparison(
@@ -181,7 +192,8 @@ def compare(
         )
         if study:
             kept = f"the comparison is kept; {report_hint(comparison.folder)}"
-            with keeping(lambda _: f"--robust did not finish, but {kept}", say):
+            flag = "--tune" if tune else "--robust"
+            with keeping(lambda _: f"{flag} did not finish, but {kept}", say):
                 study.run(comparison, say, workers)
             if report:
                 with keeping(lambda _: kept, say):

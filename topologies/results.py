@@ -21,6 +21,8 @@ from topologies.notebook_view import Chart, Displayed, View, data_frame
 from topologies.reporting.diagnostics import diagnostics_of
 from topologies.reporting.robustness import Robustness, read_robustness
 from topologies.reporting.shown_runs import ShownRun, shown_runs
+from topologies.reporting.tuning import FOLDER as TUNED_FOLDER
+from topologies.reporting.tuning import Tuning, read_tuning
 from topologies.study_folders import refuse_study
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
@@ -173,6 +175,16 @@ class Comparison(Displayed):
         """Whether the winner depends on an assumption. None unless it was compared with `robust`."""
         return read_robustness(self.folder)
 
+    @property
+    def tuning(self) -> Tuning | None:
+        """Each architecture's best settings, and their effect. None unless it was compared with `tune`."""
+        return read_tuning(self.folder)
+
+    @property
+    def tuned(self) -> Comparison | None:
+        """The runs with the settings of `tuning`, if there is one. This comparison has the defaults."""
+        return Comparison(self.folder / TUNED_FOLDER) if self.tuning else None
+
     def together(self) -> list[RunGroup]:
         """Group the runs by swept settings. With a single architecture, all runs form one group."""
         if len({case.architecture for case in self.cases}) == 1:
@@ -218,7 +230,8 @@ class Comparison(Displayed):
     def _chart(self) -> Chart | None:
         from topologies.reporting.notebook import runs_chart
 
-        return runs_chart(self._shown()) if self.runs else None
+        shown = self.tuned or self
+        return runs_chart(shown._shown()) if self.runs else None
 
     def _view(self) -> View:
         if not self.runs:
@@ -226,6 +239,9 @@ class Comparison(Displayed):
         from topologies.reporting.notebook import runs_view
 
         view = runs_view(self._shown(), self.folder)
+        tuning = self.tuning
+        if tuning:
+            return tuning.view()._replace(warnings=view.warnings, diagnostics=view.diagnostics)
         robustness = self.robustness
         return view._replace(notes=[*robustness.sentences(), *view.notes]) if robustness else view
 

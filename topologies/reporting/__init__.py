@@ -8,6 +8,7 @@ imports a view. Start with `shown_runs`, which loads what every view shows.
 - Which charts does a sweep get? `sweep`. Who wins at its points? `answer.sweep`
 - Which runs and outages belong together? `grouping`
 - How are verdicts, warnings, energy and `--robust` worded? `verdicts`, `diagnostics`, `power`, `robustness`
+- What does `--tune` store and show? `tuning`
 - What if a spec has no sensors? `without_sensors`
 - How is something drawn? `charts`. Networks are laid out by `network_sketch`, and maps come from `site` and
   `site_files`.

@@ -88,7 +88,7 @@ def shown_runs(folders: Sequence[Path], names: Sequence[str] = ()) -> list[Shown
         else:
             architecture = name.replace(", ", "/")
             settings = {}
-        facts = _facts(summary, RunSchedule.read(folder))
+        facts = facts_of(summary, RunSchedule.read(folder))
         row = RunRow(architecture, settings, manifest.seed, manifest.weight, summary.row, killed, facts=facts)
         kills = manifest.kills if killed is None else len(killed)
         shown_manifest = msgspec.structs.replace(manifest, architecture=name, kills=kills)
@@ -96,7 +96,7 @@ def shown_runs(folders: Sequence[Path], names: Sequence[str] = ()) -> list[Shown
     return _with_exactness(runs)
 
 
-def _facts(summary: Summary, schedule: RunSchedule | None) -> Facts:
+def facts_of(summary: Summary, schedule: RunSchedule | None = None) -> Facts:
     ledger = summary.ledger
     losses = [reason for reason in ledger.storage_reasons if reason.fates.get("lost_in_storage")]
     stuck = [reason for reason in ledger.reasons if reason.cause == "not-back"]

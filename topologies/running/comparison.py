@@ -34,7 +34,7 @@ from topologies.running.runner import OnMessage, keep_run, known_before, quiet, 
 from topologies.running.time_budget import TimeBudget
 from topologies.spec.model import Spec
 from topologies.spec.reader import errors_in_file
-from topologies.spec_source import AnySpec, Architectures, source_of
+from topologies.spec_source import AnySpec, Architectures, SpecSource, source_of
 from underlay import diagnostics
 from underlay.errors import InputError
 from underlay.support.pool import Workers, send_note
@@ -79,7 +79,7 @@ class Case(msgspec.Struct, frozen=True):
 
 
 def plan_comparison(
-    spec: AnySpec | None,
+    spec: AnySpec | SpecSource | None,
     *,
     architectures: Architectures = (),
     seed: int | None = None,
@@ -91,7 +91,7 @@ def plan_comparison(
 ) -> list[Case]:
     """Plan and validate all runs. The arguments are as in `topologies.compare`. Raises InputError."""
     settings = settings or {}
-    source = source_of(spec, architectures)
+    source = spec if isinstance(spec, SpecSource) else source_of(spec, architectures)
     path = source.file
     names = source.architectures
     _check_distinct("--architecture", "an architecture", names)

@@ -28,7 +28,7 @@ def print_run(run: Run, *, show_all: bool) -> None:
     if show_all or without_sensors.only_traffic(group.summaries):
         _print_all([table.comparison(group.summaries)], runs, run.folder)
     else:
-        _print_lines(screen(runs, run.folder))
+        print_lines(screen(runs, run.folder))
 
 
 def print_comparison(comparison: Comparison, *, show_all: bool, figure: str | None = None) -> None:
@@ -36,7 +36,7 @@ def print_comparison(comparison: Comparison, *, show_all: bool, figure: str | No
     if without_sensors.only_traffic([run.summary for run in runs]):
         _print_all(comparison_tables(comparison), runs, comparison.folder)
     elif not show_all:
-        _print_lines(screen(runs, comparison.folder, figure))
+        print_lines(screen(runs, comparison.folder, figure))
     elif any(run.row.killed for run in runs):
         _print_all([survival_table(comparison)], runs, comparison.folder)
     else:
@@ -58,7 +58,7 @@ def answer_of(comparison: Comparison) -> list[str]:
 def _print_all(tables: Iterable[Table], runs: Sequence[ShownRun], folder: Path) -> None:
     from birdhouse.cli.analysis.job_tables import print_run_jobs  # imports the job engine
 
-    _print_lines([*answer_lines(runs), Text()])
+    print_lines([*answer_lines(runs), Text()])
     for further_table in tables:
         console().print(further_table)
     analyses = {}
@@ -70,10 +70,10 @@ def _print_all(tables: Iterable[Table], runs: Sequence[ShownRun], folder: Path) 
         console().print(table.protocols(analyses))
     print_run_jobs([(run.folder, run.manifest.architecture, run.jobs()) for run in runs])
     print_notes()
-    _print_lines([Text(), *footer(runs, folder, folded=False)])
+    print_lines([Text(), *footer(runs, folder, folded=False)])
 
 
-def _print_lines(lines: Iterable[Text]) -> None:
+def print_lines(lines: Iterable[Text]) -> None:
     """Print styled lines, replacing characters that the terminal cannot show.
 
     Each is replaced by exactly one character, so that the styles keep their offsets.

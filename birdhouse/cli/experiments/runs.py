@@ -146,11 +146,21 @@ def compare(
             rich_help_panel=STUDIES,
         ),
     ] = None,
+    tune: Annotated[
+        bool,
+        typer.Option(
+            "--tune",
+            help="Compare each architecture at its best: try up to 8 changes to the options that you did not "
+            "set. Simulates 2 seeds to choose and 3 to report, unless --seeds is 2 or more.",
+            rich_help_panel=STUDIES,
+        ),
+    ] = False,
 ) -> None:
     """Run all architectures of a spec on the same network and compare them."""
     with loading():
         from birdhouse.cli.experiments.outcome import answer_of, exit_if_unmet, print_comparison
         from birdhouse.cli.experiments.robustness import print_robustness
+        from birdhouse.cli.experiments.tuning import print_tuning
 
     comparison = topologies.compare(
         spec,
@@ -165,6 +175,7 @@ def compare(
         repeat_late=repeat_late,
         workers=workers,
         robust=robust,
+        tune=tune,
         figure=figure,
         plot=plot,
         pcap=pcap,
@@ -182,7 +193,12 @@ def compare(
         }
         if robustness:
             document["robustness"] = robustness
+        if comparison.tuned:
+            document["tuning"] = comparison.tuning
+            document["tuned_runs"] = comparison.tuned.table()
         print_json_result(document)
+    elif tune:
+        print_tuning(comparison, show_all=show_all)
     else:
         print_comparison(comparison, show_all=show_all, figure=figure)
         if robustness:

@@ -45,12 +45,7 @@ def contest(field: Sequence[Contender], rate: Criterion) -> Winner:
     If the leaders' difference may be noise, only clearly worse delivery removes a leader; a higher cost does
     not. One seed cannot show that two rates are equal, so costs then name no winner. See `cheapest`.
     """
-    by_ongoing = by.is_diluted(field, rate) and _spread(field, by.ONGOING) > 0
-    shares = [by.ONGOING, rate] if by_ongoing else [rate]
-    if _spread(field, viewers.FRESH) > _spread(field, shares[0]):
-        shares.insert(0, viewers.FRESH)
-    else:
-        shares.append(viewers.FRESH)
+    shares = _shares(field, rate)
     ranking = best_at(field, shares[0])
     leaders = [rank.contender for rank in ranking.leaders]
     single = is_single_run(leaders)
@@ -90,15 +85,26 @@ def is_tie(won: Winner) -> bool:
 def cheapest(tie: Winner, rate: Criterion) -> Winner | None:
     """The most important cost in which tied leaders clearly differ. None if there is none."""
     field = [rank.contender for rank in tie.leaders]
-    # The 99th percentile rests on the fewest observations, so it comes last.
-    costs = sorted(_costs(field), key=lambda cost: (cost.noun == by.TAIL_LATENCY.noun, -_spread(field, cost)))
-    for cost in (*_tie_breakers(field, rate), *costs):
+    for cost in (*_tie_breakers(field, rate), *differing_costs(field)):
         if not _spread(field, cost):
             continue
         ranking = best_at(field, cost)
         if ranking.beaten:
             return ranking
     return None
+
+
+def differing_criteria(field: Sequence[Contender], rate: Criterion) -> list[Criterion]:
+    """The criteria before the costs in which the means do not tie, in the order of `contest`."""
+    criteria = [*_shares(field, rate), *_tie_breakers(field, rate)]
+    return [criterion for criterion in criteria if _spread(field, criterion)]
+
+
+def differing_costs(field: Sequence[Contender]) -> list[Criterion]:
+    """The costs in which the means do not tie, the largest factor first."""
+    costs = [cost for cost in _costs(field) if _spread(field, cost)]
+    # The 99th percentile rests on the fewest observations, so it comes last.
+    return sorted(costs, key=lambda cost: (cost.noun == by.TAIL_LATENCY.noun, -_spread(field, cost)))
 
 
 def main_costs(field: Sequence[Contender]) -> list[Criterion]:
@@ -124,6 +130,16 @@ def _against_deadline(latency: Criterion, field: Sequence[Contender]) -> Criteri
     runs = [run for contender in field for run in contender.runs]
     deadline_s = min((run.row.get("deadline_s") or 0.0 for run in runs), default=0.0)
     return latency._replace(floor=DEADLINE_TIE * deadline_s)
+
+
+def _shares(field: Sequence[Contender], rate: Criterion) -> list[Criterion]:
+    by_ongoing = by.is_diluted(field, rate) and _spread(field, by.ONGOING) > 0
+    shares = [by.ONGOING, rate] if by_ongoing else [rate]
+    if _spread(field, viewers.FRESH) > _spread(field, shares[0]):
+        shares.insert(0, viewers.FRESH)
+    else:
+        shares.append(viewers.FRESH)
+    return shares
 
 
 def _tie_breakers(field: Sequence[Contender], rate: Criterion) -> Iterator[Criterion]:

@@ -70,7 +70,7 @@ def _clauses(headline: Headline) -> Iterator[str]:
         yield rate_of_all(headline)
         lead = won if won.beaten else cheapest(won, headline.rate)
         if lead:
-            yield _advantage(lead, headline.rate)
+            yield advantage(lead, headline.rate)
     else:
         yield _winner(won, headline)
         yield from _losers(won, headline)
@@ -108,16 +108,16 @@ def rate_of_all(headline: Headline) -> str:
     if rate is clients.SUCCESS:
         text = f"the store answered {amount} of the calls, at {means(headline.field, clients.THROUGHPUT)}"
     elif headline.harmed:
-        text = f"{amount} of the observations arrived {_unit(rate)}"
+        text = f"{amount} of the observations arrived {rate_unit(rate)}"
         if len(headline.ranks) > 1 and not _is_sweep(headline) and not headline.gap:
             text += f" in {_names(headline.ranks, headline)}"
         if any(harm in OVERLOADS for harm in headline.harmed):
             text = f"so far, {text}"
     elif len(headline.ranks) == 1:
-        text = f"{best.name} delivered {amount} {_unit(rate)}"
+        text = f"{best.name} delivered {amount} {rate_unit(rate)}"
     else:
         who = "every setting" if _is_sweep(headline) else "every architecture"
-        text = f"{who} delivered {amount} {_unit(rate)}"
+        text = f"{who} delivered {amount} {rate_unit(rate)}"
     runs = runs_of(headline.field)
     typical = typical_run(runs)
     if headline.ranks[-1].mean == 1 or not typical:
@@ -138,7 +138,7 @@ def _winner(won: Winner, headline: Headline) -> str:
     criterion = won.criterion
     names = _names(won.leaders, headline)
     cause = _cause_in_parentheses(leaders, headline)
-    rate = f"{means(leaders, headline.rate)} {_unit(headline.rate)}{cause}"
+    rate = f"{means(leaders, headline.rate)} {rate_unit(headline.rate)}{cause}"
     if seeds_for_all_victims(won):
         return f"the comparison of {names} is undecided: {rate}"
     if len(leaders) > 1 and is_single_run(leaders):
@@ -178,13 +178,13 @@ def _tie(won: Winner, headline: Headline, rate: str) -> str:
     ranks = [*cost.leaders, *cost.beaten] if cost else won.leaders
     text = f"{_names(ranks, headline)} tie: {rate}" if is_tie(won) else _within_noise(won, headline, rate)
     if cost:
-        return f"{text}, but {_advantage(cost, headline.rate)}"
+        return f"{text}, but {advantage(cost, headline.rate)}"
     if won.beaten and won.criterion not in (headline.rate, by.ONGOING):
         return f"{text}, with {_comparison(won, headline.rate)}"
     return text
 
 
-def _advantage(lead: Winner, rate: Criterion) -> str:
+def advantage(lead: Winner, rate: Criterion) -> str:
     return f"{listed([rank.name for rank in lead.leaders], 3)} had {_comparison(lead, rate)}"
 
 
@@ -240,7 +240,7 @@ def _trend(won: Winner, headline: Headline) -> str:
         f"at {key} = {value_text(start)} to {figure.format(last)} at {value_text(end)}"
     )
     if figure is not rate:
-        text += f", with {means(headline.field, rate)} {_unit(rate)}"
+        text += f", with {means(headline.field, rate)} {rate_unit(rate)}"
     return text + _cause_in_parentheses([headline.ranks[-1].contender], headline)
 
 
@@ -253,7 +253,7 @@ def _sweep(headline: Headline) -> Iterator[str]:
     if not rate.differs([headline.ranks[0].mean, worst.mean]):
         yield text + (cost_lead or _largest_traffic_gap(headline))
         cause = _cause_in_parentheses(headline.field, headline)
-        yield f"all have {means(headline.field, rate)} {_unit(rate)}{cause}"
+        yield f"all have {means(headline.field, rate)} {rate_unit(rate)}{cause}"
         return
     yield text + cost_lead
     run = worst.contender.runs[0]
@@ -267,7 +267,7 @@ def _sweep(headline: Headline) -> Iterator[str]:
     ]
     names = listed([contender.runs[0].name for contender in as_low], 3)
     verb = "falls" if len(as_low) == 1 else "fall"
-    yield f"{names} {verb} to {means(as_low, rate)} {_unit(rate)} at {setting}{cause}"
+    yield f"{names} {verb} to {means(as_low, rate)} {rate_unit(rate)} at {setting}{cause}"
 
 
 def _largest_traffic_gap(headline: Headline) -> str:
@@ -343,7 +343,7 @@ def _names(ranks: Sequence[Rank], headline: Headline) -> str:
     return listed([rank.name for rank in ranks], 3 if _is_sweep(headline) else len(ranks))
 
 
-def _unit(rate: Criterion) -> str:
+def rate_unit(rate: Criterion) -> str:
     """The words that follow a percentage."""
     if rate == clients.SUCCESS:
         return "of calls answered"

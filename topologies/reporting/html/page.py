@@ -34,6 +34,7 @@ from topologies.reporting.robustness import robustness_of
 from topologies.reporting.rows import Line, left_out, lines
 from topologies.reporting.shown_runs import ShownRun
 from topologies.reporting.sweep import Sweep
+from topologies.reporting.tuning import tuning_of
 from topologies.reporting.verdicts import CHECK_TITLES, tally, unmet_expectations, worst_runs, worst_state
 from underlay.diagnostics import Diagnostic
 from underlay.support.garbage_collection import rare_collections
@@ -77,6 +78,7 @@ def render(
         answer=without_sensors.answer_to(shown),
         diagnostics=diagnostics_of(shown, warnings),
         robustness=robustness_of(shown),
+        tuning=tuning_of(shown),
         everything=everything,
         by_architecture=architectures(everything),
         tally=tally,

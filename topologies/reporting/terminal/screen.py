@@ -40,6 +40,7 @@ from topologies.reporting.power import first_empty, is_about_batteries, main_par
 from topologies.reporting.shown_runs import ShownRun
 from topologies.reporting.sweep import chosen_figure
 from topologies.reporting.terminal.screen_table import least_important, one_below_another, side_by_side
+from topologies.reporting.tuning import is_worth_tuning
 from topologies.reporting.verdicts import severity
 from topologies.reporting.without_sensors import answer_to, only_traffic
 from topologies.rules.runs import NEVER_FAILED
@@ -164,6 +165,8 @@ def footer(runs: Sequence[ShownRun], folder: Path, *, folded: bool) -> list[Text
     """Where to read on. `why` is suggested for the run that missed the most."""
     worst = min(runs, key=lambda run: (run.row.invalid, run.row.row.get("scheduled_ratio") or 0.0))
     lines = ["more figures: --details"] if folded else []
+    if folded and is_worth_tuning(runs):
+        lines[0] += "; each at its best: --tune"
     lines.append(f"reasons: birdhouse why {shlex.quote(str(worst.folder))}")
     one_line = "; ".join(lines)
     if only_traffic([run.summary for run in runs]):
@@ -179,13 +182,13 @@ def _advice_on_late_runs(runs: Sequence[ShownRun]) -> list[Text]:
     if not remedies:
         return []
     commands = [Text(printable(f"{purpose}: {command}")) for purpose, command in remedies]
-    return [*_wrapped(late_runs.CAUTION), *commands]
+    return [*wrapped(late_runs.CAUTION), *commands]
 
 
 def _title(runs: Sequence[ShownRun], contenders: Sequence[Contender]) -> list[Text]:
     fabric = fabric_label([run.summary for run in runs])
     title = f"{runs[0].summary.run.name} · {fabric} · {_subject(runs)} · {_seeds(runs, contenders)}"
-    return [*_wrapped(title, lines_max=2), *_wrapped(_measurement_window(runs), lines_max=2)]
+    return [*wrapped(title, lines_max=2), *wrapped(_measurement_window(runs), lines_max=2)]
 
 
 def _subject(runs: Sequence[ShownRun]) -> str:
@@ -220,7 +223,7 @@ def _measurement_window(runs: Sequence[ShownRun]) -> str:
 
 def _notes(texts: Iterable[str], priority: int) -> list[Note]:
     style = "" if priority else "bold red"
-    return [Note(_wrapped(text, NOTE_LINES_MAX, style=style), priority) for text in texts]
+    return [Note(wrapped(text, NOTE_LINES_MAX, style=style), priority) for text in texts]
 
 
 def _failures(runs: Sequence[ShownRun]) -> Iterable[str]:
@@ -357,10 +360,10 @@ def _cut(table: list[Text], order: Sequence[int], rows_max: int) -> list[Text]:
 
 def _wrapped_answer(sentences: Sequence[str]) -> list[list[Text]]:
     """The lines of each sentence. The first sentence is bold."""
-    return [_wrapped(sentence, style="bold" if n == 0 else "") for n, sentence in enumerate(sentences)]
+    return [wrapped(sentence, style="bold" if n == 0 else "") for n, sentence in enumerate(sentences)]
 
 
-def _wrapped(text: str, lines_max: int | None = None, *, style: str = "") -> list[Text]:
+def wrapped(text: str, lines_max: int | None = None, *, style: str = "") -> list[Text]:
     """Wrap plain text, without interpreting markup. A number stays on one line with its unit."""
     glued = re.sub(r"(?<=\d) (?=%|(?:s|ms|min|h|B|kB|MB|J|mJ)\b)", _GLUE, printable(text))
     lines = [line.plain.rstrip() for line in Text(glued).wrap(Console(width=WIDTH), WIDTH - 2)]

@@ -197,17 +197,28 @@ def _numbers(name: str, value: Any, deadline_s: float) -> list[float]:
 
 
 def _options(experiment: Experiment) -> Iterator[Change]:
-    spec = experiment.spec
-    table = experiment.architecture
+    table = options_table(experiment)
+    for name, values in option_values(experiment).items():
+        for value in values:
+            yield {f"{table}.{name}": value}
+
+
+def options_table(experiment: Experiment) -> str:
+    """The dotted key of the table that sets the experiment's options."""
+    if experiment.name in experiment.spec.variant:
+        return f"variant.{experiment.name}.options"
+    return experiment.protocol.name if experiment.protocol else experiment.architecture
+
+
+def option_values(experiment: Experiment) -> dict[str, list[Any]]:
+    """The other values to try for each option of the architecture."""
     options_class: type = type(experiment.options)
     values = msgspec.to_builtins(experiment.options)
     source = experiment.protocol
     if source:
         options_class = load(source).classes.options
         values = values["values"]
-        table = source.name
-    if experiment.name in spec.variant:
-        table = f"variant.{experiment.name}.options"
+    by_option = {}
     for field in _fields_of(options_class):
         name = field.encode_name
         if name in _MODEL_OPTIONS and not experiment.protocol:
@@ -216,8 +227,8 @@ def _options(experiment: Experiment) -> Iterator[Change]:
         is_override = name == QUEUE_OPTIONS.get(experiment.architecture) and name != "memory_bytes"
         if is_override and values[name] is None:
             continue
-        for value in _values_for(field, values.get(name), spec.deadline_s):
-            yield {f"{table}.{name}": value}
+        by_option[name] = _values_for(field, values.get(name), experiment.spec.deadline_s)
+    return by_option
 
 
 def _routing(experiment: Experiment) -> Iterator[Change]:

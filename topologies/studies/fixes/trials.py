@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from statistics import fmean
 from tempfile import TemporaryDirectory
@@ -15,6 +15,7 @@ from topologies.manifest import FabricChoice, Manifest
 from topologies.metrics.ledger.analysis import DeliveryAnalysis
 from topologies.metrics.records.trace_data import TraceData
 from topologies.metrics.summary import Summary, summary_of
+from topologies.planning.experiment import Experiment
 from topologies.planning.plan import build_plan
 from topologies.running.grid import Grid
 from topologies.running.runner import record_run
@@ -70,17 +71,21 @@ def simulate(trial: Trial) -> Outcome | None:
             settings={key: [value] for key, value in trial.change.items()},
         )
         (experiment,) = grid.points[0].experiments(trial.seed)
-        with TemporaryDirectory(prefix="birdhouse-") as name:
-            pauses = _until(trial.stop_at, experiment.spec.duration_s)
-            record_run(experiment, build_plan(experiment), _SIMULATION, Path(name), pauses=pauses)
-            trace = TraceData.of(Path(name))
-            summary = summary_of(trace)
+        trace, summary = simulated(experiment, _until(trial.stop_at, experiment.spec.duration_s))
     except (InputError, RunFailed):
         if trial.change:
             return None
         raise
     tables = (table for outage in DeliveryAnalysis(trace).outages for table in outage.tables)
     return outcome_of(summary, Counter(key for key in tables if key.startswith(("fault", "random_fault"))))
+
+
+def simulated(experiment: Experiment, pauses: Iterable[float], **fields: Any) -> tuple[TraceData, Summary]:
+    """Simulate a run without keeping its files. The arguments are as in `record_run`."""
+    with TemporaryDirectory(prefix="birdhouse-") as name:
+        record_run(experiment, build_plan(experiment), _SIMULATION, Path(name), pauses=pauses, **fields)
+        trace = TraceData.of(Path(name))
+        return trace, summary_of(trace)
 
 
 def outcome_of(summary: Summary, faults: Counter[str]) -> Outcome:

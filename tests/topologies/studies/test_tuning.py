@@ -1,0 +1,220 @@
+"""`compare --tune` changes only open options, keeps what helps, and prints settings that repeat its runs."""
+
+import json
+import shlex
+
+import pytest
+import tomli_w
+from typer.testing import CliRunner
+
+import birdhouse
+from birdhouse.cli.app import app
+from topologies.bundled import examples_folder
+from topologies.reporting.answer.contenders import RunRow
+from topologies.running.runner import quiet
+from topologies.spec_source import source_of
+from topologies.studies.tuning.candidates import Planner, candidates
+from topologies.studies.tuning.choosing import choose
+from topologies.studies.tuning.configurations import CONFIGURATIONS, CONFIGURATIONS_MAX
+from topologies.studies.tuning.judging import improves
+from topologies.studies.tuning.wording import headline
+
+YARD = {
+    "duration_s": 16,
+    "warmup_s": 2,
+    "deadline_s": 4,
+    "route_convergence_s": 1,
+    "architectures": ["star", "gossip"],
+    "network": {"shape": "grid", "birdhouses": 2, "relays": 1, "sink_at": ["hub", "relay1"]},
+    "links": {"radio": {"profile": "wifi-good"}},
+    "sensor": [{"kind": "temperature", "period_s": 1}],
+    "fault": [{"kind": "crash", "device": "hub", "at_s": 3, "for_s": 10}],
+}
+
+
+def runs(*rates, name="star", traffic=100, **figures):
+    row = {"scheduled": 1000, "air_bytes_per_delivered": traffic, **figures}
+    return [RunRow(name, {}, seed, 1.0, row | {"scheduled_ratio": rate}) for seed, rate in enumerate(rates)]
+
+
+def planner_of(spec, name, settings=None):
+    return Planner(source_of(spec, name), settings or {}, seed=1, seeds=1)
+
+
+def to_try(planner):
+    return candidates(planner, planner.cases({})[0].experiment)
+
+
+def compare(folder, spec, arguments, out):
+    (folder / "spec.toml").write_text(tomli_w.dumps(spec))
+    command = ["compare", str(folder / "spec.toml"), "--workers", "1", "--no-report"]
+    result = CliRunner().invoke(app, [*command, "--out", str(folder / out), *shlex.split(arguments)])
+    assert result.exit_code == 0, result.output
+    return result.stdout
+
+
+def traces(comparison, prefix=""):
+    folders = [run.folder for run in comparison.runs if run.folder.name.startswith(prefix)]
+    assert folders
+    return {folder.name: (folder / "trace.jsonl").read_bytes() for folder in folders}
+
+
+@pytest.fixture
+def only_placement(monkeypatch):
+    monkeypatch.setitem(CONFIGURATIONS, "star", CONFIGURATIONS["star"][:1])
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "kept"),
+    [
+        pytest.param(runs(0.9, 0.9), runs(0.905, 0.905), False, id="the default wins a tie"),
+        pytest.param(runs(0.6, 0.9), runs(1, 1, traffic=900), True, id="the rate comes before the cost"),
+        pytest.param(runs(1, 1), runs(0.9, 1, traffic=10), False, id="a saving may not lower the rate"),
+        pytest.param(runs(0.7, 0.9), runs(0.9, 0.8), False, id="the seeds disagree"),
+        pytest.param(runs(1, 1), runs(1, 1, traffic=70), True, id="a clear saving"),
+        pytest.param(runs(1, 1), runs(1, 1, traffic=85), False, id="a saving within noise"),
+        pytest.param(runs(0.8, 0.8), runs(1, 1, verdict="broken"), False, id="a violated guarantee"),
+        pytest.param(runs(0.8, 0.8, overload="air"), runs(0, 0), False, id="silence cures no overload"),
+        pytest.param(
+            runs(1, 1, viewer_fresh_ratio=0.5), runs(1, 1, viewer_fresh_ratio=0.9), True, id="viewers count"
+        ),
+    ],
+)
+def test_a_change_is_kept_only_if_it_is_better(before, after, kept):
+    assert improves(before, after) == kept
+
+
+@pytest.mark.parametrize(
+    ("rates", "text"),
+    [
+        ((1, 1, 1), "Tuned, both deliver 100 % on time; gossip sends 2.0 times as much as star."),
+        ((0.6, 0.6, 0.6), "Tuned, star delivers 100 % on time, gossip 60 %."),
+        (
+            (1, 1, 0.7),
+            "Tuned, both deliver 90 % to 100 % on time; more --seeds are needed to name a winner.",
+        ),
+    ],
+)
+def test_the_headline_is_one_sentence(rates, text):
+    assert headline([*runs(1, 1, 1), *runs(*rates, name="gossip", traffic=200)]) == text
+
+
+@pytest.mark.parametrize("deadline_s", [0.5, 200_000])
+@pytest.mark.parametrize("name", CONFIGURATIONS)
+def test_every_configuration_is_valid_and_changes_an_option(name, deadline_s):
+    sensor = [{"kind": "temperature", "period_s": deadline_s}]
+    planner = planner_of(
+        YARD | {"deadline_s": deadline_s, "duration_s": 40 * deadline_s, "sensor": sensor}, name
+    )
+    assert len(to_try(planner)) == len(CONFIGURATIONS[name]) <= CONFIGURATIONS_MAX
+    default = getattr(planner.source.read(), name)
+    for configuration in to_try(planner):
+        assert getattr(planner.source.read(configuration.options.items()), name) != default
+
+
+@pytest.mark.parametrize(
+    ("spec", "name", "settings", "fixed"),
+    [
+        pytest.param(YARD | {"star": {"qos": 1}}, "star", {}, {"qos"}, id="the file sets the default"),
+        pytest.param(YARD, "star", {"star.qos": 1}, {"qos"}, id="a setting"),
+        pytest.param(YARD, "star", {"star": {"backoff_s": 1}}, {"backoff_s"}, id="a supporting option"),
+        pytest.param(YARD, "star-durable", {}, {"durable_queue", "durable_broker"}, id="a built-in variant"),
+        pytest.param(
+            YARD | {"variant": {"mine": {"of": "star", "options": {"qos": 2}}}, "star": {"broker": "hub"}},
+            "mine",
+            {},
+            {"qos", "broker"},
+            id="a variant and its table",
+        ),
+        pytest.param(source_of(YARD).read([("star.qos", 2)]), "star", {}, {"qos"}, id="a Spec has all keys"),
+    ],
+)
+def test_the_users_options_are_not_changed(spec, name, settings, fixed):
+    tried = {
+        key.split(".")[-1] for change in to_try(planner_of(spec, name, settings)) for key in change.options
+    }
+    assert {key for change in CONFIGURATIONS["star"] for key in change.options} - tried == fixed
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        {"robust": True},
+        {"fabric": "mininet"},
+        {"kill": 1, "targeted": True},
+        {"settings": {"deadline_s": [3, 4]}},
+    ],
+)
+def test_conflicting_arguments_are_refused_before_any_run(tmp_path, arguments):
+    with pytest.raises(birdhouse.InputError, match="cannot be combined"):
+        birdhouse.compare(YARD, tune=True, out=tmp_path / "out", **arguments)
+    assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.experiment
+def test_the_printed_arguments_repeat_the_tuned_runs(tmp_path):
+    text = compare(tmp_path, YARD, "--tune --seed 7", "first")
+    comparison = birdhouse.load(tmp_path / "first")
+    star, _ = comparison.tuning.architectures
+    assert text.startswith("Tuned, ")
+    assert star.settings["star.broker"] == "sink"
+    assert star.confirmed
+    assert (comparison.tuning.seeds, comparison.tuning.choosing_seeds) == ((7, 8, 9), (10, 11))
+
+    (arguments,) = (line for line in text.splitlines() if "--set" in line)
+    compare(tmp_path, YARD, f"--seed 7 {arguments}", "again")
+    assert traces(birdhouse.load(tmp_path / "again")) == traces(comparison.tuned) != traces(comparison)
+
+    page = birdhouse.report(comparison, tmp_path / "report.html").read_text()
+    assert ">Tuned, " in page
+    assert star.description in page
+    assert star.description in comparison._view().notes
+
+
+@pytest.mark.experiment
+@pytest.mark.usefixtures("only_placement")
+def test_variants_that_share_a_table_are_repeated_separately(tmp_path):
+    # Only the first variant has a reason to move its broker, because the second loses its connection anyway.
+    spec = YARD | {"architectures": ["star", "mute"]}
+    spec["variant"] = {"mute": {"of": "star", "options": {"connect_timeout_s": 1e-6}}}
+    document = json.loads(compare(tmp_path, spec, "--tune --seeds 2 --json", "first"))
+    assert document["tuning"]["arguments"] is None
+    comparison = birdhouse.load(tmp_path / "first")
+    ((_, arguments),) = comparison.tuning.repeats()
+    compare(tmp_path, spec, arguments, "again")
+    assert traces(birdhouse.load(tmp_path / "again"), "star") == traces(comparison.tuned, "star")
+
+
+@pytest.mark.experiment
+@pytest.mark.usefixtures("only_placement")
+def test_kill_has_the_same_victims_after_tuning(tmp_path):
+    compare(tmp_path, YARD, "-a star --tune --kill 1 --seeds 2 --details", "out")
+    comparison = birdhouse.load(tmp_path / "out")
+    assert comparison.tuning.architectures[0].settings == {"star.broker": "sink"}
+    assert comparison.tuned.cases == comparison.cases
+
+
+@pytest.mark.experiment
+@pytest.mark.usefixtures("only_placement")
+@pytest.mark.parametrize("device", ["hub", "broker"])
+def test_the_broker_cannot_escape_a_fault_of_its_service(device):
+    fault = YARD["fault"][0] | {"kind": "stop-service", "service": "broker", "device": device}
+    assert choose(planner_of(YARD | {"fault": [fault]}, "star"), quiet, 1)["star"].settings == {}
+
+
+@pytest.mark.experiment
+def test_a_users_protocol_is_tuned_and_may_fail_with_a_value(tmp_path):
+    source = (examples_folder() / "flooding.py").read_text()
+    source = source.replace("hops_max: int = 16", "works: bool = True\n    hops_max: int = 1")
+    source = source.replace("self.seen: ", "assert self.options.works\n        self.seen: ")
+    file = tmp_path / "mine.py"
+    file.write_text(source)
+    spec = YARD | {"fault": []}
+    assert choose(planner_of(spec, file), quiet, 1)["mine"].settings == {"mine.hops_max": 4}
+    assert choose(planner_of(spec, file, {"mine.hops_max": 1}), quiet, 1)["mine"].settings == {}
+
+
+@pytest.mark.experiment
+def test_only_a_clear_loser_brings_the_hint(tmp_path):
+    assert "--tune" in compare(tmp_path, YARD, "--fabric simulation", "crash")
+    assert "--tune" not in compare(tmp_path, YARD | {"fault": []}, "--fabric simulation", "healthy")

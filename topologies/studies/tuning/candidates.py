@@ -1,0 +1,99 @@
+"""Turns configurations into settings of one spec, and plans their runs."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from itertools import chain, zip_longest
+from typing import Any, NamedTuple
+
+from topologies.planning.experiment import Experiment
+from topologies.running.comparison import Case, plan_comparison
+from topologies.spec.model import Spec
+from topologies.spec.options import VARIANTS
+from topologies.spec.reader import parse_toml, put, to_toml
+from topologies.spec_source import SpecSource
+from topologies.studies.fixes.candidates import option_values, options_table
+from topologies.studies.fixes.changes import written
+from topologies.studies.tuning.configurations import (
+    CONFIGURATIONS,
+    CONFIGURATIONS_MAX,
+    Configuration,
+    Deadlines,
+)
+from underlay.faults.services import SERVICES
+
+
+class Planner(NamedTuple):
+    """The user's comparison. The fields are as in `topologies.compare`, with one value for each key."""
+
+    source: SpecSource
+    settings: Mapping[str, Any]
+    seed: int | None
+    seeds: int
+    kill: int | None = None
+
+    def cases(self, changes: Mapping[str, Any]) -> list[Case]:
+        """The runs of all architectures, with further settings. Raises InputError."""
+        settings = {key: [value] for key, value in {**self.settings, **changes}.items()}
+        return plan_comparison(
+            self.source, seed=self.seed, seeds=self.seeds, settings=settings, kill=self.kill
+        )
+
+    def cases_of(self, name: str, changes: Mapping[str, Any]) -> list[Case]:
+        """The runs of one architecture. All are planned, because the default length depends on all."""
+        return [case for case in self.cases(changes) if case.experiment.name == name]
+
+
+def candidates(planner: Planner, experiment: Experiment) -> list[Configuration]:
+    """The configurations to try, with dotted keys and plain values, and without the user's own keys."""
+    fixed = _options_set(planner, experiment)
+    if experiment.architecture == "star" and _relies_on_broker_device(experiment.spec):
+        fixed.add("broker")
+    table = options_table(experiment)
+    configurations = []
+    for configuration in CONFIGURATIONS.get(experiment.architecture) or _from_types(experiment):
+        # The first option is the one that the label describes. The others only support it.
+        if next(iter(configuration.options)) in fixed:
+            continue
+        settings = {}
+        for name, value in configuration.options.items():
+            if isinstance(value, Deadlines):
+                value = value.seconds(experiment.spec.deadline_s)
+            if name not in fixed:
+                settings[f"{table}.{name}"] = value
+        configurations.append(configuration._replace(options=settings))
+    return configurations[:CONFIGURATIONS_MAX]
+
+
+def _relies_on_broker_device(spec: Spec) -> bool:
+    """Whether a moved broker would escape a fault of its service, or be missed by the user's programs."""
+    faults = (*spec.fault, *spec.random_fault, *spec.cascade)
+    stopped = {getattr(fault, "service", None) for fault in faults}
+    return bool(spec.program or stopped & {"broker", *SERVICES["broker"]})
+
+
+def _from_types(experiment: Experiment) -> list[Configuration]:
+    """One other value for each option, then a second for each, and so on."""
+    by_option = [
+        [Configuration(f"{name} = {value}", {name: value}) for value in values]
+        for name, values in option_values(experiment).items()
+    ]
+    return [configuration for configuration in chain(*zip_longest(*by_option)) if configuration]
+
+
+def _options_set(planner: Planner, experiment: Experiment) -> set[str]:
+    """The options that the spec, the settings or the definition of the variant decide."""
+    spec = experiment.spec
+    variant = spec.variant.get(experiment.name) or VARIANTS.get(experiment.name)
+    names = set(variant.options) if variant else set()
+    if experiment.protocol:
+        return names | spec.protocol[experiment.protocol.name].options.keys()
+    table = experiment.architecture
+    tables = parse_toml(planner.source.text)
+    # A loaded `Spec` and a run's stored spec list every default. There, only another value shows a choice.
+    if tables.keys() >= parse_toml(to_toml(Spec())).keys():
+        tables[table] = written(getattr(spec, table))
+    for key, value in planner.settings.items():
+        if key.partition(".")[0] == table:
+            put(tables, key, value)
+    return names | set(tables.get(table, ()))

@@ -1,0 +1,103 @@
+"""Tries each architecture's configurations in turn, each on top of those that were kept.
+
+So eight trials can find a combination, such as a standby broker with queues on disk. They miss two changes
+that help only together. The architectures advance in step, so that their runs share the workers.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
+from typing import Any, NamedTuple
+
+from topologies.reporting.answer.contenders import RunRow
+from topologies.reporting.shown_runs import facts_of
+from topologies.running.comparison import Case
+from topologies.running.parallel import prompt_workers, worker_count
+from topologies.running.progress import OnStep, Progress, Step, watched
+from topologies.running.runner import OnMessage
+from topologies.studies.fixes.trials import simulated
+from topologies.studies.tuning.candidates import Planner, candidates
+from topologies.studies.tuning.configurations import Configuration
+from topologies.studies.tuning.judging import improves
+from underlay.errors import InputError, RunFailed
+from underlay.support.pool import send_note
+
+
+class Choice(NamedTuple):
+    """The configurations that were kept for one architecture."""
+
+    configurations: tuple[Configuration, ...] = ()
+
+    @property
+    def settings(self) -> dict[str, Any]:
+        return {key: value for kept in self.configurations for key, value in kept.options.items()}
+
+    def adding(self, new: Configuration) -> Choice:
+        """Add a configuration, and drop those of which it replaces every key."""
+        remaining = [kept for kept in self.configurations if kept.options.keys() - new.options.keys()]
+        return Choice((*remaining, new))
+
+
+def choose(planner: Planner, say: OnMessage, workers: int | None) -> dict[str, Choice]:
+    """Choose the settings of each architecture on the planner's seeds. Raises InputError or RunFailed."""
+    defaults: dict[str, list[Case]] = {}
+    for case in planner.cases({}):
+        if case.kills == planner.kill:
+            defaults.setdefault(case.experiment.name, []).append(case)
+    to_try = {name: candidates(planner, cases[0].with_victims()) for name, cases in defaults.items()}
+    chosen = dict.fromkeys(defaults, Choice())
+    tunable = {name: cases for name, cases in defaults.items() if to_try[name]}
+    if not tunable:
+        return chosen
+    planned = [name for name in tunable for _ in range((1 + len(to_try[name])) * planner.seeds)]
+    say(f"--tune: choosing the settings in up to {len(planned)} simulations")
+    count = min(worker_count(workers), len(tunable) * planner.seeds)
+    with Progress(say, planned, count) as progress, prompt_workers(count, progress.update) as pool:
+        on_step = send_note if count > 1 else progress.update
+        baseline = list(pool.map(partial(_simulate, on_step), _all_cases(tunable)))
+        best = {name: [row for row in baseline if row.name == name] for name in tunable}
+        steps = max(map(len, to_try.values()))
+        for step in range(steps):
+            added = {name: to_try[name][step] for name in tunable if step < len(to_try[name])}
+            labels = "; ".join(f"{name}: {configuration.label}" for name, configuration in added.items())
+            say(f"[{step + 1}/{steps}] {labels}")
+            trials = {name: chosen[name].adding(configuration) for name, configuration in added.items()}
+            cases = {name: _trial_cases(planner, name, trial) for name, trial in trials.items()}
+            results = list(pool.map(partial(_attempt, on_step), _all_cases(cases)))
+            for name, trial in trials.items():
+                rows = [row for row in results if row and row.name == name]
+                if len(rows) == planner.seeds and improves(best[name], rows):
+                    chosen[name] = trial
+                    best[name] = rows
+    return chosen
+
+
+def _all_cases(cases: Mapping[str, Sequence[Case]]) -> Iterator[Case]:
+    for of_architecture in cases.values():
+        yield from of_architecture
+
+
+def _trial_cases(planner: Planner, name: str, trial: Choice) -> list[Case]:
+    """The runs of a trial. Empty if it does not fit the spec."""
+    try:
+        return [case for case in planner.cases_of(name, trial.settings) if case.kills == planner.kill]
+    except InputError:
+        return []
+
+
+def _attempt(on_step: OnStep, case: Case) -> RunRow | None:
+    """None if the options do not fit the network, or a user's protocol fails with them."""
+    try:
+        return _simulate(on_step, case)
+    except (InputError, RunFailed):
+        on_step(Step(case.label(many_seeds=True), case.experiment.name, share=None))
+        return None
+
+
+def _simulate(on_step: OnStep, case: Case) -> RunRow:
+    experiment = case.with_victims()
+    victims, weight = case.failures or (None, 1.0)
+    with watched(on_step, case.label(many_seeds=True), experiment) as pauses:
+        _, summary = simulated(experiment, pauses, kills=case.kills, weight=weight)
+    return RunRow(experiment.name, {}, case.spec.seed, weight, summary.row, victims, facts=facts_of(summary))

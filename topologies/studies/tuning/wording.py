@@ -1,0 +1,97 @@
+"""The headline of a tuned comparison, and its figures beside those of the defaults."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from topologies.reporting.answer import contenders as by
+from topologies.reporting.answer import viewers
+from topologies.reporting.answer.contenders import Criterion, RunRow
+from topologies.reporting.answer.contest import best_at, cheapest
+from topologies.reporting.answer.decision import Headline, decide, deciding_criteria
+from topologies.reporting.answer.harms import harms_and_exclusions
+from topologies.reporting.answer.phrases import listed, means, noun_of
+from topologies.reporting.answer.result import advantage, rate_unit
+from topologies.reporting.answer.weak_spots import empty_battery, failing_kind, ongoing_rate
+from topologies.reporting.shown_runs import ShownRun
+from topologies.reporting.tuning import Figures
+from topologies.reporting.verdicts import worst_state
+
+_EVERYBODY = {2: "both", 3: "all three", 4: "all four"}
+
+
+def headline(rows: Sequence[RunRow]) -> str:
+    """One sentence: the rates, and then the worst news, or else what separates the leaders."""
+    result = decide(rows)
+    if not result.ranks:
+        return "Nothing was observed, so there is nothing to tune."
+    remarks = [
+        *harms_and_exclusions(result, rows),
+        ongoing_rate(result),
+        failing_kind(result),
+        empty_battery(result),
+        _difference(result),
+    ]
+    text = f"Tuned, {', '.join(_rates(result))}"
+    remark = next(filter(None, remarks), None)
+    return f"{text}; {remark}." if remark else f"{text}."
+
+
+def side_by_side(before: Sequence[ShownRun], after: Sequence[ShownRun]) -> Figures:
+    """The rate, the figures that decide either comparison, and the costs."""
+    default = decide([run.row for run in before])
+    tuned = decide([run.row for run in after])
+    names = list(dict.fromkeys(run.name for run in before))
+    criteria = [tuned.rate, viewers.FRESH, *deciding_criteria(default), *deciding_criteria(tuned)]
+    criteria += [by.LATENCY, by.BYTES]
+    has_batteries = any(run.row.facts.battery_life_s for run in before)
+    criteria.append(by.BATTERY_LIFE if has_batteries else by.ENERGY)
+    figures: Figures = {}
+    for criterion in criteria:
+        if by.ranked([*default.field, *tuned.field], criterion):
+            label = "traffic per delivery" if criterion is by.BYTES else noun_of(criterion, tuned.rate)
+            figures[label] = {
+                name: (_mean(default, name, criterion), _mean(tuned, name, criterion)) for name in names
+            }
+    figures["worst verdict"] = {name: (_verdict(before, name), _verdict(after, name)) for name in names}
+    return figures
+
+
+def _rates(result: Headline) -> Iterator[str]:
+    """The rate of the leaders, which the seeds cannot tell apart, and then that of each other contender."""
+    ranking = best_at(result.field, result.rate)
+    leaders = [rank.contender for rank in ranking.leaders]
+    who = listed([leader.name for leader in leaders], len(leaders))
+    if not ranking.beaten:
+        who = _EVERYBODY.get(len(leaders), who)
+    verb = "delivers" if len(leaders) == 1 else "deliver"
+    yield f"{who} {verb} {means(leaders, result.rate)} {rate_unit(result.rate)}"
+    for rank in ranking.beaten:
+        yield f"{rank.name} {result.rate.format(rank.mean)}"
+
+
+def _difference(result: Headline) -> str:
+    """What separates the contenders with the best rate. Empty if nothing does."""
+    won = result.winner
+    if won is None:
+        return ""
+    if won.criterion is result.rate and not won.significant:
+        return "more --seeds are needed to name a winner"
+    is_decided = won.beaten and won.criterion is not result.rate
+    lead = won if is_decided else cheapest(won, result.rate)
+    if lead is None:
+        return ""
+    least, most = lead.leaders[0], lead.beaten[-1]
+    if lead.criterion is by.BYTES and least.mean:
+        return f"{most.name} sends {most.mean / least.mean:.1f} times as much as {least.name}"
+    return advantage(lead, result.rate)
+
+
+def _mean(result: Headline, name: str, criterion: Criterion) -> str:
+    (contender,) = (contender for contender in result.field if contender.name == name)
+    mean = contender.mean(criterion)
+    return "-" if mean is None else criterion.format(mean)
+
+
+def _verdict(runs: Sequence[ShownRun], name: str) -> str:
+    return worst_state([run.summary for run in runs if run.name == name])
