@@ -140,7 +140,16 @@ PLANTED = {
         seed=3256,
     ).spec(),
     "is overloaded: the radio channel at": Case(  # Frames collide, but would not fit in ideal turns either.
-        ("quarter-hours", "unconfirmed", "ring", "802.15.4", "positions", "narrow-links", "simple-radio"),
+        (
+            "quarter-hours",
+            "unconfirmed",
+            "ring",
+            "802.15.4",
+            "positions",
+            "narrow-links",
+            "simple-radio",
+            "shared-channel",
+        ),
         seed=8053,
     ).spec(),
     "0 % on time: the links": Case(  # The hub is down for half of the time, and nothing arrives in the rest.
