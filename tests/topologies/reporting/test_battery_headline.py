@@ -17,7 +17,7 @@ def test_the_longer_life_wins_although_a_larger_battery_loses_more_energy():
     for facts in (True, False):
         rows = [row("small", 1, 1000, 200, facts=facts), row("large", 1, 6000, 250, facts=facts)]
         assert answer(rows)[0] == (
-            "Large wins: 100 % on time, with shortest battery life 6000 days against 1000 days for small."
+            "Large wins: 100 % on time, with a battery life of 6000 days against 1000 days for small."
         )
 
 

@@ -99,6 +99,13 @@ def test_the_headline_is_one_sentence(rates, text):
     assert headline([*runs(1, 1, 1), *runs(*rates, name="gossip", traffic=200)]) == text
 
 
+def test_the_headline_credits_no_advantage_to_a_poor_but_uncertain_mean():
+    erratic = runs(1, 1, 1, name="gossip", latency_p50_s=1)
+    erratic[0].row["latency_p50_s"] = 30
+    steady = [*runs(1, 1, 1, latency_p50_s=1), *runs(1, 1, 1, name="caching", latency_p50_s=3)]
+    assert "; star had median latency" in headline([*steady, *erratic])
+
+
 @pytest.mark.parametrize("deadline_s", [0.5, 200_000])
 @pytest.mark.parametrize("name", CONFIGURATIONS)
 def test_every_configuration_is_valid_and_changes_an_option(name, deadline_s):

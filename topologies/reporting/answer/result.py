@@ -198,6 +198,8 @@ def _comparison(lead: Winner, rate: Criterion) -> str:
         return f"at least {saving}" if len(values) > 1 else saving
     ours = span(values, criterion)
     theirs = criterion.format(second.mean)
+    if criterion is by.BATTERY_LIFE:  # "had shortest battery life" would read as a defeat
+        return f"a battery life of {ours} against {theirs} for {second.name}"
     return f"{noun_of(criterion, rate)} {ours} against {theirs} for {second.name}"
 
 

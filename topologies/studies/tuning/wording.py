@@ -12,6 +12,7 @@ from topologies.reporting.answer.decision import Headline, decide, deciding_crit
 from topologies.reporting.answer.harms import harms_and_exclusions
 from topologies.reporting.answer.phrases import listed, means, noun_of
 from topologies.reporting.answer.result import advantage, rate_unit
+from topologies.reporting.answer.ties import tied
 from topologies.reporting.answer.weak_spots import empty_battery, failing_kind, ongoing_rate
 from topologies.reporting.shown_runs import ShownRun
 from topologies.reporting.tuning import Figures
@@ -84,7 +85,8 @@ def _difference(result: Headline) -> str:
     least, most = lead.leaders[0], lead.beaten[-1]
     if lead.criterion is by.BYTES and least.mean:
         return f"{most.name} sends {most.mean / least.mean:.1f} times as much as {least.name}"
-    return advantage(lead, result.rate)
+    # A contender whose figure varies much counts among the leaders even with a poor mean. It is not named.
+    return advantage(lead._replace(leaders=tied(lead.leaders, lead.criterion)), result.rate)
 
 
 def _mean(result: Headline, name: str, criterion: Criterion) -> str:
