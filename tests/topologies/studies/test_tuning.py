@@ -14,7 +14,7 @@ from topologies.reporting.answer.contenders import RunRow
 from topologies.running.runner import quiet
 from topologies.spec_source import source_of
 from topologies.studies.tuning.candidates import Planner, candidates
-from topologies.studies.tuning.choosing import choose
+from topologies.studies.tuning.choosing import Choice, choose
 from topologies.studies.tuning.configurations import CONFIGURATIONS, CONFIGURATIONS_MAX
 from topologies.studies.tuning.judging import improves
 from topologies.studies.tuning.wording import headline
@@ -225,3 +225,8 @@ def test_a_users_protocol_is_tuned_and_may_fail_with_a_value(tmp_path):
 def test_only_a_clear_loser_brings_the_hint(tmp_path):
     assert "--tune" in compare(tmp_path, YARD, "--fabric simulation", "crash")
     assert "--tune" not in compare(tmp_path, YARD | {"fault": []}, "--fabric simulation", "healthy")
+
+
+def test_a_standby_replaces_the_broker_on_the_sink():
+    on_sink, viewers, standby, *_ = CONFIGURATIONS["star"]
+    assert Choice((on_sink, viewers)).adding(standby).configurations == (viewers, standby)

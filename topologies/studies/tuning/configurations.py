@@ -43,7 +43,10 @@ _STAR = (
     Configuration(
         "viewers stay subscribed", {"viewers_stay_subscribed": True}, "viewers get data that nobody looks at"
     ),
-    Configuration("a standby broker", {"standby": True, "failover_after": 1}, "a second broker to run"),
+    # This replaces the broker on the sink. With both, viewers got fewer fresh answers than with either.
+    Configuration(
+        "a standby broker", {"standby": True, "failover_after": 1, "broker": "hub"}, "a second broker to run"
+    ),
     Configuration(
         "quick reconnects",
         {
