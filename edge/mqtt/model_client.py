@@ -382,6 +382,10 @@ class Connection:
     def _watch(self, ctx: Context, watchdog: Watchdog) -> None:
         left_s = watchdog.due_s(self._heard_s, waiting=self._waiting) - ctx.now
         if left_s > 0:
+            # If the answer comes, a ping may be due before the wait for that answer would have ended.
+            until_ping_s = watchdog.due_s(self._heard_s, waiting=False) - ctx.now
+            if until_ping_s > 0:
+                left_s = min(left_s, until_ping_s)
             ctx.set_timer(("alive", self.number), left_s)
         elif self._waiting:
             ctx.reset_stream(self._peer)

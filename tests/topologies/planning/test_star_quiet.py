@@ -127,6 +127,12 @@ def test_an_idle_publisher_still_pings_within_its_keepalive(run, sent):
     assert sent["PingreqPacket"] in (4, 5)
 
 
+def test_a_busy_publisher_pings_one_keepalive_after_its_last_reading(run, sent):
+    """The keep-alive of 5 s ends within the cool-down, and the reply timeout of 7.5 s does not."""
+    run(spec(sensor=[TEMPERATURE | {"period_s": 1}], duration_s=20, deadline_s=6))
+    assert sent["PingreqPacket"] == 1
+
+
 def test_an_explicit_keepalive_stays(run, sent):
     run(spec(star={"keepalive_s": 20}))
     assert sent["PingreqPacket"] in (31, 32)
