@@ -153,7 +153,9 @@ PLANTED = {
         seed=8053,
     ).spec(),
     "0 % on time: the links": Case(  # The hub is down for half of the time, and nothing arrives in the rest.
-        ("seconds", "star", "survey", "wifi", "options", "narrow-links", "random-faults"), seed=8575
+        ("seconds", "star", "survey", "wifi", "options", "narrow-links", "random-faults"),
+        seed=8575,
+        keys={"idle_timers": "fixed"},  # Regular pings keep the links busy.
     ).spec(),
     "on time: the hub was paused": Case(  # For far longer than a detour would take, if there were one.
         ("quarter-hours", "gossip", "survey", "ble", "all-subscribe", "pause"), seed=3334

@@ -129,7 +129,7 @@ def test_an_idle_publisher_still_pings_within_its_keepalive(run, sent):
 
 def test_a_busy_publisher_pings_one_keepalive_after_its_last_reading(run, sent):
     """The keep-alive of 5 s ends within the cool-down, and the reply timeout of 7.5 s does not."""
-    run(spec(sensor=[TEMPERATURE | {"period_s": 1}], duration_s=20, deadline_s=6))
+    run(spec(sensor=[TEMPERATURE | {"period_s": 1}], warmup_s=0, duration_s=20, deadline_s=6))
     assert sent["PingreqPacket"] == 1
 
 
