@@ -59,6 +59,10 @@ class QuestionSettings(Table, frozen=True, kw_only=True):
     """By case, an upper limit on its seeds. Use it for cases whose runs hardly differ."""
     optional_cases: tuple[str, ...] = ()
     """The cases that run only if `--case` names them."""
+    case_figures: dict[str, Annotated[dict[str, str], msgspec.Meta(min_length=1)]] = msgspec.field(
+        default_factory=dict
+    )
+    """By case, the metrics that rank the choices instead of `figures`, such as battery life for sleepers."""
 
     @property
     def answer_kind(self) -> Kind:
@@ -74,6 +78,12 @@ class QuestionSettings(Table, frozen=True, kw_only=True):
         tested = {name: name for conditions in self.yes_if.values() for name in conditions}
         # `figures` comes first to set the order, and again last so that its labels win.
         return self.figures | tested | self.shown | self.figures
+
+    def in_case(self, case: str) -> QuestionSettings:
+        """The question with the figures that decide this case. The others are still measured."""
+        if case not in self.case_figures:
+            return self
+        return msgspec.structs.replace(self, figures=self.case_figures[case], shown=self.nouns)
 
     def check(self, top_level_keys: tuple[str, ...]) -> None:
         """Raise InputError if the keys do not fit together."""
@@ -104,6 +114,9 @@ class QuestionSettings(Table, frozen=True, kw_only=True):
     def _check_figures(self) -> None:
         for name in self.figures:
             _check_figure(name, "question.figures", decides=self.kind != "effect")
+        for case, names in self.case_figures.items():
+            for name in names:
+                _check_figure(name, f"question.case_figures.{case}", decides=True)
         for name in self.shown:
             _check_figure(name, "question.shown", decides=False)
         for substitutes in self.instead.values():
@@ -142,12 +155,17 @@ class QuestionSettings(Table, frozen=True, kw_only=True):
             raise InputError(
                 "only an effect has a baseline", key="question.baseline", hint='set kind = "effect"'
             )
+        if self.case_figures and self.answer_kind != "choice":
+            raise InputError(
+                "only a choice has figures by case", key="question.case_figures", hint='set kind = "choice"'
+            )
 
     def _check_case_names(self) -> None:
         baseline = [self.baseline] if self.baseline else []
         cases_by_key = {
             "baseline": baseline,
             "case_seeds": [*self.case_seeds],
+            "case_figures": [*self.case_figures],
             "optional_cases": [*self.optional_cases],
         }
         for key, names in cases_by_key.items():

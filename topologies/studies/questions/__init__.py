@@ -7,7 +7,7 @@ Start with `asking`, which calls these steps in order.
 - What does `--spec` keep of the question? `own_network`. What does a case change? `changed_keys`
 - Which devices fail in which run? `victims`
 - Where do the lines "Why" and "Caution" come from? `reasons`, `cautions`
-- And the other lines and warnings? `details`, `deployment`, `assumed_loss`, `diagnostics`
+- And the other lines and warnings? `options`, `details`, `deployment`, `assumed_loss`, `diagnostics`
 """
 
 from __future__ import annotations

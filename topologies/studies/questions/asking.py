@@ -27,7 +27,7 @@ from topologies.running.interrupts import keeping, report_hint
 from topologies.running.runner import OnMessage, quiet, warnings_to
 from topologies.spec.tables.question import Kind
 from topologies.spec_source import AnySpec
-from topologies.studies.questions import assumed_loss, deployment, details, file_of, reasons, wording
+from topologies.studies.questions import assumed_loss, deployment, details, file_of, options, reasons, wording
 from topologies.studies.questions.cautions import broken, cautions
 from topologies.studies.questions.diagnostics import after_runs, before_runs
 from topologies.studies.questions.findings import criteria, deciding, rankings, reported_mean, tally
@@ -41,7 +41,7 @@ TEXT = "answer.txt"
 PICTURE = "answer.svg"
 MAP = "map.svg"
 _HEADING_LETTERS = 14
-_DETAILS = ("Also", "Confidence", "More reasons", "Power", "Cases", "Not run")
+_DETAILS = ("Also", "Confidence", "More reasons", "Power", "Keys", "Cases", "Not run")
 """The headings that the short answer leaves out."""
 
 
@@ -226,9 +226,9 @@ def _answer(
     first, *others = reasons.explained(settings, cases)
     leaders = _leaders(plan, cases)
     warnings = [("Caution", text) for text in cautions(plan, cases, leaders, comparison)]
-    figures = criteria(settings)
     means: dict[str, dict[str, dict[str, float | None]]] = {case: {} for case in cases}
     for case, choices in cases.items():
+        figures = criteria(settings.in_case(case))
         for choice in choices:
             means[case][choice.name] = {name: reported_mean(choice, name) for name in figures}
     return Answer(
@@ -265,6 +265,7 @@ def _closing_lines(
     settings = plan.settings
     if plan.assumed == []:
         yield "Same answer", "This spec relies on no assumption that --robust varies."
+    yield from options.lines(plan)
     yield from details.lines(settings, cases[AS_WRITTEN])
     yield from deployment.lines(plan, comparison, sites)
     if plan.is_changed and plan.changes:  # the cases' names were chosen for the unchanged spec
@@ -326,6 +327,9 @@ def _draw(
                 curves[choice] = curve
     if curves:
         picture.draw_over_time(settings.asks, "calls per second", curves, target)
+        return
+    if settings.answer_kind == "choice" and len(cases) > 1:
+        picture.draw_rankings(plan, cases, target)
         return
     figures = deciding(settings) or list(criteria(settings).values())
     ranks = settings.answer_kind != "effect" and not settings.yes_if

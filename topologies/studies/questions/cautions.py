@@ -45,7 +45,7 @@ def cautions(
             yield f"In the case {case!r}, {choice.name} is overloaded."
         # A figure decides if a condition tests it, or if the ranking got as far as that figure.
         steps_taken = len(ranking_by_case[case].steps)
-        deciding = tested.union(list(settings.figures)[:steps_taken])
+        deciding = tested.union(list(settings.in_case(case).figures)[:steps_taken])
         available = _means(choices, _AVAILABLE)
         on_time = _means(choices, SCHEDULED)
         if "client_availability" not in deciding and _AVAILABLE.differs([1.0, *available.values()]):
@@ -131,8 +131,9 @@ def _withheld(plan: QuestionPlan, cases: Cases, comparison: Comparison) -> Itera
 
     If there are several reasons, report the one that needs the longest run.
     """
-    projected = [figure for name, figure in criteria(plan.settings).items() if name in PROJECTED]
     for case, choices in cases.items():
+        measured = criteria(plan.settings.in_case(case))
+        projected = [figure for name, figure in measured.items() if name in PROJECTED]
         for choice in choices:
             nouns = [figure.noun for figure in projected if len(choice.having(figure)) < len(choice.runs)]
             indexes = plan.cells[case][choice.name]

@@ -214,7 +214,7 @@ class _Specs:
         self.about = self._description()
 
     def _description(self) -> str:
-        changes = ", ".join(_setting(key, value) for key, value in self._overrides)
+        changes = ", ".join(setting_text(key, value) for key, value in self._overrides)
         if self._user_raw is not None:
             text = f"Applied to {self.file.name}"
             if self._question.brings:
@@ -309,6 +309,8 @@ class _Specs:
         if self._user_raw is not None:
             raw = transplanted(raw, self._own(changes), self._brings, self._relays)
             raw["name"] = self._written.name
+        # The default depends on the radio, which a case may change. All cases need the same choices.
+        raw.setdefault("architectures", list(Spec().architectures))
         return tomli_w.dumps(raw)
 
 
@@ -418,7 +420,7 @@ def _runs(point: Point, labels: dict[str, str], *, average: bool) -> Iterator[tu
 def _cases(question: QuestionSettings, selected: Sequence[str] | None) -> dict[str, list[Override]]:
     named = {name: list(_flat(changes)) for name, changes in question.case.items()}
     varied = {
-        _setting(key, value): [(key, value)] for key, values in question.vary.items() for value in values
+        setting_text(key, value): [(key, value)] for key, values in question.vary.items() for value in values
     }
     if AS_WRITTEN in named:
         raise InputError("this name is reserved for the unchanged spec", key=f"question.case.{AS_WRITTEN}")
@@ -443,7 +445,7 @@ def _flat(changes: Mapping[str, Any], above: str = "") -> Iterator[Override]:
             yield above + key, value
 
 
-def _setting(key: str, value: Any) -> str:
+def setting_text(key: str, value: Any) -> str:
     if isinstance(value, bool):
         value = str(value).lower()
     return f"{key}={value}"

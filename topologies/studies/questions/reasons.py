@@ -34,7 +34,7 @@ def explained(question: QuestionSettings, cases: Cases) -> Iterator[Line]:
 
     The main reason is that of the weakest choice, in the first case that has a reason.
     """
-    reasons = {case: list(_clauses(question, choices)) for case, choices in cases.items()}
+    reasons = {case: list(_clauses(question.in_case(case), choices)) for case, choices in cases.items()}
     is_explained = False
     for line, names in sections(question, cases):
         yield line

@@ -25,8 +25,8 @@ from topologies.studies.questions.wording import Cases
 def table(question: QuestionSettings, cases: Cases, *, short: bool = False) -> list[list[str]]:
     """Build the rows for the deciding figures, with a column for each choice.
 
-    The full table shows every case under every figure. The short table always shows the base case. It shows
-    another case only under the figures that decide its ranking or, without a ranking, that the case changes.
+    The full table shows every case under all its figures. The short table always shows the base case.
+    Another case is only under the figures that decide its ranking or, without a ranking, that it changes.
     """
     steps: dict[str, Sequence[Step]] = dict.fromkeys(cases, ())
     if question.answer_kind == "choice" or question.yes_if_best:
@@ -38,17 +38,33 @@ def table(question: QuestionSettings, cases: Cases, *, short: bool = False) -> l
         return case != question.baseline and bool(moves(cases[AS_WRITTEN], cases[case], figure))
 
     rows = [["", *(f"{choice.name}  " for choice in cases[AS_WRITTEN])]]
-    for column, figure in criteria(question).items():
-        if column not in deciding_names(question):
-            continue
-        cells = {case: _cells(choices, column, figure, steps[case]) for case, choices in cases.items()}
+    for column, figure_by_case in _deciding_figures(question, cases).items():
+        noun = next(iter(figure_by_case.values())).noun
+        cells = {
+            case: _cells(cases[case], column, figure, steps[case]) for case, figure in figure_by_case.items()
+        }
         if short or len(cases) == 1:
-            rows.append([figure.noun, *cells.pop(AS_WRITTEN)])
-            rows += [[f"  with {case}", *cells[case]] for case in cells if matters(case, figure)]
+            base = cells.pop(AS_WRITTEN, [""] * len(cases[AS_WRITTEN]))
+            others = [
+                [f"  with {case}", *cells[case]] for case in cells if matters(case, figure_by_case[case])
+            ]
+            if any(base) or others:
+                rows += [[noun, *base], *others]
         else:
-            rows.append([figure.noun])
+            rows.append([noun])
             rows += [[f"  {case}", *cells[case]] for case in cells]
     return rows
+
+
+def _deciding_figures(question: QuestionSettings, cases: Cases) -> dict[str, dict[str, Criterion]]:
+    """By column, the figure in each of the cases that it can decide."""
+    by_column: dict[str, dict[str, Criterion]] = {}
+    for case in cases:
+        asked = question.in_case(case)
+        for column, figure in criteria(asked).items():
+            if column in deciding_names(asked):
+                by_column.setdefault(column, {})[case] = figure
+    return by_column
 
 
 def _decides(figure: Criterion, steps: Sequence[Step]) -> bool:

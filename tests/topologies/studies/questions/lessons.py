@@ -17,8 +17,8 @@ LESSONS = {
     ],
     "many-failures": ["Answer: *14.5 s, the on-time rate among survivors falls to * for star"],
     "cascade": [
-        "Answer: Yes for gossip; no for star and caching.",
-        "Answer flips: With relays that bear ten times their load, the answer is yes for star and caching.",
+        "Answer: *[Nn]o*for star and caching.",  # gossip is a close call
+        "Answer flips: With relays that bear ten times their load, the answer is yes",
         "Same answer: With route repair in 14.5 s.",
     ],
     "unpredictable": ["Answer: The on-time rate falls from 100 % to * for star"],
@@ -58,13 +58,6 @@ LESSONS = {
         "Answer flips: *in each window of the job, the best is raw.",
     ],
     "roaming": ["Answer: Yes.", "Answer flips: With a radio that needs 6 s to be steered, the answer is no."],
-    "architecture": [
-        "Answer: It is a draw between star and caching.",
-        "Answer flips: With 30 viewers each, or small readings, the best is caching.",
-        "Answer flips: With viewers only at the sink, it is a draw between star, caching and gossip.",
-        "Answer flips: With the hub down for 15 s, the best is gossip.",
-        "Same answer: With 12 birdhouses.",
-    ],
 }
 """How each concluding line of the answer starts, as a shell pattern."""
 STAR_SUFFERS_MOST = {
@@ -76,7 +69,27 @@ STAR_SUFFERS_MOST = {
 """The effects whose lesson lies in the order of the numbers, each with its figure."""
 
 
+def assert_tuned_architectures_are_close(answer):
+    """Several cases lie near the limit of a tie, so their winners are no part of the lesson."""
+
+    def values(case, figure):
+        return [means[figure] for means in answer.means[case].values()]
+
+    assert not {"Caution", "Broken"} & dict(answer.lines).keys()
+    for case in (AS_WRITTEN, "30 viewers each"):
+        loads = values(case, "source_load_kbps")
+        assert max(loads) < 1.3 * min(loads)
+    for figure in ("scheduled_ratio", "viewer_fresh_ratio"):
+        assert min(values("the hub down for 15 s", figure)) > 0.95
+    assert answer.leaders["small readings"] == ["caching"]
+    for case in ("the uplink down", "sleeping sensors on batteries"):
+        assert answer.leaders[case] == ["star", "caching", "gossip"]
+
+
 def assert_lesson(name, answer):
+    if name == "architecture":
+        assert_tuned_architectures_are_close(answer)
+        return
     lines = [f"{heading}: {text}" for heading, text in answer.lines if heading in HEADINGS]
     assert len(lines) == len(LESSONS[name]), answer.text()
     for line, pattern in zip(lines, LESSONS[name], strict=True):

@@ -4,13 +4,15 @@ import re
 from math import comb, exp
 
 import pytest
+from msgspec.structs import replace
 from pytest import approx  # noqa: PT013
 
 import birdhouse
 from tests.topologies.studies.questions.lessons import assert_lesson
 from tools.make_course import PAGE, picture_of, with_answer
-from topologies.studies.questions import bundled
-from topologies.studies.questions.plan import AS_WRITTEN
+from tools.tune_question import FILE, chosen_settings
+from topologies.studies.questions import bundled, options
+from topologies.studies.questions.plan import AS_WRITTEN, plan_question
 
 pytestmark = pytest.mark.integration
 
@@ -45,7 +47,7 @@ def cascade(means):
     failed = column(means, "crashed")
     assert 1 < failed["star"] <= 3
     assert 1 < failed["caching"] <= 3
-    assert failed["gossip"] == 1
+    assert 1 <= failed["gossip"] < failed["star"]
 
 
 def unpredictable(means):
@@ -131,13 +133,14 @@ def roaming(means):
 
 
 def architecture(means):
-    """A camera makes 16 kbit/s. Gossip copies that to the five others, however many people look."""
+    """A camera makes 16 kbit/s. Tuned, each of the five others gets that at most once, however many look."""
     few = column(means, "source_load_kbps")
     many = column(means, "source_load_kbps", "30 viewers each")
-    assert few["gossip"] > 5 * 16
-    assert many["gossip"] == approx(few["gossip"], rel=0.05)
-    # A cache fetches a picture once, but the broker sends it for each request.
-    assert 16 < few["caching"] < many["caching"] < many["gossip"] < many["star"]
+    copied_to_all = column(means, "source_load_kbps", "the uplink down")["gossip"]
+    assert copied_to_all > 5 * 16
+    for choice in few:
+        assert 16 < few[choice] < many[choice] < copied_to_all
+    assert set(column(means, "scheduled_ratio", "the uplink down").values()) == {0}
     # The latest picture is on average half a period old.
     ages_s = column(means, "viewer_age_mean_s", "30 viewers each")
     assert list(ages_s.values()) == approx([5 / 2] * 3, abs=0.3)
@@ -169,10 +172,20 @@ def check_answer(name, tmp_path):
     answer, page = birdhouse.question(name, out=tmp_path / name, workers=1), PAGE.read_text(encoding="utf-8")
     assert with_answer(page, name, answer) == page, f"python -m tools.make_course {name}"
     assert texts(answer.picture) == texts(picture_of(name))
-    assert len(answer.text(with_table=False).split()) <= 150  # with the question and its setting
+    prose = replace(answer, lines=[line for line in answer.lines if line[0] != "Settings"])
+    assert len(prose.text(with_table=False).split()) <= 150  # with the question and its description
     assert "<img" in answer._repr_html_()
     assert_lesson(name, answer)
     globals()[name.replace("-", "_")](answer.means)
+
+
+@pytest.mark.timeout(1200)
+@pytest.mark.sweep(0, cost=1_000_000)
+def test_the_architectures_have_the_settings_that_tuning_chooses(seed):
+    """This runs once in `make soak`."""
+    plan = plan_question(FILE, seeds=1)
+    for case in plan.cells:
+        assert options.as_settings(plan, case) == chosen_settings(case), "python -m tools.tune_question"
 
 
 def test_a_cascade_counts_machines_that_come_back(tmp_path):

@@ -1,5 +1,6 @@
 """A `[question]` table becomes the right runs, also on another network."""
 
+import re
 import shlex
 from itertools import combinations, permutations
 
@@ -8,7 +9,9 @@ import pytest
 import birdhouse
 from birdhouse.cli.settings import single_settings
 from tests.docs.manual import code_spans
+from topologies.reporting.charts.palette import SERIES_COLOURS
 from topologies.studies import questions
+from topologies.studies.questions import options
 from topologies.studies.questions.plan import AS_WRITTEN, plan_question
 from underlay.errors import InputError
 
@@ -107,9 +110,9 @@ def test_every_question_can_be_asked_of_the_starter_spec(name, tmp_path):
 
 def test_every_change_that_the_course_suggests_is_valid():
     commands = [shlex.split(span) for span in code_spans("docs/course.md") if " --set " in span]
-    for _, _, name, *options in commands:
+    for _, _, name, *arguments in commands:
         plan_question(
-            questions.file_of(name), overrides=[*single_settings(options[1::2]).items()], seeds=1, cases=[]
+            questions.file_of(name), overrides=[*single_settings(arguments[1::2]).items()], seeds=1, cases=[]
         )
     assert {command[2] for command in commands} == set(questions.bundled())
 
@@ -127,6 +130,9 @@ def test_every_change_that_the_course_suggests_is_valid():
         (FIGURES + 'yes_if_best = "cachin"', "did you mean 'caching'"),
         (FIGURES + 'baseline = "x"', "only an effect"),
         (FIGURES + 'optional_cases = ["x"]', "question.optional_cases"),
+        (FIGURES + 'case_figures.x.lifetime_s = "life"', "question.case_figures"),
+        (FIGURES + 'case.x.seed = 2\ncase_figures.x.handovers = "x"', "neither higher nor lower"),
+        (FIGURES + 'kind = "effect"\ncase.x.seed = 2\ncase_figures.x.lost = "x"', "only a choice"),
         (FIGURES + 'brings = ["faults"]', "did you mean 'fault'"),
     ],
 )
@@ -147,6 +153,47 @@ def test_a_teachers_question_is_answered_from_its_runs(tmp_path):
     assert "changes nothing" in str(answer)
     assert "Which $x$ &lt;b&gt;?" in answer.picture.read_text()
     assert len(birdhouse.load(answer.folder).runs) == 8
+
+
+@pytest.mark.experiment
+def test_a_case_is_ranked_and_drawn_by_its_own_figure_on_a_linear_scale(tmp_path):
+    table = """case.polling.caching.observe = false
+    case_figures.polling = { bytes_on_air = "traffic", latency_p50_s = "latency" }"""
+    answer = birdhouse.question(written(tmp_path, FIGURES + table), out=tmp_path / "out", workers=1)
+    assert answer.leaders == {AS_WRITTEN: ["unconfirmed", "caching"], "polling": ["unconfirmed"]}
+    assert [row[0] for row in answer.short_table] == ["", "on time", "traffic", "  with polling"]
+    drawing = answer.picture.read_text()
+    assert re.findall(r">([^<]+) \(\w+ is better\)", drawing) == ["on time", "traffic"]
+    assert "caching: observe=false" in drawing
+    lengths = []
+    for colour in SERIES_COLOURS[:2]:
+        left, right = re.findall(rf'<path d="M (\S+) \S+\s+L (\S+)[^>]*{colour}', drawing)[-1]
+        lengths.append(float(right) - float(left))
+    cheap, costly = (means["bytes_on_air"] for means in answer.means["polling"].values())
+    assert lengths[1] / lengths[0] == pytest.approx(costly / cheap, rel=1e-3)
+
+
+def test_the_options_of_the_compared_architectures_are_named_in_each_case(tmp_path):
+    table = """case.far.links.radio.delay_ms = 90
+    case.polling.caching.observe = false
+    case.plain.caching.caches = "all"
+    """
+    overrides = [("caching.caches", "relays"), ("gossip.suppress", False)]
+    lines = dict(options.lines(plan_question(written(tmp_path, FIGURES + table), overrides=overrides)))
+    assert lines["Settings"].splitlines() == [
+        "With this setup, or far, caching: caches only on relays.",
+        "With polling, caching: caches only on relays, observe=false.",
+        "With plain, the defaults.",
+    ]
+    assert "With polling, caching.caches=relays, caching.observe=false." in lines["Keys"]
+
+
+def test_every_case_of_architecture_fits_the_starter_spec(tmp_path):
+    file = questions.file_of("architecture")
+    cases = list(birdhouse.load_spec(file).question.case)
+    plan = plan_question(file, birdhouse.new(tmp_path / "garden.toml"), seeds=1, cases=cases)
+    assert list(plan.cells) == [AS_WRITTEN, *cases]
+    assert options.in_words(plan, AS_WRITTEN) == ["gossip: pictures on demand"]
 
 
 def test_a_window_holds_as_many_readings_as_its_case_says_in_any_network():
