@@ -86,12 +86,16 @@ class LogClock:
         """Log time minus monotonic time. None until the gap before this term is decided."""
         self._lead_ms = 0
         """The machine's lead, once all proposals have executed."""
+        self._corrections = 0
+        """The changes of the lead that are proposed, but not yet executed."""
         self._is_guarded = False
         """Whether the machine is known to watch for long gaps."""
         self._asked_s: float | None = None
         """When the running poll began."""
         self._own_offset_s = 0.0
         """This host's time of day minus monotonic time, at the last poll."""
+        self._was_set = False
+        """Whether the running poll follows a change of this host's clock."""
         self._offsets_s: dict[Address, float] = {}
         """The same for each member that has answered the poll."""
 
@@ -109,6 +113,14 @@ class LogClock:
         """Whether deadlines may be set. Until then, log time stands still and may yet skip the gap."""
         return self._offset_s is not None or not self.is_steady
 
+    def is_current(self, ctx: Context) -> bool:
+        """Whether the machine has carried out every correction that this host has seen."""
+        if not self.is_steady:
+            return True
+        self.check(ctx)
+        is_correcting = self._was_set or self._corrections or self._server.machine.is_refunding
+        return self.is_ready and not is_correcting
+
     def time_s(self, ctx: Context) -> float:
         """The present log time."""
         if not self.is_steady:
@@ -124,8 +136,8 @@ class LogClock:
         """As leader, poll the members if this term has not yet done so, or this host's clock was set."""
         if not self.is_steady or self._asked_s is not None:
             return
-        was_set = abs(ctx.unix_now - ctx.now - self._own_offset_s) > TOLERANCE_S
-        if was_set or self._offset_s is None:
+        self._was_set = abs(ctx.unix_now - ctx.now - self._own_offset_s) > TOLERANCE_S
+        if self._was_set or self._offset_s is None:
             self._poll(ctx)
 
     def on_timer(self, ctx: Context) -> None:
@@ -168,6 +180,7 @@ class LogClock:
             server.order(ctx, (b"@LEAD", b"%d" % server.machine.lead_ms), then=self._on_guarded)
             return
         self._asked_s = None
+        self._was_set = False
         ctx.set_timer(POLL, POLL_S)
         if self._offset_s is None:
             self._start(ctx)
@@ -175,10 +188,14 @@ class LogClock:
         error_s = self._date_error_s(ctx)
         if abs(error_s) > TOLERANCE_S:
             self._lead_ms -= round(error_s * 1000)
-            server.order(ctx, (b"@LEAD", b"%d" % self._lead_ms))
+            self._corrections += 1
+            server.order(ctx, (b"@LEAD", b"%d" % self._lead_ms), then=self._on_corrected)
         idle_s = self.time_s(ctx) - server.replication.log_time_s
         if idle_s > RECORD_S and server.machine.wakes_at_s is not None:
             server.order(ctx, (b"@tick",))
+
+    def _on_corrected(self, ctx: Context, outcomes: Sequence[Outcome]) -> None:
+        self._corrections -= 1
 
     def _must_guard(self, ctx: Context) -> bool:
         """The machine watches for long gaps from its first `@LEAD` on, so one must precede such a gap."""

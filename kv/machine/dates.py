@@ -128,7 +128,7 @@ def before_advance(space: Keyspace, dates: Dates, gap_ms: int) -> None:
 
 
 def on_deletion(space: Keyspace, name: bytes) -> None:
-    """A key has been written again and is now deleted, so a value from before that must not return."""
+    """A key is deleted, so a value of it that was set aside must not return."""
     for group in _aside_groups(space):
         data = space.records.get(group + name)
         if data is not None:

@@ -31,6 +31,7 @@ class Draft(Slot):
         """Total size of the values that `commit` would write."""
         self._base = base
         self._contents = contents or {}
+        self._forgotten: list[bytes] = []
         self._written: dict[bytes, Version] = {}
 
     @property
@@ -53,6 +54,11 @@ class Draft(Slot):
         """Write each changed key once. A key that was created and deleted leaves a tombstone for WATCH."""
         writes = [(key, version.value, version.expires_ms) for key, version in self._written.items()]
         self._base.put_all(writes)
+        for key in self._forgotten:
+            self._base.forget(key)
+
+    def forget(self, key: bytes) -> None:
+        self._forgotten.append(key)
 
     def get(self, key: bytes) -> Version | None:
         version = self._written.get(key) or self._base.get(key)

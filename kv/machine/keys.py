@@ -54,6 +54,8 @@ def type_(slot: Slot, command: Command) -> Outcome:
 def del_(slot: Slot, command: Command) -> Steps[Outcome]:
     distinct_keys = tuple(dict.fromkeys(command[1:]))
     keys = yield from _existing(slot, distinct_keys)
+    for key in distinct_keys:
+        slot.forget(key)
     slot.put_all([(key, None, 0) for key in keys])
     return Outcome(len(keys))
 

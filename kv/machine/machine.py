@@ -63,6 +63,10 @@ class KeyValueMachine(StepwiseMachine):
         return self._space.lead_ms
 
     @property
+    def is_refunding(self) -> bool:
+        return bool(self._space.dates and self._space.dates.refund)
+
+    @property
     def set_back_ms(self) -> int:
         return self._space.dates.set_back_ms if self._space.dates else 0
 

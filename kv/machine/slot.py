@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from kv.machine import dates
 from kv.machine.keyspace import Keyspace
 from kv.machine.progress import Write
 from kv.machine.records import Value, Version
@@ -46,6 +47,11 @@ class Slot:
     def remove(self, key: bytes) -> bool:
         """Delete a key and return whether it existed."""
         if self.get(key) is None:
+            self.forget(key)
             return False
         self.put(key, None)
         return True
+
+    def forget(self, key: bytes) -> None:
+        """Keep an expired key from returning when a wrong date is corrected."""
+        dates.on_deletion(self.space, self.number.to_bytes(2) + key)

@@ -141,6 +141,10 @@ class ShardMachine(StepwiseMachine):
         return self.inner.lead_ms
 
     @property
+    def is_refunding(self) -> bool:
+        return self.inner.is_refunding
+
+    @property
     def set_back_ms(self) -> int:
         return self.inner.set_back_ms
 

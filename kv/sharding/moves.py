@@ -40,6 +40,7 @@ from msgspec.structs import replace
 
 from kv.events import SlotsArrived
 from kv.log_clock import TOLERANCE_S, LogClock
+from kv.machine.machine import TICK
 from kv.machine.moving import data_bytes, shifted
 from kv.messages import NotHere, group_of
 from kv.operations import Command, Outcome
@@ -198,7 +199,7 @@ class Receiver:
                 self._installed(ctx, sender, parts)
 
             command = install_command(chunk.configuration, chunk.revision, parts, chunk.oldest)
-            host.order(ctx, command, then=installed)
+            host.order(ctx, *_at_present_time(host, command), then=installed)
         self.pull(ctx)
 
     def on_not_here(self, ctx: Context, answer: NotHere) -> bool:
@@ -272,7 +273,8 @@ class Source:
             def released(ctx: Context, outcomes: Sequence[Outcome]) -> None:
                 self._send(ctx, sender, pull, slots)
 
-            self._host.order(ctx, release_command(pull.configuration, slots), then=released)
+            command = release_command(pull.configuration, slots)
+            self._host.order(ctx, *_at_present_time(self._host, command), then=released)
         elif slots:
             self._send(ctx, sender, pull, slots)
 
@@ -378,6 +380,11 @@ def taken_of(shards: ShardMachine, asked: AskTaken) -> Message | None:
     if not owned_slots:
         return None
     return Taken(asked.configuration, compact(owned_slots))
+
+
+def _at_present_time(host: MigrationHost, command: Command) -> tuple[Command, ...]:
+    """Put a tick first. A move does not advance the keys' time, and a pause must not seem to follow it."""
+    return (TICK, command) if host.clock.is_steady else (command,)
 
 
 def _in_own_time(parts: list[SlotPart], ahead_s: float) -> list[SlotPart]:

@@ -123,8 +123,8 @@ class ShardServer(Server):
 
     def handle_message(self, ctx: Context, sender: Address, message: Message) -> None:
         match message:
-            case Pull() | Chunk() if self.replication.leading and not self.clock.is_ready:
-                self.clock.check(ctx)  # Deadlines cannot be converted yet. The receiver pulls again.
+            case Pull() | Chunk() if self.replication.leading and not self.clock.is_current(ctx):
+                pass  # Deadlines cannot be converted yet. The receiver pulls again.
             case Pull():
                 self._on_pull(ctx, sender, message)
             case Chunk() if self.disk.space:

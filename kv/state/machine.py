@@ -92,6 +92,11 @@ class Machine(Protocol):
         return 0
 
     @property
+    def is_refunding(self) -> bool:
+        """Whether ticks are still giving keys the time back that a wrong date has taken."""
+        return False
+
+    @property
     def set_back_ms(self) -> int:
         """How far the date was set back, and not forward again."""
         return 0

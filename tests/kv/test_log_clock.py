@@ -157,11 +157,14 @@ def test_the_first_true_date_after_an_unset_clock_is_no_pause():
     assert 0 <= store.lateness_s() <= 15
 
 
-def test_a_key_that_was_written_and_deleted_under_a_wrong_clock_does_not_return():
+@pytest.mark.parametrize(
+    "replies", [{"SET long 2 NX": "OK", "DEL long": 1}, {"DEL long": 0}, {"GETDEL long": None}]
+)
+def test_a_key_that_was_deleted_under_a_wrong_clock_does_not_return(replies):
     store = Store("paxos", 1)
     store.do("SET other 1 EX", LIFE_S)
     store.set_clocks(store.hosts, YEAR_S, restart=True)
-    assert [store.do("SET long 2 NX"), store.do("DEL long")] == ["OK", 1]
+    assert {command: store.do(command) for command in replies} == replies
     store.set_clocks(store.hosts, 0, restart=True)
     assert [store.do("GET long"), store.do("GET other")] == [None, b"1"]
 
@@ -291,3 +294,41 @@ def test_a_correction_reaches_the_keys_of_a_slot_that_has_moved(moves):
     while machine.wakes_at_s <= YEAR_S + 10:
         machine.execute(Operation((b"@tick",)), YEAR_S + 10)
     assert {key: machine.query((b"TTL", key)).value + 10 for key in lives_s} == lives_s
+
+
+@pytest.mark.parametrize("steps", [("join", "correct"), ("correct", "join")], ids="-".join)
+def test_a_join_and_a_correction_may_follow_each_other_at_once(steps):
+    groups = {"g1": ["s1", "s2"], "g2": ["s3", "s4"]}
+    service = Service(groups=groups, joined=["g1"], controllers=["c1", "c2"])
+    hosts = [*groups["g1"], *groups["g2"]]
+    deadlines_s = {}
+
+    def set_clocks(error_s, restarted=()):
+        for host in hosts:
+            service.world.apply(SkewClock(host, offset_s=START_S + error_s))
+        for host in restarted:
+            service.world.apply(Crash(host))
+            service.world.apply(Restart(host))
+
+    def write(life_s):
+        for tag in (*keys_in(0, 99, 1), *keys_in(SLOTS - 100, SLOTS - 1, 1)):
+            key = b"{%b}%d" % (tag, life_s)
+            service.do((b"SET", key, b"1", b"EX", b"%d" % life_s))
+            deadlines_s[key] = service.world.now + life_s
+
+    set_clocks(0)
+    service.settle(1)
+    write(LIFE_S)
+    write(2 * YEAR_S)
+    set_clocks(YEAR_S, restarted=hosts)
+    write(3600)
+    for step in steps:
+        if step == "correct":
+            set_clocks(0, restarted=groups["g2"])
+        else:
+            service.do((b"BH.JOIN", b"g2", b"s3/g2", b"s4/g2"))
+            service.settle(2)
+    service.run(POLL_S + 5)
+    for key, deadline_s in deadlines_s.items():
+        (left_s,) = service.do((b"TTL", key))
+        assert round((service.world.now + left_s - deadline_s) / 60) == 0, key
