@@ -102,7 +102,9 @@ class StarViewers(Viewers):
 class SubscribedViewers(Viewers):
     """Subscribes to a series at its first request, and from then on answers with the newest message.
 
-    It subscribes at all brokers, because a publisher may use any of them.
+    It subscribes at all brokers, because a publisher may use any of them. A broker that the publisher has
+    left still retains an older message, which may arrive first. So a ping follows each of these
+    subscriptions, and the first answer waits for all responses, or else for the next retry.
     """
 
     def __init__(
@@ -112,6 +114,8 @@ class SubscribedViewers(Viewers):
         self._sessions = {broker: Session(broker, session, CLIENT) for broker in brokers}
         self._newest: dict[Series, Observation | None] = {}
         """Has an entry for each subscription."""
+        self._pings: dict[str, deque[Series]] = {broker: deque() for broker in brokers}
+        """The series of which each broker may still send a retained message."""
 
     def on_start(self, ctx: Context) -> None:
         super().on_start(ctx)
@@ -121,12 +125,15 @@ class SubscribedViewers(Viewers):
     def fetch(self, ctx: Context, series: Series) -> None:
         if series not in self._newest:
             self._newest[series] = None
-            for broker, session in self._sessions.items():
-                if session.state == "connected":
-                    self._subscribe(ctx, broker, series)
+            connected = [broker for broker, session in self._sessions.items() if session.state == "connected"]
+            for broker in connected:
+                self._subscribe(ctx, broker, series)
+                if len(connected) > 1:
+                    self._pings[broker].append(series)
+                    ctx.send(CLIENT, Ping(broker))
         newest = self._newest[series]
         if newest is None:
-            self.retry(ctx, series)
+            self.retry(ctx, series, after_s=min(RETRY_S, self.deadline_s / 2))
         else:
             self.answer(ctx, newest)
 
@@ -135,12 +142,16 @@ class SubscribedViewers(Viewers):
             case Received():
                 with suppress(msgspec.DecodeError):  # a user's program may publish anything
                     self._on_observation(ctx, Observation.decode(message.payload))
+            case Pinged(broker) if self._pings[broker]:
+                self._answer_if_complete(ctx, self._pings[broker].popleft())
             case Connected(broker):
                 self._sessions[broker].on_connected(ctx, message)
                 for series in self._newest:
                     self._subscribe(ctx, broker, series)
             case Disconnected(broker):
                 self._sessions[broker].on_disconnected(ctx, message)
+                while self._pings[broker]:
+                    self._answer_if_complete(ctx, self._pings[broker].popleft())
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
         match timer:
@@ -157,7 +168,11 @@ class SubscribedViewers(Viewers):
         if series not in self._newest:
             return  # A user's program published it under another series' topic.
         newest = self._newest[series]
-        # A broker that the publisher has left still retains an older message.
         if newest is None or observation.id.sequence > newest.id.sequence:
             self._newest[series] = observation
-            self.answer(ctx, observation)
+            self._answer_if_complete(ctx, series)
+
+    def _answer_if_complete(self, ctx: Context, series: Series) -> None:
+        newest = self._newest[series]
+        if newest is not None and not any(series in pending for pending in self._pings.values()):
+            self.answer(ctx, newest)

@@ -161,6 +161,18 @@ def test_subscribed_viewers_follow_the_broker_and_cost_the_sink_nothing(standby,
     assert (summary.viewers.fresh_ratio, summary.delivery.undelivered) == (1, 0)
 
 
+@pytest.mark.experiment
+def test_a_new_viewer_is_not_answered_with_what_a_nearer_standby_retains(tmp_path):
+    keys = {
+        "duration_s": 70,
+        "warmup_s": 45,
+        "star": {"standby": True, "failover_after": 1, "viewers_stay_subscribed": True},
+        "viewer": [{"devices": "relay1", "count": 5}],
+        "fault": [crash("hub", at_s=2, for_s=15)],
+    }
+    assert simulate(SPEC | keys, tmp_path / "run").summary.viewers.fresh_ratio == 1
+
+
 @pytest.mark.emulation
 @pytest.mark.patient
 def test_mosquitto_on_the_sink_delivers_without_the_hub(tmp_path):

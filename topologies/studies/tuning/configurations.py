@@ -43,7 +43,7 @@ _STAR = (
     Configuration(
         "viewers stay subscribed", {"viewers_stay_subscribed": True}, "viewers get data that nobody looks at"
     ),
-    # This replaces the broker on the sink. With both, viewers got fewer fresh answers than with either.
+    # This replaces the broker on the sink. Both are remedies for a failure of the hub.
     Configuration(
         "a standby broker", {"standby": True, "failover_after": 1, "broker": "hub"}, "a second broker to run"
     ),
