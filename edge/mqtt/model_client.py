@@ -75,11 +75,15 @@ TOKEN_SHIFT = 16
 
 
 class ModelClient(Node):
-    """All MQTT connections of one device."""
+    """All MQTT connections of one device.
+
+    Without `punctual_pings`, a ping can be late by up to the reply timeout. Stored runs need that to repeat.
+    """
 
     protocol = MQTT
 
-    def __init__(self, version: int = MQTT_5) -> None:
+    def __init__(self, version: int = MQTT_5, *, punctual_pings: bool = True) -> None:
+        self._punctual_pings = punctual_pings
         self._version = version
         self._connections: dict[tuple[Address, str], Connection] = {}
         """By node and broker. An entry holds the session, so it outlives its TCP connections."""
@@ -116,7 +120,7 @@ class ModelClient(Node):
     def _connect(self, ctx: Context, node: Address, request: Connect) -> None:
         connection = self._connections.get((node, request.broker))
         if connection is None:
-            connection = Connection(node, request.broker, self._version)
+            connection = Connection(node, request.broker, self._version, punctual_pings=self._punctual_pings)
             self._connections[node, request.broker] = connection
         self._numbered.pop(connection.number, None)
         self._last_number += 1
@@ -127,12 +131,13 @@ class ModelClient(Node):
 class Connection:
     """One node's connection to one broker, and the session behind it."""
 
-    def __init__(self, node: Address, broker: str, version: int) -> None:
+    def __init__(self, node: Address, broker: str, version: int, *, punctual_pings: bool = True) -> None:
         self.broker = broker
         self.number = 0
         self._node = node
         self._peer = address(broker, BROKER)
         self._version = version
+        self._punctual_pings = punctual_pings
         self._phase: Literal["closed", "connecting", "connected"] = "closed"
         self._keepalive_s = 0
         self._heard_s = 0.0
@@ -384,7 +389,7 @@ class Connection:
         if left_s > 0:
             # If the answer comes, a ping may be due before the wait for that answer would have ended.
             until_ping_s = watchdog.due_s(self._heard_s, waiting=False) - ctx.now
-            if until_ping_s > 0:
+            if self._punctual_pings and until_ping_s > 0:
                 left_s = min(left_s, until_ping_s)
             ctx.set_timer(("alive", self.number), left_s)
         elif self._waiting:

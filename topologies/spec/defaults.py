@@ -50,6 +50,8 @@ class Defaults:
     """Whether the star's brokers have saved their subscribers' sessions before a run begins."""
     mqtt_timers_follow_readings: bool
     """Whether readings replace pings at any period, and the deadline limits the wait for a failover."""
+    mqtt_pings_are_punctual: bool
+    """Whether a simulated publisher pings in time even if its keep-alive is below its reply timeout."""
 
     def loss_ratio(self, profile: str) -> float:
         """The loss that a link profile assumes."""
@@ -72,6 +74,7 @@ DEFAULTS: Final[dict[Release, Defaults]] = {
         standby_is_near_the_sink=False,
         brokers_start_with_sessions=False,
         mqtt_timers_follow_readings=False,
+        mqtt_pings_are_punctual=False,
     ),
     "0.5": Defaults(
         radios_share_the_air=True,
@@ -88,6 +91,7 @@ DEFAULTS: Final[dict[Release, Defaults]] = {
         standby_is_near_the_sink=False,
         brokers_start_with_sessions=False,
         mqtt_timers_follow_readings=False,
+        mqtt_pings_are_punctual=False,
     ),
     "0.6": Defaults(
         radios_share_the_air=True,
@@ -104,5 +108,6 @@ DEFAULTS: Final[dict[Release, Defaults]] = {
         standby_is_near_the_sink=True,
         brokers_start_with_sessions=True,
         mqtt_timers_follow_readings=True,
+        mqtt_pings_are_punctual=True,
     ),
 }

@@ -127,6 +127,14 @@ def test_an_idle_publisher_still_pings_within_its_keepalive(run, sent):
     assert sent["PingreqPacket"] in (4, 5)
 
 
+@pytest.mark.parametrize(("defaults", "pings"), [("0.5", 0), ("0.6", 1)])
+def test_an_earlier_release_keeps_its_late_ping(defaults, pings, run, sent):
+    """A round trip of 8 s gives a keep-alive of 33 s and a reply timeout of 49.5 s."""
+    keys = {"defaults": defaults, "sensor": [TEMPERATURE | {"period_s": 11}], "deadline_s": 36}
+    run(spec({"delay_ms": 4000}, warmup_s=0, duration_s=200, **keys))
+    assert sent["PingreqPacket"] == pings
+
+
 def test_a_busy_publisher_pings_one_keepalive_after_its_last_reading(run, sent):
     """The keep-alive of 5 s ends within the cool-down, and the reply timeout of 7.5 s does not."""
     run(spec(sensor=[TEMPERATURE | {"period_s": 1}], warmup_s=0, duration_s=20, deadline_s=6))

@@ -100,7 +100,8 @@ def deploy(experiment: Experiment) -> Deployment:
     options = experiment.options
     assert isinstance(options, StarOptions)
     brokers = experiment.brokers
-    client = BindingPlan(CLIENT, ModelClient, paho_client, PORT)
+    model = partial(ModelClient, punctual_pings=experiment.spec.release_defaults.mqtt_pings_are_punctual)
+    client = BindingPlan(CLIENT, model, paho_client, PORT)
     clients = _Clients(experiment, options, brokers)
     sources = sources_of(experiment.spec, live=experiment.unending)
     if clients.durable:
