@@ -17,7 +17,7 @@ from topologies.rules.specs import OLD_LINK_MODEL
 from topologies.spec.legacy.migration import has_old_format, is_stored
 from topologies.spec.length.choice import WAIT_S_MAX
 from topologies.spec.model import Spec
-from topologies.spec.options import VARIANTS
+from topologies.spec.options import is_reserved
 from topologies.spec.reader import Override, errors_in_file, parse_spec, parse_toml, read_text, to_toml
 from topologies.spec.tables.protocols import (
     PROTOCOL,
@@ -99,7 +99,7 @@ def source_of(
             f"expected a spec, not {type(spec).__name__}", hint="pass a file name, a dict or a Spec"
         )
     names, tables = _named(_listed(architectures), on_class)
-    if tables or any(name not in VARIANTS for name in names):
+    if tables or not all(map(is_reserved, names)):
         with errors_in_file(file):
             text = _declaring(text, names, tables)
     return SpecSource(text, file, names)
@@ -225,7 +225,7 @@ def _declaring(text: str, names: Iterable[str], tables: Mapping[str, dict[str, s
     declared = raw.setdefault(PROTOCOL, {})
     if not isinstance(declared, dict) or not all(isinstance(table, dict) for table in declared.values()):
         return text
-    known = (*VARIANTS, *declared, *tables, *variants_of(raw))
+    known = (*declared, *tables, *variants_of(raw))
     installed = {
         name: {"module": offered()[name]} for name in names if name not in known and name in offered()
     }

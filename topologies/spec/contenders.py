@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from topologies.spec.model import Spec
 from topologies.spec.options import PLAIN_LORAWAN
+from topologies.spec.tables.protocols import offered
 
 
 def with_default_architectures(spec: Spec) -> Spec:
@@ -16,6 +17,8 @@ def with_default_architectures(spec: Spec) -> Spec:
     """
     tables = (spec.links.radio, spec.links.backhaul, *spec.link, *spec.channel)
     has_lorawan = any((table.profile or "").startswith("lorawan-") for table in tables)
-    if has_lorawan and spec.release_defaults.compares_plain_lorawan:
-        return replace(spec, architectures=(*spec.architectures, PLAIN_LORAWAN))
-    return spec
+    if not (has_lorawan and spec.release_defaults.compares_plain_lorawan):
+        return spec
+    if PLAIN_LORAWAN in (*spec.protocol, *spec.variant, *offered()):
+        return spec  # The name means something of the user's, which runs only on request.
+    return replace(spec, architectures=(*spec.architectures, PLAIN_LORAWAN))

@@ -73,5 +73,10 @@ class UnconfirmedOptions(Options, frozen=True):
     """With `false`, a LoRaWAN frame grows with the sequence number and the names of device and kind."""
 
 
+def is_reserved(name: str) -> bool:
+    """Whether no protocol may have this name. Users' protocols can be older than `star-lorawan`."""
+    return name in VARIANTS and name != PLAIN_LORAWAN
+
+
 QUEUE_OPTIONS = {"star": "queue_bytes", "caching": "log_bytes", "gossip": "memory_bytes"}
 """The option of each architecture that overrides `device.queue_bytes`."""

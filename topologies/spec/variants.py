@@ -19,7 +19,7 @@ def options_of(spec: Spec, name: str) -> tuple[str, Options]:
     A user's protocol is not executed here, so it has no options.
     """
     variant = spec.variant.get(name) or VARIANTS.get(name)
-    base_name = name if variant is None else variant.of
+    base_name = spec.variant[name].of if name in spec.variant else name
     if base_name in spec.protocol:
         return PROTOCOL, ProtocolOptions(values={})
     if variant is None:

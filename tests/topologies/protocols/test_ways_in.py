@@ -83,22 +83,30 @@ def test_a_class_inside_a_function_is_refused():
         birdhouse.run(SPEC, Local)
 
 
-def test_a_package_offers_a_protocol(tmp_path, monkeypatch, request):
+def test_a_protocol_replaces_the_built_in_star_lorawan():
+    Path("star-lorawan.py").write_text(FLOOD)
+    spec = SPEC | {"star-lorawan": {"hops_max": 3}}
+    assert delivered(birdhouse.compare(spec, architectures="star-lorawan.py", report=False)) == [20]
+
+
+@pytest.mark.parametrize("protocol", ["theirs", "star-lorawan"])
+def test_a_package_offers_a_protocol(protocol, tmp_path, monkeypatch, request):
+    entry_points = f"[birdhouse.protocols]\n{protocol} = offering.flood:Flooding\n"
     for name, text in {
         "offering/__init__.py": "LIMIT = 2",
         "offering/flood.py": changed(
             "from birdhouse", "from . import LIMIT\nfrom birdhouse", "= 16", "= LIMIT"
         ),
         "offering-1.dist-info/METADATA": "Name: offering\nVersion: 1\n",
-        "offering-1.dist-info/entry_points.txt": "[birdhouse.protocols]\ntheirs = offering.flood:Flooding\n",
+        "offering-1.dist-info/entry_points.txt": entry_points,
     }.items():
         Path(name).parent.mkdir(exist_ok=True)
         Path(name).write_text(text)
     monkeypatch.syspath_prepend(tmp_path)
     offered.cache_clear()
     request.addfinalizer(offered.cache_clear)
-    assert delivered(birdhouse.compare(SPEC, architectures="theirs", report=False)) == [10]
-    spec = SPEC | {"architectures": ["theirs"], "theirs": {"hops_max": 3}}
+    assert delivered(birdhouse.compare(SPEC, architectures=protocol, report=False)) == [10]
+    spec = SPEC | {"architectures": [protocol], protocol: {"hops_max": 3}}
     assert delivered(birdhouse.compare(spec, report=False)) == [20]
 
 

@@ -72,6 +72,8 @@ def _sensors_per_s(spec: Spec, outline: Outline) -> float:
 
 
 def _floods(spec: Spec) -> bool:
+    if any(name in spec.protocol for name in spec.architectures):
+        return True
     variants = [spec.variant.get(name) or VARIANTS.get(name) for name in spec.architectures]
     return spec.subscribers == "all" or not all(variant and variant.of in _ROUTED for variant in variants)
 

@@ -15,7 +15,7 @@ from typing import Any
 import msgspec
 
 from topologies.spec.architectures import Options
-from topologies.spec.options import VARIANTS
+from topologies.spec.options import is_reserved
 from topologies.spec.values import Table
 from underlay.errors import InputError
 
@@ -82,7 +82,7 @@ def offered() -> dict[str, str]:
     from importlib.metadata import entry_points
 
     return {
-        entry.name: entry.value for entry in entry_points(group=ENTRY_POINTS) if entry.name not in VARIANTS
+        entry.name: entry.value for entry in entry_points(group=ENTRY_POINTS) if not is_reserved(entry.name)
     }
 
 
@@ -104,7 +104,7 @@ def declare(raw: dict[str, Any]) -> None:
             if table["file"] != architecture:
                 raise same_name(table["file"], architecture, key)
             return name
-        if not isinstance(architecture, str) or architecture in VARIANTS or architecture in variants:
+        if not isinstance(architecture, str) or is_reserved(architecture) or architecture in variants:
             return architecture
         if architecture in offered() and not _has_code(tables.get(architecture, {})):
             tables.setdefault(architecture, {})["module"] = offered()[architecture]
@@ -138,7 +138,7 @@ def variants_of(raw: dict[str, Any]) -> dict[str, Any]:
 
 
 def check_name(name: str, taken: Collection[str]) -> None:
-    if name in taken or name in VARIANTS:
+    if name in taken or is_reserved(name):
         problem = f"a protocol cannot be named {name!r}: a spec key or architecture has that name"
         raise InputError(problem, hint=f"name its file or class differently, such as my-{name}.py")
 
