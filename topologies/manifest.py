@@ -229,6 +229,8 @@ class Manifest(msgspec.Struct, frozen=True):
     """By source. Older runs have only `daylight_sources` and `rare_events`."""
     dilation_needed: float | None = None
     """For a late run, the factor that should make it valid. None if it cannot have a larger one."""
+    former_profile_loss: dict[str, float] | None = None
+    """The `loss_ratio` of the link profiles that the spec's `defaults` change. None in older manifests."""
 
     @property
     def sinks(self) -> frozenset[str]:

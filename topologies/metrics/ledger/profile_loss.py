@@ -8,6 +8,7 @@ from topologies.formats import percent
 from topologies.manifest import Manifest
 from topologies.metrics.ledger.totals import Ledger
 from topologies.rules.reports import ASSUMED_LOSS
+from topologies.spec.defaults import BEFORE_THE_KEY, DEFAULTS
 from topologies.spec.profiles import link_profile, link_profiles
 from underlay.diagnostics import Diagnostic
 
@@ -27,7 +28,7 @@ def assumed_loss(manifest: Manifest, ledger: Ledger) -> Iterator[Diagnostic]:
     if len(blamed) != 1 or not main.keys or not main.keys[0].endswith(".loss_ratio"):
         return
     profile, ratio = min(blamed)
-    is_default = profile in link_profiles() and ratio == link_profile(profile).forward.loss_ratio
+    is_default = profile in link_profiles() and ratio == _assumed_ratio(manifest, profile)
     expected = ratio * sum(fates.scheduled for fates in ledger.by_kind.values())
     if is_default and expected / _FACTOR_MAX <= main.count <= expected * _FACTOR_MAX:
         yield ASSUMED_LOSS(
@@ -35,3 +36,10 @@ def assumed_loss(manifest: Manifest, ledger: Ledger) -> Iterator[Diagnostic]:
             "even with a strong signal",
             f"Set {main.keys[0]} to your own measurement.",
         )
+
+
+def _assumed_ratio(manifest: Manifest, profile: str) -> float:
+    former_loss = manifest.former_profile_loss
+    if former_loss is None:
+        former_loss = DEFAULTS[BEFORE_THE_KEY].profile_loss
+    return former_loss.get(profile, link_profile(profile).forward.loss_ratio)

@@ -29,3 +29,19 @@ def test_run_and_why_name_the_assumed_loss(tmp_path, keys, distance_m, named):
     shown = " ".join(line.plain for line in screen(shown_runs([run.folder]), tmp_path))
     assert ("matches the 6.0 %" in shown) == named
     assert ("assumed-loss" in str(run.why())) == named
+
+
+@pytest.mark.parametrize(
+    ("defaults", "keys", "named"), [("0.5", {}, True), ("0.6", {"loss_ratio": 0.1}, False)]
+)
+def test_the_assumed_loss_is_that_of_the_runs_defaults(tmp_path, defaults, keys, named):
+    spec = {
+        "defaults": defaults,
+        "duration_s": 400,
+        "architectures": ["unconfirmed"],
+        "network": {"shape": "star", "birdhouses": 1, "relays": 0},
+        "links": {"radio": {"profile": "wifi-edge", "shared": False} | keys},
+        "sensor": [{"kind": "temperature", "period_s": 1}],
+    }
+    run = birdhouse.run(spec, fabric="simulation", out=tmp_path / "run", report=False)
+    assert ("assumed-loss" in str(run.why())) == named
