@@ -12,17 +12,20 @@ import msgspec
 from topologies.comparison_index import FILE, CaseRecord, read_cases
 from topologies.formats import run_time
 from topologies.manifest import JOBS_FILE, Manifest
+from topologies.metrics.checks.blame import STOPPING
 from topologies.metrics.failures.outage_names import describe_outage
-from topologies.metrics.ledger.totals import Ledger, Reason
+from topologies.metrics.ledger.totals import Reason
 from topologies.metrics.summary import Summary, read_summary
 from topologies.metrics.survivability import tries_every_set
 from topologies.metrics.verdict import PERMANENTLY_DOWN
+from topologies.network.access import is_lorawan
 from topologies.reporting.answer.contenders import Facts, RunRow
 from topologies.reporting.grouping import is_too_short_for_traffic
 from topologies.reporting.power import is_about_batteries
 from topologies.rules.specs import PRIVATE_LINKS
 from topologies.schedule import RunSchedule
 from underlay.diagnostics import Diagnostic
+from underlay.support.intervals import gaps, length, union
 
 if TYPE_CHECKING:
     from topologies.job_results import JobResult
@@ -89,6 +92,8 @@ def shown_runs(folders: Sequence[Path], names: Sequence[str] = ()) -> list[Shown
             architecture = name.replace(", ", "/")
             settings = {}
         facts = facts_of(summary, RunSchedule.read(folder))
+        if manifest.architecture == "star" and any(is_lorawan(link.profile) for link in manifest.links):
+            facts = facts._replace(mqtt_over_lorawan=True)
         row = RunRow(architecture, settings, manifest.seed, manifest.weight, summary.row, killed, facts=facts)
         kills = manifest.kills if killed is None else len(killed)
         shown_manifest = msgspec.structs.replace(manifest, architecture=name, kills=kills)
@@ -118,23 +123,40 @@ def facts_of(summary: Summary, schedule: RunSchedule | None = None) -> Facts:
             for node in summary.energy.by_device.values()
         ),
         saturated=main_reason is not None and main_reason.cause in _SATURATION,
-        slow_transfer=_slow_transfer(ledger) if not summary.verdict.overload else "",
+        slow_transfer=_slow_transfer(summary) if not summary.verdict.overload else "",
         scheduled_by_kind={kind: fates.scheduled for kind, fates in ledger.by_kind.items()},
         ground=schedule.ground if schedule else None,
         too_short_for_traffic=is_too_short_for_traffic(summary),
     )
 
 
-def _slow_transfer(ledger: Ledger) -> str:
+def _slow_transfer(summary: Summary) -> str:
     """One long transfer fills a link while it lasts, but "saturated" would suggest too much load."""
+    ledger = summary.ledger
     if not ledger.reasons:
         return ""
     reason = ledger.reasons[0]
     if reason.cause not in ("link", "channel") or reason.faults:
         return ""
-    if any(limit.utilisation >= MOSTLY_IDLE_RATIO for limit in ledger.limits):
+    delayed = reason.fates.get("late", 0) + reason.fates.get("under_way", 0)
+    if delayed <= reason.count / 2:
+        return ""
+    busy_ratio = MOSTLY_IDLE_RATIO * _usable_ratio(reason, summary)
+    if any(limit.utilisation >= busy_ratio for limit in ledger.limits):
         return ""
     return f"transfers took longer than the deadline, although the {reason.cause} was mostly idle"
+
+
+def _usable_ratio(reason: Reason, summary: Summary) -> float:
+    """The share of the measurement window in which no end of the blamed links was stopped or cut off."""
+    run = summary.run
+    ends = {device for place in reason.places for device in place.split(" → ")}
+    interruptions = union(
+        (outage.start_s, outage.until(run.stop_s))
+        for outage in summary.outages
+        if outage.kind in STOPPING and ends.intersection(outage.devices)
+    )
+    return length(gaps(interruptions, run.warmup_s, run.stop_s)) / (run.stop_s - run.warmup_s)
 
 
 def has_private_radios(diagnostics: Sequence[Diagnostic]) -> bool:

@@ -152,10 +152,12 @@ PLANTED = {
         ),
         seed=8053,
     ).spec(),
+    "on time: the radio channel at the hub was saturated": Case(  # Every miss is lost, and none is slow.
+        ("quarter-hours", "unconfirmed", "ring", "802.15.4", "positions", "narrow-links", "simple-radio"),
+        seed=8053,
+    ).spec(),
     "0 % on time: the links": Case(  # The hub is down for half of the time, and nothing arrives in the rest.
-        ("seconds", "star", "survey", "wifi", "options", "narrow-links", "random-faults"),
-        seed=8575,
-        keys={"idle_timers": "fixed"},  # Regular pings keep the links busy.
+        ("seconds", "star", "survey", "wifi", "options", "narrow-links", "random-faults"), seed=8575
     ).spec(),
     "on time: the hub was paused": Case(  # For far longer than a detour would take, if there were one.
         ("quarter-hours", "gossip", "survey", "ble", "all-subscribe", "pause"), seed=3334

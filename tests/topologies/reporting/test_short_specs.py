@@ -138,3 +138,12 @@ def test_the_sinks_keepalive_outlasts_the_photographs_queued_for_it(tmp_path):
         "sensor": [{"kind": "photograph", "payload_bytes": 40_000, "period_s": 30}],
     }
     assert first_line(simulate(spec, tmp_path / "run")).startswith("Star delivered 100 % on time")
+
+
+@pytest.mark.parametrize(
+    ("architecture", "profile", "explained"),
+    [("star", "lorawan-sf9", True), ("star-lorawan", "lorawan-sf9", False), ("star", "lte", False)],
+)
+def test_mqtt_is_not_taken_for_plain_lorawan(tmp_path, architecture, profile, explained):
+    run = run_of(tmp_path, profile, 900, architectures=[architecture], duration_s=3000)
+    assert ("Star is MQTT over TCP, not plain LoRaWAN." in first_line(run)) == explained

@@ -15,7 +15,7 @@ from topologies.metrics.ledger.routes import Host, Leg
 from topologies.spec.validation.changes import Change
 
 BLAMED_MAX = 3
-_STOPPING = ("crash", "pause", "stop-service", "process-ended", "fail-disk", *CUTS)
+STOPPING = ("crash", "pause", "stop-service", "process-ended", "fail-disk", *CUTS)
 
 
 class Blame:
@@ -66,7 +66,7 @@ class Blame:
         stopping = (
             outage
             for outage in self._outages.during(start_s, end_s)
-            if outage.kind in _STOPPING and not self._storage.isdisjoint(outage.devices)
+            if outage.kind in STOPPING and not self._storage.isdisjoint(outage.devices)
         )
         return (*disks, *labels(_longest_first(stopping, start_s, end_s)))[:BLAMED_MAX]
 

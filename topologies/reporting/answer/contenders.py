@@ -64,6 +64,8 @@ class Facts(NamedTuple):
     ground: GroundModel | None = None
     too_short_for_traffic: bool = False
     """See `grouping.is_too_short_for_traffic`."""
+    mqtt_over_lorawan: bool = False
+    """Whether this is `star` on LoRaWAN, which a reader could take for LoRaWAN's own star."""
 
 
 class RunRow(NamedTuple):

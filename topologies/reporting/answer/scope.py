@@ -49,6 +49,8 @@ def not_covered(runs: Sequence[RunRow]) -> Iterator[str]:
         yield f"not measured{which}: {max(omissions, key=len)}{varying}"
     if any(run.facts.private_links for run in runs):
         yield "this assumes that some radios do not share the air"
+    if any(run.facts.mqtt_over_lorawan for run in runs):
+        yield "star is MQTT over TCP, not plain LoRaWAN"
 
 
 def ended_early(runs: Sequence[RunRow]) -> Iterator[str]:
