@@ -111,13 +111,17 @@ def _options(**choices):
     }
 
 
-def _positions(draw):
+def _placed(draw):
     """Close enough for every radio."""
     devices = [
         {"devices": name, "position_m": [draw.rng.randint(0, 5), draw.rng.randint(0, 5)]}
         for name in (*CAMS, "relay*", "hub")
     ]
-    return _channel(draw, signal={}) | {"device": devices}
+    return {"device": devices}
+
+
+def _positions(draw):
+    return _channel(draw, signal={}) | _placed(draw)
 
 
 def _relief(draw):
@@ -294,7 +298,8 @@ ADDITIONS = {
     "events": Feature(_sensor(3, kind="humidity", trigger="motion", devices=["cam2", "cam4"])),
     "small-tcp": Feature({"tcp": {"segment_bytes": 200, "window_segments": 2}}),
     "route-repair": Feature(lambda draw: {"route_convergence_s": draw.rng.choice((0.5, "babel", "olsrd"))}),
-    "old-defaults": Feature({"defaults": "0.4"}),
+    "defaults-0.5": Feature({"defaults": "0.5"}, axis="defaults"),
+    "old-defaults": Feature({"defaults": "0.4"}, axis="defaults"),
     "shared-channel": Feature(_radio(shared=True), axis="air"),
     "private-links": Feature(_radio(shared=False), axis="air"),
     "sensing-range": Feature(
@@ -310,6 +315,7 @@ ADDITIONS = {
         {"channel": [{"name": "yard", "profile": "wifi-good", "members": ["cam1", "cam2", "hub"]}]}
     ),
     "satellite": Feature({"links": {"backhaul": {"profile": "leo"}}}),
+    "placed-radios": Feature(_placed),  # Without `signal`, the defaults decide whether positions matter.
     "positions": Feature(_positions, axis="air"),
     "motion": Feature(_walk(6), axis="track", needs=("positions",)),
     "terrain": Feature(_relief, axis="track", needs=("positions",)),

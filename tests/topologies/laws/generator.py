@@ -21,7 +21,7 @@ from tests.topologies.laws.features import (
     Draw,
 )
 
-ROUND = 225
+ROUND = 235
 OPTIONAL = 6
 """The features of a case besides its required axes, and besides those that they need."""
 FAULTS_MAX = 3

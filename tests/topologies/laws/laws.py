@@ -51,6 +51,7 @@ EXTRA_WORK = (
     ("all-subscribe",),  # five times the deliveries
     ("roaming",),  # beacons
     ("positions",),  # every device hears every frame
+    ("placed-radios",),  # likewise
     ("motion", "gossip"),  # peers that move find each other only by frequent announcements
     ("options", "star"),  # with QoS 2, a subscriber must notice at once that its broker restarted
 )

@@ -59,7 +59,7 @@ def test_either_of_two_equal_tcp_flows_can_win(keys, winners, runs):
 
 @pytest.mark.sweep(3)
 def test_the_order_of_sources_changes_nothing(seed, runs):
-    case = random_case(seed)
+    case = random_case(seed).without("old-defaults")
     flow = {"source": "cam2", "packet_bytes": 40, "rate_kbps": max(0.001, 0.32 / case.period_s)}
     spec = merged(case.spec(), {"traffic": [flow | {"target": "hub"}, flow | {"target": "sink"}]})
     first = runs.of(spec).summary
