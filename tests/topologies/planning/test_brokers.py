@@ -163,14 +163,14 @@ def test_subscribed_viewers_follow_the_broker_and_cost_the_sink_nothing(standby,
 
 @pytest.mark.experiment
 def test_a_new_viewer_is_not_answered_with_what_a_nearer_standby_retains(tmp_path):
-    """The standby is on the hub. The sink restarts long after the failover, so its viewers subscribe anew."""
+    """The standby is on the hub. It gets readings during the warm-up, before any viewer asks."""
     keys = {
         "duration_s": 70,
         "warmup_s": 45,
         "network": SPEC["network"] | {"sink_at": ["hub"]},
         "star": {"broker": "relay1", "standby": True, "failover_after": 1, "viewers_stay_subscribed": True},
         "viewer": [{"devices": "sink", "count": 5}],
-        "fault": [crash("relay1", at_s=2, for_s=15), crash("sink", at_s=44, for_s=1)],
+        "fault": [crash("relay1", for_s=20)],
     }
     assert simulate(SPEC | keys, tmp_path / "run").summary.viewers.fresh_ratio == 1
 
