@@ -10,13 +10,13 @@ from typer.testing import CliRunner
 import birdhouse
 from birdhouse.cli.app import app
 from topologies.bundled import examples_folder
-from topologies.reporting.answer.contenders import RunRow
+from topologies.reporting.answer.contenders import Criterion, RunRow
 from topologies.running.runner import quiet
 from topologies.spec_source import source_of
 from topologies.studies.tuning.candidates import Planner, candidates
-from topologies.studies.tuning.choosing import Choice, choose
+from topologies.studies.tuning.choosing import choose
 from topologies.studies.tuning.configurations import CONFIGURATIONS, CONFIGURATIONS_MAX
-from topologies.studies.tuning.judging import improves
+from topologies.studies.tuning.judging import improvement
 from topologies.studies.tuning.wording import headline
 
 YARD = {
@@ -30,6 +30,7 @@ YARD = {
     "sensor": [{"kind": "temperature", "period_s": 1}],
     "fault": [{"kind": "crash", "device": "hub", "at_s": 3, "for_s": 10}],
 }
+WATCHED = YARD | {"viewer": [{"devices": "relay1"}]}
 
 
 def runs(*rates, name="star", traffic=100, **figures):
@@ -61,7 +62,7 @@ def traces(comparison, prefix=""):
 
 @pytest.fixture
 def only_placement(monkeypatch):
-    monkeypatch.setitem(CONFIGURATIONS, "star", CONFIGURATIONS["star"][:1])
+    monkeypatch.setitem(CONFIGURATIONS, "star", CONFIGURATIONS["star"][:2])
 
 
 @pytest.mark.parametrize(
@@ -81,7 +82,14 @@ def only_placement(monkeypatch):
     ],
 )
 def test_a_change_is_kept_only_if_it_is_better(before, after, kept):
-    assert improves(before, after) == kept
+    assert bool(improvement(before, after)) == kept
+
+
+def test_a_cured_overload_has_a_figure():
+    before, after = runs(1, 1, overload="air"), runs(1, 1)
+    reason = improvement(before, after)
+    assert reason.noun == "overloaded (runs)"
+    assert [reason.value(rows[0].row) for rows in (before, after)] == [1, 0]
 
 
 @pytest.mark.parametrize(
@@ -91,12 +99,20 @@ def test_a_change_is_kept_only_if_it_is_better(before, after, kept):
         ((0.6, 0.6, 0.6), "Tuned, star delivers 100 % on time, gossip 60 %."),
         (
             (1, 1, 0.7),
-            "Tuned, both deliver 90 % to 100 % on time; more --seeds are needed to name a winner.",
+            "Tuned, star delivers 100 % on time, gossip 90 %; more --seeds are needed to name a winner.",
         ),
     ],
 )
 def test_the_headline_is_one_sentence(rates, text):
     assert headline([*runs(1, 1, 1), *runs(*rates, name="gossip", traffic=200)]) == text
+
+
+def test_the_headline_names_poorly_served_viewers_and_a_futile_search():
+    rows = [*runs(1, 1, 1, viewer_fresh_ratio=0.6), *runs(1, 1, 1, name="gossip", viewer_fresh_ratio=1)]
+    assert headline(rows, helped=False) == (
+        "No change helped: both deliver 100 % on time; "
+        "viewers get 100 % fresh answers, but only 60 % with star."
+    )
 
 
 def test_the_headline_credits_no_advantage_to_a_poor_but_uncertain_mean():
@@ -109,9 +125,16 @@ def test_the_headline_credits_no_advantage_to_a_poor_but_uncertain_mean():
 @pytest.mark.parametrize("deadline_s", [0.5, 200_000])
 @pytest.mark.parametrize("name", CONFIGURATIONS)
 def test_every_configuration_is_valid_and_changes_an_option(name, deadline_s):
-    sensor = [{"kind": "temperature", "period_s": deadline_s}]
+    sensor = [{"kind": "photograph", "period_s": deadline_s}]
     planner = planner_of(
-        YARD | {"deadline_s": deadline_s, "duration_s": 40 * deadline_s, "sensor": sensor}, name
+        YARD
+        | {
+            "viewer": [{"devices": "relay1", "rate_per_s": 1 / deadline_s}],
+            "deadline_s": deadline_s,
+            "duration_s": 40 * deadline_s,
+            "sensor": sensor,
+        },
+        name,
     )
     assert len(to_try(planner)) == len(CONFIGURATIONS[name]) <= CONFIGURATIONS_MAX
     default = getattr(planner.source.read(), name)
@@ -122,18 +145,22 @@ def test_every_configuration_is_valid_and_changes_an_option(name, deadline_s):
 @pytest.mark.parametrize(
     ("spec", "name", "settings", "fixed"),
     [
-        pytest.param(YARD | {"star": {"qos": 1}}, "star", {}, {"qos"}, id="the file sets the default"),
-        pytest.param(YARD, "star", {"star.qos": 1}, {"qos"}, id="a setting"),
-        pytest.param(YARD, "star", {"star": {"backoff_s": 1}}, {"backoff_s"}, id="a supporting option"),
-        pytest.param(YARD, "star-durable", {}, {"durable_queue", "durable_broker"}, id="a built-in variant"),
+        pytest.param(WATCHED | {"star": {"qos": 1}}, "star", {}, {"qos"}, id="the file sets the default"),
+        pytest.param(WATCHED, "star", {"star.qos": 1}, {"qos"}, id="a setting"),
+        pytest.param(WATCHED, "star", {"star": {"backoff_s": 1}}, {"backoff_s"}, id="a supporting option"),
         pytest.param(
-            YARD | {"variant": {"mine": {"of": "star", "options": {"qos": 2}}}, "star": {"broker": "hub"}},
+            WATCHED, "star-durable", {}, {"durable_queue", "durable_broker"}, id="a built-in variant"
+        ),
+        pytest.param(
+            WATCHED | {"variant": {"mine": {"of": "star", "options": {"qos": 2}}}, "star": {"broker": "hub"}},
             "mine",
             {},
             {"qos", "broker"},
             id="a variant and its table",
         ),
-        pytest.param(source_of(YARD).read([("star.qos", 2)]), "star", {}, {"qos"}, id="a Spec has all keys"),
+        pytest.param(
+            source_of(WATCHED).read([("star.qos", 2)]), "star", {}, {"qos"}, id="a Spec has all keys"
+        ),
     ],
 )
 def test_the_users_options_are_not_changed(spec, name, settings, fixed):
@@ -197,7 +224,7 @@ def test_variants_that_share_a_table_are_repeated_separately(tmp_path):
 def test_kill_has_the_same_victims_after_tuning(tmp_path):
     compare(tmp_path, YARD, "-a star --tune --kill 1 --seeds 2 --details", "out")
     comparison = birdhouse.load(tmp_path / "out")
-    assert comparison.tuning.architectures[0].settings == {"star.broker": "sink"}
+    assert comparison.tuning.architectures[0].settings.keys() == {"star.broker"}
     assert comparison.tuned.cases == comparison.cases
 
 
@@ -227,6 +254,38 @@ def test_only_a_clear_loser_brings_the_hint(tmp_path):
     assert "--tune" not in compare(tmp_path, YARD | {"fault": []}, "--fabric simulation", "healthy")
 
 
-def test_a_standby_replaces_the_broker_on_the_sink():
-    on_sink, viewers, standby, *_ = CONFIGURATIONS["star"]
-    assert Choice((on_sink, viewers)).adding(standby).configurations == (viewers, standby)
+@pytest.mark.parametrize(
+    ("name", "label", "addition"),
+    [
+        ("star", "the broker on a relay", {"network": YARD["network"]}),
+        ("star", "viewers stay subscribed", {"viewer": [{"devices": "sink"}]}),
+        ("star", "queues on disk", {"fault": YARD["fault"]}),
+        ("star", "queues on disk", {"random_fault": [{"devices": "birdhouses", "mtbf_s": 1e6}]}),
+        ("caching", "logs on disk", {"device": [{"devices": "cam1", "battery_mah": 1}]}),
+        ("caching", "logs on disk", {"device": [{"devices": "cam1", "sleep": True}]}),
+        ("gossip", "pictures on demand", {"sensor": [{"kind": "photograph", "period_s": 5}]}),
+    ],
+)
+def test_a_configuration_is_tried_only_where_it_can_matter(name, label, addition):
+    plain = YARD | {"network": {"shape": "star", "birdhouses": 2, "relays": 0}, "fault": []}
+    assert label not in [change.label for change in to_try(planner_of(plain, name))]
+    assert label in [change.label for change in to_try(planner_of(plain | addition, name))]
+
+
+@pytest.mark.experiment
+@pytest.mark.usefixtures("only_placement")
+def test_the_broker_moves_to_the_viewers_relay_and_that_is_printed_at_once():
+    cut = {"kind": "partition", "groups": [["sink"]], "at_s": 3}
+    spec = YARD | {"viewer": [{"devices": "relay1", "count": 20}], "fault": [*YARD["fault"], cut]}
+    lines = []
+    assert choose(planner_of(spec, "star"), lines.append, 1)["star"].settings == {"star.broker": "relay1"}
+    assert """best so far for star: --set 'star.broker="relay1"'""" in lines
+
+
+@pytest.mark.experiment
+@pytest.mark.usefixtures("only_placement")
+@pytest.mark.parametrize("stage", ["choosing", "study"])
+def test_the_table_has_the_figure_that_chose_or_confirmed_a_change(tmp_path, monkeypatch, stage):
+    reason = Criterion("the reason", lambda row: 1, str)
+    monkeypatch.setattr(f"topologies.studies.tuning.{stage}.improvement", lambda *_: reason)
+    assert "\nthe reason " in compare(tmp_path, YARD, "-a star --tune --seeds 2", "out")

@@ -10,16 +10,17 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any, NamedTuple
 
-from topologies.reporting.answer.contenders import RunRow
+from topologies.reporting.answer.contenders import Criterion, RunRow
 from topologies.reporting.shown_runs import facts_of
 from topologies.running.comparison import Case
 from topologies.running.parallel import prompt_workers, worker_count
 from topologies.running.progress import OnStep, Progress, Step, watched
 from topologies.running.runner import OnMessage
+from topologies.studies.fixes.result import arguments_of
 from topologies.studies.fixes.trials import simulated
 from topologies.studies.tuning.candidates import Planner, candidates
 from topologies.studies.tuning.configurations import Configuration
-from topologies.studies.tuning.judging import improves
+from topologies.studies.tuning.judging import improvement
 from underlay.errors import InputError, RunFailed
 from underlay.support.pool import send_note
 
@@ -28,6 +29,8 @@ class Choice(NamedTuple):
     """The configurations that were kept for one architecture."""
 
     configurations: tuple[Configuration, ...] = ()
+    reasons: tuple[Criterion, ...] = ()
+    """The figures that decided for them, or for those that they replaced."""
 
     @property
     def settings(self) -> dict[str, Any]:
@@ -36,7 +39,7 @@ class Choice(NamedTuple):
     def adding(self, new: Configuration) -> Choice:
         """Add a configuration, and drop those of which it replaces every key."""
         remaining = [kept for kept in self.configurations if kept.options.keys() - new.options.keys()]
-        return Choice((*remaining, new))
+        return Choice((*remaining, new), self.reasons)
 
 
 def choose(planner: Planner, say: OnMessage, workers: int | None) -> dict[str, Choice]:
@@ -67,9 +70,13 @@ def choose(planner: Planner, say: OnMessage, workers: int | None) -> dict[str, C
             results = list(pool.map(partial(_attempt, on_step), _all_cases(cases)))
             for name, trial in trials.items():
                 rows = [row for row in results if row and row.name == name]
-                if len(rows) == planner.seeds and improves(best[name], rows):
-                    chosen[name] = trial
+                if len(rows) < planner.seeds:
+                    continue
+                reason = improvement(best[name], rows)
+                if reason:
+                    chosen[name] = trial._replace(reasons=(*trial.reasons, reason))
                     best[name] = rows
+                    say(f"best so far for {name}: {arguments_of(trial.settings)}")
     return chosen
 
 

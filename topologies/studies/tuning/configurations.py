@@ -6,11 +6,16 @@ and giving up acknowledgements comes last. None sets the size of a queue or a ca
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from math import ceil
 from typing import Any, NamedTuple
 
+from topologies.planning.experiment import Experiment
+from topologies.studies.tuning import needs
+
 CONFIGURATIONS_MAX = 8
+STANDBY_RELAY = object()
+"""Stands for the name of the relay that a standby broker would get."""
 _TIMER_S_MAX = 65_535
 """MQTT's longest keep-alive."""
 
@@ -22,6 +27,8 @@ class Configuration(NamedTuple):
     options: Mapping[str, Any]
     price: str = ""
     """A cost or a weaker guarantee that the figures may not show."""
+    need: Callable[[Experiment], bool] | None = None
+    """The configuration is skipped in an experiment for which this is false."""
 
 
 class Deadlines(NamedTuple):
@@ -41,12 +48,18 @@ _STAR = (
         "the broker on the sink", {"broker": "sink"}, "the broker is out of reach when the sink is"
     ),
     Configuration(
-        "viewers stay subscribed", {"viewers_stay_subscribed": True}, "viewers get data that nobody looks at"
+        "the broker on a relay",
+        {"broker": STANDBY_RELAY},
+        "the broker fails with that relay",
+        need=needs.relay,
     ),
-    # This replaces the broker on the sink. Both are remedies for a failure of the hub.
     Configuration(
-        "a standby broker", {"standby": True, "failover_after": 1, "broker": "hub"}, "a second broker to run"
+        "viewers stay subscribed",
+        {"viewers_stay_subscribed": True},
+        "viewers get data that nobody looks at",
+        need=needs.viewers,
     ),
+    Configuration("a standby broker", {"standby": True, "failover_after": 1}, "a second broker to run"),
     Configuration(
         "quick reconnects",
         {
@@ -57,13 +70,19 @@ _STAR = (
         },
     ),
     Configuration("rare pings", {"keepalive_s": Deadlines(10, whole=True)}, "a dead broker is noticed later"),
-    Configuration("queues on disk", {"durable_queue": True}, "a disk write for each observation"),
-    Configuration("a durable broker", {"durable_broker": True}, "the broker saves after every message"),
+    Configuration(
+        "queues on disk",
+        {"durable_queue": True, "durable_broker": True},
+        "disk writes for each observation",
+        need=needs.memory_loss,
+    ),
     Configuration("QoS 0", {"qos": 0}, "messages in a broken connection are lost"),
 )
 _CACHING = (
     Configuration("caches only on relays", {"caches": "relays"}, "fewer copies"),
-    Configuration("logs on disk", {"durable_log": True}, "a disk write for each observation"),
+    Configuration(
+        "logs on disk", {"durable_log": True}, "a disk write for each observation", need=needs.memory_loss
+    ),
     Configuration("a wide window", {"window": 32}),
     Configuration("a narrow window", {"window": 2, "fetches_max": 2}),
     Configuration(
@@ -82,7 +101,12 @@ _CACHING = (
     ),
 )
 _GOSSIP = (
-    Configuration("pictures on demand", {"pictures": "on-demand"}, "fewer copies of each picture"),
+    Configuration(
+        "pictures on demand",
+        {"pictures": "on-demand"},
+        "fewer copies of each picture",
+        need=needs.large_observations,
+    ),
     Configuration("short timeouts", {"timeout_max_s": Deadlines(0.1), "retry_max_s": Deadlines(0.2)}),
     Configuration(
         "quick repairs", {"announce_interval_s": Deadlines(0.05), "graft_timeout_s": Deadlines(0.025)}

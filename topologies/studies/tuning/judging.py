@@ -8,16 +8,19 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from topologies.formats import percent
 from topologies.reporting.answer.contenders import Contender, Criterion, RunRow, delivery_figure, ranked
 from topologies.reporting.answer.contest import differing_costs, differing_criteria
 from topologies.reporting.answer.decision import FAILING_RATE, OUTAGES, Harm, decide
 from topologies.reporting.answer.ties import within_noise
 
 
-def improves(before: Sequence[RunRow], after: Sequence[RunRow]) -> bool:
-    """Whether the runs `after` a change are better than those `before`, which have the same seeds."""
-    if _standing(before) != _standing(after):
-        return _standing(after) > _standing(before)
+def improvement(before: Sequence[RunRow], after: Sequence[RunRow]) -> Criterion | None:
+    """The figure by which the runs `after` a change beat those `before`, on the same seeds, if they do."""
+    if _standing(after) < _standing(before):
+        return None
+    if _standing(after) > _standing(before):
+        return _cured_harm(before, after) or delivery_figure(before)
     old = Contender("before", before)
     new = Contender("after", after)
     field = [old, new]
@@ -27,9 +30,11 @@ def improves(before: Sequence[RunRow], after: Sequence[RunRow]) -> bool:
         if not within_noise(best, other, cost):
             criteria.append(cost)
     if not criteria:
-        return False
+        return None
     deciding = criteria[0]
-    return ranked(field, deciding)[0].contender is new and _wins_more_seeds(new, old, deciding)
+    if ranked(field, deciding)[0].contender is new and _wins_more_seeds(new, old, deciding):
+        return deciding
+    return None
 
 
 def _standing(runs: Sequence[RunRow]) -> tuple[bool, bool]:
@@ -41,6 +46,18 @@ def _standing(runs: Sequence[RunRow]) -> tuple[bool, bool]:
     delivers = any(rank.mean >= FAILING_RATE for rank in headline.ranks)
     harms = headline.harmed.keys() - OUTAGES
     return delivers and not harms, delivers and Harm.BROKEN not in harms
+
+
+def _cured_harm(before: Sequence[RunRow], after: Sequence[RunRow]) -> Criterion | None:
+    """The share of runs with the harm that a change has removed. None if it has removed none."""
+    cured = decide(before).harmed.keys() - decide(after).harmed.keys()
+    if not cured:
+        return None
+    (harm,) = cured  # a contender is listed only under its worst harm
+    figure: Criterion = harm.value
+    if harm in OUTAGES:
+        return figure
+    return Criterion(f"{figure.noun} (runs)", lambda row: float(bool(figure.value(row))), percent, share=True)
 
 
 def _wins_more_seeds(new: Contender, old: Contender, criterion: Criterion) -> bool:

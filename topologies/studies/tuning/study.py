@@ -11,6 +11,7 @@ from contextvars import Context
 
 import msgspec
 
+from topologies.reporting.answer.contenders import RunRow
 from topologies.reporting.shown_runs import ShownRun, shown_runs
 from topologies.reporting.tuning import FILE, FOLDER, TunedArchitecture, Tuning
 from topologies.results import Comparison
@@ -22,7 +23,7 @@ from topologies.spec_source import SpecSource
 from topologies.studies.fixes.result import arguments_of
 from topologies.studies.tuning.candidates import Planner
 from topologies.studies.tuning.choosing import Choice, choose
-from topologies.studies.tuning.judging import improves
+from topologies.studies.tuning.judging import improvement
 from topologies.studies.tuning.wording import headline, side_by_side
 from underlay.diagnostics import collecting
 from underlay.errors import InputError
@@ -100,30 +101,21 @@ class TuningStudy:
             )
             arguments = self._joint_arguments(chosen, cases)
         after = _shown(tuned)
+        gains = {name: improvement(self._rows(before, name), self._rows(after, name)) for name in chosen}
+        reasons = [reason for choice in chosen.values() for reason in choice.reasons]
+        reasons += filter(None, gains.values())
         return Tuning(
-            headline=headline([run.row for run in after]),
+            headline=headline([run.row for run in after], helped=any(gains.values())),
             seeds=tuple(self._seeds),
             choosing_seeds=tuple(self._choosing_seeds),
-            architectures=tuple(self._result(name, choice, before, after) for name, choice in chosen.items()),
-            figures=side_by_side(before, after),
+            architectures=tuple(_result(name, chosen[name], confirmed=bool(gains[name])) for name in chosen),
+            figures=side_by_side(before, after, reasons),
             arguments=arguments,
         )
 
-    def _result(
-        self, name: str, choice: Choice, before: Sequence[ShownRun], after: Sequence[ShownRun]
-    ) -> TunedArchitecture:
+    def _rows(self, runs: Sequence[ShownRun], name: str) -> list[RunRow]:
         crashes = self._reporting.kill or 0
-        default, tuned = (
-            [run.row for run in runs if run.name == name and run.row.k == crashes] for runs in (before, after)
-        )
-        return TunedArchitecture(
-            name=name,
-            settings=choice.settings,
-            arguments=arguments_of(choice.settings),
-            changes=tuple(kept.label for kept in choice.configurations),
-            prices=tuple(kept.price for kept in choice.configurations if kept.price),
-            confirmed=improves(default, tuned),
-        )
+        return [run.row for run in runs if run.name == name and run.row.k == crashes]
 
     def _joint_arguments(self, chosen: Mapping[str, Choice], tuned: Sequence[Case]) -> str | None:
         """None if one architecture's settings would change another, as `[star]` changes `star-standby`."""
@@ -136,6 +128,17 @@ class TuningStudy:
         if any(case.experiment.options != options[case.experiment.name] for case in together):
             return None
         return f"--fabric simulation --seeds {len(self._seeds)} {arguments_of(settings)}".strip()
+
+
+def _result(name: str, choice: Choice, *, confirmed: bool) -> TunedArchitecture:
+    return TunedArchitecture(
+        name=name,
+        settings=choice.settings,
+        arguments=arguments_of(choice.settings),
+        changes=tuple(kept.label for kept in choice.configurations),
+        prices=tuple(kept.price for kept in choice.configurations if kept.price),
+        confirmed=confirmed,
+    )
 
 
 def _check_simulated(cases: Sequence[Case]) -> None:

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from topologies.reporting.answer import contenders as by
 from topologies.reporting.answer import viewers
 from topologies.reporting.answer.contenders import Criterion, RunRow
-from topologies.reporting.answer.contest import best_at, cheapest
+from topologies.reporting.answer.contest import cheapest
 from topologies.reporting.answer.decision import Headline, decide, deciding_criteria
 from topologies.reporting.answer.harms import harms_and_exclusions
 from topologies.reporting.answer.phrases import listed, means, noun_of
@@ -21,8 +21,8 @@ from topologies.reporting.verdicts import worst_state
 _EVERYBODY = {2: "both", 3: "all three", 4: "all four"}
 
 
-def headline(rows: Sequence[RunRow]) -> str:
-    """One sentence: the rates, and then the worst news, or else what separates the leaders."""
+def headline(rows: Sequence[RunRow], *, helped: bool = True) -> str:
+    """One sentence: the rates, the viewers if they differ, and the worst news or the main difference."""
     result = decide(rows)
     if not result.ranks:
         return "Nothing was observed, so there is nothing to tune."
@@ -33,18 +33,20 @@ def headline(rows: Sequence[RunRow]) -> str:
         empty_battery(result),
         _difference(result),
     ]
-    text = f"Tuned, {', '.join(_rates(result))}"
-    remark = next(filter(None, remarks), None)
-    return f"{text}; {remark}." if remark else f"{text}."
+    opening = "Tuned," if helped else "No change helped:"
+    clauses = [", ".join(_rates(result)), _viewers(result), next(filter(None, remarks), "")]
+    return f"{opening} {'; '.join(filter(None, clauses))}."
 
 
-def side_by_side(before: Sequence[ShownRun], after: Sequence[ShownRun]) -> Figures:
-    """The rate, the figures that decide either comparison, and the costs."""
+def side_by_side(
+    before: Sequence[ShownRun], after: Sequence[ShownRun], reasons: Sequence[Criterion]
+) -> Figures:
+    """The rate, the figures that decide either comparison, the `reasons` for the changes, and the costs."""
     default = decide([run.row for run in before])
     tuned = decide([run.row for run in after])
     names = list(dict.fromkeys(run.name for run in before))
     criteria = [tuned.rate, viewers.FRESH, *deciding_criteria(default), *deciding_criteria(tuned)]
-    criteria += [by.LATENCY, by.BYTES]
+    criteria += [*reasons, by.LATENCY, by.BYTES]
     has_batteries = any(run.row.facts.battery_life_s for run in before)
     criteria.append(by.BATTERY_LIFE if has_batteries else by.ENERGY)
     figures: Figures = {}
@@ -59,16 +61,27 @@ def side_by_side(before: Sequence[ShownRun], after: Sequence[ShownRun]) -> Figur
 
 
 def _rates(result: Headline) -> Iterator[str]:
-    """The rate of the leaders, which the seeds cannot tell apart, and then that of each other contender."""
-    ranking = best_at(result.field, result.rate)
-    leaders = [rank.contender for rank in ranking.leaders]
+    """The rate of those that tie for the best mean, and then that of each other contender."""
+    leaders = [rank.contender for rank in tied(result.ranks, result.rate)]
+    others = result.ranks[len(leaders) :]
     who = listed([leader.name for leader in leaders], len(leaders))
-    if not ranking.beaten:
+    if not others:
         who = _EVERYBODY.get(len(leaders), who)
     verb = "delivers" if len(leaders) == 1 else "deliver"
     yield f"{who} {verb} {means(leaders, result.rate)} {rate_unit(result.rate)}"
-    for rank in ranking.beaten:
+    for rank in others:
         yield f"{rank.name} {result.rate.format(rank.mean)}"
+
+
+def _viewers(result: Headline) -> str:
+    """Who gives viewers fewer fresh answers than the best. Empty if nobody does."""
+    ranks = by.ranked(result.field, viewers.FRESH)
+    behind = ranks[len(tied(ranks, viewers.FRESH)) :]
+    if not behind:
+        return ""
+    shares = [f"{viewers.FRESH.format(rank.mean)} with {rank.name}" for rank in behind]
+    best = [rank.contender for rank in ranks if rank not in behind]
+    return f"viewers get {means(best, viewers.FRESH)} fresh answers, but only {listed(shares)}"
 
 
 def _difference(result: Headline) -> str:
@@ -76,8 +89,10 @@ def _difference(result: Headline) -> str:
     won = result.winner
     if won is None:
         return ""
-    if won.criterion is result.rate and not won.significant:
+    if won.criterion in (result.rate, viewers.FRESH) and not won.significant:
         return "more --seeds are needed to name a winner"
+    if _viewers(result):  # that clause has named the difference
+        return ""
     is_decided = won.beaten and won.criterion is not result.rate
     lead = won if is_decided else cheapest(won, result.rate)
     if lead is None:

@@ -1,0 +1,34 @@
+"""What an experiment must have for a configuration to matter. Without it, a trial could win only by luck."""
+
+from __future__ import annotations
+
+from topologies.faults.stated_batteries import stated_batteries
+from topologies.planning.airtime import observation_bytes
+from topologies.planning.architectures.gossip import PART_SIZES
+from topologies.planning.experiment import Experiment
+from topologies.spec.architectures.gossip import GossipOptions
+
+_RESTARTING_FAULTS = {"crash", "restart", "empty-battery", "stop-service", "fail-disk"}
+
+
+def relay(experiment: Experiment) -> bool:
+    return any(name != experiment.topology.hub for name in experiment.topology.relays)
+
+
+def viewers(experiment: Experiment) -> bool:
+    return bool(experiment.spec.viewer)
+
+
+def large_observations(experiment: Experiment) -> bool:
+    """Whether gossip may split an observation into parts."""
+    assert isinstance(experiment.options, GossipOptions)
+    part_bytes = experiment.options.part_bytes or min(PART_SIZES)
+    sizes = [observation_bytes(sensor) for sensors in experiment.sources.values() for sensor in sensors]
+    return max(sizes, default=0) > part_bytes
+
+
+def memory_loss(experiment: Experiment) -> bool:
+    """Whether a device may lose what it holds in memory, with any seed."""
+    spec = experiment.spec
+    kinds = {fault.kind for fault in (*spec.fault, *spec.random_fault, *spec.cascade)}
+    return bool(kinds & _RESTARTING_FAULTS or stated_batteries(experiment) or experiment.sleep)
