@@ -17,6 +17,7 @@ SPEC = """
 duration_s = 40
 warmup_s = 5
 deadline_s = 5
+route_convergence_s = 0  # Otherwise a random backoff decides how late a restarted device connects.
 architectures = ["star", "unconfirmed"]
 network = { shape = "star", birdhouses = 4 }
 links.radio = { profile = "wifi-good", loss_ratio = 0 }
