@@ -11,7 +11,6 @@ from edge.sensors.sensor import SensorConfig
 from edge.uplinks.codec import FIXED_HEADER_BYTES
 from topologies.checks.workload import sent_rates
 from topologies.formats import seconds
-from topologies.network.access import is_lorawan
 from topologies.planning.airtime import (
     HEADER_BYTES,
     PACKET_BYTES,
@@ -25,6 +24,7 @@ from topologies.planning.experiment import Experiment
 from topologies.rules import capacity as rules
 from topologies.spec.architectures.caching import CachingOptions
 from topologies.spec.architectures.gossip import GossipOptions
+from topologies.spec.profiles import is_lorawan
 from underlay.diagnostics import Diagnostic
 from underlay.links.duty_cycle import exceeds_budget
 from underlay.links.link import LinkSpec

@@ -9,14 +9,13 @@ from msgspec.structs import asdict
 
 from topologies.checks.first_hop import FirstHop, first_hops
 from topologies.checks.workload import sent_rates
-from topologies.network.access import is_lorawan
 from topologies.network.motion.reach import unheard_replies
 from topologies.planning.airtime import HEADER_BYTES, airtime_s, observation_bytes
 from topologies.planning.experiment import Experiment
 from topologies.rules import capacity as rules
 from topologies.rules.specs import ONE_WAY_RANGE, UNUSED_KEY
 from topologies.spec.options import PLAIN_LORAWAN, UnconfirmedOptions
-from topologies.spec.profiles import link_profiles, radio_of
+from topologies.spec.profiles import is_lorawan, link_profiles, radio_of
 from underlay.diagnostics import Diagnostic
 from underlay.network import Channel
 

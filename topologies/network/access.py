@@ -12,7 +12,7 @@ from topologies.network.regions import REGIONS, regional_spec
 from topologies.network.roles import Roles
 from topologies.spec.graph import hops_from
 from topologies.spec.model import ChannelSettings, ExplicitChannel, LinkClass, Spec
-from topologies.spec.profiles import LinkProfile, link_profile
+from topologies.spec.profiles import LinkProfile, is_lorawan, link_profile
 from topologies.spec.shapes import Geometric
 from topologies.spec.tables.lorawan import LorawanSettings
 from underlay.errors import InputError
@@ -92,10 +92,6 @@ def with_radio_backhaul(
         unconnected_pairs = [(a, b) for a, b in combinations(reached_from, 2) if b not in reached_from[a]]
         all_channels[n] = replace(channel, pairs=(*channel.pairs, *unconnected_pairs))
     return all_channels
-
-
-def is_lorawan(profile: str) -> bool:
-    return profile.startswith("lorawan-")
 
 
 def _check_keys_apply(settings: ChannelSettings, kind: str, key: str) -> None:

@@ -6,7 +6,7 @@ from collections.abc import Collection
 
 from msgspec.structs import replace
 
-from topologies.network.access import is_lorawan
+from topologies.spec.profiles import is_lorawan
 from underlay.network import Channel, Device
 
 

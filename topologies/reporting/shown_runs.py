@@ -18,12 +18,12 @@ from topologies.metrics.ledger.totals import Reason
 from topologies.metrics.summary import Summary, read_summary
 from topologies.metrics.survivability import tries_every_set
 from topologies.metrics.verdict import PERMANENTLY_DOWN
-from topologies.network.access import is_lorawan
 from topologies.reporting.answer.contenders import Facts, RunRow
 from topologies.reporting.grouping import is_too_short_for_traffic
 from topologies.reporting.power import is_about_batteries
 from topologies.rules.specs import PRIVATE_LINKS
 from topologies.schedule import RunSchedule
+from topologies.spec.profiles import is_lorawan
 from underlay.diagnostics import Diagnostic
 from underlay.support.intervals import gaps, length, union
 

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from topologies.spec.model import Spec
 from topologies.spec.options import PLAIN_LORAWAN
+from topologies.spec.profiles import is_lorawan
 from topologies.spec.tables.protocols import offered
 
 
@@ -16,7 +17,7 @@ def with_default_architectures(spec: Spec) -> Spec:
     single run takes the first architecture.
     """
     tables = (spec.links.radio, spec.links.backhaul, *spec.link, *spec.channel)
-    has_lorawan = any((table.profile or "").startswith("lorawan-") for table in tables)
+    has_lorawan = any(is_lorawan(table.profile or "") for table in tables)
     if not (has_lorawan and spec.release_defaults.compares_plain_lorawan):
         return spec
     if PLAIN_LORAWAN in (*spec.protocol, *spec.variant, *offered()):

@@ -187,6 +187,10 @@ def link_profile_with_loss(name: str, profile_loss: Mapping[str, float], key: st
     return profile
 
 
+def is_lorawan(profile: str) -> bool:
+    return profile.startswith("lorawan-")
+
+
 def device_profile(name: str, key: str = "profile") -> DeviceProfile:
     """Look up a device profile. Raises InputError for `key` if the name is unknown."""
     return _find(name, device_profiles(), "device profile", key)

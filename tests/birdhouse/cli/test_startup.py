@@ -24,8 +24,8 @@ PACKAGES = {"birdhouse", "edge", "gateway", "kv", "topologies", "underlay"}
 COMMANDS = [
     # The command, the most modules of ours that it may load, and what else it does not need.
     ("check small.toml", 471, {"numpy", "topologies.metrics", "underlay.simulation"}),
-    ("run small.toml --fabric simulation --no-report --out run", 685, set()),
-    ("why run", 475, {"topologies.planning.plan", "underlay.simulation"}),
+    ("run small.toml --fabric simulation --no-report --out run", 690, set()),
+    ("why run", 478, {"topologies.network", "topologies.planning.plan", "underlay.simulation"}),
 ]
 
 
