@@ -17,8 +17,8 @@ LESSONS = {
     ],
     "many-failures": ["Answer: *14.5 s, the on-time rate among survivors falls to * for star"],
     "cascade": [
-        "Answer: *[Nn]o*for star and caching.",  # gossip is a close call
-        "Answer flips: With relays that bear ten times their load, the answer is yes",
+        "Answer: Yes for gossip; no for star and caching.",
+        "Answer flips: With relays that bear ten times their load, the answer is yes for star and caching.",
         "Same answer: With route repair in 14.5 s.",
     ],
     "unpredictable": ["Answer: The on-time rate falls from 100 % to * for star"],

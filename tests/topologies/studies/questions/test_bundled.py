@@ -4,7 +4,6 @@ import re
 from math import comb, exp
 
 import pytest
-from msgspec.structs import replace
 from pytest import approx  # noqa: PT013
 
 import birdhouse
@@ -47,7 +46,7 @@ def cascade(means):
     failed = column(means, "crashed")
     assert 1 < failed["star"] <= 3
     assert 1 < failed["caching"] <= 3
-    assert 1 <= failed["gossip"] < failed["star"]
+    assert failed["gossip"] == 1
 
 
 def unpredictable(means):
@@ -172,8 +171,8 @@ def check_answer(name, tmp_path):
     answer, page = birdhouse.question(name, out=tmp_path / name, workers=1), PAGE.read_text(encoding="utf-8")
     assert with_answer(page, name, answer) == page, f"python -m tools.make_course {name}"
     assert texts(answer.picture) == texts(picture_of(name))
-    prose = replace(answer, lines=[line for line in answer.lines if line[0] != "Settings"])
-    assert len(prose.text(with_table=False).split()) <= 150  # with the question and its description
+    words_max = 185 if name == "architecture" else 150  # it also names the tuned settings of six cases
+    assert len(answer.text(with_table=False).split()) <= words_max  # with the question and its description
     assert "<img" in answer._repr_html_()
     assert_lesson(name, answer)
     globals()[name.replace("-", "_")](answer.means)
