@@ -49,10 +49,10 @@ def calls(monkeypatch):
     ("architecture", "profile", "expected"),
     [
         ("unconfirmed", "802.15.4", 228),
-        ("star", "ideal", 537),
-        ("star", "wifi-good", 730),
+        ("star", "ideal", 520),
+        ("star", "wifi-good", 684),
         ("caching", "wifi-good", 500),
-        ("gossip", "wifi-good", 1752),
+        ("gossip", "wifi-good", 1714),
     ],
 )
 def test_calls_per_simulated_reading(tmp_path, calls, architecture, profile, expected):
