@@ -45,6 +45,12 @@ def injects_faults(page):
     return any("birdhouse fault " in line for line in shown_commands(page))
 
 
+def assert_shows_every_row(command, output):
+    """A chapter leaves out only the comments of a replay."""
+    rows = re.findall(r"^ +\d+\.\d{6}  ", output, re.MULTILINE)
+    assert len(rows) == len(command.output), f"{command.line} printed:\n{output}"
+
+
 def with_marks(page):
     marks = [] if str(page) in ("README.md", "docs/tutorial.md", *CHAPTERS) else [pytest.mark.slow]
     if any(line.startswith("redis-cli") for line in shown_commands(page)):
@@ -68,7 +74,9 @@ def test_page_works_without_root(page, tmp_path):
                     assert "sudo" not in command.line
                     if SHORTENED.match(command.line):
                         command = replace(command, line=f"{command.line} --set duration_s=4200")
-                    terminal.run(command)
+                    output = terminal.run(command)
+                    if page in CHAPTERS and command.line.startswith("birdhouse replay"):
+                        assert_shows_every_row(command, output)
 
 
 @pytest.mark.emulation

@@ -8,6 +8,7 @@ module writes. Start at `api`, which builds the `Story` that `model` defines.
 - Which time and which entries are shown? `window` and `excerpt`
 - Who voted for a leader, and how long is each replica's log? `elections` and `progress`
 - How is it written? `page` as HTML, and `exports` as text, Mermaid or Perfetto
+- What does the command print without `--details`? `terminal` lays out what `essentials` chooses
 
 In the page, `run.js` holds the data and `controls.js` handles input. `map.js`, `diagram.js` and `hosts.js`
 draw the network, the sequence diagram and the table of hosts.

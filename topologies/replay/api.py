@@ -23,6 +23,7 @@ from topologies.replay.model import Election, Selection, Step, Story, Transmissi
 from topologies.replay.page import page
 from topologies.replay.progress import Progress
 from topologies.replay.recording import recording
+from topologies.replay.terminal import brief_text
 from topologies.replay.window import WINDOW_S, windowed
 from topologies.results import Comparison, Run, load
 from topologies.rules import runs as rules
@@ -89,6 +90,10 @@ class Replay:
         if format not in FORMATS:
             raise unknown("format", format, list(FORMATS), "format")
         return FORMATS[format](self._story)
+
+    def brief(self, width: int = 100) -> str:
+        """The text that the command prints: no heartbeats, the main fields, and at most `width` columns."""
+        return brief_text(self._story, width)
 
     def write(self, path: Path | str | None = None, format: str = "html") -> Path:  # noqa: A002
         """Write an export, by default to `default_path`. Raises InputError."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
 import msgspec
@@ -27,15 +27,14 @@ _RECEIVERS_MAX = 6
 
 def text(story: Story) -> str:
     """One line for each message or step, after comments that begin with `#`."""
-    lines = [f"# {line}" for line in _preface(story)]
-    width = max((len(f"{entry.source} > {entry.target}") for entry in story.messages), default=0)
+    lines = [f"# {line}" for line in preface(story)]
+    width = max((len(pair_of(entry)) for entry in story.messages), default=0)
     for entry in story.entries:
         if isinstance(entry, Step):
-            place = "" if entry.kind in ("fault", "repair", "office") else f"{entry.devices[0]}: "
-            lines.append(f"{entry.t_s:11.6f}  -- {place}{entry.text}")
+            lines.append(f"{entry.t_s:11.6f}  {step_text(entry)}")
         else:
-            pair = f"{entry.source} > {entry.target}"
-            lines.append(f"{entry.t_s:11.6f}  {pair:<{width}}  {_label(entry)}  ({_fate(entry)})")
+            label = label_of(entry, entry.fields.items())
+            lines.append(f"{entry.t_s:11.6f}  {pair_of(entry):<{width}}  {label}  ({fate_of(entry)})")
     return "".join(escaped(line) + "\n" for line in lines)
 
 
@@ -71,7 +70,7 @@ def mermaid(story: Story) -> str:
 
 def _mermaid_lines(entry: Transmission | Step, lane: Callable[[str], str]) -> list[str]:
     """A note for a step, an arrow for each arrival of a message, or a dashed arrow if it has none."""
-    label = _label(entry) if isinstance(entry, Transmission) else entry.text
+    label = label_of(entry, entry.fields.items()) if isinstance(entry, Transmission) else entry.text
     if len(label) > _MERMAID_LABEL_MAX:
         label = f"{label[: _MERMAID_LABEL_MAX - 1]}…"
     label = _mermaid_text(f"{entry.t_s:.6f} s {label}")
@@ -86,7 +85,7 @@ def _mermaid_lines(entry: Transmission | Step, lane: Callable[[str], str]) -> li
     target = source if entry.target == "*" else lane(entry.target)
     # An open arrow means that arrivals were not recorded, and a cross that the message never arrived.
     arrow = "--)" if entry.arrivals is None else "--x"
-    return [f"{source}{arrow}{target}: {label} ({_fate(entry)})"]
+    return [f"{source}{arrow}{target}: {label} ({fate_of(entry)})"]
 
 
 def perfetto(story: Story) -> str:
@@ -102,7 +101,7 @@ def perfetto(story: Story) -> str:
             trace.add_message(entry)
         else:
             trace.add_step(entry)
-    document = {"traceEvents": [*trace.events, *trace.names()], "otherData": {"about": _preface(story)}}
+    document = {"traceEvents": [*trace.events, *trace.names()], "otherData": {"about": preface(story)}}
     return msgspec.json.encode(document).decode() + "\n"
 
 
@@ -176,7 +175,7 @@ class _PerfettoTrace:
         return direction if self._slices[key] == 1 else f"{direction} ({self._slices[key]})"
 
 
-def _preface(story: Story) -> list[str]:
+def preface(story: Story) -> list[str]:
     only = f"Only {story.selection}." if str(story.selection) else ""
     lines = [story.title, story.source, only, *map(str, story.diagnostics)]
     # Only elections in the time of the entries are described. A fault may have begun before that time.
@@ -188,14 +187,24 @@ def _preface(story: Story) -> list[str]:
     return [line for line in lines if line]
 
 
-def _label(message: Transmission) -> str:
-    """The class, its observations, and its fields."""
+def step_text(step: Step) -> str:
+    if step.kind in ("fault", "repair", "office"):
+        return f"-- {step.text}"
+    return f"-- {step.devices[0]}: {step.text}"
+
+
+def pair_of(message: Transmission) -> str:
+    return f"{message.source} > {message.target}"
+
+
+def label_of(message: Transmission, fields: Iterable[tuple[str, str]]) -> str:
+    """The class, its observations, and the given names and values."""
     ids = f"[{abridged_list(message.observations, 3)}]" if message.observations else ""
-    fields = (f"{name}={value}" for name, value in message.fields.items())
-    return " ".join(filter(None, (message.message, ids, *fields)))
+    values = (f"{name}={value}" for name, value in fields)
+    return " ".join(filter(None, (message.message, ids, *values)))
 
 
-def _fate(message: Transmission) -> str:
+def fate_of(message: Transmission) -> str:
     if message.arrivals is None:
         return "on the device" if message.size_bytes is None else "arrival not recorded"
     if not message.arrivals:

@@ -63,9 +63,14 @@ def replay(
         ),
     ] = None,
     trust: TrustOption = False,
+    details: Annotated[
+        bool,
+        typer.Option("--details", help="Add heartbeats, all fields and arrival times to the printed text."),
+    ] = False,
 ) -> None:
     """Watch a run: its network over time, and a sequence diagram of its messages."""
     with loading():
+        from birdhouse.cli.tables import console
         from topologies.replay import api
 
     result = api.replay(
@@ -80,6 +85,9 @@ def replay(
         say=log,
     )
     print_notes()
+    if out is None and kind is Format.text and not details:
+        sys.stdout.write(result.brief(console().width))
+        return
     if out is None and kind in (Format.text, Format.mermaid):
         sys.stdout.write(result.export(kind))
         return
