@@ -84,6 +84,19 @@ def test_only_the_dead_replica_is_red(browser: Browser, gateway: StandIn) -> Non
 
 
 @pytest.mark.needs(*CHROMIUM)
+def test_the_only_red_label_on_a_lossy_map_is_the_crashed_device(browser: Browser, gateway: StandIn) -> None:
+    gateway.device("store1")["up"] = False
+    opened(browser, gateway)
+    browser.wait('document.querySelector("#map .lost") !== null')
+    red = browser.value('getComputedStyle(document.querySelector("#map .cross")).stroke')
+    labels = browser.value(
+        f"""[...document.querySelectorAll("#map text:not(.groups)")]
+            .filter((node) => getComputedStyle(node).fill === {red!r}).map((node) => node.textContent)"""
+    )
+    assert labels == ["store1"]
+
+
+@pytest.mark.needs(*CHROMIUM)
 def test_it_follows_changes_without_rebuilding(browser: Browser, gateway: StandIn) -> None:
     """The same elements show the new state; elements are made for what is new only."""
     opened(browser, gateway)
