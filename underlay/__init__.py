@@ -18,6 +18,7 @@ Start at `node`, which is all that a protocol sees, and then `plan`, which is al
 - When do our own protocols retry? `retry`
 - How are events ordered in virtual time? `event_queue`
 - How is a user told of a problem? `errors` has "did you mean", and `diagnostics` groups and filters warnings
+- Which name does a hint offer? `similar_names`, with `usual_words`
 - How are durations and sizes read, and sizes and long lists written? `durations`, `sizes`, `wording`
 - Is `gateway` our package or the user's module? `own_packages`
 - Why do old import paths still work? `renamed`

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import difflib
 from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import ParamSpec
 
+from underlay.similar_names import similar_names
 from underlay.wording import abridged_list
 
 _NAMES_SHOWN = 40
@@ -102,25 +102,29 @@ def nearest(word: str, known: Iterable[str]) -> str | None:
     >>> nearest("losss_ratio", ["loss_ratio", "rate_kbps"])
     'loss_ratio'
     """
-    matches = difflib.get_close_matches(word, sorted(known), n=1, cutoff=0.5)
+    matches = similar_names(word, sorted(set(known)))
     return matches[0] if matches else None
 
 
 def suggestion(word: str, known: Iterable[str], otherwise: str | None = None) -> str:
-    """The hint for an unknown word: the closest match, else `otherwise`, else a list of the known words.
+    """The hint for an unknown word: the similar names, else `otherwise`, else a list of the known words.
 
     >>> suggestion("hbu", ["hub", "sink"]), suggestion("x", ["hub", "sink"])
     ("did you mean 'hub'?", 'choose one of hub, sink')
     """
     names = list(dict.fromkeys(known))
-    near = nearest(word, names)
-    if near:
-        return f"did you mean {near!r}?"
+    matches = similar_names(word, names)
+    if matches:
+        return did_you_mean(matches)
     if otherwise:
         return otherwise
     if not names:
         return "there is none"
     return f"choose one of {abridged_list(names, _NAMES_SHOWN)}"
+
+
+def did_you_mean(names: Iterable[str]) -> str:
+    return f"did you mean {' or '.join(map(repr, names))}?"
 
 
 def unknown(

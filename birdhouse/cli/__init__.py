@@ -5,6 +5,7 @@ Start with `app`, which lists each command with its module. Modules whose names 
 - Where are the commands? `experiments`, `service`, `analysis` (`data` and `job`), `store` (`kv`) and `doctor`
 - Which options do commands share? `options`, `settings`, `tokens`
 - How does an error become a message and an exit code? `group`. How are warnings printed? `diagnostics`
+- Which hint does an unknown command or flag get? `usage_hints`
 - How does an installation get the examples? `examples`
 - Why does a command start quickly, survive a closed pipe, and leave no files of root? `startup`, `pipes`,
   `sudo`
@@ -55,7 +56,7 @@ def main() -> NoReturn:
     try:
         with loading():
             command = get_command(narrowed(app, sys.argv[1:]))
-        command()
+        command(obj=app)
     except KeyboardInterrupt:
         _exit_interrupted()
     finally:

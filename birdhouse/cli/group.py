@@ -15,11 +15,12 @@ from typing import Any
 import typer
 from typer.core import TyperCommand, TyperGroup
 
+from birdhouse.cli import usage_hints
 from birdhouse.cli.choices import with_commands
 from birdhouse.cli.examples import suggest_copying
 from birdhouse.cli.pipes import outliving_readers
 from underlay.data.tables.ambiguity import Ambiguous
-from underlay.errors import BirdhouseError
+from underlay.errors import BirdhouseError, InputError
 from underlay.support.packages import explaining_imports
 
 _EXIT_INTERRUPTED = 130
@@ -47,6 +48,9 @@ class Commands(TyperGroup):
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         ctx.meta.setdefault(_ARGUMENTS, list(args))  # only the outermost group sees all arguments
+        name = args[0]
+        if name not in self.commands and not ctx.resilient_parsing:  # shell completion must not fail
+            raise InputError(f"no such command {name!r}", hint=usage_hints.for_command(name, ctx))
         is_outermost = ctx.parent is None
         if is_outermost and _exit_code_is_verdict(args):
             ctx.with_resource(outliving_readers())
@@ -178,9 +182,21 @@ def _placeholder(parameter: Any, ctx: Any) -> str:
 
 def _usage_error(error: Any) -> Exception:
     """Print Typer's usage error on one line, like other errors."""
-    one_line = " ".join(error.format_message().split())
-    message = one_line.rstrip(".").replace("Value error, ", "")
+    text = error.message if _is_unknown_flag(error) else error.format_message()
+    message = " ".join(text.split()).rstrip(".").replace("Value error, ", "")
     if message:  # empty if Typer has printed the help instead
-        hint = f" (see {error.ctx.command_path} --help)" if error.ctx else ""
+        hint = f" ({_usage_hint(error)})" if error.ctx else ""
         print(f"birdhouse: {message[0].lower()}{message[1:]}{hint}", file=sys.stderr)
     return typer.Exit(error.exit_code)
+
+
+def _usage_hint(error: Any) -> str:
+    if _is_unknown_flag(error):
+        return usage_hints.for_flag(error.option_name, error.ctx)
+    if error.message.startswith("Got unexpected extra argument"):
+        return usage_hints.for_extra_arguments(error.ctx)
+    return usage_hints.for_choice(error.message) or f"see {error.ctx.command_path} --help"
+
+
+def _is_unknown_flag(error: Any) -> bool:
+    return type(error).__name__ == "NoSuchOption"  # Typer does not export the class

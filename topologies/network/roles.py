@@ -12,7 +12,7 @@ from topologies.spec.files.names import one_line
 from topologies.spec.layout import Layout, Role
 from topologies.spec.limits import shortened
 from topologies.spec.model import Globs
-from underlay.errors import unknown
+from underlay.faults.requests import unknown_device
 
 
 class Roles(msgspec.Struct, frozen=True, dict=True):
@@ -81,7 +81,7 @@ class Roles(msgspec.Struct, frozen=True, dict=True):
         spelled = self.spellings.get(one_line(name)) or self.spellings.get(shortened(name))
         if spelled:
             return spelled
-        raise unknown("device", name, [*self.roles, *self.aliases], key)
+        raise unknown_device(name, [*self.roles, *self.aliases], key)
 
     def devices(self, patterns: Globs, key: str) -> tuple[str, ...]:
         """Resolve names, roles and patterns, in the network's order. Raises InputError."""

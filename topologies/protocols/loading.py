@@ -7,6 +7,7 @@ import sys
 import threading
 import traceback
 from contextvars import ContextVar
+from difflib import get_close_matches
 from functools import lru_cache
 from io import StringIO
 from types import CodeType, ModuleType
@@ -20,7 +21,7 @@ from topologies.protocols.source import ProtocolSource
 from topologies.protocols.wire import Wire
 from topologies.spec.architectures import Options
 from topologies.spec.reader import convert_options
-from underlay.errors import InputError, nearest, unknown
+from underlay.errors import InputError, suggestion, unknown
 from underlay.messages import Message
 
 _HANDLERS = ("on_start", "on_observation", "on_message", "on_timer", "on_peer_down")
@@ -191,10 +192,10 @@ def _check_handlers(protocol: type[Dissemination], source: ProtocolSource) -> No
         else:
             place = source.file
         if name not in _HANDLERS:
-            meant = nearest(name, (handler for handler in _HANDLERS if handler not in user_attributes))
+            undefined = [handler for handler in _HANDLERS if handler not in user_attributes]
             # A name that occurs only once is never called, so it is probably a misspelt handler.
-            if meant and source.text.count(name) == 1:
-                raise InputError(f"nothing calls {name}", file=place, hint=f"did you mean {meant!r}?")
+            if get_close_matches(name, undefined, cutoff=0.5) and source.text.count(name) == 1:
+                raise InputError(f"nothing calls {name}", file=place, hint=suggestion(name, undefined))
             continue
         expected = list(inspect.signature(getattr(Dissemination, name)).parameters)
         hint = f"write `def {name}({', '.join(expected)})`"

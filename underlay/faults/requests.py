@@ -115,6 +115,15 @@ def _convert_trace_form(kind: str, settings: dict[str, object]) -> None:
         del settings["factor"]  # The trace has this default beside `commit_ms`.
 
 
+def unknown_device(name: str, known: Iterable[str], key: str) -> InputError:
+    """The error for an unknown device. The store's leader has no fixed name, because it changes."""
+    error = unknown("device", name, known, key)
+    if name in ("leader", "primary"):
+        trigger = f'to hit the {name}, give a spec\'s fault `when = {{ leader = "*" }}` and no device'
+        return InputError(error.problem, key=key, hint=f"{trigger}; otherwise, {error.hint}")
+    return error
+
+
 def _check_keys(name: str, keys: Collection[str]) -> None:
     """Refuse keys that this kind of fault does not take, and require those that it needs."""
     kind = KINDS[name]
@@ -159,5 +168,5 @@ def _groups(patterns: Iterable[Iterable[str]], network: Network, names: Mapping[
 
 def _device(name: str, names: Mapping[str, str], key: str) -> str:
     if name not in names:
-        raise unknown("device", name, names, key)
+        raise unknown_device(name, names, key)
     return names[name]

@@ -45,6 +45,10 @@ from underlay.support.bounded import BoundedMap
 
 NAME_LENGTH_MAX = 200
 _loaded = BoundedMap[bytes, Job](32)
+_JOB_FORM = (
+    "add `from birdhouse import Job` and `job = Job(mapper, reducer)`; "
+    "`mapper(record)` yields keys with values, and `reducer(key, values)` yields results"
+)
 
 
 def load(source: JobSource) -> Job:
@@ -183,7 +187,7 @@ def _job_of(source: JobSource, module: ModuleType) -> Job:
     definition = module.__dict__.get("job")
     if definition is None:
         names = [name for name, value in vars(module).items() if isinstance(value, Job)]
-        hint = f"; it defines {names[0]}" if names else ""
+        hint = f"; it defines {names[0]}" if names else f" ({_JOB_FORM})"
         raise JobFailed(f"job {source.name}: {source.file} defines no `job`{hint}")
     if isinstance(definition, Job):
         if source.parameters:

@@ -142,10 +142,10 @@ def test_bad_input_is_one_line_on_stderr_and_exit_code_2(arguments: list[str], m
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        (["dance"], "no such command 'dance' (see birdhouse --help)"),
-        (["--dance"], "no such option: --dance (see birdhouse --help)"),
+        (["dance"], "no such command 'dance' (choose one of new, check, "),
+        (["--dance"], "no such option: --dance (the options of `birdhouse COMMAND"),
         (["run"], "missing argument 'SPEC' (see birdhouse run --help)"),
-        (["run", "x", "--dance"], "no such option: --dance (see birdhouse run --help)"),
+        (["run", "x", "--dance"], "no such option: --dance (the options of `birdhouse run SPEC` are --arch"),
         (["run", "x", "--fabric", "cloud"], "invalid value for '--fabric': 'cloud' is not one of"),
         (["compare", "--seeds", "0"], "invalid value for '--seeds'"),
         (["compare", "--kill", "-1"], "invalid value for '--kill'"),

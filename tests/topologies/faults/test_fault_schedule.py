@@ -144,7 +144,7 @@ def test_beta_is_the_share_of_common_failures_and_keeps_the_rate(group, size):
     ("table", "keys", "message"),
     [
         ("fault", 'device="hub"', ".at_s: is missing (give it, or `after` or `when`)"),
-        ("fault", 'at_s=1, site="nord"', ".site: there is no site 'nord' (did you mean 'north'?)"),
+        ("fault", 'at_s=1, site="nort"', ".site: there is no site 'nort' (did you mean 'north'?)"),
         ("fault", 'at_s=1, site="north", device="hub"', ".site: cannot be combined with `device`"),
         ("fault", 'at_s=1, devices="cam*", count=5', ".count: cannot pick 5 of 4"),
         ("fault", 'at_s=1, device="hub", every_s=1, count=3', ".count: there is only one target"),

@@ -92,8 +92,8 @@ def test_a_fault_that_outlasts_the_run_is_not_undone() -> None:
 
 BAD_FAULTS: dict[str, tuple[FaultSettings, str]] = {
     "a device that is not there": (
-        fault("crash", device="cam9"),
-        "fault[0].device: there is no device 'cam9' (did you mean 'cam4'?)",
+        fault("crash", device="cma4"),
+        "fault[0].device: there is no device 'cma4' (did you mean 'cam4'?)",
     ),
     "no device": (fault("crash"), "fault[0].device: `device` is required for crash"),
     "an argument of another verb": (

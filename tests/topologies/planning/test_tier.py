@@ -41,7 +41,7 @@ KINDS = ("primary-backup", "paxos", "sharded")
     [
         (
             'kind = "raft"',
-            "s.toml: storage.kind: 'raft' is not known (one of none, paxos, primary-backup, sharded, sink)",
+            "s.toml: storage.kind: 'raft' is not known (did you mean 'paxos'?)",
         ),
         (
             'kind = "paxos"\nhosts = 3\nreplicas = 5',

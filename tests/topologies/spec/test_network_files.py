@@ -359,7 +359,7 @@ def test_scripts_and_miniedit_files_have_mininets_units(load, capsys, file, cont
 @pytest.mark.parametrize(
     ("file", "content", "more", "message"),
     [
-        ("t.py:Cuorse", COURSE, "", "did you mean 'Course'"),
+        ("t.py:Cuorse", COURSE, "", "did you mean 'course' or 'Course'"),
         ("t.py", SCRIPT, "", 'write "t.py:myNetwork"'),
         ("t.py", "\n1 / 0", "", "line 2: ZeroDivisionError"),
         ("t.py", "print 'hello'", "", "SyntaxError"),

@@ -189,7 +189,7 @@ BAD_NETWORKS = {
     ),
     "a link to nobody there": (
         Spec(link=(ExplicitLink(between=("cam1", "relay9")),)),
-        "link[0].between: there is no device 'relay9' (did you mean 'relay2'?)",
+        "link[0].between: there is no device 'relay9' (did you mean 'relay1' or 'relay2'?)",
     ),
     "a link to itself": (
         Spec(link=(ExplicitLink(between=("cam1", "cam1")),)),

@@ -12,26 +12,11 @@ from msgspec import inspect
 from topologies.spec import shorthands
 from topologies.spec.model import ObservationKind, Spec
 from topologies.spec.tables.programs import PORTS_HINT, READY_HINT
-from underlay.errors import nearest, suggestion
+from underlay.errors import did_you_mean, nearest, suggestion
+from underlay.similar_names import MATCHES_MAX, equivalent_names, similar_names
 
 MOVE_TO_TOP = "for the whole spec, move it above the first [table]"
-_FULL_KEYS_MAX = 3
-_SYNONYMS = {
-    "duration": ("for_s",),
-    "length": ("for_s", "duration_s"),
-    "time": ("at_s", "duration_s"),
-    "start": ("at_s", "from_s"),
-    "at": ("start_s", "from_s"),
-    "end": ("stop_s", "to_s"),
-    "until": ("stop_s", "to_s"),
-    "interval": ("period_s", "every_s"),
-    "every": ("period_s", "interval_s"),
-    "period": ("every_s", "interval_s"),
-    "latency": ("delay_ms",),
-    "bandwidth": ("rate_kbps",),
-    "type": ("kind", "shape"),
-}
-"""Words that people try, without a unit, and the keys that they stand for."""
+_FAULT_EXAMPLE = 'kind = "crash", device = "hub" and at_s = 10'
 
 
 def intended_key(key: str, valid_keys: Sequence[str]) -> str | None:
@@ -40,30 +25,60 @@ def intended_key(key: str, valid_keys: Sequence[str]) -> str | None:
     >>> intended_key("duration_s", ["ratio", "for_s"]), intended_key("ratoi", ["ratio", "for_s"])
     ('for_s', 'ratio')
     """
-    return _synonym(key, valid_keys) or nearest(key, valid_keys)
+    return nearest(key, valid_keys)
 
 
 def for_unknown_key(
-    key: str, value: Any, valid_keys: Sequence[str], full_keys: Sequence[str], *, is_in_table: bool
+    key: str,
+    value: Any,
+    valid_keys: Sequence[str],
+    full_keys: Sequence[str],
+    *,
+    is_in_table: bool,
+    other_keys: Sequence[str] = (),
 ) -> str:
     """For a key that is misspelled, has another name here, or belongs to another table.
 
     `full_keys` are the keys of the tables below this one, such as `links.radio.loss_ratio`.
+    `other_keys` are those of the rest of the spec.
     """
-    intended = intended_key(key, valid_keys)
-    hint = f"did you mean {intended!r}?" if intended else f"valid keys are {', '.join(valid_keys)}"
-    matches = [full_key for full_key in full_keys if full_key.endswith(f".{key}")]
-    # `[[devices]]` means `[[device]]`, although several tables have a key `devices`.
-    is_plural_typo = intended is not None and intended.removesuffix("s") == key.removesuffix("s")
-    if matches and not is_plural_typo and not _synonym(key, valid_keys):
-        hint = f"did you mean {' or '.join(map(repr, matches[:_FULL_KEYS_MAX]))}?"
-    if is_in_table and _is_top_level(key, value) and not _synonym(key, valid_keys):
+    # `[topology]` means the table `network`, but `topology = "ring"` means a key inside it.
+    candidates = valid_keys if isinstance(value, dict) else [*valid_keys, *full_keys]
+    matches = equivalent_names(key, dict.fromkeys(candidates))
+    if matches:
+        return did_you_mean(matches)
+
+    matches = _ending_in(key, full_keys) or similar_names(key, valid_keys)
+    hint = did_you_mean(matches[:MATCHES_MAX]) if matches else f"valid keys are {', '.join(valid_keys)}"
+    if is_in_table and _is_top_level(key, value):
         return f"{MOVE_TO_TOP}; otherwise, {hint}"
+    elsewhere = equivalent_names(key, other_keys) or _ending_in(key, other_keys)
+    if len(elsewhere) == 1 and not matches:
+        return f"{elsewhere[0]!r} is outside this table; here, {hint}"
+    return hint
+
+
+def is_table(key: str) -> bool:
+    """Whether this is the name of a top-level table, or of a list of them."""
+    kind = _top_level().get(key)
+    alternatives = kind.types if isinstance(kind, inspect.UnionType) else (kind,)
+    tables = [table for table in alternatives if isinstance(table, inspect.StructType | inspect.DictType)]
+    return bool(tables) or _repeats(key)
+
+
+def for_table(name: str) -> str:
+    """For a top-level table that was given as a flag or a single word."""
+    heading = f"[[{name}]]" if _repeats(name) else f"[{name}]"
+    hint = f"use a {heading} table in the spec"
+    if name == "fault":
+        hint += f", such as one with {_FAULT_EXAMPLE}"
     return hint
 
 
 def for_toml(text: str) -> str | None:
-    """The hint for invalid TOML in which a repeatable table has single brackets, such as `[fault]`."""
+    """For invalid TOML that is YAML or JSON, or has single brackets on a repeatable table like `[fault]`."""
+    if re.search(r"\A\s*\{|^\w+:(\s|$)", text, re.MULTILINE):
+        return "write `key = value` under a `[table]`; `birdhouse new` writes an example"
     single_bracket_names = re.findall(r"^[ \t]*\[[ \t]*(\w+)[ \t]*\]", text, re.MULTILINE)
     for name in single_bracket_names:
         if _repeats(name):
@@ -75,6 +90,9 @@ def for_value(key: str, value: Any, problem: str) -> str | None:
     """For a value that msgspec has refused with `problem`."""
     if isinstance(value, dict) and _repeats(key):
         return _double_brackets(key)
+    if is_table(key) and isinstance(value, str):  # as in `protocol = "mqtt"` or `storage = "paxos"`
+        matches = equivalent_names(key, [name for name in _top_level() if not is_table(name)])
+        return did_you_mean(matches) if matches else for_table(key)
     is_ratio_above_one = key.endswith("_ratio") and "<= 1.0" in problem
     if is_ratio_above_one and isinstance(value, int | float) and value <= 100:
         return f"for {value:g} %, write {value / 100:g}"
@@ -99,21 +117,13 @@ def for_sensor_kind(kind: str) -> str:
     return f"{closest} For {other}"
 
 
-def _synonym(key: str, valid_keys: Sequence[str]) -> str | None:
-    word = re.sub(r"_(s|ms|kbps)$", "", key)
-    for synonym in (f"{word}_s", *_SYNONYMS.get(word, ())):
-        if synonym in valid_keys:
-            return synonym
-    return None
+def _ending_in(key: str, full_keys: Sequence[str]) -> list[str]:
+    return [full_key for full_key in full_keys if full_key.endswith(f".{key}")]
 
 
 def _is_top_level(key: str, value: Any) -> bool:
     """Whether `key = value` could be a line above the first table. TOML gives later lines to a table."""
-    kind = _top_level().get(key)
-    if kind is None or isinstance(value, dict):
-        return False
-    takes_tables = isinstance(kind, inspect.StructType | inspect.DictType) or _repeats(key)
-    return not takes_tables
+    return key in _top_level() and not isinstance(value, dict) and not is_table(key)
 
 
 @cache

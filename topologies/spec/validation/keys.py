@@ -15,6 +15,7 @@ from typing import Annotated, Any, Literal, Union, get_args, get_origin
 import msgspec
 from msgspec.structs import FieldInfo
 
+from topologies.spec.model import Spec
 from topologies.spec.validation import hints
 from underlay import durations, sizes
 from underlay.errors import InputError, suggestion, unknown
@@ -95,11 +96,26 @@ def table_errors(table: dict[str, Any], kind: type[msgspec.Struct], key: str) ->
         elif name not in valid_keys:
             misspelled.append(hints.intended_key(name, valid_keys))
             full_keys = list(dict.fromkeys(_full_keys(kind, key)))
-            hint = hints.for_unknown_key(name, value, valid_keys, full_keys, is_in_table=bool(key))
+            hint = hints.for_unknown_key(
+                name, value, valid_keys, full_keys, is_in_table=bool(key), other_keys=_keys_outside(key)
+            )
             yield InputError(UNKNOWN_KEY, key=_join(key, name), hint=hint)
     for name, field in fields.items():
         if field.required and name not in table and name not in misspelled:
             yield InputError("is missing", key=_join(key, name))
+
+
+@cache
+def spec_keys() -> tuple[str, ...]:
+    """All keys and tables of a spec, as `--set` takes them."""
+    return tuple(dict.fromkeys(_full_keys(Spec, "")))
+
+
+def _keys_outside(key: str) -> list[str]:
+    """The keys that are not in the same top-level table as `key`, without the names of such tables."""
+    table = re.split(r"[.\[]", key)[0]
+    outside = [other for other in spec_keys() if not other.startswith((f"{table}.", f"{table}["))]
+    return [other for other in outside if not hints.is_table(other)]
 
 
 def _full_keys(annotation: Any, key: str, outer: tuple[Any, ...] = ()) -> Iterator[str]:

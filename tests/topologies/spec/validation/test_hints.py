@@ -18,6 +18,14 @@ CRASH = 'kind = "crash"\ndevice = "hub"\nat_s = 9\n'
         ('[sensor]\nkind = "temperature"', "write [[sensor]]"),
         ('[network]\nshape = "star"\nduration_s = 30', "move it above the first [table]"),
         ('[network]\nshape = "star"\narchitectures = ["star"]', "move it above the first [table]"),
+        ('topology = "ring"', "did you mean 'network.shape'?"),
+        ("[topology]", "did you mean 'network'?"),
+        ('protocol = "mqtt"', "did you mean 'architectures'?"),
+        ('storage = "paxos"', "use a [storage] table"),
+        ("[links]\nbandwidth = 1", "did you mean 'links.radio.rate_kbps'?"),
+        (f"[[fault]]\n{CRASH}mtbf_s = 9", "'random_fault[0].mtbf_s' is outside this table; here, valid keys"),
+        (f"[[fault]]\n{CRASH}until_s = 20", "did you mean 'for_s' or 'to_s'?"),
+        ("network:\n  shape: ring", "write `key = value`"),
         ("[links.radio]\nloss_ratio = 5", "for 5 %, write 0.05"),
         (
             '[storage]\nkind = "primary-backup"\nhosts = 2',
@@ -37,6 +45,12 @@ def test_other_errors_get_no_such_hint(text):
     with pytest.raises(InputError) as caught:
         parse_spec(text)
     assert caught.value.hint is None
+
+
+def test_the_leader_as_a_device_points_to_the_trigger():
+    fault = {"kind": "crash", "device": "leader", "at_s": 9}
+    with pytest.raises(InputError, match=r"when = \{ leader"):
+        topologies.check({"storage": {"kind": "paxos"}, "fault": [fault]})
 
 
 def test_a_name_without_its_suffix(tmp_path):

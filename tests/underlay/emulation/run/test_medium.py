@@ -77,7 +77,7 @@ def test_a_pair_on_a_channel_degrades_without_the_others() -> None:
 @pytest.mark.parametrize(
     ("fault", "problem"),
     [
-        (Crash("cc"), "there is no device 'cc' (did you mean 'c'?)"),
+        (Crash("cc"), "there is no device 'cc' (choose one of a, b, c)"),
         (LinkDown("a", "c"), "a and c are not neighbours"),
         (Partition((("a", "x"),)), "there is no device 'x' (choose one of a, b, c)"),
         (Degrade("a", "b", {"loss_ratio": 7.0}), "changes: loss_ratio = 7.0 is outside 0.0..1.0"),
