@@ -213,8 +213,17 @@ class Comparison(Displayed):
         return tuple(names)
 
     def table(self) -> list[Row]:
-        """Return one row per run, with its headline metrics and swept settings."""
-        return [{**run.summary.row, **case.settings} for case, run in zip(self.cases, self.runs, strict=True)]
+        """Return one row per run, with its headline metrics and swept settings.
+
+        With `kill`, the column `killed` names the victims, separated by spaces.
+        """
+        rows = []
+        for case, run in zip(self.cases, self.runs, strict=True):
+            row = {**run.summary.row, **case.settings}
+            if case.killed is not None:
+                row["killed"] = " ".join(case.killed)
+            rows.append(row)
+        return rows
 
     def to_pandas(self) -> Any:
         """`table()` as a pandas DataFrame. Raises Unavailable without pandas."""

@@ -6,6 +6,7 @@ imports a view. Start with `shown_runs`, which loads what every view shows.
 - Who won, and how is that worded? `answer`
 - Which rows does the short table have? `key_figures`. The full table: `rows`, with `flows` and `reception`.
 - Which charts does a sweep get? `sweep`. Who wins at its points? `answer.sweep`
+- What is a swept key called, and can its values win? `swept_keys`
 - Which runs and outages belong together? `grouping`
 - How are verdicts, warnings, energy and `--robust` worded? `verdicts`, `diagnostics`, `power`, `robustness`
 - What does `--tune` store and show? `tuning`

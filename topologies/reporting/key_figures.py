@@ -237,6 +237,14 @@ def _flows(contenders: Sequence[Contender], summaries: Sequence[Summary]) -> Ite
                 yield Entry(f"traffic[{table}] {label}", cells, priority)
 
 
+def headings(contenders: Sequence[Contender]) -> list[str]:
+    """The column headings. Clients use no dissemination, so their only column is named after the store."""
+    runs = contenders[0].runs
+    if len(contenders) == 1 and only_clients(runs):
+        contenders = [Contender(runs[0].row["tier_kind"], runs)]
+    return [heading(contender) for contender in contenders]
+
+
 def heading(contender: Contender) -> str:
     """The contender's column heading, with an asterisk if it has an INVALID run."""
     return f"{contender.name} *" if any(run.invalid for run in contender.runs) else contender.name

@@ -11,7 +11,7 @@ from topologies.reporting.answer.contenders import RunRow, contenders_of, naming
 from topologies.reporting.charts.palette import SERIES_COLOURS, Palette
 from topologies.reporting.diagnostics import diagnostics_of
 from topologies.reporting.grouping import counted, fabric_label
-from topologies.reporting.key_figures import entries, footnotes, heading
+from topologies.reporting.key_figures import entries, footnotes, headings
 from topologies.reporting.shown_runs import ShownRun
 from topologies.reporting.verdicts import unmet_expectations
 from topologies.reporting.without_sensors import answer_to
@@ -38,9 +38,9 @@ def runs_view(runs: Sequence[ShownRun], folder: Path) -> View:
     notes = [*footnotes(figures), location_note(folder)]
     if most_victims:
         notes.insert(0, f"Unless a row says otherwise, it shows the runs with {most_victims} down.")
-    headings = ["", *map(heading, contenders)]
+    columns = ["", *headings(contenders)]
     table = [[entry.label, *entry.cells] for entry in figures]
-    return View(title, answer_to(runs), unmet, headings, table, notes=notes, diagnostics=diagnostics_of(runs))
+    return View(title, answer_to(runs), unmet, columns, table, notes=notes, diagnostics=diagnostics_of(runs))
 
 
 def sweep_chart(rows: Sequence[RunRow]) -> Chart | None:

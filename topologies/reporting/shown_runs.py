@@ -91,7 +91,7 @@ def shown_runs(folders: Sequence[Path], names: Sequence[str] = ()) -> list[Shown
         else:
             architecture = name.replace(", ", "/")
             settings = {}
-        facts = facts_of(summary, RunSchedule.read(folder))
+        facts = _with_faults(facts_of(summary, RunSchedule.read(folder)), manifest, summary, killed)
         if manifest.architecture == "star" and any(is_lorawan(link.profile) for link in manifest.links):
             facts = facts._replace(mqtt_over_lorawan=True)
         row = RunRow(architecture, settings, manifest.seed, manifest.weight, summary.row, killed, facts=facts)
@@ -127,6 +127,23 @@ def facts_of(summary: Summary, schedule: RunSchedule | None = None) -> Facts:
         scheduled_by_kind={kind: fates.scheduled for kind, fates in ledger.by_kind.items()},
         ground=schedule.ground if schedule else None,
         too_short_for_traffic=is_too_short_for_traffic(summary),
+    )
+
+
+def _with_faults(facts: Facts, manifest: Manifest, summary: Summary, killed: Sequence[str] | None) -> Facts:
+    """Add what the faults hit, and what they could have hit."""
+    roles = {device.name: device.role for device in manifest.devices}
+    spared_roles = ("sink", "storage") if killed else ()
+    victims = [name for name, role in roles.items() if role not in spared_roles]
+    # The hub and the relays come first, because a long list is cut.
+    victims.sort(key=lambda name: (roles[name] != "hub", roles[name] != "relay"))
+    lost_a_disk = any(roles.get(loss.device) == "storage" for loss in summary.disk_losses)
+    return facts._replace(
+        store_was_hit=bool(summary.tier.effects) or lost_a_disk,
+        network_was_hit=summary.run.has_sensors and bool(summary.effects),
+        clients_stalled_s=summary.clients.unavailable_s if summary.clients else 0.0,
+        devices_hit=tuple(device for outage in summary.outages for device in outage.devices),
+        possible_victims=tuple(victims),
     )
 
 

@@ -20,7 +20,8 @@ from topologies.reporting.answer.sweep import Outcome, points_of, values_of
 from topologies.reporting.charts.palette import Palette
 from topologies.reporting.charts.sweeps import Axis, Cell, Panel, curves, winner_map
 from topologies.reporting.key_figures import entries
-from topologies.reporting.swept_values import are_numbers, value_text
+from topologies.reporting.swept_keys import key_words, settings_words
+from topologies.reporting.swept_values import are_numbers
 from topologies.statistics.estimates import Estimate
 from underlay.errors import unknown
 from underlay.wording import counted
@@ -105,7 +106,8 @@ class Sweep:
         x, *others = self.axes
         for figure in [chosen_figure(self._figure)] if self._figure else self._default_figures():
             unit = figures.RATIO if figure.share else figures.Unit("", figure.format)
-            title = figure.noun if "_" in figure.noun else figure.noun[:1].upper() + figure.noun[1:]
+            noun = key_words(figure.noun) if "_" in figure.noun else figure.noun
+            title = noun[:1].upper() + noun[1:]
             panels = {}
             for suffix, runs in self._slices(others[len(self._series_axes) :]):
                 series = by.grouped(runs, self._series_of)
@@ -136,13 +138,13 @@ class Sweep:
         return [figure for figure in (*chosen.values(), goodput) if by.ranked(headline.field, figure)]
 
     def _series_of(self, run: RunRow) -> str:
-        return by.label(run, [axis.key for axis in self._series_axes]) or run.name
+        return settings_words({axis.key: run.settings[axis.key] for axis in self._series_axes}) or run.name
 
     def _slices(self, fixed: Sequence[Axis]) -> list[Contender]:
         """Group the runs by the values of these keys. A group's name is the end of its chart's title."""
 
         def suffix(run: RunRow) -> str:
-            text = "".join(f", {axis.key} = {value_text(run.settings[axis.key])}" for axis in fixed)
+            text = "".join(", " + settings_words({axis.key: run.settings[axis.key]}) for axis in fixed)
             return f"{text}, {counted(run.k, 'machine')} down" if run.k else text
 
         return by.grouped(self._runs, suffix)

@@ -9,6 +9,7 @@ import pytest
 from tests.topologies.laws.generator import Case, random_case
 from tests.topologies.laws.laws import idle_and_late_faults_do_not_change_the_past
 from tests.topologies.laws.remedies import NOT_IN_THE_SPEC, REMEDIES, without_cause
+from tests.topologies.reporting.headlines import answer
 from topologies.metrics.clients.totals import StoreUse
 from topologies.metrics.ledger.analysis import DeliveryAnalysis
 from topologies.metrics.ledger.causes import CAUSES, FRAME_LOSSES, Finding
@@ -17,7 +18,6 @@ from topologies.metrics.ledger.reasons import grouped, main_finding
 from topologies.metrics.ledger.routes import Host, Leg
 from topologies.metrics.records.copies import Drop
 from topologies.metrics.records.trace_data import TraceData
-from topologies.reporting.answer.sentences import answer
 from topologies.reporting.shown_runs import shown_runs
 
 pytestmark = pytest.mark.experiment

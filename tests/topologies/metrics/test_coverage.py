@@ -3,8 +3,8 @@
 import pytest
 
 import birdhouse
+from tests.topologies.reporting.headlines import answer
 from topologies.explaining.explainer import why
-from topologies.reporting.answer.sentences import answer
 from topologies.reporting.shown_runs import shown_runs
 from topologies.studies.fixes.search import find_fixes
 
@@ -29,8 +29,8 @@ def run(folder, **keys):
     return birdhouse.run(spec | keys, fabric="simulation", report=False, out=folder)
 
 
-def headline(result):
-    return answer([shown.row for shown in shown_runs([result.folder])])[0]
+def answer_text(result):
+    return " ".join(answer([shown.row for shown in shown_runs([result.folder])]))
 
 
 def photographs(load, period_s, **keys):
@@ -66,8 +66,8 @@ def test_a_load_of_110_percent_is_on_time_but_not_safe(bottleneck, tmp_path):
     assert result.summary.row["scheduled_ratio"] == 1
     assert result.verdict.state == "degraded"
     assert "overloaded" in result.verdict.causes
-    assert headline(result).startswith("Star is overloaded")
-    for text in (headline(result), why(result.folder).answer, str(find_fixes(result))):
+    assert answer_text(result).startswith("Star is overloaded")
+    for text in (answer_text(result), why(result.folder).answer, str(find_fixes(result))):
         assert bottleneck in text
 
 
@@ -206,13 +206,13 @@ def test_a_backlog_that_drains_is_no_overload(case, tmp_path):
 def test_a_run_with_an_unmeasured_sensor_is_not_safe(kind, words, tmp_path):
     result = run(tmp_path, sensor=[READINGS, {"kind": kind, "period_s": "24h", "devices": ["cam3"]}])
     assert (result.verdict.state, result.verdict.causes) == ("degraded", ("unmeasured",))
-    assert f"Not measured: {words} sensor of cam3." in headline(result)
+    assert f"Not measured: {words} sensor of cam3." in answer_text(result)
     assert find_fixes(result).status == "too-short"
 
 
-def test_the_headline_names_faults_outside_the_window(tmp_path):
+def test_the_answer_names_faults_outside_the_window(tmp_path):
     faults = [HUB_CRASH | {"at_s": at_s, "for_s": 1} for at_s in (1, 30, 90)]
-    assert "Not measured: fault[0] at 1 s, fault[2] at 90 s." in headline(run(tmp_path, fault=faults))
+    assert "Not measured: fault[0] at 1 s, fault[2] at 90 s." in answer_text(run(tmp_path, fault=faults))
 
 
 @pytest.mark.parametrize(("flow_kbps", "overloaded"), [(28, True), (16, False)])
@@ -269,7 +269,7 @@ def test_a_window_that_ends_during_a_recovery_says_so(outage_s, rate_kbps, unmea
         fault=[HUB_CRASH | {"at_s": 10, "for_s": outage_s}],
     )
     assert ("unmeasured" in result.verdict.causes) == unmeasured
-    assert ("Not measured: whether the backlog" in headline(result)) == unmeasured
+    assert ("Not measured: whether the backlog" in answer_text(result)) == unmeasured
 
 
 @pytest.mark.parametrize(("period_s", "overloaded"), [(7, True), (15, False)])

@@ -252,8 +252,7 @@ def test_an_architecture_that_raises_is_not_ranked_by_its_other_runs():
     )
     assert 0 < campaign.counts["error"] < 5
     assert (
-        "of mine ended in an error, so only the other architectures are compared. Unconfirmed"
-        in campaign._repr_html_()
+        "of mine ended in an error, so only the other architectures are compared." in campaign._repr_html_()
     )
 
 

@@ -3,12 +3,13 @@
 import re
 import subprocess
 import sys
-from itertools import permutations
+from itertools import permutations, product
 from math import inf
 from random import Random
 
 import pytest
 
+from tests.topologies.reporting.headlines import answer
 from tests.topologies.reporting.rows import repeated, run
 from topologies.formats import SUSTAINED_S
 from topologies.metrics.ledger.totals import Reason
@@ -17,7 +18,6 @@ from topologies.reporting.answer.contenders import LATENCY, STORAGE_LOST, Conten
 from topologies.reporting.answer.contest import best_at
 from topologies.reporting.answer.decision import winner
 from topologies.reporting.answer.harms import BROKEN_PROMISES
-from topologies.reporting.answer.sentences import answer
 from topologies.reporting.key_figures import entries
 from topologies.reporting.shown_runs import other_causes
 from topologies.studies.questions.findings import moves
@@ -75,6 +75,52 @@ def test_swapping_results_swaps_the_names_in_the_answer(seed):
     texts = {anonymous(names) for names in permutations(NAMES)}
     assert len(texts) == 1
     assert "#" in texts.pop()
+
+
+CONDITIONS = {
+    "random_fault.0.mtbf_s": (20, 100, 1000),
+    "fault[1].device": ("hub", "cam1", "cam2"),
+    "fault.0.between": (["hub", "cam1"], ["cam1", "cam2"]),
+    "fault.0.kind": ("crash", "pause"),
+    "fault.0.changes": ({"loss_ratio": 0.1}, {"rate_kbps": 5}),
+    "sensor.0.daylight_only": (True, False),
+    "client.0.rate_per_s": (1, 10),
+}
+CHOICES = {"storage.kind": ("paxos", "sharded"), "storage.hosts": (1, 3), "star.durable_queue": (True, False)}
+MISHAPS = (
+    {"tier_lost": 3},
+    {"overload": "a link was saturated"},
+    {"validity": "invalid"},
+    {"unmeasured": "fault[0] at 1 s"},
+    {"routes_pending_until_s": 9},
+    {"ongoing_ratio": 0.1, "ongoing_scheduled": 500, "ongoing_since_s": 9},
+    {"share": None, "scheduled": 0, "expected": 0},
+)
+
+
+@pytest.mark.parametrize("seed", range(120))
+def test_any_sweep_has_a_plain_headline_and_only_choices_win(seed):
+    rng = Random(seed)
+    swept = dict(rng.sample(list((CONDITIONS | CHOICES).items()), rng.randint(1, 2)))
+    names = NAMES[: rng.choice([1, 1, 3])]
+    mishaps = [{}, {}, *rng.sample(MISHAPS, rng.randint(0, 2))]
+    rows = []
+    for values in product(*swept.values()):
+        settings = dict(zip(swept, values, strict=True))
+        for name, results in zip(names, random_results(rng, seeds=1 + seed % 2), strict=False):
+            for n, figures in enumerate(results):
+                killed = (f"cam{n}",) if seed % 5 == 0 else None
+                rows.append(
+                    run(name, seed=n, settings=settings, killed=killed, **figures | rng.choice(mishaps))
+                )
+    text = " ".join(answer(rows))
+    if len(names) == 1 and swept.keys() <= CONDITIONS.keys():
+        assert not re.search(r"\bwin|\btie\b|is better", text)
+
+
+def test_a_random_fault_that_never_occurred_is_reported_in_words():
+    rows = [run("star", 1), run("star", 1, seed=2, unmeasured="random_fault[0]")]
+    assert "A random fault never occurred during the measurement in 1 of 2 runs." in answer(rows)
 
 
 @pytest.mark.parametrize(
@@ -143,16 +189,17 @@ def test_the_tail_latency_of_one_seed_names_no_winner():
     assert answer(rows)[0] == "Alpha and bravo tie: 100 % on time."
 
 
-def test_a_tie_at_every_setting_names_the_cheapest():
+def test_a_tie_at_every_setting_gives_the_trend_of_the_cost():
     rows = [
-        run(name, 1.0, settings={"links.loss": loss}, bytes_per_delivered=size)
+        run(name, 1.0, settings={"links.radio.delay_ms": delay_ms}, bytes_per_delivered=size)
         for name, size in (("alpha", 900.0), ("bravo", 300.0))
-        for loss in (0, 0.1)
+        for delay_ms in (0, 5)
     ]
-    assert answer(rows)[0] == (
-        "Alpha and bravo tie at every tried links.loss, but bravo leads in traffic at each. "
-        "All have 100 % on time."
-    )
+    assert answer(rows)[:2] == [
+        "As the radio delay goes from 0 ms to 5 ms, the traffic stays at 900 B in alpha and stays at 300 B "
+        "in bravo. Alpha and bravo tie at every tried setting.",
+        "All have 100 % on time.",
+    ]
 
 
 def test_a_failing_kind_comes_before_the_overall_rate():
@@ -161,21 +208,13 @@ def test_a_failing_kind_comes_before_the_overall_rate():
         "Only 20 % of the photograph data was on time. Overall, star delivered only 90 % on time."
     ]
     drained = rows[0]._replace(facts=Facts(empty_at_s=30.0))
-    assert "Overall, star delivered" in answer([drained])[0]
+    assert answer([drained])[0].endswith("was on time. A battery was empty after 30 s.")
 
 
 @pytest.mark.parametrize("saturated", [True, False])
 def test_a_bottleneck_is_named_unless_it_is_the_cause(saturated):
     row = run("star", 0.3, reason="a cause", limit="a link")._replace(facts=Facts(saturated=saturated))
     assert ("Bottleneck: a link." in answer([row])) != saturated
-
-
-def test_a_winner_that_changes_with_a_setting_is_the_answer():
-    shares = {("star", 0): 1.0, ("gossip", 0): 0.9, ("star", 0.3): 0.4, ("gossip", 0.3): 0.8}
-    rows = [run(name, share, settings={"links.loss": loss}) for (name, loss), share in shares.items()]
-    assert answer(rows)[0].startswith(
-        "Star wins at links.loss = 0; gossip wins at 0.3. Star falls to 40 % on time at 0.3."
-    )
 
 
 @pytest.mark.parametrize(
@@ -199,7 +238,7 @@ def test_kill_compares_the_survivors_of_the_most_victims_by_weight():
     rows = [run("star", 1.0, seed=n, killed=()) for n in (1, 2)]
     rows += [run("star", 0.0, seed=1, killed=("hub",), weight=0.5, scheduled_ratio=0.2)]
     rows += [run("star", 1.0, seed=2, killed=("cam1",), weight=1.5, scheduled_ratio=0.8)]
-    assert answer(rows)[0].startswith("With 1 machine down, star delivered only 75 % on time among survivors")
+    assert "With 1 machine down, star delivered only 75 % on time among survivors" in answer(rows)[0]
 
 
 def test_networks_with_other_weights_are_not_equal_because_each_seed_is():
@@ -243,12 +282,12 @@ def test_settings_that_count_different_times_are_not_ranked_without_a_word(sched
         run("star", 0.5, settings={"deadline_s": 2}),
         run("star", 0.7, settings={"deadline_s": 15}, scheduled=scheduled),
     ]
-    assert answer(rows)[0].startswith("The settings of deadline_s cannot be ranked") == warned
+    assert answer(rows)[0].startswith("The settings of the deadline cannot be ranked") == warned
 
 
 def test_a_moved_window_is_named_even_if_as_many_were_scheduled():
     rows = [run("star", share, settings={"warmup_s": at_s}) for share, at_s in ((0.5, 2), (0.7, 3))]
-    assert answer(rows)[0].startswith("The settings of warmup_s cannot be ranked")
+    assert answer(rows)[0].startswith("The settings of the warmup cannot be ranked")
 
 
 def test_invalid_runs_judge_nobody():
@@ -268,7 +307,7 @@ def test_a_run_without_a_figure_is_named():
 
 def test_rows_of_old_journals_have_an_answer():
     rows = [RunRow(name, {}, 1, 1.0, {"delivery_ratio": share}) for name, share in (("a", 0.5), ("b", 0.9))]
-    assert answer(rows)[0] == "B wins: 90 % on time. A: 50 %."
+    assert answer(rows)[0] == "B wins: 90 % on time. A reached 50 %."
 
 
 @pytest.mark.integration
@@ -285,7 +324,9 @@ def test_contenders_with_different_seeds_are_not_ranked_firmly():
 
 def test_a_sweep_of_the_faults_that_kill_replaces_is_said_first():
     rows = [run("star", 0.5, settings={"fault.0.for_s": n}, killed=("hub",)) for n in (1, 2)]
-    assert answer(rows)[0].startswith("--kill replaces the spec's faults, so fault.0.for_s was not tested")
+    assert answer(rows)[0].startswith(
+        "--kill replaces the spec's faults, so the fault duration was not tested"
+    )
 
 
 def because(share, name, reason, brief="", **changes):
@@ -297,7 +338,7 @@ UNSTORED = {"tier_kept": 0, "storage_availability": 0.0, "storage_reason": "no l
 CALLS = {"scheduled": 0, "expected": 0, "client_calls": 100, "client_throughput_per_s": 7.0}
 HEADLINES = {
     "Caching and gossip tie: 100 % on time, but caching had 80 % less traffic than gossip. "
-    "Star: 74 % (hub outage).": (
+    "Star reached 74 % (hub outage).": (
         ["caching", "gossip"],
         [
             because(0.74, "star", "the hub was down", "hub outage"),
@@ -305,11 +346,11 @@ HEADLINES = {
             run("gossip", 1.0),
         ],
     ),
-    "Gossip wins: 100 % on time, but with 5.0 times the traffic of star. Star: 75 %.": (
+    "Gossip wins: 100 % on time, but with 5.0 times the traffic of star. Star reached 75 %.": (
         ["gossip"],
         [run("star", 0.75, **CHEAP), run("gossip", 1.0)],
     ),
-    "Unconfirmed wins: 80 % on time, but it lost 20 % of the data. Star: 60 %.": (
+    "Unconfirmed wins: 80 % on time, but it lost 20 % of the data. Star reached 60 %.": (
         ["unconfirmed"],
         [run("star", 0.6, lost_on_the_way=0), run("unconfirmed", 0.8, lost_on_the_way=200)],
     ),
@@ -332,8 +373,7 @@ HEADLINES = {
         None,
         [run("star", 1.0, **UNSTORED), run("caching", 1.0, **UNSTORED, **CHEAP)],
     ),
-    "Nothing was stored: no leader was elected. 60 % to 100 % of the observations arrived on time. "
-    "On-time rate: caching 100 %, star 60 %.": (
+    "Nothing was stored: no leader was elected. 60 % to 100 % of the observations arrived on time.": (
         None,
         [run("star", 0.6, **UNSTORED), run("caching", 1.0, **UNSTORED)],
     ),
@@ -358,7 +398,7 @@ HEADLINES = {
         None,
         [because(0.6, "star", "cam1 was down"), because(0.0, "star", "the hub was down", seed=2)],
     ),
-    "A guarantee was violated in gossip: data was stored twice. Star wins: 90 % on time. Gossip: 100 %.": (
+    "A guarantee was violated in gossip: data was stored twice. Star wins: 90 % on time.": (
         ["star"],
         [run("star", 0.9), run("gossip", 1.0, verdict="broken", stored_twice=2)],
     ),
@@ -402,7 +442,7 @@ def test_headlines_have_about_twenty_words():
             for n, figures in enumerate(own)
         ]
         # A kind of data that fails, and a loser's rate, are named however long the headline is.
-        headline = re.sub(r"Only \d[^A-Z]*|\w+: \d+(\.\d+)? %( \(.*?\))?\.", "", answer(rows)[0])
+        headline = re.sub(r"Only \d[^A-Z]*|\w+ reached .*", "", answer(rows)[0])
         lengths.append(len(headline.replace(" %", "%").split()))
     assert max(lengths) <= 30
     assert sum(lengths) / len(lengths) <= 24
@@ -477,12 +517,12 @@ def test_the_headline_names_every_architecture(rates):
     assert all(name in headline.lower() for name in names)
 
 
-def test_the_headline_names_a_kind_that_fails_in_a_loser():
+def test_the_answer_names_a_kind_that_fails_in_a_loser():
     rows = [
         run(name, rate, scheduled_ratio_of_motion=1.0, scheduled_ratio_of_photograph=photographs)
         for name, rate, photographs in [("caching", 1.0, 1.0), ("gossip", 0.94, 0.056)]
     ]
-    assert "Only 5.6 % of the photograph data was on time in gossip." in answer(rows)[0]
+    assert "Only 5.6 % of the photograph data was on time in gossip." in answer(rows)
 
 
 @pytest.mark.parametrize(("after_repair", "causes"), [(0, "(outage)"), (60, "(outage and collisions)")])
@@ -493,7 +533,7 @@ def test_a_cause_stands_alone_only_if_it_explains_nearly_all_misses(after_repair
     ]
     facts = Facts(brief="outage", other_causes=other_causes(reasons))
     star = run("star", 0.33, reason="the hub was down")._replace(facts=facts)
-    assert f"Star: 33 % {causes}." in answer([star, run("caching", 1.0)])[0]
+    assert f"Star reached 33 % {causes}." in answer([star, run("caching", 1.0)])[0]
 
 
 def test_the_headline_says_that_radio_links_stayed_private():
@@ -514,7 +554,7 @@ def test_distant_shares_of_fresh_answers_are_no_tie():
         for name, share in (("a", 0.75), ("b", 0.64), ("c", 0.54))
     ]
     assert answer(rows)[0].startswith("No clear winner: a and b are within noise in fresh answers")
-    assert "a 75 %, b 64 %, c 54 %" in answer(rows)[0]
+    assert "a 75 %, b 64 %, c 54 %" in answer(rows)[1]
 
 
 def test_several_leaders_are_quoted_with_their_range():

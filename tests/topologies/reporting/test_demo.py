@@ -8,7 +8,7 @@ import birdhouse
 from topologies.reporting.answer.sentences import answer
 from topologies.reporting.shown_runs import shown_runs
 
-HEADLINE = "Caching wins: * Star: * (hub outage*"
+HEADLINE = "Caching wins: * [Ss]tar * (hub outage*"
 
 
 @pytest.mark.slow

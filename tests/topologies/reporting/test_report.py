@@ -68,7 +68,7 @@ def test_only_kill_separates_runs_by_their_failures(tmp_path: Path) -> None:
     )
     harmed = write_run(tmp_path / "1", [broke(15.0, Crash("hub")), made(20.0, "cam1:0")], manifest(kills=1))
     text = page([calm, harmed], tmp_path / "report.html")
-    assert "With 1 machine down, star delivered 0" in text
+    assert "With hub down, star delivered 0" in text
     assert "<b>Survivability</b>" in text.partition("</header>")[0]
     assert headline_row(text) == ("survivors on time, 1 down", ["0 %"])
     assert "The other tables and charts show the 1 with k = 0" in text

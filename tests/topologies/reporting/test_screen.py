@@ -11,10 +11,10 @@ from typer.testing import CliRunner
 import topologies
 from birdhouse.cli.app import app
 from tests.topologies.made_up_runs import arrived, made, manifest, stored, write_run
+from tests.topologies.reporting.headlines import answer
 from tests.topologies.reporting.terminal import row
 from topologies.formats import percent
 from topologies.manifest import EmulationValidity
-from topologies.reporting.answer.sentences import answer
 from topologies.reporting.shown_runs import shown_runs
 from topologies.reporting.terminal.screen import screen
 from underlay.wording import size

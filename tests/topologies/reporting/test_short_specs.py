@@ -2,9 +2,9 @@
 
 import pytest
 
+from tests.topologies.reporting.headlines import answer
 from tests.topologies.simulating import simulate
 from topologies.reporting.answer.contenders import RunRow
-from topologies.reporting.answer.sentences import answer
 from topologies.reporting.shown_runs import lost_sources, shown_runs
 
 pytestmark = pytest.mark.experiment

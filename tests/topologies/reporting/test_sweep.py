@@ -6,9 +6,9 @@ from math import nan
 import pytest
 
 import topologies
+from tests.topologies.reporting.headlines import answer
 from tests.topologies.reporting.rows import repeated, run
 from topologies.reporting.answer.contenders import contenders_of
-from topologies.reporting.answer.sentences import answer
 from topologies.reporting.key_figures import entries
 from topologies.reporting.sweep import Sweep, chosen_figure
 from underlay.errors import InputError
@@ -33,25 +33,29 @@ def drawn(rows, figure=None):
     [
         (
             swept([3, 1, 2], a=[0.2, 1, 1], b=[0.9, 1, 1], c=[0.6, 1, 1]),
-            "All tie up to x = 2; b wins at 3. A falls to 20 % on time at 3.",
+            "As the x goes from 1 to 3, the on-time rate falls from 100 % to 20 % in a, falls from 100 % to "
+            "90 % in b and falls from 100 % to 60 % in c. With x 3, b wins.",
         ),
         (
             swept([1, 2], a=[1, 0.6], b=[1, 0.6], c=[1, 1]),
-            "All tie at x = 1; c wins at 2. A and b fall to 60 % on time at 2.",
+            "falls from 100 % to 60 % in a and b and stays at 100 % in c. With x 2, c wins.",
         ),
-        (swept(range(5), a=[1, 1, 0.6, 1, 1], b=[0.8] * 5), "A wins at x = 0, 1, 3 and 4; b wins at 2."),
-        (swept(range(5), a=[1] * 5, b=[0.8] * 5), "A wins at every tried x."),
-        (swept(range(3), a=[1, 0.6, 0.6], b=[0.8] * 3), "A wins at x = 0; b wins from 1."),
-        (swept([2, 1], a=[0.6, 1]), "On-time rate falls from 100 % at x = 1 to 60 % at 2."),
-        (swept(["wifi", "lora"], a=[1, 0.3], b=[0.8, 0.1]), "A wins at x = wifi; none does well at lora."),
+        (swept(range(5), a=[1, 1, 0.6, 1, 1], b=[0.8] * 5), "to 100 % (60 % at 2) in a"),
+        (swept(range(5), a=[1] * 5, b=[0.8] * 5), "A wins at every tried setting."),
+        (swept(range(3), a=[1, 0.6, 0.6], b=[0.8] * 3), "With x 2, b wins, but elsewhere a can win."),
+        (swept([2, 1], a=[0.6, 1]), "from 1 to 2, the on-time rate falls from 100 % to 60 %."),
+        (
+            swept(["wifi", "lora"], a=[1, 0.3], b=[0.8, 0.1]),
+            "is 10 % to 80 % in b. With lora, none does well",
+        ),
         ([run(name, 1, settings={"architectures": name}) for name in "ab"], "tie: 100 % on time"),
-        (swept([1, 2], a=[1, None], b=[0.8, None]), "At x = 1, a wins"),
-        (swept([1, 2], a=[1, None], b=[0.8, 0.8]), "A wins at x = 1; valid runs are missing at 2."),
-        (swept([1, 2], a=[1, 1], b=[0.8, 0.8])[:-1], "A wins at x = 1; valid runs are missing at 2."),
+        (swept([1, 2], a=[1, None], b=[0.8, None]), "With x 1, a wins"),
+        (swept([1, 2], a=[1, None], b=[0.8, 0.8]), "With x 2, valid runs are missing"),
+        (swept([1, 2], a=[1, 1], b=[0.8, 0.8])[:-1], "With x 1, a wins."),
     ],
 )
-def test_the_headline_claims_only_what_was_tried(rows, expected):
-    assert expected in answer(rows)[0]
+def test_the_answer_claims_only_what_was_tried(rows, expected):
+    assert expected in " ".join(answer(rows))
 
 
 def test_a_curve_has_the_means_and_a_gap_at_invalid_runs():
@@ -84,10 +88,25 @@ def test_three_keys_give_a_map_for_each_value_of_the_third():
         ]
         for title, canvas in drawn(rows).items()
     }
-    assert wins == {"Winner, z = 0": [], "Winner, z = 1": [(1, 0)]}
-    assert answer(rows)[0].startswith(
-        "A wins on traffic at x = 1, at y = 0, at z = 1; a and b tie elsewhere."
-    )
+    assert wins == {"Winner, z 0": [], "Winner, z 1": [(1, 0)]}
+    assert "x, y and z, the traffic is 100 B to 1" in answer(rows)[0]
+
+
+@pytest.mark.parametrize(
+    ("values", "scale"),
+    [
+        ([20, 100, 1000], "log"),
+        ([1, 2, 4, 8, 16], "log"),
+        ([0, 1, 10, 100], "symlog"),
+        ([1, 50, 100], "linear"),
+        ([3, 5, 9], "linear"),
+    ],
+)
+def test_an_axis_has_words_a_unit_and_the_scale_of_its_values(values, scale):
+    rows = [run("a", 1, settings={"random_fault.0.mtbf_s": value}) for value in values]
+    axes = drawn(rows)["On-time rate"].axes
+    assert axes.get_xscale() == scale
+    assert axes.get_xlabel() == ("MTBF (s)" if scale == "linear" else "MTBF (s), log scale")
 
 
 def test_the_load_on_a_source_is_charted_by_default():
@@ -141,7 +160,7 @@ def grid(share):
 
 
 def test_a_tie_names_a_large_cost_at_one_point():
-    assert "but a has up to 5.0 times the traffic of b" in answer(grid(1))[0]
+    assert "the traffic is 100 B to 500 B in a and is 100 B in b" in answer(grid(1))[0]
 
 
 def test_the_panels_of_a_figure_share_their_scale():

@@ -174,7 +174,8 @@ def test_an_undecided_comparison_does_not_hold(capsys):
     advice = "Use --seeds 10 to try every set of victims."
     headline, *details = answer(runs)
     assert "is undecided" in headline
-    assert details == [advice, "Worst case so far: star delivered 0 % with n0 down."]
+    assert headline.startswith("The failure of n0 hurts most in star (0 %")
+    assert details[-1] == advice
     trial = Trial("fade length", "fades of 2 s", "assumed", {}, "", outcome(runs), effect(runs, runs))
     assert trial.effect == "unclear"
     print_robustness(Robustness(None, 3, (Check({}, outcome(runs), (trial,)),)))

@@ -79,6 +79,8 @@ class Clients(msgspec.Struct, frozen=True, kw_only=True):
     bottlenecks: tuple[str, ...] = ()
     reason: str = ""
     """A clause that names the main cause of the stalls. Empty without any."""
+    unavailable_s: float = 0.0
+    """The time in which the calls to at least one group stalled."""
 
 
 class StoreUse:
@@ -162,6 +164,7 @@ class StoreUse:
             first_trouble_s=self._first_trouble_s(calls),
             bottlenecks=bottlenecks,
             reason=main_clause(self.stalled_s(self._active)),
+            unavailable_s=round(length(self.stalled), 6),
         )
 
     @cached_property

@@ -16,6 +16,7 @@ from typing import Any, NamedTuple
 
 from topologies import figures
 from topologies.formats import count, percent
+from topologies.reporting.swept_keys import settings_words
 from topologies.statistics.estimates import Estimate, mean_of
 from underlay.radio.path_loss import GroundModel
 from underlay.wording import size
@@ -66,6 +67,14 @@ class Facts(NamedTuple):
     """See `grouping.is_too_short_for_traffic`."""
     mqtt_over_lorawan: bool = False
     """Whether this is `star` on LoRaWAN, which a reader could take for LoRaWAN's own star."""
+    store_was_hit: bool = False
+    """Whether a fault hit a host, a disk or a link of a replicated store."""
+    network_was_hit: bool = False
+    """Whether there was an outage anywhere else."""
+    clients_stalled_s: float = 0.0
+    devices_hit: tuple[str, ...] = ()
+    possible_victims: tuple[str, ...] = ()
+    """All devices, or under `--kill` those that it may crash."""
 
 
 class RunRow(NamedTuple):
@@ -350,6 +359,20 @@ def naming(runs: Sequence[RunRow]) -> Callable[[RunRow], str]:
     if len(architectures) > 1:
         return lambda run: f"{run.name}/{label(run, keys)}"
     return lambda run: label(run, keys)
+
+
+def naming_in_words(runs: Sequence[RunRow], without: Sequence[str] = ()) -> Callable[[RunRow], str]:
+    """Like `naming`, for sentences: `star with MTBF 20 s`. It ignores the keys in `without`."""
+    keys = [key for key in swept_keys(runs) if key not in (*without, "architectures")]
+    several_architectures = len({run.name for run in runs}) > 1
+
+    def name(run: RunRow) -> str:
+        settings = settings_words({key: run.settings.get(key) for key in keys})
+        if settings and several_architectures:
+            return f"{run.name} with {settings}"
+        return settings or run.name
+
+    return name
 
 
 def swept_keys(runs: Sequence[RunRow]) -> list[str]:

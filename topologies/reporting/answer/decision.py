@@ -81,20 +81,29 @@ class Headline(NamedTuple):
         """How many machines `--kill` crashed. The number is the same in all ranked runs."""
         return self.field[0].runs[0].k
 
+    @property
+    def lasting_rate(self) -> Criterion:
+        """The ongoing rate if a late fault dilutes `rate`, and otherwise `rate`."""
+        return by.ONGOING if by.is_diluted(self.field, self.rate) else self.rate
+
 
 def winner(rows: Sequence[RunRow]) -> Winner | None:
     """None if all contenders failed, or nothing valid was measured."""
     return decide(rows).winner
 
 
-def decide(rows: Sequence[RunRow]) -> Headline:
-    """Judge the valid runs. Under `--kill`, only those with the most victims are ranked."""
+def decide(rows: Sequence[RunRow], *, in_words: bool = False) -> Headline:
+    """Judge the valid runs. Under `--kill`, only those with the most victims are ranked.
+
+    `in_words` names the contenders for sentences, and not for the columns of a table.
+    """
+    naming = by.naming_in_words if in_words else by.naming
     valid = sorted((run for run in rows if not run.invalid), key=lambda run: run.name)
     victim_count = max((run.k for run in valid), default=0)
     runs = [run for run in valid if run.k == victim_count]
-    field = by.contenders_of(runs)
+    field = by.grouped(runs, naming(runs))
     rate = clients.SUCCESS if clients.only_clients(runs) else by.delivery_figure(runs)
-    harmed = _by_worst_harm(by.contenders_of(valid), victim_count, rate)
+    harmed = _by_worst_harm(by.grouped(valid, naming(valid)), victim_count, rate)
     best = _best(field, rate, harmed)
     gap = None
     if best is None:

@@ -7,12 +7,30 @@ list of those that compete.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Hashable, Mapping, Sequence
 from statistics import mode
+from typing import TypeVar
 
 from topologies.reporting.answer import clients
-from topologies.reporting.answer.contenders import Contender, Criterion, ranked
+from topologies.reporting.answer.contenders import (
+    MADE,
+    ONGOING,
+    SCHEDULED,
+    SURVIVORS,
+    Contender,
+    Criterion,
+    ranked,
+)
 from underlay.wording import abridged_list
+
+_Finding = TypeVar("_Finding", bound=Hashable)
+_RATE_UNITS = {
+    SCHEDULED: "on time",
+    MADE: "on time",
+    SURVIVORS: "on time among survivors",
+    ONGOING: "on time after faults began",
+    clients.SUCCESS: "of calls answered",
+}
 
 
 def listed(words: Sequence[str], most: int = 4) -> str:
@@ -31,6 +49,24 @@ def listed(words: Sequence[str], most: int = 4) -> str:
 def in_some(names: Sequence[str], everybody: Sequence[Contender]) -> str:
     """A phrase such as ` in star and gossip`. Empty if it would name every contender."""
     return f" in {listed(names, 3)}" if len(names) < len(everybody) else ""
+
+
+def merged(findings: Mapping[str, _Finding], everybody: Sequence[Contender]) -> list[tuple[_Finding, str]]:
+    """Each distinct finding, with the phrase of `in_some` for the contenders that have it."""
+    names: dict[_Finding, list[str]] = {}
+    for name, finding in findings.items():
+        names.setdefault(finding, []).append(name)
+    return [(finding, in_some(its_names, everybody)) for finding, its_names in names.items()]
+
+
+def rate_unit(rate: Criterion) -> str:
+    """The words that follow a percentage."""
+    return _RATE_UNITS[rate]
+
+
+def amount_of(amount: str, figure: Criterion) -> str:
+    """Say what an amount measures: `80 % on time`, or `storage downtime 3 s`."""
+    return f"{amount} {rate_unit(figure)}" if figure in _RATE_UNITS else f"{figure.noun} {amount}"
 
 
 def span(values: Sequence[float], figure: Criterion) -> str:

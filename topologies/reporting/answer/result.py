@@ -1,6 +1,6 @@
 """Words the result of an answer: who won, by how much, and at what cost.
 
-There may be one winner, a tie, or a winner for each swept setting. If nobody won, the clause says how all
+There may be one winner, a tie, or the trend of a sweep. If nobody won, the clause says how all
 contenders did. `sentences` explains the terms.
 """
 
@@ -16,7 +16,6 @@ from topologies.reporting.answer import contenders as by
 from topologies.reporting.answer.contenders import Contender, Criterion, Rank, RunRow, ranked, runs_of
 from topologies.reporting.answer.contest import (
     Winner,
-    best_at,
     cheapest,
     is_single_run,
     is_tie,
@@ -29,15 +28,17 @@ from topologies.reporting.answer.decision import (
     Harm,
     Headline,
 )
+from topologies.reporting.answer.failures import swept_victims, worst_failure
 from topologies.reporting.answer.main_reasons import typical_run
 from topologies.reporting.answer.phrases import (
     listed,
     means,
     noun_of,
+    rate_unit,
     span,
 )
-from topologies.reporting.answer.sweep import points_of, values_of, winners_clause
-from topologies.reporting.swept_values import are_numbers, value_text
+from topologies.reporting.answer.sweep import trend_clause, trend_figure, trend_keys, winners_clause
+from topologies.reporting.swept_keys import settings_words
 
 
 def result_clauses(headline: Headline) -> Iterator[str]:
@@ -45,8 +46,8 @@ def result_clauses(headline: Headline) -> Iterator[str]:
     first, *others = _clauses(headline)
     runs = runs_of(headline.field)
     varying = by.swept_keys(runs)
-    fixed = [f"{key} = {value_text(value)}" for key, value in runs[0].settings.items() if key not in varying]
-    yield f"at {listed(fixed)}, {first}" if fixed else first
+    fixed = {key: value for key, value in runs[0].settings.items() if key not in varying}
+    yield f"with {settings_words(fixed)}, {first}" if fixed else first
     yield from others
 
 
@@ -54,18 +55,15 @@ def _clauses(headline: Headline) -> Iterator[str]:
     """Name the winner. If there is none, or all did equally badly, say how everybody did."""
     won = headline.winner
     rates = [rank.mean for rank in headline.ranks]
-    trend = _trend(won, headline) if won else ""
-    if won is None or len(rates) == 1:
+    if trend_keys(headline):
+        yield from _sweep(headline)
+    elif won is None or len(rates) == 1:
         clauses = [rate_of_all(headline)]
         if headline.gap:
             clauses.append(_contrast(headline.gap, headline))
         if rates[-1] >= GOOD_RATE:  # good rates matter less than the gap
             clauses.reverse()
         yield from clauses
-    elif points_of(headline):
-        yield from _sweep(headline)
-    elif trend:
-        yield trend
     elif rates[0] < GOOD_RATE and not headline.rate.differs(rates):
         yield rate_of_all(headline)
         lead = won if won.beaten else cheapest(won, headline.rate)
@@ -73,11 +71,14 @@ def _clauses(headline: Headline) -> Iterator[str]:
             yield advantage(lead, headline.rate)
     else:
         yield _winner(won, headline)
-        yield from _losers(won, headline)
+        losers = list(_losers(won, headline))
+        if losers:
+            (name, rate), *others = losers
+            yield listed([f"{name} reached {rate}", *map(" ".join, others)], len(losers))
 
 
-def _losers(won: Winner, headline: Headline) -> Iterator[str]:
-    """The rate and its cause for each architecture that did not win, or for the worst setting of a sweep."""
+def _losers(won: Winner, headline: Headline) -> Iterator[tuple[str, str]]:
+    """Each architecture that did not win, or the worst setting of a sweep, with its rate and the cause."""
     leaders = [rank.contender for rank in won.leaders]
     best_rate = ranked(leaders, headline.rate)[0].mean
     others = [rank for rank in headline.ranks if rank.contender not in leaders]
@@ -95,7 +96,7 @@ def _losers(won: Winner, headline: Headline) -> Iterator[str]:
         cause = _cause_in_parentheses([rank.contender], headline)
         if cause == _cause_in_parentheses(leaders, headline):
             cause = ""  # the winner's clause has it
-        yield f"{rank.name}: {percent(rank.mean)}{cause}"
+        yield rank.name, percent(rank.mean) + cause
 
 
 def rate_of_all(headline: Headline) -> str:
@@ -122,6 +123,8 @@ def rate_of_all(headline: Headline) -> str:
     typical = typical_run(runs)
     if headline.ranks[-1].mean == 1 or not typical:
         return text
+    if len({frozenset(run.killed or ()) for run in runs}) > 1:
+        return text  # each victim is another cause, and `failures` ranks them
     causes = {run.row.get("reason_group") or run.row.get("reason") for run in runs} - {"", None}
     if typical.facts.other_causes:
         return f"{text} ({_causes(typical, headline)})"
@@ -221,84 +224,24 @@ def _contrast(gap: Winner, headline: Headline) -> str:
     return f"{noun_of(gap.criterion, headline.rate)}: {', '.join(values)}"
 
 
-def _trend(won: Winner, headline: Headline) -> str:
-    """The extremes of the deciding figure, if one architecture is swept over one number. Otherwise empty."""
-    runs = runs_of(headline.field)
-    keys = by.swept_keys(runs)
-    if headline.by_setting or len(keys) != 1 or not are_numbers(values_of(runs, keys[0])):
-        return ""
-    key, rate = keys[0], headline.rate
-    leads = [
-        lead for lead in (best_at(headline.field, rate), won, cheapest(won, rate)) if lead and lead.beaten
-    ]
-    if not leads:
-        return ""
-    figure = leads[0].criterion
-    ranks = ranked(headline.field, figure)
-    extremes = [(rank.contender.runs[0].settings[key], rank.mean) for rank in (ranks[0], ranks[-1])]
-    (start, first), (end, last) = sorted(extremes)
-    text = (
-        f"{noun_of(figure, rate)} {'rises' if last > first else 'falls'} from {figure.format(first)} "
-        f"at {key} = {value_text(start)} to {figure.format(last)} at {value_text(end)}"
-    )
-    if figure is not rate:
-        text += f", with {means(headline.field, rate)} {rate_unit(rate)}"
-    return text + _cause_in_parentheses([headline.ranks[-1].contender], headline)
-
-
 def _sweep(headline: Headline) -> Iterator[str]:
-    """Who wins at each setting, and then the cost or the low rate that the winners alone would hide."""
-    text = winners_clause(headline)
-    cost_lead = _constant_cost_lead(headline)
-    rate = headline.rate
-    worst = headline.ranks[-1]
-    if not rate.differs([headline.ranks[0].mean, worst.mean]):
-        yield text + (cost_lead or _largest_traffic_gap(headline))
-        cause = _cause_in_parentheses(headline.field, headline)
-        yield f"all have {means(headline.field, rate)} {rate_unit(rate)}{cause}"
+    """The trend or the worst failure, who wins where it is hardest, and the lowest rate with its cause."""
+    figure = trend_figure(headline)
+    failure = worst_failure(headline) if swept_victims(runs_of(headline.field)) else ""
+    yield failure or trend_clause(headline, figure)
+    winners = winners_clause(headline, hardest=ranked(headline.field, figure)[-1].contender.runs[0])
+    if winners:
+        yield winners
+    if failure:
         return
-    yield text + cost_lead
-    run = worst.contender.runs[0]
-    keys = by.swept_keys(runs_of(headline.field))
-    setting = by.label(run, keys) if len(keys) > 1 else value_text(run.settings[keys[0]])
+    rate = headline.lasting_rate
+    ranks = ranked(headline.field, rate)
+    worst = ranks[-1]
     cause = _cause_in_parentheses([worst.contender], headline)
-    as_low = [
-        rank.contender
-        for rank in headline.ranks
-        if rank.contender.runs[0].settings == run.settings and not rate.differs([rank.mean, worst.mean])
-    ]
-    names = listed([contender.runs[0].name for contender in as_low], 3)
-    verb = "falls" if len(as_low) == 1 else "fall"
-    yield f"{names} {verb} to {means(as_low, rate)} {rate_unit(rate)} at {setting}{cause}"
-
-
-def _largest_traffic_gap(headline: Headline) -> str:
-    """A clause on the largest clear difference in traffic between tied leaders. Empty if there is none."""
-    gaps = []
-    for won in filter(None, headline.by_setting.values()):
-        leaders = [rank.contender for rank in won.leaders]
-        traffic = best_at(leaders, by.BYTES)
-        if traffic.beaten and traffic.leaders[0].mean and by.can_rank_traffic(leaders):
-            most, least = traffic.beaten[-1], traffic.leaders[0]
-            gaps.append((most.mean / least.mean, most.name, least.name))
-    if not gaps:
-        return ""
-    factor, costly, cheap = max(gaps)
-    return f", but {costly} has up to {factor:.1f} times the traffic of {cheap}"
-
-
-def _constant_cost_lead(headline: Headline) -> str:
-    """A clause on a cost in which the same contenders lead at every setting. Empty if there is none."""
-    architectures = len({run.name for run in runs_of(headline.field)})
-    leads: list[str] = []
-    for won in headline.by_setting.values():
-        cost = cheapest(won, headline.rate) if won else None
-        if cost is None or len(cost.leaders) + len(cost.beaten) < architectures:
-            return ""
-        names = sorted(rank.name for rank in cost.leaders)
-        verb = "leads" if len(names) == 1 else "lead"
-        leads.append(f"{listed(names)} {verb} in {cost.criterion.noun} at each")
-    return f", but {leads[0]}" if len(set(leads)) == 1 else ""
+    if rate.differs([ranks[0].mean, worst.mean]):
+        yield f"the worst case is {worst.name}: {percent(worst.mean)} {rate_unit(rate)}{cause}"
+    elif cause or figure is not rate:
+        yield f"all have {means(headline.field, rate)} {rate_unit(rate)}{cause}"
 
 
 def _cause_in_parentheses(field: Sequence[Contender], headline: Headline) -> str:
@@ -343,12 +286,3 @@ def _is_sweep(headline: Headline) -> bool:
 def _names(ranks: Sequence[Rank], headline: Headline) -> str:
     """List all architectures, but only a few settings of a sweep."""
     return listed([rank.name for rank in ranks], 3 if _is_sweep(headline) else len(ranks))
-
-
-def rate_unit(rate: Criterion) -> str:
-    """The words that follow a percentage."""
-    if rate == clients.SUCCESS:
-        return "of calls answered"
-    if rate == by.SURVIVORS:
-        return "on time among survivors"
-    return "on time"

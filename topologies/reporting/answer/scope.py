@@ -6,6 +6,7 @@ machines that `--kill` crashes.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 
 from topologies.checks.site_wording import ground_sentences
@@ -20,18 +21,19 @@ from topologies.reporting.answer.contenders import (
 )
 from topologies.reporting.answer.main_reasons import VARYING
 from topologies.reporting.answer.phrases import listed
+from topologies.reporting.swept_keys import key_words
 
 
 def objections(runs: Sequence[RunRow]) -> Iterator[str]:
     """Why these runs have no fair winner."""
     keys = swept_keys(runs)
-    fault_keys = [key for key in keys if key.startswith(("fault", "random_fault"))]
+    fault_keys = [key_words(key) for key in keys if key.startswith(("fault", "random_fault"))]
     if runs[0].killed and fault_keys:
-        yield f"--kill replaces the spec's faults, so {listed(fault_keys)} was not tested"
+        yield f"--kill replaces the spec's faults, so the {listed(fault_keys)} was not tested"
     window_keys = _window_keys(runs)
     if window_keys:
-        names = listed(window_keys)
-        yield f"the settings of {names} cannot be ranked, because their measurement windows differ"
+        names = listed([key_words(key) for key in window_keys])
+        yield f"the settings of the {names} cannot be ranked, because their measurement windows differ"
     seeds = [{run.seed for run in contender.runs} for contender in contenders_of(runs)]
     shared = len(set.intersection(*seeds))
     total = len(set.union(*seeds))
@@ -46,7 +48,14 @@ def not_covered(runs: Sequence[RunRow]) -> Iterator[str]:
     if omissions:
         which = f" in {len(omissions)} of {len(runs)} runs" if len(omissions) < len(runs) else ""
         varying = f" {VARYING}" if len(set(omissions)) > 1 else ""
-        yield f"not measured{which}: {max(omissions, key=len)}{varying}"
+        if all(re.fullmatch(r"(random_fault\[\d+\](, )?)+", omission) for omission in omissions):
+            yield f"a random fault never occurred during the measurement{which}"
+        else:
+            yield f"not measured{which}: {max(omissions, key=len)}{varying}"
+
+
+def assumptions(runs: Sequence[RunRow]) -> Iterator[str]:
+    """Clauses on what a reader would otherwise take the result for."""
     if any(run.facts.private_links for run in runs):
         yield "this assumes that some radios do not share the air"
     if any(run.facts.mqtt_over_lorawan for run in runs):

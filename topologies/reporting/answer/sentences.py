@@ -1,7 +1,7 @@
 """Puts a `Headline` into words, the worst news first. The terminal, reports and campaigns share them.
 
-The clauses come from `harms`, `scope`, `result` and `weak_spots`. This module orders them, fits the first
-ones into a short headline, and adds details such as confidence intervals.
+The clauses come from `store`, `harms`, `scope`, `failures`, `result` and `weak_spots`. This module orders
+them. The first two are the headline. Clauses that name a key of the spec are details, which follow it.
 
 A contender is an architecture, a combination of swept settings, or both (see `contenders`). The field is the
 list of those that compete, and the leaders are the best one and those too close to tell from it (see
@@ -13,7 +13,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from topologies.formats import percent
 from topologies.reporting.answer import clients, scope
 from topologies.reporting.answer import contenders as by
 from topologies.reporting.answer.contenders import Criterion, RunRow, ranked, runs_of
@@ -23,8 +22,14 @@ from topologies.reporting.answer.contest import (
     seeds_for_all_victims,
 )
 from topologies.reporting.answer.decision import (
+    Harm,
     Headline,
     decide,
+)
+from topologies.reporting.answer.failures import (
+    failure_details,
+    untried_devices,
+    worst_failure,
 )
 from topologies.reporting.answer.harms import harms_and_exclusions
 from topologies.reporting.answer.main_reasons import main_limit, typical_run
@@ -35,6 +40,8 @@ from topologies.reporting.answer.phrases import (
     sentence,
 )
 from topologies.reporting.answer.result import rate_of_all, result_clauses
+from topologies.reporting.answer.store import store_clauses
+from topologies.reporting.answer.sweep import trend_keys
 from topologies.reporting.answer.ties import paired
 from topologies.reporting.answer.viewers import viewer_clauses
 from topologies.reporting.answer.weak_spots import (
@@ -44,27 +51,33 @@ from topologies.reporting.answer.weak_spots import (
     ongoing_rate,
     weak_spots,
 )
+from topologies.reporting.swept_keys import is_condition
 from topologies.statistics.differences import in_words, points
 from underlay.wording import counted
 
-WORDS_MAX = 28
-"""Weak spots that would make the headline longer follow it as details."""
+HEADLINE_SENTENCES = 2
 
 
 def answer(rows: Sequence[RunRow]) -> list[str]:
     """Return the headline, and then sentences that qualify it."""
-    headline = decide(rows)
+    headline = decide(rows, in_words=True)
     if not headline.field:
         return [_only_invalid(rows)]
     runs = runs_of(headline.field)
-    opening = " ".join(map(sentence, [*_news(headline, rows), *scope.not_covered(runs)]))
-    rest: list[str] = []
+    news = _news(headline, rows)
+    # The store comes first if nothing else failed. Only a violated guarantee is worse news.
+    position = 1 if Harm.BROKEN in headline.harmed else 0
+    if any(run.facts.network_was_hit for run in runs):
+        position = HEADLINE_SENTENCES
+    news[position:position] = store_clauses(runs)
+    news += scope.assumptions(runs)
+    details = [*failure_details(headline), *scope.not_covered(runs)]
     if headline.ranks:
-        rest += map(sentence, [*scope.ended_early(runs), *weak_spots(headline, rows)])
-    while rest and _word_count(f"{opening} {rest[0]}") <= WORDS_MAX:
-        opening += f" {rest.pop(0)}"
-    details = [*_details(headline), *scope.limits(runs, headline.rate)]
-    return [opening, *rest, *map(sentence, details)]
+        news += weak_spots(headline, rows)
+        details += scope.ended_early(runs)
+    details += [*_details(headline), *scope.limits(runs, headline.rate)]
+    opening = " ".join(map(sentence, news[:HEADLINE_SENTENCES]))
+    return [opening, *map(sentence, [*news[HEADLINE_SENTENCES:], *details])]
 
 
 def _only_invalid(rows: Sequence[RunRow]) -> str:
@@ -73,7 +86,8 @@ def _only_invalid(rows: Sequence[RunRow]) -> str:
     most_victims = max((run.k for run in rows), default=0)
     runs = [run for run in rows if run.k == most_victims]
     rate = clients.SUCCESS if clients.only_clients(runs) else by.delivery_figure(runs)
-    means = [(contender.name, contender.mean(rate)) for contender in by.contenders_of(runs)]
+    contenders = by.grouped(runs, by.naming_in_words(runs))
+    means = [(contender.name, contender.mean(rate)) for contender in contenders]
     rates = [f"{rate.format(mean)} for {name}" for name, mean in means if mean is not None]
     text += ", so the figures are unreliable."
     if rates:
@@ -81,12 +95,8 @@ def _only_invalid(rows: Sequence[RunRow]) -> str:
     return text
 
 
-def _word_count(text: str) -> int:
-    return len([word for word in text.split() if word != "%"])
-
-
 def _news(headline: Headline, rows: Sequence[RunRow]) -> list[str]:
-    """The clauses that every headline has, in order of importance: harms, objections and the result."""
+    """The main clauses, in order of importance: harms, objections and the result."""
     victims = headline.victim_count
     news = harms_and_exclusions(headline, rows)
     if not headline.ranks:
@@ -94,18 +104,28 @@ def _news(headline: Headline, rows: Sequence[RunRow]) -> list[str]:
     objections = list(scope.objections([run for run in rows if run.k == victims]))
     result = [rate_of_all(headline)] if objections else list(result_clauses(headline))
     if victims:
-        result[0] = f"with {counted(victims, 'machine')} down, {result[0]}"
-    failing = failing_kind(headline)
-    hidden = [clause for clause in (ongoing_rate(headline), failing) if clause]
+        result[0] = f"with {_victims(headline)} down, {result[0]}"
+    has_trend = bool(trend_keys(headline)) and not objections
+    ongoing = "" if has_trend else ongoing_rate(headline)  # a trend is already in terms of the ongoing rate
+    hidden = [clause for clause in (ongoing, failing_kind(headline)) if clause]
     if hidden:
         news += hidden
         result[0] = f"overall, {result[0]}"
+    failure = worst_failure(headline) if victims else ""
+    if failure:
+        result.insert(len(result) if has_trend else 0, failure)
     battery_news = empty_battery(headline)
     if battery_news:
         # An empty battery matters more than a win, and less than failed delivery.
-        position = 1 if hidden or headline.winner is None else 0
+        position = 1 if headline.winner is None and not hidden else 0
         result.insert(position, battery_news)
     return [*news, *objections, *result, *kinds_failing_in_some(headline), *viewer_clauses(headline.field)]
+
+
+def _victims(headline: Headline) -> str:
+    """The names of the victims if all runs have the same, and otherwise their number."""
+    sets = {tuple(sorted(run.killed or ())) for run in runs_of(headline.field)}
+    return listed(sets.pop()) if len(sets) == 1 else counted(headline.victim_count, "machine")
 
 
 def _nothing_measured(headline: Headline, victims: int) -> str:
@@ -135,30 +155,24 @@ def _difference(won: Winner, rate: Criterion) -> Iterator[str]:
         yield f"in {noun_of(criterion, rate)}, {text}"
 
 
-def _worst_victims(headline: Headline) -> Iterator[str]:
-    rates = [
-        (rate, contender.name, run)
-        for contender in headline.field
-        for run, rate in contender.having(headline.rate)
-    ]
-    rate, name, run = min(rates, key=lambda item: item[0])
-    yield f"worst case so far: {name} delivered {percent(rate)} with {listed(run.killed or ())} down"
-
-
 def _details(headline: Headline) -> Iterator[str]:
     """The clauses after the news: how certain the result is, and the bottleneck."""
     seeds = seeds_for_all_victims(headline.winner) if headline.winner else None
+    runs = runs_of(headline.field)
+    if headline.victim_count == 1 and untried_devices(runs):
+        seeds = max(len(run.facts.possible_victims) for run in runs)
+        if seeds <= len({run.seed for run in runs}):  # the victims were targeted, or runs were excluded
+            seeds = None
     if seeds:
         yield f"use --seeds {seeds} to try every set of victims"
-        yield from _worst_victims(headline)
-    elif headline.winner and not headline.by_setting:
+    elif headline.winner and not headline.by_setting and not any(map(is_condition, by.swept_keys(runs))):
         if headline.winner.criterion is not headline.rate:
             yield from _difference(headline.winner, headline.rate)
         yield from _difference(best_at(headline.field, headline.rate), headline.rate)
     several_have_traffic = len(ranked(headline.field, by.BYTES)) > 1
     if headline.winner and several_have_traffic and not by.can_rank_traffic(headline.field):
         yield "the run is too short to compare traffic, which includes the idle cool-down; raise duration_s"
-    limit = main_limit(runs_of(headline.field))
+    limit = main_limit(runs)
     if limit:
         limited = [contender for contender in headline.field if main_limit(contender.runs) == limit]
         typical_runs = (typical_run(runs_of(group)) for group in (limited, headline.field))

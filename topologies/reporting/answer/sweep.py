@@ -1,4 +1,4 @@
-"""Says who wins at each point of a sweep. The headline and the winner map share these outcomes.
+"""Words the trend of a sweep, and finds who wins at each point. The winner map shows those outcomes.
 
 A point is one value of each swept key. A range in a sentence covers only the tried values.
 """
@@ -6,17 +6,23 @@ A point is one value of each swept key. A range in a sentence covers only the tr
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from math import prod
 from typing import Any, Literal, NamedTuple
 
-from topologies.reporting.answer.contenders import RunRow, grouped, label, runs_of, swept_keys
-from topologies.reporting.answer.contest import Winner, is_tie
-from topologies.reporting.answer.decision import Headline
-from topologies.reporting.answer.phrases import listed
-from topologies.reporting.swept_values import are_numbers, value_text
-
-CLAUSES_MAX = 3
-"""With more outcomes than this, the headline does not say who shares the lead."""
+from topologies.reporting.answer import contenders as by
+from topologies.reporting.answer.contenders import (
+    Criterion,
+    RunRow,
+    grouped,
+    label,
+    ranked,
+    runs_of,
+    swept_keys,
+)
+from topologies.reporting.answer.contest import Winner, best_at, cheapest, is_tie
+from topologies.reporting.answer.decision import LARGE_GAP, Headline
+from topologies.reporting.answer.phrases import listed, means, merged, noun_of, span
+from topologies.reporting.swept_keys import is_condition, is_count, key_words, settings_words, value_words
+from topologies.reporting.swept_values import are_numbers
 
 
 class Outcome(NamedTuple):
@@ -68,31 +74,71 @@ def points_of(headline: Headline) -> list[Point]:
     return points
 
 
-def winners_clause(headline: Headline) -> str:
-    """A clause such as `all tie up to loss_ratio = 0.1; gossip wins from 0.3`."""
+def trend_keys(headline: Headline) -> list[str]:
+    """The swept keys whose values do not compete: numbers, faults and loads, or all if architectures do."""
+    if len(headline.ranks) < 2:
+        return []
     runs = runs_of(headline.field)
-    axes = {key: values_of(runs, key) for key in swept_keys(runs)}
-    architectures = len({run.name for run in runs})
+    keys = swept_keys(runs)
+    if points_of(headline):
+        return keys
+    return [key for key in keys if is_condition(key) or are_numbers(values_of(runs, key))]
+
+
+def trend_figure(headline: Headline) -> Criterion:
+    """The rate if it clearly differs, or else the figure that decides."""
+    rate = headline.lasting_rate
+    ranks = ranked(headline.field, rate)
+    if ranks[0].mean - ranks[-1].mean > LARGE_GAP:
+        return rate
+    leads = [best_at(headline.field, rate), headline.gap]
+    if headline.winner:
+        leads += [headline.winner, cheapest(headline.winner, headline.rate)]
+    return next((lead.criterion for lead in leads if lead and lead.beaten), rate)
+
+
+def trend_clause(headline: Headline, figure: Criterion) -> str:
+    """How each series moves along one numeric key. For other sweeps, or if runs are missing, its range."""
+    runs = runs_of(headline.field)
+    keys = trend_keys(headline)
+    key, values = keys[0], values_of(runs, keys[0])
+    series = grouped(runs, by.naming_in_words(runs, without=keys))
+    points = {name: grouped(its_runs, lambda run: label(run, keys)) for name, its_runs in series}
+    ranks = {name: ranked(own, figure) for name, own in points.items()}
+    if len(keys) == 1 and are_numbers(values) and all(len(own) == len(values) for own in ranks.values()):
+        subject = f"number of {key_words(key)}" if is_count(key) else key_words(key)
+        opening = (
+            f"as the {subject} goes from {value_words(key, values[0])} to {value_words(key, values[-1])}"
+        )
+        courses = {name: _course(own, key, figure) for name, own in ranks.items()}
+    else:
+        opening = f"over the tried values of {listed([key_words(key) for key in keys])}"
+        courses = {name: f"is {means(own, figure)}" for name, own in points.items() if ranks[name]}
+    noun = "on-time rate after faults began" if figure is by.ONGOING else noun_of(figure, headline.rate)
+    if figure is by.SURVIVORS:
+        noun += " among survivors"
+    if noun.endswith("answers") and figure.share:
+        noun = f"share of {noun}"
+    phrases = [course + where for course, where in merged(courses, series)]
+    return f"{opening}, the {noun} {listed(phrases, len(phrases))}"
+
+
+def winners_clause(headline: Headline, hardest: RunRow) -> str:
+    """Who wins everywhere, or else at the settings of `hardest`. Empty unless architectures compete."""
     points = points_of(headline)
-    points.sort(key=lambda point: [order.index(point.settings[key]) for key, order in axes.items()])
-    is_long = len({point.outcome for point in points}) > CLAUSES_MAX
-    regions: dict[str, list[Point]] = {}
-    for point in points:
-        words = point.outcome.words(architectures)
-        if is_long and len(point.outcome.leaders) > 1:
-            words = "no clear winner"
-        regions.setdefault(words, []).append(point)
-    places: dict[str, str] = {}
-    for words, region in regions.items():
-        place = _place(region, axes, with_keys=len(axes) > 1 or not places)
-        if place:
-            places[words] = place
-    scattered = [words for words in regions if words not in places]
-    if len(scattered) > 1 or (scattered and len(points) < prod(map(len, axes.values()))):
-        counts = [f"{words} in {len(region)}" for words, region in regions.items()]
-        return f"of {len(points)} combinations of {listed(list(axes))}, {'; '.join(counts)}"
-    places |= dict.fromkeys(scattered, "elsewhere")
-    return "; ".join(f"{words} {place}" for words, place in places.items())
+    if not points:
+        return ""
+    architectures = len({run.name for run in runs_of(headline.field)})
+    outcome = next(point.outcome for point in points if point.settings == hardest.settings)
+    if all(point.outcome == outcome for point in points):
+        return f"{outcome.words(architectures)} at every tried setting"
+    text = f"with {settings_words(hardest.settings)}, {outcome.words(architectures)}"
+    winners = {point.outcome.leaders[0] for point in points if point.outcome.state == "win"}
+    if outcome.state == "win":
+        winners -= set(outcome.leaders)
+    if winners:
+        text += f", but elsewhere {' or '.join(sorted(winners))} can win"
+    return text
 
 
 def values_of(runs: Sequence[RunRow], key: str) -> list[Any]:
@@ -113,28 +159,19 @@ def _outcome(won: Winner | None, headline: Headline) -> Outcome:
     return Outcome("undecided", leaders, tie_breaker)
 
 
-def _place(region: Sequence[Point], axes: Mapping[str, list[Any]], *, with_keys: bool) -> str | None:
-    """Where the points are. None unless they are all combinations of some values of each key."""
-    sides = {
-        key: [value for value in order if any(point.settings[key] == value for point in region)]
-        for key, order in axes.items()
-    }
-    if prod(map(len, sides.values())) != len(region):
-        return None
-    limits = [
-        _range(f"{key} = " if with_keys else "", values, axes[key])
-        for key, values in sides.items()
-        if values != axes[key]
-    ]
-    return ", ".join(limits) or f"at every tried {listed(list(axes))}"
-
-
-def _range(subject: str, values: list[Any], order: list[Any]) -> str:
-    """List the values, or give the limit if they are the lowest or the highest numbers in `order`."""
-    texts = [value_text(value) for value in values]
-    if len(values) > 1 and are_numbers(order):
-        if values == order[: len(values)]:
-            return f"up to {subject}{texts[-1]}"
-        if values == order[-len(values) :]:
-            return f"from {subject}{texts[0]}"
-    return f"at {subject}{listed(texts, len(texts))}"
+def _course(ranks: Sequence[by.Rank], key: str, figure: Criterion) -> str:
+    """A phrase such as `falls from 100 % to 60 %`. It names a peak or a dip between the ends."""
+    curve = dict(sorted((rank.contender.runs[0].settings[key], rank.mean) for rank in ranks))
+    heights = list(curve.values())
+    if not figure.differs(heights):
+        return f"stays at {span(heights, figure)}"
+    first, last = heights[0], heights[-1]
+    ends = f"from {figure.format(first)} to {figure.format(last)}"
+    turns = []
+    for extreme in (min, max):
+        value = extreme(curve, key=curve.__getitem__)
+        if figure.differs([curve[value], extreme(first, last)]):
+            turns.append(f"{figure.format(curve[value])} at {value_words(key, value)}")
+    if turns or first == last:
+        return f"goes {ends} ({', '.join(turns) or span(heights, figure)})"
+    return f"{'rises' if last > first else 'falls'} {ends}"

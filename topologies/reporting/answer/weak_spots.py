@@ -146,7 +146,7 @@ def _weak_kind(best: Contender, floor: float, headline: Headline) -> Iterator[st
 def _worse_with_fewer_victims(
     best: Contender, floor: float, headline: Headline, rows: Sequence[RunRow]
 ) -> Iterator[str]:
-    name_of = by.naming(runs_of(headline.field))
+    name_of = by.naming_in_words(runs_of(headline.field))
     valid_runs = [run for run in rows if not run.invalid and name_of(run) == best.name]
     fewer = [run for run in valid_runs if 0 < run.k < best.runs[0].k]
     ranks = ranked(by.grouped(fewer, lambda run: str(run.k)), headline.rate)

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from math import ceil, isfinite, isinf, nan
+from itertools import pairwise
+from math import ceil, isfinite, isinf, log, nan
 from pathlib import Path
 from textwrap import fill
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -12,6 +13,7 @@ from topologies.figures import RATIO, Unit
 from topologies.reporting.charts.canvas import LETTER_PX, SMALL_PX, TEXT_PX, Canvas, label_margin_px
 from topologies.reporting.charts.images import image_bytes
 from topologies.reporting.charts.palette import GRID, INK, MUTED, PAPER, ImagePalette, Palette
+from topologies.reporting.swept_keys import axis_title
 from topologies.reporting.swept_values import are_numbers, value_text
 from topologies.statistics.estimates import Estimate
 
@@ -29,7 +31,7 @@ _CELL_WIDTH_PX = 104
 _CELL_HEIGHT_PX = 84
 _CELL_LETTERS = 15
 _LOG_FACTOR = 100
-"""An axis is logarithmic if its values are positive and span this factor."""
+"""The y-axis is logarithmic if its values are positive and span this factor."""
 
 
 class Axis(NamedTuple):
@@ -161,8 +163,8 @@ def cell_grid(x: Axis, y: Axis, column_px: float, row_px: float, within: SubFigu
     axes.set(xlim=(-0.5, len(columns) - 0.5), ylim=(-0.5, len(rows) - 0.5))
     axes.set_xticks(range(len(columns)), columns, parse_math=False)
     axes.set_yticks(range(len(rows)), rows, parse_math=False)
-    canvas.label_x(x.key)
-    axes.set_ylabel(y.key, fontsize=SMALL_PX, labelpad=6, parse_math=False)
+    canvas.label_x(axis_title(x.key))
+    axes.set_ylabel(axis_title(y.key), fontsize=SMALL_PX, labelpad=6, parse_math=False)
     axes.grid(visible=False)
     axes.spines["bottom"].set_visible(False)
     return canvas
@@ -172,15 +174,18 @@ def _x_axis(canvas: Canvas, x: Axis) -> Sequence[float]:
     """Label the tried values, and return their coordinates."""
     axes = canvas.axes
     texts = [value_text(value) for value in x.values]
-    canvas.label_x(x.key)
+    canvas.label_x(axis_title(x.key))
     if not are_numbers(x.values):
         letters = max(4, int(axes.bbox.width / len(texts) / (0.6 * SMALL_PX)))
         axes.set_xlim(-0.5, len(texts) - 0.5)
         axes.set_xticks(range(len(texts)), [fill(text, letters) for text in texts], parse_math=False)
         return range(len(texts))
-    if 0 < _LOG_FACTOR * x.values[0] <= x.values[-1]:
-        axes.set_xscale("log")
-        canvas.label_x(f"{x.key} (log scale)")
+    if _is_logarithmic(x.values):
+        if x.values[0] == 0:
+            axes.set_xscale("symlog", linthresh=x.values[1])
+        else:
+            axes.set_xscale("log")
+        canvas.label_x(f"{axis_title(x.key)}, log scale")
     axes.update_datalim([(value, 1) for value in x.values])
     axes.autoscale_view()
     axes.set_xlim(axes.get_xlim())
@@ -195,6 +200,18 @@ def _x_axis(canvas: Canvas, x: Axis) -> Sequence[float]:
     axes.set_xticks(list(ticks), list(ticks.values()))
     axes.minorticks_off()
     return x.values
+
+
+def _is_logarithmic(values: Sequence[float]) -> bool:
+    """Whether the ascending values, except 0, span a factor of ten and lie more evenly on a log scale."""
+    positive = [value for value in values if value > 0]
+    if values[0] < 0 or len(positive) < 3 or positive[-1] < 10 * positive[0]:
+        return False
+
+    def widest_gap(places: Sequence[float]) -> float:
+        return max(right - left for left, right in pairwise(places)) / (places[-1] - places[0])
+
+    return widest_gap([log(value) for value in positive]) < widest_gap(positive)
 
 
 def _y_axis(canvas: Canvas, estimates: Sequence[Estimate], unit: Unit) -> float:

@@ -32,9 +32,8 @@ from topologies.reporting.answer.decision import OUTAGES, decide
 from topologies.reporting.answer.main_reasons import main_reason, main_storage_reason
 from topologies.reporting.answer.phrases import in_some, listed
 from topologies.reporting.answer.sentences import answer
-from topologies.reporting.diagnostics import diagnostics_of
 from topologies.reporting.grouping import architectures, counted, fabric_label
-from topologies.reporting.key_figures import entries, footnotes, heading
+from topologies.reporting.key_figures import entries, footnotes, headings
 from topologies.reporting.network_sketch import printable
 from topologies.reporting.power import first_empty, is_about_batteries, main_parts, shortest_life
 from topologies.reporting.shown_runs import ShownRun
@@ -43,7 +42,6 @@ from topologies.reporting.terminal.screen_table import least_important, one_belo
 from topologies.reporting.tuning import is_worth_tuning
 from topologies.reporting.verdicts import severity
 from topologies.reporting.without_sensors import answer_to, only_traffic
-from topologies.rules.runs import NEVER_FAILED
 from underlay.diagnostics import visible
 from underlay.wording import abridged_list
 
@@ -86,7 +84,7 @@ class _Content:
         self._title = _title(runs, contenders)
         self._footer = footer(runs, folder, folded=True)
         self._sentences = _wrapped_answer(answer(rows))
-        self._names = [heading(contender) for contender in contenders]
+        self._names = headings(contenders)
         most_victims = max(row.k for row in rows)
         hardest_hit = [run.summary for run in runs if run.row.k == most_victims]
         self._figures = entries(contenders, hardest_hit, chosen_figure(figure) if figure else None)
@@ -98,7 +96,6 @@ class _Content:
         self._hidden_notes = 0
         self._notes = [
             *_notes(_failures(runs), priority=0),
-            *_notes(_never_failed(runs), priority=1),
             *_notes(_causes(contenders), priority=3),
             *_notes(_assumed_loss(runs), priority=3),
             *_notes(_power(hardest_hit), priority=4),
@@ -253,11 +250,6 @@ def _failures(runs: Sequence[ShownRun]) -> Iterable[str]:
         yield f"BROKEN: {among(broken)}: {broken[0].summary.verdict.sentence}"
 
 
-def _never_failed(runs: Sequence[ShownRun]) -> Iterable[str]:
-    """The notes on devices that `--kill` never chose."""
-    return [str(diagnostic) for diagnostic in diagnostics_of(runs) if diagnostic.code == NEVER_FAILED.code]
-
-
 def _causes(contenders: Sequence[Contender]) -> Iterable[str]:
     """Each contender's main reasons, if they differ. A common reason is in the headline."""
     # The table shows the runs with most victims.
@@ -350,12 +342,12 @@ def _cut(table: list[Text], order: Sequence[int], rows_max: int) -> list[Text]:
     """Keep the rows of the best and the worst contenders."""
     if rows_max >= len(order):
         return table
-    headings = table[: -len(order)]
+    heading_lines = table[: -len(order)]
     rows = table[-len(order) :]
     best = order[: rows_max // 2]
     worst = order[-(rows_max // 2) :]
     gap = Text(f"… {len(order) - len(best) - len(worst)} more between these")
-    return [*headings, *(rows[n] for n in best), gap, *(rows[n] for n in worst)]
+    return [*heading_lines, *(rows[n] for n in best), gap, *(rows[n] for n in worst)]
 
 
 def _wrapped_answer(sentences: Sequence[str]) -> list[list[Text]]:

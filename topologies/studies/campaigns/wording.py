@@ -46,8 +46,13 @@ def answer(campaign: CampaignFolder) -> list[str]:
     errors = campaign.counts["error"]
     if failing:
         ended = f"{counted(failing.total(), 'run')} of {' and '.join(failing)} ended in an error"
-        first = f"{ended}, so only the other architectures are compared. {first}"
-    elif runs and errors:
+        return [
+            f"{ended}, so only the other architectures are compared.",
+            first,
+            verdicts(campaign),
+            *details,
+        ]
+    if runs and errors:
         without_full_stop = first[:-1]
         first = f"{without_full_stop}; this excludes {counted(errors, 'run')} that ended in an error."
     return [first, verdicts(campaign), *details]

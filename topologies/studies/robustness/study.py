@@ -15,6 +15,7 @@ from topologies.planning.plan import build_plan
 from topologies.reporting.answer.contenders import RunRow
 from topologies.reporting.robustness import FILE, Check, Robustness, Trial
 from topologies.reporting.shown_runs import shown_runs
+from topologies.reporting.swept_keys import is_condition
 from topologies.results import Comparison
 from topologies.running.comparison import Case, fabric_of, simulate_batches
 from topologies.running.grid import Settings
@@ -72,12 +73,12 @@ class RobustnessStudy:
             self._arguments.append(f"--seeds {self._seeds}")
         if self._emulated:
             self._arguments.append("--fabric simulation")
-        # As in `Comparison.together`: the swept values compete only if the architectures do not.
+        # Swept values compete only if the architectures do not, and faults and loads never do.
         architectures_compete = len({case.experiment.name for case in cases}) > 1
         swept = {
             key: settings[key]
             for key in cases[0].settings
-            if architectures_compete and key != "architectures"
+            if (architectures_compete or is_condition(key)) and key != "architectures"
         }
         self._points = [self._point(settings, values) for values in _combinations(swept)]
 
