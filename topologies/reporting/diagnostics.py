@@ -33,11 +33,20 @@ def diagnostics_of(runs: Sequence[ShownRun], extra: Iterable[Diagnostic] = ()) -
 
 def _of_run(run: ShownRun) -> Iterator[Diagnostic]:
     yield from run.summary.diagnostics
+    foreseen = {(diagnostic.code, diagnostic.key) for diagnostic in run.summary.diagnostics}
     for job in run.jobs():
+        for diagnostic in job.diagnostics:
+            if (diagnostic.code, diagnostic.key) not in foreseen:
+                yield replace(diagnostic, architectures=(run.name,))
         if job.state != "done":
             prefix = f"job {job.name}: "
             problem = job.problem.removeprefix(prefix)
-            yield JOB_UNFINISHED(f"{prefix}{job.state}, {problem}", architectures=[run.name])
+            hint = ""
+            if job.state == "unfinished":
+                hint = "For more time, raise duration_s and cooldown_s, or leave both out."
+            yield JOB_UNFINISHED(
+                f"{prefix}{job.state}, {problem}{job.repetitions}", hint, architectures=[run.name]
+            )
         elif job.missed > job.missed_late:
             on_time = job.missed - job.missed_late
             yield JOB_TOO_EARLY(

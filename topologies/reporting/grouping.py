@@ -107,6 +107,15 @@ def recovered_after(effect: OutageEffect) -> float | None:
     return inf if effect.recovery.state == "not back" else effect.recovery.after_s
 
 
+def least_recovery_s(effects_by_run: Iterable[Sequence[OutageEffect]]) -> float:
+    """A lower bound for the longest recovery of a run, as a mean over the runs. 0 if no dip is known."""
+    bounds_s = [
+        max((effect.recovery.after_s or effect.recovery.at_least_s or 0.0 for effect in effects), default=0.0)
+        for effects in effects_by_run
+    ]
+    return sum(bounds_s) / len(bounds_s)
+
+
 def or_infinity(value_s: float | None) -> float:
     """Convert a summary's None back to infinity."""
     return inf if value_s is None else value_s

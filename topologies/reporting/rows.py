@@ -21,6 +21,7 @@ from topologies.reporting.grouping import (
     counted,
     effect_of,
     is_too_short_for_traffic,
+    least_recovery_s,
     or_infinity,
     recovered_after,
     shared_outages,
@@ -83,6 +84,8 @@ class Line(NamedTuple):
     """The name of the figure."""
     case: Outage | int | None = None
     """The outage, or the number of failed machines, for which the row ranks the architectures."""
+    at_least: dict[str, float] | None = None
+    """By architecture, a lower bound to show if the value is unknown."""
 
     def best(self) -> set[str]:
         """Return the architectures with the best formatted mean. Empty if all are tied."""
@@ -97,6 +100,8 @@ class Line(NamedTuple):
         """Format a cell: `mean`, `mean (95 % interval)` if the seeds differ, or `–` if it does not apply."""
         spread = self.spreads[architecture]
         if spread is None:
+            if self.at_least and self.at_least[architecture]:
+                return f"≥ {self.format(self.at_least[architecture])}"
             return "–"
         estimate = spread.estimate(share=self.format is percent)
         mean = self.format(estimate.mean)
@@ -278,9 +283,7 @@ class _Table:
         for outage in listed:
             part = f"While {describe_outage(outage)}, {span(outage)}"
             for figure in per_outage:
-                rows = self._row(
-                    part, figure.label, partial(figure.during, outage), figure.unit, figure.better
-                )
+                rows = self._outage_row(part, figure, outage)
                 ranked_case = outage if figure.better else None
                 all_rows += (row._replace(case=ranked_case) for row in rows)
         if any(len(summary.effects) > len(listed) for summary in self.summaries):
@@ -288,8 +291,20 @@ class _Table:
             part = f"Worst of {len(shared)} outages" if alike else "Worst outage of each run"
             for figure in per_outage:
                 if figure.better:  # without a direction there is no worst
-                    all_rows += self._row(part, figure.label, figure.worst, figure.unit, figure.better)
+                    all_rows += self._outage_row(part, figure, None)
         return all_rows
+
+    def _outage_row(self, part: str, figure: _OutageFigure, outage: Outage | None) -> list[Line]:
+        """The figure for one outage, or else its worst value among the outages of each run."""
+
+        def effects_of(run: Summary) -> Sequence[OutageEffect]:
+            return [effect_of(run, outage)] if outage else run.effects
+
+        at_least = {}
+        if figure.value is recovered_after:
+            at_least = {name: least_recovery_s(map(effects_of, runs)) for name, runs in self.groups.items()}
+        value: _Reader = partial(figure.during, outage) if outage else figure.worst
+        return self._row(part, figure.label, value, figure.unit, figure.better, at_least=at_least)
 
     def _shown(self, defined: Iterable[Figure]) -> Iterator[Figure]:
         for figure in defined:
@@ -327,7 +342,14 @@ class _Table:
         ]
 
     def _row(
-        self, part: str, label: str, value: _Reader, unit: Unit, better: Better, key: str = ""
+        self,
+        part: str,
+        label: str,
+        value: _Reader,
+        unit: Unit,
+        better: Better,
+        key: str = "",
+        at_least: dict[str, float] | None = None,
     ) -> list[Line]:
         def value_of(run: Summary) -> float | None:
             """An empty latency is infinite, unless there was nothing to measure."""
@@ -338,8 +360,9 @@ class _Table:
         spreads = {name: Spread.of(map(value_of, runs)) for name, runs in self.groups.items()}
         if not self._judged:
             better = None
-        line = Line(label, better, unit.format, spreads, part, key)
-        return [line] if any(spreads.values()) else []
+        line = Line(label, better, unit.format, spreads, part, key, at_least=at_least)
+        has_bound = at_least and any(at_least.values())
+        return [line] if any(spreads.values()) or has_bound else []
 
 
 def _of_storage_outage(outage: Outage, field: str, summary: Summary) -> float | None:

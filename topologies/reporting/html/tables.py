@@ -19,6 +19,7 @@ from topologies.metrics.summary import Summary
 from topologies.reporting.grouping import (
     architectures,
     effect_of,
+    least_recovery_s,
     or_infinity,
     recovered_after,
     shared_outages,
@@ -75,8 +76,14 @@ def _failure_row(effects: Sequence[OutageEffect]) -> CellGroups:
             "lost": total(effect.lost for effect in effects),
             "not generated": total(effect.never_made for effect in effects),
         },
-        "late or lost data": {"span": cell(map(recovered_after, effects), seconds)},
+        "late or lost data": {"span": _span(effects)},
     }
+
+
+def _span(effects: Sequence[OutageEffect]) -> str:
+    spreads = {"": Spread.of(map(recovered_after, effects))}
+    at_least = {"": least_recovery_s([effect] for effect in effects)}
+    return Line(label="", better=None, format=seconds, spreads=spreads, part="", at_least=at_least).text("")
 
 
 def total(values: Iterable[float]) -> str:

@@ -324,7 +324,13 @@ def _jobs(runs: Sequence[ShownRun]) -> Iterable[str]:
         if max(row_counts) > min(row_counts):
             amount += f" to {max(row_counts)}"
         noun = "row" if amount == "1" else "rows"
-        yield f"job {name}: {amount} {noun}, saved in the run's folder"
+        line = f"job {name}: {amount} {noun}, saved in the run's folder"
+        repeated = [job.repeated_tasks for job in jobs if job.name == name]
+        if any(repeated):
+            limit = "up to " if min(repeated) < max(repeated) else ""
+            tasks = "task" if max(repeated) == 1 else "tasks"
+            line += f"; {limit}{max(repeated)} {tasks} ran again"
+        yield line
 
 
 def _by_delivery(contenders: Sequence[Contender]) -> list[int]:
