@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from base64 import b64decode
+from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from hashlib import sha256
 from math import inf
@@ -11,17 +12,24 @@ from typing import Any
 
 import msgspec
 
+from gateway.mapreduce.compute.tasks import BadRecord
 from gateway.mapreduce.data.records import Record
 from gateway.mapreduce.data.sorted_runs import frame, merged, pairs_of
+from gateway.mapreduce.facts import Facts
 from gateway.mapreduce.in_network import NAME as COMBINE
 from gateway.mapreduce.in_network import CombineConfig, Piece
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import JobSource
+from gateway.mapreduce.output.diagnosis import diagnose
 from gateway.mapreduce.output.results import Result, Table
+from gateway.rules import FIELD_MISSING
 from topologies.formats import cell_text
 from topologies.manifest import JOBS_FILE
 from topologies.notebook_view import ROWS_MAX, Displayed, View
+from underlay.diagnostics import Diagnostic
+from underlay.errors import InputError
 from underlay.tracing.trace import read_trace
+from underlay.wording import counted
 
 Planned = Sequence[tuple[float, JobSource]]
 
@@ -53,6 +61,7 @@ class JobResult(Displayed, msgspec.Struct, frozen=True):
 
     name: str
     state: str
+    """`done` if all its rows are saved; else `failed`, `unfinished` or `not submitted`."""
     problem: str
     seconds: float
     maps: int
@@ -83,6 +92,17 @@ class JobResult(Displayed, msgspec.Struct, frozen=True):
     """Observations for it that were generated before it was submitted, but stored too late to be read."""
     missed_late: int = 0
     """The part of `missed` that also missed its deadline."""
+    repeated_tasks: int = 0
+    """The map and reduce tasks that were started more than once."""
+    diagnostics: tuple[Diagnostic, ...] = ()
+    """What `birdhouse job run` would report about this result."""
+
+    @property
+    def repetitions(self) -> str:
+        """A clause about `repeated_tasks`, to append to a sentence. Empty if there are none."""
+        if not self.repeated_tasks:
+            return ""
+        return f"; {counted(self.repeated_tasks, 'task')} ran again"
 
     @property
     def shortfall(self) -> str:
@@ -95,8 +115,8 @@ class JobResult(Displayed, msgspec.Struct, frozen=True):
     def outcome(self) -> str:
         """The size of the result, or why there is none."""
         if self.state != "done":
-            return f"{self.state} ({self.problem or 'no reason given'})."
-        return f"{self.rows:,} rows from {self.records:,} records."
+            return f"{self.state} ({self.problem or 'no reason given'}){self.repetitions}."
+        return f"{self.rows:,} rows from {self.records:,} records{self.repetitions}."
 
     @property
     def saved(self) -> float | None:
@@ -131,11 +151,11 @@ def collect(
         records.add(record)
     units = dict(replayed_units or {})
     results = tuple(msgspec.structs.replace(result, replayed_units=units) for result in records.results())
-    if results:
-        (folder / JOBS_FILE).write_bytes(msgspec.json.format(msgspec.json.encode(results), indent=1))
     for n, job_result in enumerate(results):
-        if job_result.digest:
+        if job_result.state == "done":
             (folder / file_name(results, n, ".csv")).write_text(job_result.table.csv(), encoding="utf-8")
+    if results:  # last, because it says that the rows are saved
+        (folder / JOBS_FILE).write_bytes(msgspec.json.format(msgspec.json.encode(results), indent=1))
     return results
 
 
@@ -143,7 +163,9 @@ def read_jobs(folder: Path) -> tuple[JobResult, ...]:
     """Read the results that `collect` wrote."""
     path = folder / JOBS_FILE
     if path.exists():
-        return msgspec.json.decode(path.read_bytes(), type=tuple[JobResult, ...])
+        # Releases up to 0.5.0 stored the coordinator's state, even if rows were missing.
+        results = msgspec.json.decode(path.read_bytes(), type=tuple[JobResult, ...])
+        return tuple(map(_done_only_if_saved, results))
     return ()
 
 
@@ -154,6 +176,17 @@ def file_name(found: Sequence[JobResult], n: int, suffix: str) -> str:
     if earlier_count:
         return f"job-{name}-{earlier_count + 1}{suffix}"
     return f"job-{name}{suffix}"
+
+
+def _done_only_if_saved(job: JobResult) -> JobResult:
+    """For the coordinator, a job is done when its rows are in the store. The run must also read them back."""
+    if job.state != "done" or job.digest:
+        return job
+    problem = f"the run ended with {len(job.table.rows):,} of {counted(job.rows, 'row')} read from the store"
+    table = Result((), 0.0, ()).table()
+    return msgspec.structs.replace(
+        job, state="unfinished", problem=problem, rows=0, rows_digest="", table=table
+    )
 
 
 def _unended(name: str, at_s: float, *, was_submitted: bool) -> JobResult:
@@ -187,6 +220,8 @@ class _JobRecords:
         self._in_network = in_network
         self._submitted: dict[str, dict[str, Any]] = {}
         self._ended: dict[str, dict[str, Any]] = {}
+        self._attempts: defaultdict[str, Counter[tuple[str, int]]] = defaultdict(Counter)
+        self._facts: dict[str, dict[str, Any]] = {}
         self._chunks: dict[str, dict[tuple[int, int], bytes]] = {}
         self._generated: dict[str, Record] = {}
         self._stored: dict[str, Record] = {}
@@ -207,6 +242,10 @@ class _JobRecords:
                 self._arrived_s.setdefault(record["id"], record["t"])
             case "job-submitted":
                 self._submitted[record["job"]] = record
+            case "attempt-began":
+                self._attempts[record["job"]][record["kind"], record["task"]] += 1
+            case "job-facts":
+                self._facts[record["job"]] = record
             case "job-ended":
                 self._ended[record["job"]] = record
             case "job-rows":
@@ -214,18 +253,35 @@ class _JobRecords:
                 self._chunks.setdefault(record["job"], {})[place] = b64decode(record["data"])
 
     def results(self) -> list[JobResult]:
-        results = [self._result(fields) for fields in self._ended.values()]
-        running = [fields["name"] for job, fields in self._submitted.items() if job not in self._ended]
-        ended = [(fields["name"], fields["parameters"]) for fields in self._ended.values()]
-        # Each ended job accounts for one planned job. The remaining planned jobs never ended.
+        numbers = self._numbers()
+        results = [self._result(fields, numbers.get(job)) for job, fields in self._ended.items()]
+        job_by_number = {number: job for job, number in numbers.items()}
         for n, (at_s, source) in enumerate(self._planned):
-            if (source.name, source.parameters) in ended:
-                ended.remove((source.name, source.parameters))
-            else:
-                results.insert(n, _unended(source.name, at_s, was_submitted=source.name in running))
+            job = job_by_number.get(n, "")
+            if job not in self._ended:
+                unended = _unended(source.name, at_s, was_submitted=bool(job))
+                results.insert(n, msgspec.structs.replace(unended, repeated_tasks=self._repeated_tasks(job)))
         return results
 
-    def _result(self, fields: dict[str, Any]) -> JobResult:
+    def _numbers(self) -> dict[str, int]:
+        """The place in the spec of each submitted job. Among equal jobs, the nearest time decides."""
+        numbers: dict[str, int] = {}
+        # Only the record of a job's end has its parameters, so the ended jobs choose first.
+        running = {job: fields for job, fields in self._submitted.items() if job not in self._ended}
+        for job, fields in (self._ended | running).items():
+            distances_s = {
+                n: abs(at_s - self._submitted[job]["t"])
+                for n, (at_s, source) in enumerate(self._planned)
+                if n not in numbers.values() and _is_record_of(fields, source)
+            }
+            if distances_s:
+                numbers[job] = min(distances_s, key=distances_s.__getitem__)
+        return numbers
+
+    def _repeated_tasks(self, job: str) -> int:
+        return sum(attempts > 1 for attempts in self._attempts[job].values())
+
+    def _result(self, fields: dict[str, Any], number: int | None) -> JobResult:
         parts: dict[int, bytes] = {}
         for (part, _), data in sorted(self._chunks.get(fields["job"], {}).items()):
             parts[part] = parts.get(part, b"") + data
@@ -236,8 +292,13 @@ class _JobRecords:
         on_the_way = None
         if self._in_network and self._in_network.matches(fields):
             on_the_way = self._in_network.summarize()
-        missed, missed_late = self._missed(fields)
-        return JobResult(
+        missed = missed_late = 0
+        diagnostics: tuple[Diagnostic, ...] = ()
+        if complete and number is not None:
+            _, source = self._planned[number]
+            missed, missed_late = self._missed(fields, source)
+            diagnostics = self._diagnostics(fields, number, result)
+        job = JobResult(
             **{name: value for name, value in fields.items() if name in JobResult.__struct_fields__},
             digest=result.digest if complete else "",
             rows_digest=_rows_digest(result),
@@ -245,19 +306,37 @@ class _JobRecords:
             on_the_way=on_the_way,
             missed=missed,
             missed_late=missed_late,
+            repeated_tasks=self._repeated_tasks(fields["job"]),
+            diagnostics=diagnostics,
         )
+        return _done_only_if_saved(job)
 
-    def _missed(self, fields: dict[str, Any]) -> tuple[int, int]:
+    def _diagnostics(self, fields: dict[str, Any], number: int, result: Result) -> tuple[Diagnostic, ...]:
+        _, source = self._planned[number]
+        reported = self._facts.get(fields["job"], {})
+        result = msgspec.structs.replace(
+            result,
+            records=fields["records"],
+            bad_records=fields["bad_records"],
+            bad=msgspec.convert(reported.get("bad", ()), tuple[BadRecord, ...]),
+            facts=msgspec.convert(reported.get("facts", {}), Facts),
+        )
+        submitted_s = self._submitted[fields["job"]]["t"]
+        stored = [record for id_, record in self._stored.items() if self._stored_s[id_] <= submitted_s]
+        series = sorted({(record.kind, record.device) for record in stored})
+        try:
+            diagnostics = diagnose(source, (), result, stored=series, set_prefix=f"job.{number}.parameters.")
+        except InputError as error:  # `job run` stops at an unknown field, but a run has other results too
+            diagnostics = (FIELD_MISSING(error.problem, error.hint or ""),)
+        return tuple(msgspec.structs.replace(diagnostic, key=f"job[{number}]") for diagnostic in diagnostics)
+
+    def _missed(self, fields: dict[str, Any], source: JobSource) -> tuple[int, int]:
         """How many observations a job missed, and how many of those were late."""
-        key = fields["name"], fields["parameters"]
-        sources = [source for _, source in self._planned if (source.name, source.parameters) == key]
-        if not sources or fields["state"] != "done":
-            return 0, 0
         # The job should have read every stored observation of its source that was generated by its
         # submission.
         submitted_s = self._submitted[fields["job"]]["t"]
         read: int = fields["records"] + fields["bad_records"]
-        is_input = load(sources[0]).source.takes()
+        is_input = load(source).source.takes()
         due = [
             id_ for id_, stored in self._stored.items() if stored.t_gen <= submitted_s and is_input(stored)
         ]
@@ -281,7 +360,7 @@ class _InNetworkRecords:
 
     def matches(self, fields: dict[str, Any]) -> bool:
         """Whether this `job-ended` record belongs to the aggregated job."""
-        return (fields["name"], fields["parameters"]) == (self._job.name, self._job.parameters)
+        return _is_record_of(fields, self._job)
 
     def add(self, record: dict[str, Any]) -> None:
         match record["event"]:
@@ -313,6 +392,12 @@ class _InNetworkRecords:
             predicted_ratio=self._states_bytes / self._raw_bytes if self._raw_bytes else 0.0,
             observations=self._observations,
         )
+
+
+def _is_record_of(fields: dict[str, Any], source: JobSource) -> bool:
+    """Whether a trace record has the job's name, and its parameters if it has any."""
+    parameters = fields.get("parameters", source.parameters)
+    return (fields["name"], parameters) == (source.name, source.parameters)
 
 
 def _rows_digest(result: Result) -> str:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from underlay.tracing.trace import Event
 
 
@@ -11,6 +13,17 @@ class JobSubmitted(Event, frozen=True, tag="job-submitted"):
     job: str
     """The job's id."""
     name: str
+
+
+class AttemptBegan(Event, frozen=True, tag="attempt-began"):
+    """The coordinator assigned a task to a worker."""
+
+    job: str
+    """The job's id."""
+    kind: str
+    """`map` or `reduce`."""
+    task: int
+    worker: str
 
 
 class AttemptEnded(Event, frozen=True, tag="attempt-ended"):
@@ -39,6 +52,17 @@ class JobRows(Event, frozen=True, tag="job-rows"):
     chunk: int
     """The chunk's place in the partition."""
     data: str
+
+
+class JobFacts(Event, frozen=True, tag="job-facts"):
+    """What the tasks of a scheduled job reported besides their output. Its warnings come from this."""
+
+    job: str
+    """The job's id."""
+    bad: tuple[Any, ...]
+    """Examples of the records that were left out."""
+    facts: dict[str, Any]
+    """Findings about the input and the job's code, such as mixed units."""
 
 
 class CombinedRows(Event, frozen=True, tag="combined-rows"):

@@ -65,6 +65,7 @@ def _of_spec(experiment: Experiment) -> Iterator[Diagnostic]:
     yield from defaults.unused_queues(experiment)
     yield from defaults.idle_hosts(experiment)
     yield from workload.sensors(experiment)
+    yield from workload.jobs(experiment)
     yield from workload.replays(experiment)
     yield from workload.sleep_delays(experiment)
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from math import inf
 
+from msgspec.structs import replace
+
 from edge.sensors.sensor import SensorConfig
 from edge.uplinks.unconfirmed import OBSERVATION_BYTES_MAX
 from topologies.formats import seconds
@@ -103,6 +105,19 @@ def sensors(experiment: Experiment) -> Iterator[Diagnostic]:
     if silent and spec.sensor and all(sensor.devices == "cam*" for sensor in spec.sensor):
         message = 'some birdhouses have no sensor, because sensor.devices is "cam*"'
         yield rules.NO_SENSOR(message, 'Use "*" for all birdhouses.', subjects=silent)
+
+
+def jobs(experiment: Experiment) -> Iterator[Diagnostic]:
+    """Warn of a job that selects nothing of what the sensors generate."""
+    has_other_data = experiment.unending or experiment.spec.program
+    if not experiment.jobs or has_other_data:
+        return
+    from gateway.mapreduce.output.diagnosis import unmatched_series  # imports the job engine and numpy
+
+    series = {(sensor.kind, device) for device, configs in experiment.sources.items() for sensor in configs}
+    for n, (_, source) in enumerate(experiment.jobs):
+        for diagnostic in unmatched_series(source, sorted(series), f"job.{n}.parameters."):
+            yield replace(diagnostic, key=f"job[{n}]")
 
 
 def replays(experiment: Experiment) -> Iterator[Diagnostic]:

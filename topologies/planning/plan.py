@@ -97,7 +97,10 @@ def _job_engine(experiment: Experiment) -> dict[str, DevicePlan]:
         connect = partial(client_of, experiment.tier, experiment.timing.retries(*topology.sinks))
     api_devices = tuple(experiment.gateways) if experiment.unending else ()
     quiet = experiment.idle_scale() is not None
-    return engine_plan(topology, connect, experiment.jobs, api_devices, quiet=quiet)
+    repeats = experiment.spec.release_defaults.jobs_outlast_faults
+    return engine_plan(
+        topology, connect, experiment.jobs, api_devices, quiet=quiet, repeats_read_back=repeats
+    )
 
 
 def _add_brokers(routing: Routing, devices: dict[str, DevicePlan]) -> None:

@@ -52,6 +52,10 @@ class Defaults:
     """Whether readings replace pings at any period, and the deadline limits the wait for a failover."""
     mqtt_pings_are_punctual: bool
     """Whether a simulated publisher pings in time even if its keep-alive is below its reply timeout."""
+    job_s: float
+    """The least default time for a job after the last deadline. A dead worker alone costs a job 4 s."""
+    jobs_outlast_faults: bool
+    """Whether the default length allows for faults that a job triggers, and a failed read-back is retried."""
 
     def loss_ratio(self, profile: str) -> float:
         """The loss that a link profile assumes."""
@@ -75,6 +79,8 @@ DEFAULTS: Final[dict[Release, Defaults]] = {
         brokers_start_with_sessions=False,
         mqtt_timers_follow_readings=False,
         mqtt_pings_are_punctual=False,
+        job_s=5.0,
+        jobs_outlast_faults=False,
     ),
     "0.5": Defaults(
         radios_share_the_air=True,
@@ -92,6 +98,8 @@ DEFAULTS: Final[dict[Release, Defaults]] = {
         brokers_start_with_sessions=False,
         mqtt_timers_follow_readings=False,
         mqtt_pings_are_punctual=False,
+        job_s=5.0,
+        jobs_outlast_faults=False,
     ),
     "0.6": Defaults(
         radios_share_the_air=True,
@@ -109,5 +117,7 @@ DEFAULTS: Final[dict[Release, Defaults]] = {
         brokers_start_with_sessions=True,
         mqtt_timers_follow_readings=True,
         mqtt_pings_are_punctual=True,
+        job_s=15.0,
+        jobs_outlast_faults=True,
     ),
 }

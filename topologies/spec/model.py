@@ -360,8 +360,8 @@ class FabricSettings(Table, frozen=True, kw_only=True):
     """How many times slower than real time Mininet runs. `auto` finds a factor that gives a valid run."""
 
 
-_JOB_S = 5.0
-"""A job's default time to finish is half of the deadline, but at least this. An assumption."""
+JOB_TIME_RATIO = 0.9
+"""A job's share of the time after the last deadline. Before it, the gateway stores the last arrivals."""
 _JOB_S_MIN = 1.0
 """With less time than this after the last deadline, a job does not wait for that deadline."""
 
@@ -424,7 +424,7 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     route_convergence_s: Seconds | RouteRepair = DEFAULT_REPAIR_S
     """Delay between a change of the network and the update of its routes, or a routing protocol's name."""
     expect: dict[str, float | str] = msgspec.field(default_factory=dict)
-    """Conditions on a run's figures, such as `delivery_ratio = ">= 0.9"` (docs/reference/figures.md)."""
+    """Conditions on a run's figures, such as `scheduled_ratio = ">= 0.9"` (docs/reference/figures.md)."""
     fabric: FabricSettings = FabricSettings()
     pcap: bool = False
     """Whether to capture the packets of every link."""
@@ -495,7 +495,9 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
         if not (has_final_job and self.release_defaults.timing_follows_workload):
             return self.deadline_s
         window_s = max(0.0, self.duration_s - self.warmup_s - self.deadline_s)
-        return self.deadline_s + min(max(_JOB_S, self.deadline_s / 2), window_s / 2)
+        # This ignores the faults, so that a job has the same input with and without them.
+        job_s = max(self.release_defaults.job_s, self.deadline_s / 2)
+        return self.deadline_s + min(job_s, window_s / 2)
 
     @property
     def counted_s(self) -> tuple[float, float]:
@@ -517,5 +519,4 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
         spare_s = cooldown_s - self.deadline_s
         if spare_s < _JOB_S_MIN:
             return self.duration_s - cooldown_s / 3
-        # The first tenth lets the gateway store the last arrivals.
-        return self.duration_s - 0.9 * spare_s
+        return self.duration_s - JOB_TIME_RATIO * spare_s

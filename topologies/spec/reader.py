@@ -24,7 +24,7 @@ from topologies.spec import shorthands
 from topologies.spec.contenders import with_default_architectures
 from topologies.spec.defaults import BEFORE_THE_KEY
 from topologies.spec.legacy.migration import has_old_format, is_stored, migrated
-from topologies.spec.length.choice import default_duration_s
+from topologies.spec.length.choice import default_duration_s, with_time_for_jobs
 from topologies.spec.limits import SPEC_BYTES_MAX
 from topologies.spec.model import Spec
 from topologies.spec.own_names import with_sensors_on_all_birdhouses
@@ -150,7 +150,7 @@ def _with_default_length(
     to_run = msgspec.structs.replace(spec, architectures=tuple(architectures) or spec.architectures)
     real_time = (fabric or spec.fabric.default) == "mininet"
     duration_s = default_duration_s(to_run, Path(file or "").parent, real_time=real_time)
-    return msgspec.structs.replace(spec, duration_s=duration_s)
+    return with_time_for_jobs(msgspec.structs.replace(spec, duration_s=duration_s), real_time=real_time)
 
 
 def _repeats_a_run(draft: Draft, written: dict[str, Any]) -> bool:

@@ -49,11 +49,13 @@ class ResultStore:
         key = result_key(done.attempt.job, done.attempt.task, done.attempt.number, chunk)
         self._client.call(ctx, (b"GET", key), on_reply)
 
-    def trace(self, ctx: Context, job: JobRun) -> None:
-        """Write a job's result to the trace."""
+    def trace(self, ctx: Context, job: JobRun, on_failed: Callable[[Context], None]) -> None:
+        """Write a job's result to the trace. `on_failed` is called for each chunk that cannot be read."""
 
         def on_chunk(part: int, chunk: int, ctx: Context, data: bytes | None, _problem: str) -> None:
-            if data is not None:
+            if data is None:
+                on_failed(ctx)
+            else:
                 ctx.emit(JobRows(job.id, part, chunk, b64encode(data).decode()))
 
         for part, done in sorted(job.commits.items()):

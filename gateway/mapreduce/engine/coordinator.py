@@ -54,7 +54,7 @@ from gateway.mapreduce.engine.range_planning import plan_ranges, relocated
 from gateway.mapreduce.engine.schedule import Policy, RunningAttempt, Task, choose
 from gateway.mapreduce.engine.submission import INSPECTION_COST_S, Loaded, inspect_job, new_log_entry
 from gateway.mapreduce.engine.workers import WorkerRegistry, WorkerStatus
-from gateway.mapreduce.events import AttemptEnded, JobEnded, JobSubmitted, WorkerLost
+from gateway.mapreduce.events import AttemptBegan, AttemptEnded, JobEnded, JobSubmitted, WorkerLost
 from gateway.mapreduce.inputs.splits import BadFile, StoreSplit
 from gateway.mapreduce.model.job import JobSource
 from kv.client import Client
@@ -95,6 +95,8 @@ class CoordinatorConfig(msgspec.Struct, frozen=True):
     """Whether workers send heartbeats only while a job runs. They must have no other coordinator."""
     inherits_store: bool = False
     """Whether the store may have results of jobs that are not in the log, as after a restore."""
+    repeats_read_back: bool = True
+    """Whether the result of a scheduled job is read again after a failed read or a restart."""
 
 
 class Coordinator(Node):
@@ -107,7 +109,9 @@ class Coordinator(Node):
         self._client = None if connect is None else connect(LANES)
         self._jobs = JobStore()
         self._workers = WorkerRegistry(config.workers, config.hops)
-        self._publisher = Publisher(self._jobs, self._workers, self._client, self._finish)
+        self._publisher = Publisher(
+            self._jobs, self._workers, self._client, self._finish, repeats_read_back=config.repeats_read_back
+        )
         self._incarnation = 0
         self._loading: dict[int, tuple[Address, Submit]] = {}
         self._files = FilePlanner(config.split_bytes, self._on_files_planned)
@@ -452,6 +456,7 @@ class Coordinator(Node):
             job = running[choice.job]
             attempt = Attempt(job.id, choice.task.kind, choice.task.number, ctx.rng.getrandbits(48))
             run = job.begin(choice.task, attempt, choice.worker, ctx.now, backup=choice.backup)
+            ctx.emit(AttemptBegan(job.id, attempt.kind, attempt.task, device_of(choice.worker)))
             self._order(ctx, job, choice.task, run)
         if not self._ticking and self._jobs.active:
             self._ticking = True

@@ -21,10 +21,14 @@ from gateway.mapreduce.engine.queries import QueryHandler
 from gateway.mapreduce.engine.query_copies import lease_s
 from gateway.mapreduce.engine.replica_watch import ReplicaWatch
 from gateway.mapreduce.engine.workers import WorkerRegistry
+from gateway.mapreduce.events import JobFacts
 from kv.client import Client
 from kv.messages import Status
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer
+
+_READ_BACK_RETRY_S = 1.0
+"""The first delay before a result is read again. It doubles, because the result may be lost for good."""
 
 
 class Publisher:
@@ -39,7 +43,10 @@ class Publisher:
         workers: WorkerRegistry,
         client: Client[Context] | None,
         end: Callable[[Context, JobRun, str], None],
+        *,
+        repeats_read_back: bool = True,
     ) -> None:
+        self._repeats_read_back = repeats_read_back
         self._jobs = jobs
         self._results = ResultStore(client)
         self._queries = QueryHandler(jobs, workers, self._results, client)
@@ -50,6 +57,9 @@ class Publisher:
         has_clients_jobs = any(not job.log.trace for job in self._jobs)
         if self._leftovers and (has_clients_jobs or inherits_store):
             self._leftovers.request(ctx, delay_s=0.0)
+        if self._repeats_read_back:  # the crash may have interrupted one
+            for job in self._jobs:
+                self._read_back(ctx, job.id)
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> bool:
         """Return whether the message was for the publisher."""
@@ -73,6 +83,8 @@ class Publisher:
                 self._replicas.on_timer(ctx, job_id)
             case ("lease", str(job_id)):
                 self.release(ctx, job_id)
+            case ("read-back", str(job_id), int(failures)):
+                self._read_back(ctx, job_id, failures)
             case _ if timer == SWEEP and self._leftovers:
                 self._leftovers.run(ctx)
             case _:
@@ -89,8 +101,10 @@ class Publisher:
 
     def on_ended(self, ctx: Context, job: JobRun) -> None:
         self._replicas.forget(ctx, job)
-        if job.log.state == "done" and job.log.trace:
-            self._results.trace(ctx, job)
+        summary = job.summary()
+        if job.log.trace and (summary["bad"] or "facts" in summary):
+            ctx.emit(JobFacts(job.id, summary["bad"], summary.get("facts", {})))
+        self._read_back(ctx, job.id)
 
     def clean_up(self, ctx: Context, job: JobRun, forgotten: Iterable[JobRun]) -> None:
         """Delete what a job that has ended does not need, and the results of the jobs that left the log."""
@@ -117,6 +131,17 @@ class Publisher:
         ctx.cancel_timer(("lease", job_id))
         self._results.remove(ctx, job, then)
         self._sweep_after(ctx, job)
+
+    def _read_back(self, ctx: Context, job_id: str, failures: int = 0) -> None:
+        """Copy the result of a scheduled job from the store to the trace, from which the run saves it."""
+
+        def on_failed(ctx: Context) -> None:
+            if self._repeats_read_back:
+                ctx.set_timer(("read-back", job_id, failures + 1), _READ_BACK_RETRY_S * 2**failures)
+
+        job = self._jobs.get(job_id)
+        if job is not None and job.log.state == "done" and job.log.trace:
+            self._results.trace(ctx, job, on_failed)
 
     def _renew_lease(self, ctx: Context, job_id: str) -> None:
         job = self._jobs.get(job_id)

@@ -64,9 +64,11 @@ def diagnose(
     *,
     stored: Series = (),
     keeps_times: bool = False,
+    set_prefix: str = "",
 ) -> tuple[Diagnostic, ...]:
     """Return the diagnostics of a result. `inputs` is empty if the job read the store, which has `stored`.
 
+    In hints, `set_prefix` comes between `--set` and the name of a parameter.
     Raises InputError if the job uses a column that the input lacks, or if its files mix two series.
     """
     plan = plan_inputs(inputs, expected_input(source))
@@ -93,10 +95,19 @@ def diagnose(
         *_about_times(source, tables),
         *_about_estimates(source),
         *(diagnostic for diagnostic in task_diagnostics(result) if diagnostic.problem not in reported),
-        *_about_names(source, tables, result, stored),
+        *_about_names(source, tables, result, stored, set_prefix),
         *_about_asked_fields(source, tables),
         *from_full_check,
     )
+
+
+def unmatched_series(source: JobSource, series: Series, set_prefix: str) -> Iterator[Diagnostic]:
+    """Warn before a job runs if it selects none of the series that will be stored."""
+    selection = load(source).source
+    takes = Selection(selection.kind, selection.device).takes()
+    # Any payload makes a record count as stored, so that the stored spelling of a name matches too.
+    if not any(takes(Record(device, 0, kind, 0.0, 0.0, b"0")) for kind, device in series):
+        yield rules.NO_MATCH(_no_match(selection, (), _kind_parameter(source, set_prefix), series))
 
 
 def layouts_as_read(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[Layout]:
@@ -226,7 +237,7 @@ def _about_estimates(source: JobSource) -> Iterator[Diagnostic]:
 
 
 def _about_names(
-    source: JobSource, tables: Sequence[FileSplit], result: Result, stored: Series
+    source: JobSource, tables: Sequence[FileSplit], result: Result, stored: Series, set_prefix: str
 ) -> Iterator[Diagnostic]:
     job = load(source)
     if not result.records:
@@ -237,20 +248,20 @@ def _about_names(
                     f"no selected record has the field {_listed(columns)} ({_STORED_FIELDS})"
                 )
                 return
-        yield rules.NO_MATCH(_no_match(job.source, tables, _kind_parameter(source), stored))
+        yield rules.NO_MATCH(_no_match(job.source, tables, _kind_parameter(source, set_prefix), stored))
     elif isinstance(job.mapper, NearestJoin):
         join = job.mapper
         if not any(result.parts):
-            yield rules.NO_MATCH(_no_match(join.left.selection, tables, "left"))
+            yield rules.NO_MATCH(_no_match(join.left.selection, tables, f"{set_prefix}left"))
         elif all(row["offset_s"] is None for _, row in result.rows()):
-            problem = _no_match(join.right.selection, tables, "right")
+            problem = _no_match(join.right.selection, tables, f"{set_prefix}right")
             yield rules.NO_MATCH(f"with the same key and near enough in time, {problem}")
     elif isinstance(job.operator, Grouping):
         grouping = job.operator
         _check_key(source, grouping, tables, result)
         for problem in _sequence_problems(grouping, tables, result):
             yield rules.UNRELIABLE_GAPS(problem)
-        yield from _missing_fields(source, grouping, tables, result, stored)
+        yield from _missing_fields(source, grouping, tables, result, stored, set_prefix)
 
 
 def _check_key(source: JobSource, grouping: Grouping, tables: Sequence[FileSplit], result: Result) -> None:
@@ -314,7 +325,12 @@ def empty_fields(source: JobSource, result: Result) -> dict[str, list[str]]:
 
 
 def _missing_fields(
-    source: JobSource, grouping: Grouping, tables: Sequence[FileSplit], result: Result, stored: Series
+    source: JobSource,
+    grouping: Grouping,
+    tables: Sequence[FileSplit],
+    result: Result,
+    stored: Series,
+    set_prefix: str,
 ) -> Iterator[Diagnostic]:
     """Raise InputError if no reading has an aggregated field, or warn if that is only likely.
 
@@ -327,7 +343,7 @@ def _missing_fields(
         has_no_values = all(None in map(row.get, names) for _, row in result.rows())
         if has_no_values and not grouping.where and field not in result.facts.headings:
             check_value(field, tables, stored)
-        option = "--set kind=NAME" if _kind_parameter(source) else "Observations(KIND)"
+        option = f"--set {set_prefix}kind=NAME" if _kind_parameter(source) else "Observations(KIND)"
         yield rules.FIELD_MISSING(
             f"every row is empty or 0 in {', '.join(names)}: "
             f"check that the readings have the field {field!r}",
@@ -380,9 +396,9 @@ def _sequence_problems(grouping: Grouping, tables: Sequence[FileSplit], result: 
         yield f"no gaps are counted for {_listed(keys)}, whose readings have no sequence numbers"
 
 
-def _kind_parameter(source: JobSource) -> str:
+def _kind_parameter(source: JobSource, set_prefix: str = "") -> str:
     """The parameter with which `--set` chooses the job's kind, or "" if there is none."""
-    return "kind" if takes_parameter(source, "kind") else ""
+    return f"{set_prefix}kind" if takes_parameter(source, "kind") else ""
 
 
 def _no_match(selection: Selection, tables: Sequence[FileSplit], parameter: str, stored: Series = ()) -> str:

@@ -6,9 +6,13 @@ anything harmful, and without the harmless additions too.
 
 from collections import Counter, defaultdict
 from math import ceil
+from pathlib import Path
 
 import pytest
 
+from birdhouse.run_inputs import with_run_exported
+from gateway.mapreduce.executors import local
+from gateway.mapreduce.jobs import ready_made
 from tests.topologies.laws.features import (
     ADDITIONS,
     CAMS,
@@ -156,6 +160,34 @@ def idle_and_late_faults_do_not_change_the_past(case, runs):
     } == {}
 
 
+def a_done_job_has_the_file_of_a_job_without_faults(case, runs):
+    """Also if a worker dies. A local job reads the final data, so none may be stored after the job began."""
+    spec = case.spec()
+    if "job" not in spec:
+        return
+    patient = _with_long_cooldown(case)
+    worker = "store2" if "storage" in spec else "sink"
+    death = {
+        "name": "worker",
+        "kind": "crash",
+        "device": worker,
+        "when": {"event": "attempt-ended"},
+        "for_s": 6,
+    }
+    for run in map(runs.of, (spec, patient, merged(patient, {"fault": [death]}))):
+        (job,) = run.jobs
+        file = run.folder / "job-hourly.csv"
+        assert file.exists() == (job.state == "done")
+        if job.state != "done":
+            assert run.verdict.state != "safe"
+            continue
+        assert len(file.read_text().splitlines()) == 1 + job.rows
+        last_s = {record["event"]: record["t"] for record in run.trace()}
+        last_write_s = max(last_s.get("stored", 0), last_s.get("found-stored", 0))
+        if 0 < last_write_s < last_s["job-submitted"] and not _loses_the_only_copy(spec):
+            assert file.read_bytes().decode() == _local_job_csv(run)
+
+
 def blame_is_never_later(case, runs):
     run = runs.of(case.spec())
     for miss in run.misses:
@@ -206,9 +238,19 @@ LAWS = (
     each_observation_is_delivered_held_or_dropped,
     faults_break_no_promise,
     idle_and_late_faults_do_not_change_the_past,
+    a_done_job_has_the_file_of_a_job_without_faults,
     blame_is_never_later,
     utilisation_follows_the_radios,
 )
+
+
+def _local_job_csv(run):
+    def in_this_process(task, orders, scratch, **_):
+        return [task(order, scratch) for order in orders]
+
+    with pytest.MonkeyPatch.context() as patch, with_run_exported([str(run.folder)]) as (export,):
+        patch.setattr(local, "run_limited", in_this_process)
+        return local.run_local(ready_made("hourly", {}), [Path(export)]).table().csv()
 
 
 def _healthy(case):

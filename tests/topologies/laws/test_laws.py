@@ -46,6 +46,10 @@ def test_a_law_of_battery_life_holds(law, seed, runs):
     law(case, runs)
 
 
+def test_a_job_survives_the_death_of_a_worker(runs):
+    laws.a_done_job_has_the_file_of_a_job_without_faults(small_case("unconfirmed", "paxos", "job"), runs)
+
+
 def test_a_late_crash_does_not_make_an_earlier_one_recurring(runs):
     laws.idle_and_late_faults_do_not_change_the_past(
         small_case("gossip", fault=[crash("hub", 8, for_s=8)]), runs
@@ -256,6 +260,14 @@ def test_forgetting_what_was_never_made_breaks_the_sum(monkeypatch, tmp_path):
     forget_the_dead(monkeypatch)
     with pytest.raises(AssertionError):
         laws.fates_add_up(small_case("star", "site-fault"), Runs(tmp_path))
+
+
+def test_trusting_the_coordinator_calls_a_job_with_missing_rows_done(monkeypatch, tmp_path):
+    monkeypatch.setattr("topologies.job_results._done_only_if_saved", lambda job: job)
+    fault = {"kind": "crash", "devices": "store*", "when": {"event": "job-ended"}}
+    case = small_case("unconfirmed", "paxos", "job", fault=[fault])
+    with pytest.raises(AssertionError):
+        laws.a_done_job_has_the_file_of_a_job_without_faults(case, Runs(tmp_path))
 
 
 def test_forgetting_the_dead_raises_availability(monkeypatch, tmp_path):

@@ -207,6 +207,7 @@ BOTH_FABRICS = """
 name = "both"
 duration_s = 21
 deadline_s = 4
+cooldown_s = 9
 replay_speed = 3600
 architectures = ["star"]
 
@@ -266,6 +267,7 @@ def test_without_a_storage_tier_jobs_read_the_disk_of_the_sink(
         "duration_s": 20,
         "warmup_s": 1,
         "deadline_s": 8,
+        "cooldown_s": 13,
         "architectures": ["star"],
         "network": {"shape": "star", "birdhouses": 2},
         "links": {"radio": {"profile": "ethernet-100m"}},
@@ -279,7 +281,7 @@ def test_without_a_storage_tier_jobs_read_the_disk_of_the_sink(
     result = simulate(spec, tmp_path / "run")
     jobs = {job.name: job for job in result.jobs}
     sizes = [record["size_bytes"] for record in result.trace() if record["event"] == "generated"]
-    assert result.summary.verdict.state == "safe"
+    assert result.summary.verdict.state == "safe", result.verdict.sentence
     assert (jobs["devices"].records, jobs["devices"].read_far_bytes) == (len(sizes), 0)
     assert jobs["devices"].read_bytes >= sum(sizes)
     assert jobs["hourly"].on_the_way.digest == jobs["hourly"].rows_digest

@@ -9,6 +9,9 @@ from topologies.metrics.verdict import EVIDENCE_MAX, Check, Evidence
 
 
 def job_incomplete(jobs: Sequence[JobTraffic], end_s: float) -> Check:
+    """`jobs` is empty if their results could not be written."""
+    if not jobs:
+        return Check("degraded", "The results of the jobs were not saved.", 1)
     evidence = []
     for job in jobs:
         problem = _problem(job)
@@ -21,7 +24,7 @@ def job_incomplete(jobs: Sequence[JobTraffic], end_s: float) -> Check:
 
 
 def _problem(job: JobTraffic) -> str:
-    if job.state != "done":
+    if not job.is_saved:
         return "has no result"
     in_network = job.on_the_way
     if in_network is None or in_network.observations is None:

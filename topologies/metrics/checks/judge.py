@@ -23,6 +23,7 @@ from topologies.metrics.ledger.totals import Limit
 from topologies.metrics.network.flows import Flows
 from topologies.metrics.timeliness.viewers import Viewing
 from topologies.metrics.verdict import Bottleneck, Check, Expectation, RunVerdict, State
+from topologies.rules.reports import JOB_UNFINISHED
 from topologies.spec.tables.expectations import parse_expectations
 
 _TIMED = ("not_recovered", "missed_deadline", "unavailable")
@@ -112,7 +113,7 @@ def _add_workload_checks(
         checks["flow_loss"] = flow_loss(flows)
     if use.changes:
         checks["unfinished"] = clients.unfinished(use.changes, trace, blame)
-    if trace.jobs:
+    if trace.jobs or any(diagnostic.code == JOB_UNFINISHED.code for diagnostic in trace.manifest.diagnostics):
         checks["job_incomplete"] = job_incomplete(trace.jobs, trace.manifest.duration_s)
     overspending = analysis.accounts.resources.overspending()
     if overspending:

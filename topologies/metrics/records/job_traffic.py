@@ -34,6 +34,12 @@ class JobTraffic(msgspec.Struct, frozen=True):
     records: int = 0
     name: str = ""
     bad_records: int = 0
+    digest: str | None = None
+
+    @property
+    def is_saved(self) -> bool:
+        """Releases up to 0.5.0 called a job done even if rows were missing. Its digest is then empty."""
+        return self.state == "done" and self.digest != ""
 
     @property
     def covered_ratio(self) -> float | None:
@@ -59,4 +65,4 @@ def main_job(jobs: Sequence[JobTraffic]) -> JobTraffic | None:
         return None
     in_network = [job for job in jobs if job.on_the_way is not None]
     main = in_network[0] if in_network else jobs[0]
-    return main if main.state == "done" else None
+    return main if main.is_saved else None

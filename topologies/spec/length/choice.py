@@ -10,9 +10,9 @@ from msgspec.structs import replace
 
 from topologies.spec.length.effort import simulation_s
 from topologies.spec.length.load import busy_window_ends_s
-from topologies.spec.length.needs import window_ends_s
+from topologies.spec.length.needs import triggered_outages_s, window_ends_s
 from topologies.spec.length.outline import Outline
-from topologies.spec.model import Spec
+from topologies.spec.model import JOB_TIME_RATIO, Spec
 
 WAIT_S_MAX = 300.0
 """The longest default run on Mininet."""
@@ -42,3 +42,21 @@ def default_duration_s(spec: Spec, folder: Path, *, real_time: bool) -> float:
             longer_s, SIMULATION_S_MAX, key=lambda length_s: simulation_s(spec, outline, length_s)
         )
     return float(max(longer_s[:fitting], default=_SHORTEST.duration_s))
+
+
+def with_time_for_jobs(spec: Spec, *, real_time: bool) -> Spec:
+    """Add the longest fault that a job may trigger to the default length, if that at most doubles it.
+
+    The default length covers the faults with a known time. One with `when` may begin only during a job.
+    The time goes to the cool-down, so the measurement window stays the same.
+    """
+    if not (spec.job and spec.cooldown_s is None and spec.release_defaults.jobs_outlast_faults):
+        return spec
+    room_s = spec.duration_s
+    if real_time:
+        room_s = min(room_s, WAIT_S_MAX - spec.duration_s)
+    needs_s = [ceil(outage_s / JOB_TIME_RATIO) for outage_s in triggered_outages_s(spec)]
+    extra_s = max((need_s for need_s in needs_s if need_s <= room_s), default=0)
+    if not extra_s:
+        return spec
+    return replace(spec, duration_s=spec.duration_s + extra_s, cooldown_s=spec.effective_cooldown_s + extra_s)

@@ -58,6 +58,19 @@ def window_ends_s(spec: Spec, outline: Outline) -> Iterator[float]:
             yield _period_end_s(fault, end_s)
 
 
+def triggered_outages_s(spec: Spec) -> Iterator[float]:
+    """For each temporary fault that follows from a `when`, the time from then until the network is whole."""
+    routes_s = repair_s(spec.route_convergence_s) or 0.0
+    tables = fault_tables(spec)
+    delays_s: dict[str | None, float] = {}
+    for key, cause in causes_of(tables).items():
+        table = tables[key]
+        if isinstance(table, FaultSettings) and (table.when or cause in delays_s):
+            delays_s[key] = delays_s.get(cause, 0.0) + (table.delay_s or 0.0)
+            if table.for_s:
+                yield delays_s[key] + table.for_s + routes_s
+
+
 def _period_end_s(fault: FaultSettings, at_s: float) -> float:
     """Round a time up to a whole period of the fault, if it is known to be repeating then."""
     start_s = (fault.at_s or 0.0) + (fault.delay_s or 0.0)

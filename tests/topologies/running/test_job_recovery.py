@@ -1,0 +1,111 @@
+"""A spec's job is done only when its rows are saved, has time to recover, and warns like `job run`."""
+
+import json
+
+import pytest
+import tomli_w
+
+import topologies
+from topologies.checks.diagnose import diagnose
+from topologies.planning.building import build_experiment
+from topologies.spec.reader import parse_spec, to_toml
+
+pytestmark = pytest.mark.experiment
+
+UNTIMED = {
+    "deadline_s": 2,
+    "architectures": ["star"],
+    "network": {"shape": "star", "birdhouses": 3},
+    "links": {"radio": {"profile": "wifi-good"}, "storage": {"delay_ms": 5}},
+    "sensor": [{"kind": "temperature", "period_s": 1}],
+    "job": [{"job": "hourly"}],
+}
+SHORT = UNTIMED | {"duration_s": 20}
+SHARDED = SHORT | {"storage": {"kind": "sharded", "hosts": 3, "groups": 2}}
+HUMIDITY = SHORT | {"sensor": [{"kind": "humidity", "period_s": 1}]}
+
+
+@pytest.fixture(autouse=True)
+def _without_charts(monkeypatch):
+    monkeypatch.setattr("topologies.reporting.charts.job_chart.draw_results", lambda *_: None)
+
+
+def simulate(spec, folder):
+    return topologies.run(spec, fabric="simulation", out=folder, report=False)
+
+
+def crash(devices, event, **keys):
+    return {"fault": [{"kind": "crash", "devices": devices, "when": {"event": event}, **keys}]}
+
+
+def saved(run):
+    return (run.folder / "job-hourly.csv").read_text()
+
+
+def test_a_killed_worker_does_not_change_the_file(tmp_path):
+    healthy = simulate(SHARDED, tmp_path / "healthy")
+    run = simulate(SHARDED | crash("store2", "attempt-ended"), tmp_path / "crash")
+    assert saved(run) == saved(healthy)
+    assert healthy.jobs[0].outcome == "6 rows from 27 records."
+    # The worker's map and reduce tasks, and a backup for the reducer that waited for its output.
+    assert run.jobs[0].outcome == "6 rows from 27 records; 3 tasks ran again."
+
+
+def test_a_job_whose_rows_were_not_read_back_is_unfinished(tmp_path):
+    run = simulate(SHARDED | crash("store*", "job-ended"), tmp_path)
+    (stored,) = json.loads((tmp_path / "jobs.json").read_text())
+    assert (stored["state"], stored["rows"]) == ("unfinished", 0)
+    assert "job_incomplete" in run.verdict.causes
+    assert not (tmp_path / "job-hourly.csv").exists()
+
+    # Release 0.5.0 stored such a job as done.
+    (tmp_path / "jobs.json").write_text(json.dumps([stored | {"state": "done", "rows": 6}]))
+    (tmp_path / "summary.json").unlink()
+    old = topologies.Run(tmp_path)
+    assert old.jobs[0].state == "unfinished"
+    assert "job_incomplete" in old.verdict.causes
+
+
+@pytest.mark.parametrize(("devices", "for_s"), [("sink", 2), ("store*", 35)])
+def test_an_interrupted_read_back_is_repeated(devices, for_s, tmp_path):
+    spec = SHARDED | {"duration_s": 22 + for_s, "cooldown_s": 12 + for_s, "route_convergence_s": 0}
+    run = simulate(spec | crash(devices, "job-ended", for_s=for_s, delay_s=0.004), tmp_path)
+    assert len(saved(run).splitlines()) == 1 + 6
+
+
+def test_the_default_length_allows_for_a_fault_that_the_job_triggers():
+    def parsed(keys):
+        return parse_spec(tomli_w.dumps(UNTIMED | keys))
+
+    fault = crash("sink", "attempt-ended", for_s=30, delay_s=1)
+    healthy, spec = parsed({}), parsed(fault)
+    assert spec.counted_s == healthy.counted_s
+    usual_s = healthy.duration_s - healthy.submitted_s(healthy.job[0])
+    assert spec.duration_s - spec.submitted_s(spec.job[0]) >= usual_s + 31
+    assert parse_spec(to_toml(spec)) == spec
+    assert parsed(fault | {"defaults": "0.5"}).effective_cooldown_s == 2 + 5
+
+
+def test_a_kind_that_no_sensor_has_is_reported_before_the_run():
+    jobs = [{"job": "hourly", "parameters": {"kind": "humidity"}}, {"job": "hourly"}]
+    spec = parse_spec(tomli_w.dumps(HUMIDITY | {"job": jobs}))
+    diagnostics = diagnose(build_experiment(spec, "star"))
+    (warning,) = [diagnostic for diagnostic in diagnostics if diagnostic.key.startswith("job")]
+    assert (warning.code, warning.key) == ("no-matching-records", "job[1]")
+    assert "--set job.1.parameters.kind=humidity" in warning.message
+
+
+def test_each_job_has_the_warnings_of_its_own_result(tmp_path):
+    (tmp_path / "picky.py").write_text(
+        "from gateway.mapreduce import Job\n"
+        "job = Job(lambda r: [(r.device, 1 / r.sequence)], lambda _, values: sum(values), bad_records_max=9)"
+    )
+    jobs = [
+        {"job": str(tmp_path / "picky.py")},
+        {"job": "hourly", "parameters": {"value": "wetness"}},
+        {"job": "hourly", "parameters": {"kind": "humidity"}},
+        {"job": "hourly", "parameters": {"kind": "humidity"}, "at_s": 1},
+    ]
+    run = simulate(HUMIDITY | {"job": jobs}, tmp_path / "run")
+    codes = {diagnostic.key: diagnostic.code for job in run.jobs for diagnostic in job.diagnostics}
+    assert codes == {"job[0]": "bad-records", "job[1]": "field-missing", "job[3]": "no-matching-records"}
