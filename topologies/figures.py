@@ -30,7 +30,7 @@ from topologies.formats import (
 )
 from underlay.wording import size
 
-REVISION = 14
+REVISION = 15
 """Raise it when a figure is added or corrected, so that stored summaries are computed again."""
 
 Better = Literal["more", "less"] | None
@@ -176,7 +176,7 @@ class Delivery(Section, title="Delivery"):
     scheduled_ratio_of_ = Figure("ledger.by_kind.*.ratio", RATIO, "more", "on-time rate of {kind} data")
     """`scheduled_ratio` of one kind of data."""
     ongoing_since_s = Figure("ongoing_since_s", SECONDS)
-    """When a permanent or repeating `[[fault]]` began. Empty without one."""
+    """When a permanent or repeating `[[fault]]` began, or a battery ran out for good. Otherwise empty."""
     ongoing_scheduled = Figure("ongoing.scheduled", COUNT)
     """The pairs that were due since then. `summary.json` has their fates in `ongoing`."""
     ongoing_ratio = Figure("ongoing.ratio", RATIO, "more")

@@ -54,6 +54,8 @@ class Recovery(msgspec.Struct, frozen=True):
     """`cannot tell`: the sensors stopped too soon, another failure interfered, or nothing arrived before."""
     after_s: float | None
     """Time since the failure; 0 if delivery never fell. None unless `state` is `back`."""
+    at_least_s: float | None = None
+    """For `cannot tell`: how long delivery was low before the next failure or the end. None without a dip."""
 
 
 class OutageEffect(msgspec.Struct, frozen=True, kw_only=True):
@@ -163,7 +165,17 @@ def recovery(pairs: Pairs, failed_s: float, baseline: float | None, end_s: float
     had_time_to_recover = end_s - failed_s >= RECOVERED_WINDOWS * _window_s(pairs)
     if had_time_to_recover and not streak_starts_s:
         return Recovery("not back", None)
-    return Recovery("cannot tell", None)
+    return _cut_short(pairs, failed_s, baseline, end_s)
+
+
+def _cut_short(pairs: Pairs, failed_s: float, baseline: float, end_s: float) -> Recovery:
+    """A recovery that can be watched only until `end_s`. It lasts at least through the last bad window."""
+    windows = _judged_windows(pairs, failed_s, end_s, baseline)
+    bad_starts_s = [window.start_s for window in windows if not window.is_good]
+    if not bad_starts_s:
+        return Recovery("cannot tell", None)
+    low_until_s = min(bad_starts_s[-1] + _window_s(pairs), end_s)
+    return Recovery("cannot tell", None, at_least_s=round(low_until_s - failed_s, 6))
 
 
 def _window_s(pairs: Pairs) -> float:
@@ -208,7 +220,7 @@ def _own_recovery(
         return Recovery("back", round(good_since_s - start_s, 6))
     if overall.state == recovery(pairs, start_s, baseline, next_s).state == "not back":
         return overall
-    return unknown
+    return _cut_short(pairs, start_s, baseline, next_s)
 
 
 def _next_interference_s(

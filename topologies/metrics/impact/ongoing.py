@@ -1,6 +1,7 @@
 """The on-time rate since a `[[fault]]` began that lasts or repeats until the measurement ends.
 
 The overall rate mixes the time before such a fault with the time after it, so it depends on the run's length.
+A battery that stays empty is such a fault too, whatever emptied it.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ def _periods(outages: Sequence[Outage], stop_s: float) -> Iterator[Period]:
     starts_by_table: defaultdict[str, list[float]] = defaultdict(list)
     for outage in outages:
         tables = [table for table in outage.tables if table.startswith("fault[")]
-        if tables and outage.permanent:
+        if outage.permanent and (tables or outage.detail == "empty-battery"):
             yield outage.start_s, stop_s
             continue
         for table in tables:

@@ -18,6 +18,7 @@ from underlay.faults import (
     AnyFault,
     Crash,
     Degrade,
+    EmptyBattery,
     FailDisk,
     Heal,
     LinkDown,
@@ -26,6 +27,7 @@ from underlay.faults import (
     OneWayCut,
     Partition,
     Pause,
+    Recharge,
     Restart,
     Resume,
     RotDisk,
@@ -158,6 +160,28 @@ def test_recovery_belongs_to_its_own_failure(tmp_path, degraded, split, dip, exp
     records += [made(n + 0.5, f"cam1:{n}") for n in range(10, 90)]
     records += [arrived(n + 0.6, f"cam1:{n}") for n in range(10, 90) if n not in range(*dip)]
     assert [e.recovery.after_s for e in summarize(write_run(tmp_path, records)).effects] == expected
+
+
+@pytest.mark.parametrize(("crashes_s", "expected_s"), [((20, 32), 12), ((82,), 8)])
+def test_a_dip_that_lasts_until_the_next_failure_or_the_end_has_a_lower_bound(
+    tmp_path, crashes_s, expected_s
+):
+    records = [broke(t_s, Crash("hub")) for t_s in crashes_s]
+    records += [broke(t_s + 9, Restart("hub")) for t_s in crashes_s]
+    records += [made(n + 0.5, f"cam1:{n}") for n in range(10, 90)]
+    records += [arrived(n + 0.6, f"cam1:{n}") for n in range(10, 90) if not 0 <= n - crashes_s[0] < 20]
+    first = summarize(write_run(tmp_path, records)).effects[0].recovery
+    assert (first.state, first.at_least_s) == ("cannot tell", expected_s)
+
+
+@pytest.mark.parametrize(
+    ("recharges", "expected"), [([], (60, 0)), ([broke(70, Recharge("hub"))], (None, None))]
+)
+def test_a_battery_that_stays_empty_is_a_permanent_fault_without_a_table(tmp_path, recharges, expected):
+    records = [broke(60, EmptyBattery("hub")), *recharges]
+    records += [made(20, "cam1:0"), arrived(21, "cam1:0"), made(65, "cam1:1")]
+    row = summarize(write_run(tmp_path, records)).row
+    assert (row["ongoing_since_s"], row["ongoing_ratio"]) == expected
 
 
 def test_a_device_is_down_until_the_last_of_its_crashes_ends():
