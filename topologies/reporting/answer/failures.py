@@ -71,7 +71,7 @@ def untried_devices(runs: Sequence[RunRow]) -> list[str]:
             tried.update([value] if isinstance(value, str) else value)
         # A value may be a role, so count what went down too. A device that always did had another fault.
         down = [set(run.facts.devices_hit) for run in runs]
-        tried |= set.union(*down) - set.intersection(*down)
+        tried |= down[0].union(*down) - down[0].intersection(*down)
     if not tried:
         return []
     devices = dict.fromkeys(device for run in runs for device in run.facts.possible_victims)

@@ -30,7 +30,7 @@ def in_words(plan: QuestionPlan, case: str) -> list[str]:
 
 def as_settings(plan: QuestionPlan, case: str) -> dict[str, Any]:
     """The changed options by dotted key."""
-    settings = {}
+    settings: dict[str, Any] = {}
     for spec in _specs(plan, case).values():
         architecture, changed = _changed(spec)
         settings |= {f"{architecture}.{key}": value for key, value in changed.items()}
