@@ -173,7 +173,11 @@ def _is_data(cells: list[str], layout: Layout) -> str:
     )
     headings = zip(cells, map(literal, layout.names), strict=True)
     is_header = " AND ".join(f"coalesce(trim({cell}), '') = {heading}" for cell, heading in headings)
-    return f"NOT {is_blank} AND NOT ({is_header})"
+    # Most rows start with a digit or a letter and not with the heading, which is much cheaper to test.
+    starts_as_data = (
+        f"{cells[0]} BETWEEN '0' AND '~' AND NOT contains({cells[0]}, {literal(layout.names[0])})"
+    )
+    return f"if({starts_as_data}, true, NOT {is_blank} AND NOT ({is_header}))"
 
 
 def _irregular_rows(stretch: Stretch, layout: Layout, left_out: OnSkipped) -> Iterator[list[Any]]:

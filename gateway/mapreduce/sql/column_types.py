@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
+from functools import cached_property
 
 from msgspec.structs import replace
 
@@ -83,7 +84,7 @@ class _Column:
     def _clean(self) -> None:
         """Trim the cells, and clear those of --missing."""
         cells, cell = self._cells, self._cell
-        if self._is_from_text:
+        if self._is_from_text and not self._has_only_plain_numbers:
             # Only cells with outer blanks or with characters beyond printable ASCII go to Python.
             unusual = cells.distinct(cell, f"NOT regexp_full_match({cell}, '[!-~]([ -~]*[!-~])?')")
             cells.replace(cell, {text: name_of(text) or None for text in unusual})
@@ -131,7 +132,7 @@ class _Column:
         cells, cell = self._cells, self._cell
         is_plain = self._is_plain(decimal)
         parse = value_parser(replace(self._layout, decimal=decimal), replace(field, numeric=True))
-        parsed = {text: parse(text) for text in cells.distinct(cell, f"NOT {is_plain}")}
+        parsed = {text: parse(text) for text in self._not_plain(decimal)}
         numbers = {text: value for text, value in parsed.items() if isinstance(value, int | float)}
         has_fraction = f"contains({cell}, '{decimal}') AND {is_plain}"
         is_whole = all(map(_is_bigint, numbers.values())) and not cells.has(cell, has_fraction)
@@ -166,7 +167,7 @@ class _Column:
             return None
         if self._options.schema:
             return field
-        unusual = self._cells.distinct(self._cell, f"NOT {self._is_plain('.,')}", _SAMPLE_CELLS)
+        unusual = self._not_plain(".,", _SAMPLE_CELLS)
         column_type = type_of(self.name, sample + unusual)
         if column_type.identifies:
             return None
@@ -196,6 +197,17 @@ class _Column:
         except InputError as error:
             self._warn(rules.AMBIGUOUS_NUMBER, _stays_text(error))
             return None
+
+    @cached_property
+    def _has_only_plain_numbers(self) -> bool:
+        """True for most columns of numbers, which then need no further search for unusual cells."""
+        return not self._cells.has(self._cell, f"NOT {self._is_plain('.')}")
+
+    def _not_plain(self, decimals: str, rows: int | None = None) -> list[str]:
+        """The cells that are not plain numbers. `rows` is as in `CellTable.distinct`."""
+        if "." in decimals and self._has_only_plain_numbers:
+            return []
+        return self._cells.distinct(self._cell, f"NOT {self._is_plain(decimals)}", rows)
 
     def _is_plain(self, decimals: str) -> str:
         """The SQL condition for a number without leading zeros, and with at most 15 whole digits."""
