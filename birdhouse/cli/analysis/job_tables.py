@@ -55,7 +55,8 @@ def output(outcome: Outcome, form: str, out: Path | None, rows: int) -> None:
         print(f"columns: {outcome.columns}", file=sys.stderr)
     if out is None:
         _print_result(outcome, form, rows)
-    print("\n".join(job_outputs.summary_lines(outcome)), file=sys.stderr)
+    summary = job_outputs.summary_lines(outcome, with_digest=outcome.result.is_packed)
+    print("\n".join(summary), file=sys.stderr)
     report(diagnostic for diagnostic in outcome.diagnostics if diagnostic.severity == "warning")
     if out is not None:
         with owned_by_caller(out):

@@ -16,10 +16,12 @@ from underlay.wording import abridged_list, counted, size
 _FORMS = {".csv": "csv", ".jsonl": "jsonl", ".ndjson": "jsonl", ".parquet": "parquet"}
 
 
-def summary_lines(outcome: Outcome) -> list[str]:
+def summary_lines(outcome: Outcome, *, with_digest: bool = True) -> list[str]:
     result, state = outcome.result, outcome.state
     rows = result.row_count
-    lines = [f"{counted(result.records, 'record')}, {counted(rows, 'row')}; sha256 {result.digest[:16]}"]
+    lines = [f"{counted(result.records, 'record')}, {counted(rows, 'row')}"]
+    if with_digest:
+        lines[0] += f"; sha256 {result.digest[:16]}"
     if state is not None:
         maps = counted(state.maps, "map")
         reduces = counted(state.reduces, "reduce")
@@ -93,8 +95,7 @@ def write(outcome: Outcome, path: Path, form: str) -> str:
 
 def texts(result: Result, form: str) -> Iterator[str]:
     """Format a result as "csv" or "jsonl", one batch of rows at a time."""
-    for number, table in enumerate(result.batches()):
-        yield table.csv(header=number == 0) if form == "csv" else table.json_lines()
+    return result.texts(form)
 
 
 def _parquet_metadata(outcome: Outcome) -> dict[str, str]:

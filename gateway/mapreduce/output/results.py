@@ -25,7 +25,7 @@ from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import unpack_value
 from underlay.data.times import zone_of
 
-_FORMULA = re.compile(r"[\t\r]|\s*[-=+@\uff0d\uff1d\uff0b\uff20]")
+FORMULA = re.compile("[\t\r]|\\s*[-=+@\uff0d\uff1d\uff0b\uff20]")
 """Spreadsheets may trim leading blanks, and East Asian versions accept the full-width signs."""
 _NEEDS_QUOTES = re.compile(r'[",\r\n]')
 _SPECIAL = re.compile(r'^\W|[",\r\n]')
@@ -99,6 +99,11 @@ class Result(msgspec.Struct, frozen=True):
         return sha256(self.data).hexdigest()
 
     @property
+    def is_packed(self) -> bool:
+        """Whether the rows are in `parts`. Otherwise `data` and `digest` must first convert every row."""
+        return True
+
+    @property
     def row_count(self) -> int:
         """The number of rows in all partitions."""
         return sum(1 for part in self.parts for _ in pairs_of(part))
@@ -121,6 +126,11 @@ class Result(msgspec.Struct, frozen=True):
     def batches(self) -> Iterator[Table]:
         """Yield the rows of `table` as one or more tables, which have the same columns and types."""
         yield self.table()
+
+    def texts(self, form: str) -> Iterator[str]:
+        """Format the rows as "csv" or "jsonl", in one or more pieces."""
+        table = self.table()
+        yield table.csv() if form == "csv" else table.json_lines()
 
     def head(self, count: int) -> Table:
         """The first rows of `table`."""
@@ -267,7 +277,7 @@ def _cell(value: Any) -> Any:
         return ""
     if isinstance(value, datetime):
         return iso_time(value)
-    if isinstance(value, str) and _FORMULA.match(value):
+    if isinstance(value, str) and FORMULA.match(value):
         return f"'{value}"
     if isinstance(value, list | dict | bool):
         return msgspec.json.encode(value).decode()

@@ -7,6 +7,7 @@ Start with `gateway.mapreduce.api.job_sql`, which calls the steps in order.
 - How do stored records reach DuckDB? `export`, with `plain_readings` as its fast path.
 - How do imported tables get their names and rows back? `stored_readings`, `stored_source` and `plain_rows`.
 - Which of them does `source` mean? `table_choice`.
-- How do the rows of a query become a `Result`? `result_rows`.
+- How do the rows of a query become a `Result`? `result_rows`, with `result_file` and `result_times`.
+- How is a large result written as CSV or JSON Lines? `result_lines`.
 - What is checked? `unit_check`, `level_check`, `zone_rules`, `bad_rows` and `series_warnings`.
 """

@@ -83,9 +83,12 @@ def run_query(
     """Run a query that passed `check_query`, and add its rows to `loaded`. Raises InputError."""
     connection.execute("RESET threads")
     check_zone_rules(connection, timezone)
+    ((folder,),) = connection.execute("SELECT current_setting('temp_directory')").fetchall()
     try:
         relation = connection.sql(query)
-        return with_rows(loaded, connection, relation, distinct_names(relation.columns), timezone)
+        return with_rows(
+            loaded, connection, relation, distinct_names(relation.columns), timezone, Path(folder)
+        )
     except (duckdb.BinderException, duckdb.CatalogException) as error:
         raise InputError(_one_line(error), hint=_hint(connection, query, headings)) from error
 
