@@ -5,14 +5,14 @@ to the real time. A callback always sees the time at which it was due, so the et
 
 This is the simulation's hot loop, so an entry is a plain tuple and every callback takes two arguments.
 
-About half of all events are due immediately, such as messages within a device. They are a heap's worst case,
-because both push and pop cross its whole height. They are created in order, so they wait in a FIFO queue
-instead. The loop takes the earlier of that queue's head and the heap's top.
+Most events are due at once or nearly so, such as messages within a device and the steps of a radio. They are
+the worst case for a heap with thousands of timers, because both push and pop cross its whole height. So they
+have a second heap, which stays small. The loop takes the earlier of the two tops, so the choice of the heap
+never changes the order.
 """
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable, Collection, Iterable
 from heapq import heappop, heappush
 from itertools import count
@@ -29,26 +29,24 @@ class EventQueue:
     """Pending events, and the current time in global seconds since the run's start.
 
     Hot paths push `(t_s, next(sequence), call, a, b, over)` directly onto `heap`. `over` is the hop that a
-    packet is crossing, or None.
+    packet is crossing, or None. An entry without a hop may go onto `imminent` instead.
     """
 
-    __slots__ = ("_soon", "heap", "now", "sequence")
+    __slots__ = ("heap", "imminent", "now", "sequence")
 
     def __init__(self) -> None:
         self.now = 0.0
         self.heap: list[Entry] = []
-        self._soon: deque[Entry] = deque()
+        self.imminent: list[Entry] = []
         self.sequence = count()
 
     @property
     def next_s(self) -> float:
         """The time of the next event, or infinity."""
-        if self._soon:
-            return self.now
-        if not self.heap:
-            return inf
-        t_s, _, _, _, _, _ = self.heap[0]
-        return t_s
+        next_s = self.heap[0][0] if self.heap else inf
+        if self.imminent:
+            return min(next_s, self.imminent[0][0])
+        return next_s
 
     def at(self, t_s: float, call: Call, a: Any = None, b: Any = None, over: object = None) -> None:
         """Schedule `call(a, b)` at `t_s`, which must not be in the past."""
@@ -56,16 +54,16 @@ class EventQueue:
 
     def soon(self, call: Call, a: Any = None, b: Any = None) -> None:
         """Schedule a call at the current time, after all events that are already due."""
-        self._soon.append((self.now, next(self.sequence), call, a, b, None))
+        heappush(self.imminent, (self.now, next(self.sequence), call, a, b, None))
 
     def run_until(self, t_s: float) -> None:
         """Run all events up to and including `t_s`."""
         heap = self.heap
-        soon = self._soon
+        imminent = self.imminent
         while True:
-            # `[0][0]` is the time of a queue's first entry. Entries compare by time, then by sequence number.
-            if soon and soon[0][0] <= t_s and (not heap or soon[0] < heap[0]):
-                self.now, _, call, a, b, _ = soon.popleft()
+            # `[0][0]` is the time of a heap's first entry. Entries compare by time, then by sequence number.
+            if imminent and imminent[0][0] <= t_s and (not heap or imminent[0] < heap[0]):
+                self.now, _, call, a, b, _ = heappop(imminent)
             elif heap and heap[0][0] <= t_s:
                 self.now, _, call, a, b, _ = heappop(heap)
             else:

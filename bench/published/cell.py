@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from itertools import combinations
+from math import inf
 from random import Random
 
 from underlay.access.contention import ContendedChannel
@@ -56,8 +57,8 @@ class Cell:
         for time_s, sender in sorted(packets):
             self.events.run_until(time_s)
             self.send(sender, size_bytes)
-        while self.events.heap:
-            self.events.run_until(self.events.heap[0][0])
+        while self.events.next_s < inf:
+            self.events.run_until(self.events.next_s)
         return self.delivered / len(self.fates)
 
     def poisson(self, period_s: float, packets: int, size_bytes: int) -> float:
@@ -73,6 +74,6 @@ class Cell:
             self.send(sender, size_bytes)
         for done in range(packets):
             while len(self.fates) <= done:
-                self.events.run_until(self.events.heap[0][0])
+                self.events.run_until(self.events.next_s)
             self.send(self.fates[done][0], size_bytes)
         return self.delivered * size_bytes * 8e-3 / self.events.now

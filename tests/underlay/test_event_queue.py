@@ -1,5 +1,6 @@
 """Events run by time, and those of one time in the order in which they were scheduled."""
 
+from heapq import heappush
 from math import inf
 from random import Random
 
@@ -14,6 +15,9 @@ def test_events_that_are_due_at_once_keep_their_place_among_the_others():
         scheduled.append((events.now + (delay_s or 0.0), len(scheduled)))
         if delay_s is None:
             events.soon(run, scheduled[-1])
+        elif rng.random() < 0.5:
+            entry = (events.now + delay_s, next(events.sequence), run, scheduled[-1], None, None)
+            heappush(events.imminent, entry)
         else:
             events.at(events.now + delay_s, run, scheduled[-1])
 
@@ -25,7 +29,10 @@ def test_events_that_are_due_at_once_keep_their_place_among_the_others():
 
     for _ in range(20):
         schedule()
-    events.run_until(1000.0)
+    while len(fired) < len(scheduled):
+        next_s, _ = sorted(scheduled)[len(fired)]
+        assert events.next_s == next_s
+        events.run_until(next_s)
     assert fired == sorted(scheduled)
 
 

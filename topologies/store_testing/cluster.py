@@ -162,10 +162,7 @@ class Cluster:
         self.fleet.check(self.number)
         self.switch.forward(self.now)
         self._world.run_until(self.now)
-        wait_s = _IDLE_S
-        if self._world.events.heap:
-            next_event_s = self._world.events.heap[0][0]
-            wait_s = min(wait_s, max(0.0, next_event_s - self.now))
+        wait_s = min(_IDLE_S, max(0.0, self._world.events.next_s - self.now))
         outputs, inputs = [], []
         for server in self.servers.values():
             server.process.flush()

@@ -42,6 +42,13 @@ class ChannelBase(ABC):
         key: names the run and the channel in random draws.
     """
 
+    __slots__ = (
+        "_addressed_s", "_bytes_on_air", "_common", "_common_of", "_compressed_bytes", "_coverage",
+        "_degraded", "_hearers", "_held_until_s", "_key", "_pacing_ratio", "_pair_specs", "_period_s",
+        "_sleepers", "addressed_bytes", "airtime_s", "bytes_on_air", "changed_hearers", "data_bytes",
+        "duty_cycle_ratio", "frames", "lost", "on_busy", "overhearers", "queue_dropped", "spec", "windows_s",
+    )  # fmt: skip
+
     def __init__(
         self, spec: LinkSpec, duty_cycle_ratio: float = 1.0, coverage: Coverage | None = None, key: str = ""
     ) -> None:
@@ -60,17 +67,18 @@ class ChannelBase(ABC):
         self._pacing_ratio = 1.0 if self._period_s else self.duty_cycle_ratio
         self._held_until_s: dict[str, float] = {}
         """By sender: the end of its latest wait for the budget."""
-        self._hearers: dict[tuple[str, str], _Hearer] = {}
+        self._hearers: defaultdict[str, dict[str, _Hearer]] = defaultdict(dict)
+        """By sender and hearer."""
         self._pair_specs: dict[tuple[str, str], LinkSpec] = {}
         self._degraded: dict[str, dict[str, LinkSpec]] = {}
         """By sender and hearer: the pairs whose rate or queue a fault has changed."""
         self._common: LinkSpec | None = None
         self._common_of: dict[str, CommonLoss] = {}
-        self.frames: dict[str, int] = {}
-        self.bytes_on_air: dict[str, int] = {}
-        self.data_bytes: dict[str, int] = {}
-        self.airtime_s: dict[str, float] = {}
-        self.queue_dropped: dict[str, int] = {}
+        self.frames: defaultdict[str, int] = defaultdict(int)
+        self.bytes_on_air: defaultdict[str, int] = defaultdict(int)
+        self.data_bytes: defaultdict[str, int] = defaultdict(int)
+        self.airtime_s: defaultdict[str, float] = defaultdict(float)
+        self.queue_dropped: defaultdict[str, int] = defaultdict(int)
         self.lost: dict[tuple[str, str], int] = {}
         self.windows_s: defaultdict[str, float] = defaultdict(float)
         """By class A device: the time for which its receive windows were open."""
@@ -78,6 +86,10 @@ class ChannelBase(ABC):
         """Airtime by sender and addressee. The addressee None counts broadcasts, for all but sleepers."""
         self.addressed_bytes: defaultdict[str, dict[str, int]] = defaultdict(dict)
         """By sender: `LinkUsage.addressed_bytes`. The meter removes what it has reported."""
+        self.overhearers: frozenset[str] = frozenset()
+        """The devices that receive all airtime in range, so that `addressed_s` need not be counted."""
+        self.changed_hearers: defaultdict[str, set[str | None]] = defaultdict(set)
+        """By sender: the hearers whose counters have changed. None means all. A meter may remove them."""
 
     def set_losses(self, common: LinkSpec | None, pair_specs: Iterable[tuple[str, str, LinkSpec]]) -> None:
         """Set a `Channel`'s common loss and per-pair specs. They apply to hearers that are added later."""
@@ -113,12 +125,12 @@ class ChannelBase(ABC):
             common = self._common_of[sender]
             spec = replace(spec, loss_ratio=remaining_ratio(spec.loss_ratio, self._common.loss_ratio))
         key = f"{self._key}/{sender}/{hearer}" if self._key else None
-        self._hearers[sender, hearer] = _Hearer(spec, rng, key, common)
+        self._hearers[sender][hearer] = _Hearer(spec, rng, key, common)
         self.lost.setdefault((sender, hearer), 0)
 
     def hearers(self, sender: str) -> list[str]:
         """The devices in range of `sender`, in the order they were added."""
-        return [hearer for source, hearer in self._hearers if source == sender]
+        return list(self._hearers[sender])
 
     def addressed_s(self, sender: str, hearer: str) -> float:
         """The part of the sender's airtime that was meant for `hearer`, broadcasts included."""
@@ -158,14 +170,22 @@ class ChannelBase(ABC):
     def _refuse_oversized(self, sender: str, now_s: float) -> None:
         """Count a packet that is dropped because one of its frames exceeds the whole budget."""
         self._held_until_s[sender] = max(now_s, self._held_until_s.get(sender, now_s))
-        self.queue_dropped[sender] = self.queue_dropped.get(sender, 0) + 1
+        self.queue_dropped[sender] += 1
+
+    def _count_lost(self, sender: str, hearer: str) -> None:
+        self.lost[sender, hearer] += 1
+        self.changed_hearers[sender].add(hearer)
+
+    def _count_addressed_s(self, sender: str, addressee: str | None, airtime_s: float) -> None:
+        self._addressed_s[sender, addressee] += airtime_s
+        self.changed_hearers[sender].add(addressee)
 
     def _count_addressed(self, sender: str, addressees: Iterable[str] | None, size_bytes: int) -> None:
         """Count a packet's bytes for each addressee that is awake. `addressees` is None for a broadcast."""
         if addressees is None:
             addressees = ["*"]
             for sleeper in self._sleepers.awake:
-                if (sender, sleeper) in self._hearers:
+                if sleeper in self._hearers[sender]:
                     addressees.append(sleeper)
         totals = self.addressed_bytes[sender]
         for addressee in addressees:
@@ -227,7 +247,7 @@ class ChannelModel(ChannelBase):
         state = self._senders[sender]
         self.mark_active(sender)
         if not state.queue.has_room(now_s, size_bytes, self._spec_towards(sender, target).queue_bytes):
-            self.queue_dropped[sender] = self.queue_dropped.get(sender, 0) + 1
+            self.queue_dropped[sender] += 1
             return QUEUE_FULL
         state.packets += 1
         state.is_broadcast = target is None
@@ -246,7 +266,7 @@ class ChannelModel(ChannelBase):
             return ASLEEP
         fragments = self.spec.fragments(size_bytes)
         state = self._senders[sender]
-        arrival_s = self._hearers[sender, hearer].arrival_s(end_s, fragments, sent_once=state.is_broadcast)
+        arrival_s = self._hearers[sender][hearer].arrival_s(end_s, fragments, sent_once=state.is_broadcast)
         coverage = self._coverage
         if coverage is not None:
             ratio = coverage.model.loss_ratio(coverage.signal_dbm(sender, hearer, end_s), fragments)
@@ -260,7 +280,7 @@ class ChannelModel(ChannelBase):
                 # The packet has not started yet. Add the hearer to its losses, which `_settle` counts later.
                 uncounted[-1].lost_by.append(hearer)
             else:
-                self.lost[sender, hearer] += 1
+                self._count_lost(sender, hearer)
         return arrival_s
 
     def take_queue_peak_bytes(self, sender: str) -> int:
@@ -338,23 +358,23 @@ class ChannelModel(ChannelBase):
             packet = uncounted.popleft()
             self._count(sender, packet.target, packet.size_bytes, packet.data, packet.airtime_s)
             for hearer in packet.lost_by:
-                self.lost[sender, hearer] += 1
+                self._count_lost(sender, hearer)
 
     def _count(self, sender: str, target: str | None, size_bytes: int, data: bool, airtime_s: float) -> None:
         self.mark_active(sender)
         addressees = None if target is None else (target,)
         self._count_addressed(sender, addressees, size_bytes)
-        if target not in self._sleepers.asleep:
-            self._addressed_s[sender, target] += airtime_s
+        if target not in self.overhearers and target not in self._sleepers.asleep:
+            self._count_addressed_s(sender, target, airtime_s)
         if target is None:
             for hearer in self._sleepers.awake:
-                self._addressed_s[sender, hearer] += airtime_s
-        self.frames[sender] = self.frames.get(sender, 0) + 1
+                self._count_addressed_s(sender, hearer, airtime_s)
+        self.frames[sender] += 1
         on_air = self._bytes_on_air(size_bytes)
-        self.bytes_on_air[sender] = self.bytes_on_air.get(sender, 0) + on_air
+        self.bytes_on_air[sender] += on_air
         if data:
-            self.data_bytes[sender] = self.data_bytes.get(sender, 0) + on_air
-        self.airtime_s[sender] = self.airtime_s.get(sender, 0.0) + airtime_s
+            self.data_bytes[sender] += on_air
+        self.airtime_s[sender] += airtime_s
 
 
 class _WaitingPacket(Struct):

@@ -59,6 +59,13 @@ __all__ = ["SILENCE_JITTER_RATIO", "AccessUsage", "ContendedChannel", "model_of"
 class ContendedChannel(ChannelBase):
     """The state of a channel that has `access`. `key` names the run and the channel in random draws."""
 
+    # Without slots, CPython is slower to read an object that has more than 30 attributes.
+    __slots__ = (
+        "_air", "_audiences", "_backoff", "_byte_s", "_class_a", "_csma", "_deaf_backoff", "_downlinks",
+        "_end_devices", "_events", "_factor", "_frequencies", "_name", "_pause_jitter_ratio", "_payload",
+        "_reaches", "_sends_all_fragments", "_spreading", "_stations", "_tallies", "_windows",
+    )  # fmt: skip
+
     def __init__(
         self, channel: Channel, events: EventQueue, coverage: Coverage | None = None, key: str = ""
     ) -> None:
@@ -78,23 +85,25 @@ class ContendedChannel(ChannelBase):
         self._pause_jitter_ratio = channel.access.pause_jitter_ratio
         self._deaf_backoff = channel.access.deaf_backoff
         self._sends_all_fragments = channel.access.sends_all_fragments
-        self._air: Air
-        if channel.measured:
-            self._air = MeasuredAir(channel.access, channel.measured)
-        elif channel.access.sensing_hops > 1 and coverage:
-            self._air = PlacedAir(channel.access, coverage, lambda device: self._stations[device].reach)
-        elif channel.access.sensing_hops > 1:
-            self._air = HopAir(channel.access, lambda device: self._stations[device].reach)
-        else:
-            self._air = Air(channel.access, coverage)
-        self._backoff = backoff_of(self._csma, self._air)
-        self._tallies: defaultdict[str, AccessTally] = defaultdict(AccessTally)
         neighbours: defaultdict[str, dict[str, None]] = defaultdict(dict)
         for a, b in channel.pairs:
             neighbours[a][b] = neighbours[b][a] = None
         self._stations = {
             name: Station(name, list(near), frozenset(near)) for name, near in neighbours.items()
         }
+        self._reaches = {name: station.reach for name, station in self._stations.items()}
+        """An index of `Station.reach` for carrier sense, which reads it for each frame on the air."""
+        self._air: Air
+        if channel.measured:
+            self._air = MeasuredAir(channel.access, channel.measured)
+        elif channel.access.sensing_hops > 1 and coverage:
+            self._air = PlacedAir(channel.access, coverage, self._reaches.__getitem__)
+        elif channel.access.sensing_hops > 1:
+            self._air = HopAir(channel.access, self._reaches.__getitem__)
+        else:
+            self._air = Air(channel.access, coverage)
+        self._backoff = backoff_of(self._csma, self._air)
+        self._tallies: defaultdict[str, AccessTally] = defaultdict(AccessTally)
         self._audiences: dict[str, Audience[str]] = {}
         self._downlinks = ClassADownlinks(
             self, channel.windows, events, self._air, send=self._send_in_window, decide=self._decide
@@ -138,7 +147,7 @@ class ContendedChannel(ChannelBase):
             queue = station.held.setdefault(target, deque())
             queued_bytes = sum(packet.size_bytes for packet in queue)
         if queue and queued_bytes + size_bytes > self._spec_towards(sender, target).queue_bytes:
-            self.queue_dropped[sender] = self.queue_dropped.get(sender, 0) + 1
+            self.queue_dropped[sender] += 1
             decided(dict.fromkeys(hearers, QUEUE_FULL) | missed)
             return
         spec, factor = self._modulation(sender, target)
@@ -181,15 +190,15 @@ class ContendedChannel(ChannelBase):
         """
         targets: defaultdict[str, list[str]] = defaultdict(list)
         for source, target in pairs:
-            if (source, target) in self._hearers:
+            if target in self._hearers[source]:
                 targets[source].append(target)
         for source, changed in targets.items():
             station = self._stations[source]
             if cut:
-                station.reach = station.reach.difference(changed)
+                station.reach = self._reaches[source] = station.reach.difference(changed)
                 self._drop_unreachable(station, keeps_sending=self.sends_unheard(source))
             else:
-                station.reach = station.reach.union(changed)
+                station.reach = self._reaches[source] = station.reach.union(changed)
 
     def lose_power(self, device: str) -> None:
         """Stop a sleeper's transmission and empty its queue.
@@ -242,7 +251,7 @@ class ContendedChannel(ChannelBase):
         due_s = next(process, None)
         if due_s is not None:
             events = self._events
-            heappush(events.heap, (due_s, next(events.sequence), self._resume, station, process, None))
+            heappush(events.imminent, (due_s, next(events.sequence), self._resume, station, process, None))
             if station.name in self.on_busy and station.sending:
                 self.on_busy[station.name](events.now, due_s)
 
@@ -350,7 +359,10 @@ class ContendedChannel(ChannelBase):
         retries = packet.retries
         rest_bytes = packet.rest_bytes
         frame_bytes = min(rest_bytes, spec.mtu_bytes) + self._frame_spec(station, packet).overhead_bytes
-        missing = {hearer: LOST for hearer in packet.hearers if hearer not in packet.missed}
+        missing: dict[str, float] = {}
+        for hearer in packet.hearers:
+            if hearer not in packet.missed:
+                missing[hearer] = LOST
         awake, deaf = self._listeners(packet)
         sent = False
         for attempt in range(retries + 1):
@@ -600,19 +612,19 @@ class ContendedChannel(ChannelBase):
         if attempt > 0:
             tally.retries += 1
         if not packet.airtime_s:  # `frames` counts a packet once, at its first transmission.
-            self.frames[sender] = self.frames.get(sender, 0) + 1
-        self.bytes_on_air[sender] = self.bytes_on_air.get(sender, 0) + frame_bytes
+            self.frames[sender] += 1
+        self.bytes_on_air[sender] += frame_bytes
         if packet.data:
-            self.data_bytes[sender] = self.data_bytes.get(sender, 0) + frame_bytes
+            self.data_bytes[sender] += frame_bytes
 
     def _end(self, frame: Transmission, hearers: list[str], asleep: Container[str]) -> None:
         self._air.end(frame)
         airtime_s = frame.end_s - frame.start_s
         self._tallies[frame.sender].airtime_s += airtime_s
-        self.airtime_s[frame.sender] = self.airtime_s.get(frame.sender, 0.0) + airtime_s
+        self.airtime_s[frame.sender] += airtime_s
         for hearer in hearers:
-            if hearer not in asleep:
-                self._addressed_s[frame.sender, hearer] += airtime_s
+            if hearer not in self.overhearers and hearer not in asleep:
+                self._count_addressed_s(frame.sender, hearer, airtime_s)
 
     def _decide(self, station: Station, packet: Packet) -> None:
         """Report the packet's fate at each addressee, unless it has already been reported."""
@@ -625,17 +637,18 @@ class ContendedChannel(ChannelBase):
         unsent = bool(packet.hearers)
         sent_once = not packet.retries
         addressees = []
+        receivers = self._hearers[station.name]
         for hearer in packet.hearers:
-            receiver = self._hearers[station.name, hearer]
-            arrival_s = receiver.arrival_s(self._events.now, packet.fragments, sent_once=sent_once)
+            arrival_s = receivers[hearer].arrival_s(self._events.now, packet.fragments, sent_once=sent_once)
             fate = packet.missed.get(hearer, arrival_s) if hearer in station.reach else CUT
             fates[hearer] = fate
-            if fate not in (CUT, QUEUE_FULL):
+            arrives = fate >= 0.0
+            if arrives or fate not in (CUT, QUEUE_FULL):
                 unsent = False
-            if packet.target and fate not in (CUT, ASLEEP):
+            if arrives or fate not in (CUT, ASLEEP):
                 addressees.append(hearer)
-            if fate in (LOST, COLLIDED):
-                self.lost[station.name, hearer] += 1
+            if not arrives and fate in (LOST, COLLIDED):
+                self._count_lost(station.name, hearer)
         if not unsent:
             tally = self._tallies[station.name]
             tally.packets += 1

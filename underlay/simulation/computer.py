@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
+from functools import partial
 
 from underlay.clock import SkewedClock
 from underlay.event_queue import Call, EventQueue
@@ -75,6 +76,7 @@ class Computer:
     Args:
         end_nodes: terminates the process of the device's nodes.
         stored_bytes: returns the total size of their stores.
+        active: the names of the devices whose counters have changed, which all devices share.
     """
 
     holdings: HoldingsRecorder
@@ -90,6 +92,7 @@ class Computer:
         trace: TraceWriter,
         end_nodes: Callable[[Cause], None],
         stored_bytes: Callable[[], int],
+        active: set[str],
     ) -> None:
         self.name = device.name
         self.clock = SkewedClock(device.clock)
@@ -105,8 +108,8 @@ class Computer:
         self.backlog: deque[tuple[Call, object, object]] = deque()
         self.service_s = device.message_cpu_ms * 1e-3 / (device.cpu_share or 1.0)
         """How long one message keeps the processor busy."""
-        self.active = False
-        """Whether the device has counted a message since the last usage record. Idle devices are skipped."""
+        self.mark_active: Callable[[], None] = partial(active.add, device.name)
+        """Call this when a counter of the device changes. Only marked devices are metered."""
         self.dropped = 0
         """Datagrams that found the backlog full since the last record."""
         self.sync_ms = device.drive.sync_ms if device.drive else plan.disk_sync_ms
@@ -122,6 +125,7 @@ class Computer:
                 _defer=self.defer_if_paused,
                 _failed=end_nodes,
                 _stored_bytes=stored_bytes,
+                _on_used=self.mark_active,
             )
 
         self.make_disk: Callable[[], Disk] = make_disk
@@ -139,7 +143,7 @@ class Computer:
         now_s = self.events.now
         cost_s = ratio * self.service_s
         self.busy_s += cost_s
-        self.active = True
+        self.mark_active()
         start_s = self._busy_until_s if self._busy_until_s > now_s else now_s
         self._busy_until_s = start_s + cost_s
         resume_s = self._busy_until_s - CPU_PERIOD_S
@@ -154,6 +158,7 @@ class Computer:
         processor_s = self.busy_s
         if ahead_s > 0:
             processor_s -= ahead_s
+            self.mark_active()  # The result will grow without another message.
         return processor_s, self.disk.busy_s, self.dropped
 
     def usage(self) -> DeviceUsage | None:
@@ -162,7 +167,6 @@ class Computer:
         Returns None if the device was idle, or if messages cost it no processor time.
         """
         disk = self.disk
-        self.active = bool(self.busy_s)  # Some of it may fall into the next interval.
         record = None
         # Work that still lies in the future is carried over to the next interval.
         ahead_s = min(self.busy_s, max(0.0, self._busy_until_s - self.events.now))
@@ -172,6 +176,8 @@ class Computer:
             disk_s = round(disk.busy_s, 6)
             record = DeviceUsage(busy_s, self.dropped, disk.written_bytes, disk_s)
         self.busy_s = ahead_s
+        if ahead_s:
+            self.mark_active()
         self.dropped = 0
         disk.written_bytes = 0
         disk.busy_s = 0.0

@@ -48,6 +48,8 @@ class Disk:
     """Called when a commit fails."""
     _stored_bytes: Callable[[], int]
     """Returns the total size of the stores, including uncommitted writes."""
+    _on_used: Callable[[], None]
+    """Called when `busy_s` or `written_bytes` grows."""
 
     size_bytes: float = inf
     """Capacity. A commit that exceeds it fails."""
@@ -165,6 +167,7 @@ class Disk:
             self._next = None
             sync_s = self._sync_s if self.slow_s is None else self.slow_s
             self.busy_s += sync_s
+            self._on_used()
             self._events.at(self._events.now + sync_s, self._end, commit)
 
     def _end(self, commit: Commit, _: object) -> None:
@@ -181,6 +184,7 @@ class Disk:
             self._failed("disk-worn-out")
             return
         self.written_bytes += size_bytes
+        self._on_used()
         self._apply(commit)
         if self._next is not None:
             self._begin(self._next, None)

@@ -34,8 +34,9 @@ class Host(Computer):
         listeners: Listeners,
         trace: TraceWriter,
         state: NetworkState,
+        active: set[str],
     ) -> None:
-        super().__init__(device, plan, events, listeners, trace, self.end, self._stored_bytes)
+        super().__init__(device, plan, events, listeners, trace, self.end, self._stored_bytes, active)
         self.endpoints: dict[str, Endpoint] = {}
         self._state = state
         self._device = device

@@ -113,7 +113,7 @@ class Endpoint:
             host.backlog.append((self._receive_late, sender, message))
         else:
             host.dropped += 1
-            host.active = True
+            host.mark_active()
             host.drops.at_device(host.name, "receive-buffer", sender, message, host.name)
 
     def count(self, message: Message, size_bytes: int, hops: int, copies: int = 1) -> None:
@@ -121,7 +121,7 @@ class Endpoint:
         counter = self.sent.get(type(message))
         if counter is None:
             counter = self.sent[type(message)] = MessageCounter(type(message))
-        self.host.active = True
+        self.host.mark_active()
         counter.count += copies
         counter.bytes += copies * size_bytes
         counter.hops += copies * hops

@@ -185,6 +185,7 @@ class ChannelHop:
     def count_cut(self) -> None:
         self.cut += 1
         self.model.mark_active(self.source)
+        self.model.changed_hearers[self.source].add(self.target)
 
     def configure(self, spec: LinkSpec, nth: int) -> None:
         self.spec = spec
@@ -195,7 +196,7 @@ class ChannelHop:
 class Antenna:
     """A sender on a channel. A broadcast is one transmission with independent loss at each hearer."""
 
-    __slots__ = ("_meter", "_overheard", "hops", "model", "name", "source")
+    __slots__ = ("_meter", "_overheard", "_positions", "hops", "model", "name", "source")
 
     def __init__(
         self,
@@ -215,13 +216,26 @@ class Antenna:
         self.model = model
         self.source = source
         self.hops = hops
+        self._positions: dict[str | None, int] = {}
+        for position, hop in enumerate(hops):
+            self._positions.setdefault(hop.target, position)
 
     def usage(self, now_s: float) -> Iterator[LinkUsage | Overheard]:
         if self._overheard is not None:
             yield self._overheard
             self._overheard = None
-        cut_counts = [(hop.target, hop.cut) for hop in self.hops]
+        cut_counts = [(hop.target, hop.cut) for hop in self._take_changed_hops()]
         yield from self._meter.read(self.model, now_s, cut_counts)
+
+    def _take_changed_hops(self) -> list[ChannelHop]:
+        """The hops whose counters have changed. A hub has many hearers, and addresses few in a second."""
+        changed = self.model.changed_hearers.pop(self.source, None)
+        if not changed:
+            return []
+        if None in changed:
+            return self.hops
+        positions = sorted(self._positions[hearer] for hearer in changed if hearer in self._positions)
+        return [self.hops[position] for position in positions]
 
 
 class Media:
@@ -260,6 +274,7 @@ class Media:
 
     def _add_channel(self, network: Network, channel: Channel, seed: int, listeners: Listeners) -> None:
         model = model_of(channel, self._events, network.coverage(channel, seed), seed)
+        model.overhearers = frozenset(channel.members) - listeners.selective
         if isinstance(model, ContendedChannel):
             self.contended.append(model)
         hops_by_sender: dict[str, list[ChannelHop]] = {member: [] for member in channel.members}

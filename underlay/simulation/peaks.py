@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import compress, count
 from math import inf
 from operator import attrgetter, ne
@@ -16,7 +16,6 @@ from underlay.simulation.media import LinkHop
 from underlay.tracing.trace import Event, LinkUsage
 from underlay.tracing.usage_grid import BUSY_S, PeakCounter, UsagePeak
 
-_HOST_TOTALS = attrgetter("busy_s", "disk.busy_s", "dropped")
 _LINK_TOTALS = attrgetter("airtime_s", "lost", "queue_dropped")
 _ZERO_HOST_TOTALS = (0.0, 0.0, 0)
 _ZERO_LINK_TOTALS = (0.0, 0, 0)
@@ -105,21 +104,18 @@ class HostPeaks:
     Only devices on which messages cost processor time have usage records.
     """
 
-    def __init__(self, hosts: Collection[Host]) -> None:
-        self._watched = list(hosts)
-        self.restart()
+    def __init__(self) -> None:
+        self._before: dict[Host, tuple[float, float, int]] = {}
 
     def restart(self) -> None:
         """Reset the previous totals. Call this after the hosts' counters were reset."""
-        self._before = [_ZERO_HOST_TOTALS] * len(self._watched)
+        self._before.clear()
 
-    def take(self) -> Iterator[UsagePeak]:
-        totals = map(_HOST_TOTALS, self._watched)
-        for index in _changed_indexes(totals, self._before):
-            host = self._watched[index]
-            old_processor_s, old_disk_s, old_dropped = self._before[index]
-            self._before[index] = host.spent()
-            total_processor_s, total_disk_s, total_dropped = self._before[index]
+    def take(self, active: Iterable[Host]) -> Iterator[UsagePeak]:
+        for host in active:
+            old_processor_s, old_disk_s, old_dropped = self._before.get(host, _ZERO_HOST_TOTALS)
+            self._before[host] = host.spent()
+            total_processor_s, total_disk_s, total_dropped = self._before[host]
             processor_s = total_processor_s - old_processor_s
             disk_s = total_disk_s - old_disk_s
             dropped = total_dropped - old_dropped

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cache
 from math import ceil, floor, inf
 from operator import itemgetter
@@ -25,12 +25,19 @@ _Entry = tuple[Event, str | None, str | None]
 
 
 class Meters:
-    """Each method yields the usage since it was last called."""
+    """Each method yields the usage since it was last called.
 
-    def __init__(self, events: EventQueue, media: Media, hosts: Collection[Host]) -> None:
+    A host adds its name to `active` when its counters change, so idle hosts are never visited.
+    """
+
+    def __init__(self, events: EventQueue, media: Media, hosts: Mapping[str, Host], active: set[str]) -> None:
         self.events = events
         self.media = media
-        self.hosts = hosts
+        self._hosts = list(hosts.values())
+        self._positions = {name: position for position, name in enumerate(hosts)}
+        self._active = active
+        self._unreported: set[str] = set()
+        """The hosts that `take_active_hosts` has taken since the last call of `devices`."""
 
     def links(self) -> Iterator[_Entry]:
         return ((usage, None, None) for usage in self.media.link_usage(self.events.now))
@@ -40,7 +47,9 @@ class Meters:
 
     def devices(self) -> Iterator[_Entry]:
         """Take the usage of each active device, and then the message counts of its nodes."""
-        active = [host for host in self.hosts if host.active or host.disk.used]
+        active = self._in_order(self._active | self._unreported)
+        self._active.clear()
+        self._unreported.clear()
         for host in active:
             usage = host.usage()
             if usage is not None:
@@ -50,6 +59,17 @@ class Meters:
                 for counter in endpoint.sent.values():
                     if counter.count:
                         yield counter.take(), host.name, endpoint.name
+
+    def take_active_hosts(self) -> list[Host]:
+        """The hosts whose counters have changed since the last call of this method or of `devices`."""
+        active = self._in_order(self._active)
+        self._unreported |= self._active
+        self._active.clear()
+        return active
+
+    def _in_order(self, names: set[str]) -> list[Host]:
+        positions = sorted(self._positions[name] for name in names)
+        return [self._hosts[position] for position in positions]
 
 
 class PeriodicUsage:
@@ -93,7 +113,7 @@ class GriddedUsage:
         self._sums = _Sums()
         self._links = LinkPeaks(meters.media.used_links)
         self._channels = ChannelPeaks(plan.network) if plan.network.channels else None
-        self._hosts = HostPeaks(meters.hosts)
+        self._hosts = HostPeaks()
         self._links_watched = "link-usage" in trace.readers
         self._devices_watched = "device-usage" in trace.readers or "messages-sent" in trace.readers
         self._events.at(1.0, self._on_second, 1)
@@ -132,7 +152,7 @@ class GriddedUsage:
         """Read the watched meters, or all with `everything`, and write the peaks to the trace."""
         meters = self._meters
         now_s = self._events.now
-        peaks = [*self._links.take(now_s), *self._hosts.take()]
+        peaks = [*self._links.take(now_s), *self._hosts.take(meters.take_active_hosts())]
         if everything or self._links_watched:
             self._add(meters.links())
         if self._channels is not None:

@@ -75,6 +75,7 @@ class World:
         self.carrier = IpLayer(plan.network, plan.seed, self.events, self.state, self._drops)
         self._holdings = HoldingsRecorder(plan)
         self.hosts: dict[str, Host] = {}
+        self._active_hosts: set[str] = set()
         self.endpoints: dict[Address, Endpoint] = {}
         if tamper:
             wrap = MessageFaults(tamper, seeded(plan.seed, "tamper"), self.events).wrap
@@ -102,7 +103,7 @@ class World:
             make_endpoint = CheckedEndpoint
         self._install(transports, make_endpoint)
         schedule_faults(plan, self.events, self.state, self._trace, self._apply_planned)
-        meters = Meters(self.events, self.carrier.media, self.hosts.values())
+        meters = Meters(self.events, self.carrier.media, self.hosts, self._active_hosts)
         self._usage: GriddedUsage | PeriodicUsage
         if plan.usage_grid:
             self._usage = GriddedUsage(plan, meters, self._trace)
@@ -204,7 +205,9 @@ class World:
         tuning = TcpTuning(self.plan.network, self.plan.tcp)
         listeners = Listeners(self.events, self.carrier.machines, self._drops, tuning)
         for name, device_plan in self.plan.devices.items():
-            host = Host(devices[name], self.plan, self.events, listeners, self._trace, self.state)
+            host = Host(
+                devices[name], self.plan, self.events, listeners, self._trace, self.state, self._active_hosts
+            )
             host.routing = self._routing
             host.holdings = self._holdings
             self.hosts[name] = host

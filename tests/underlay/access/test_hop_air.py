@@ -52,6 +52,13 @@ def test_two_frames_on_a_line(hops, first, second, expected):
     assert fates(hops, first, second) == expected
 
 
+def test_the_steps_of_senders_stay_out_of_the_heap_of_timers():
+    cell = Cell(3, SPEC, Access(csma=STANDARDS["802.11a"], sensing_hops=2))
+    for sender in cell.senders:
+        cell.send(sender, 100)
+    assert (len(cell.events.imminent), len(cell.events.heap)) == (3, 0)
+
+
 def test_nothing_is_sensed_across_a_partition():
     assert fates(2, "ab", "cd", cut=[("b", "c"), ("c", "b")]) == [1, 1.5]
 

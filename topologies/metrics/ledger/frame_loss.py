@@ -44,6 +44,7 @@ class FrameLoss:
         self._routes = routes
         self._sums: dict[tuple[str, Hashable], tuple[list[int], list[float]]] = {}
         self._charged: defaultdict[Pair, set[str]] = defaultdict(set)
+        self._channels_with_retries = {usage.channel for usage in trace.access.values() if usage.retries}
         self._overloaded_after = cache(self._find_overloaded_after)
         self._has_hidden_sender = cache(self._find_hidden_sender)
         self.slow_pairs = cache(self._find_slow_pairs)
@@ -173,6 +174,8 @@ class FrameLoss:
         sender, receiver = hop
         graph = self._routes.reachability
         medium = graph.media[hop]
+        if medium.name not in self._channels_with_retries:
+            return False
         retries = {}
         for peer in graph.sensed_by(receiver, medium):  # set order: the counts are only summed
             usage = self._trace.access.get((medium.name, peer))

@@ -132,16 +132,21 @@ def load_of(meter: DeviceMeter, usage: Usage, board_mw: float | None = None) -> 
 
     `board_mw` replaces the measured power of the board and its sensors.
     """
+    return _load_of_parts(meter.joules(usage.day), meter.joules(usage.night), board_mw)
 
-    def total_and_board_w(per_s: Read) -> tuple[float, float]:
-        parts_w = meter.joules(per_s)
-        board_w = sum(parts_w.pop(part) for part in _BOARD_PARTS)
+
+def _load_of_parts(
+    day_parts_w: dict[str, float], night_parts_w: dict[str, float], board_mw: float | None = None
+) -> Load:
+    def total_and_board_w(parts_w: dict[str, float]) -> tuple[float, float]:
+        board_w = sum(parts_w[part] for part in _BOARD_PARTS)
+        others_w = sum(watts for part, watts in parts_w.items() if part not in _BOARD_PARTS)
         if board_mw is not None:
             board_w = board_mw / 1000
-        return _rounded(board_w + sum(parts_w.values())), board_w
+        return _rounded(board_w + others_w), board_w
 
-    day_w, board_day_w = total_and_board_w(usage.day)
-    night_w, board_night_w = total_and_board_w(usage.night)
+    day_w, board_day_w = total_and_board_w(day_parts_w)
+    night_w, board_night_w = total_and_board_w(night_parts_w)
     return Load(day_w, night_w, board_w=(board_day_w + board_night_w) / 2)
 
 
@@ -191,9 +196,9 @@ def _node_energy(trace: TraceData, device: DeviceInfo, usage: Usage | None) -> N
     # A run shorter than a cycle still gives a mean power. The other shortfalls give only the joules.
     if usage.shortfall not in (None, "cycle"):
         return node
-    load = load_of(meter, usage)
     day_w = meter.joules(usage.day)
     night_w = meter.joules(usage.night)
+    load = _load_of_parts(day_w, night_w)
     node = replace(
         node,
         parts_w={part: _rounded((day_w[part] + night_w[part]) / 2) for part in day_w},

@@ -37,6 +37,8 @@ class UsageSeries:
         self.starts_s: dict[int, int] = {}
         """The start of each interval, by its end. Empty if the run has records every second."""
         self._hearers: dict[tuple[str, str], list[str]] = {}
+        self._overheard_s: dict[tuple[str, str], list[Series]] = {}
+        """By (channel, sender): the `received_s` of each of its hearers."""
         self._rx2_band_s: defaultdict[tuple[str, str], Series] = defaultdict(dict)
         self._peaks: UsageSeries | None = None
 
@@ -88,8 +90,8 @@ class UsageSeries:
         if record["counter"] == "sent_s":
             link = names[0]
             source = names[1]
-            for hearer in self._hearers.get((link, source), ()):
-                _add(peaks.received_s[link, hearer], second, amount)
+            if (link, source) in self._hearers:
+                peaks._add_overheard(link, source, self._hearers[link, source], second, amount)
 
     @reads("overheard")
     def _on_overheard(self, record: Record) -> None:
@@ -104,9 +106,10 @@ class UsageSeries:
             _add(self.received_s[link, record["target"]], second, amount)
         amount = record["airtime_s"]
         if amount:
-            _add(self.sent_s[link, record["source"], record["target"]], second, amount)
-            for hearer in self._hearers.get((link, record["source"]), ()):
-                _add(self.received_s[link, hearer], second, amount)
+            source = record["source"]
+            _add(self.sent_s[link, source, record["target"]], second, amount)
+            if (link, source) in self._hearers:
+                self._add_overheard(link, source, self._hearers[link, source], second, amount)
         amount = record["lost"]
         if amount:
             _add(self.lost[record["source"], record["target"]], second, amount)
@@ -142,6 +145,13 @@ class UsageSeries:
         amount = record.get("dropped")
         if amount:
             _add(self.dropped[device], second, amount)
+
+    def _add_overheard(self, link: str, source: str, hearers: list[str], second: int, sent_s: float) -> None:
+        """Add a sender's airtime to each of its hearers. A trace names a sender's hearers only once."""
+        if (link, source) not in self._overheard_s:
+            self._overheard_s[link, source] = [self.received_s[link, hearer] for hearer in hearers]
+        for received_s in self._overheard_s[link, source]:
+            received_s[second] = received_s.get(second, 0.0) + sent_s
 
 
 def total(series: Series, start_s: float, end_s: float) -> float:
