@@ -70,6 +70,11 @@ CASES = {
     "iso": Case(
         columns=_LONG.format(f"strftime({_UTC}, '%Y-%m-%dT%H:%M:%SZ')"), hour="epoch_us(time) // 3600000000"
     ),
+    "yearless": Case(
+        columns=_LONG.format(f"strftime({_UTC}, '%b %d %H:%M:%S')"),
+        hour="date_trunc('hour', strptime('2024 ' || time, '%Y %b %d %H:%M:%S'))",
+        command=("run", "hourly", "--time-format", "%b %d %H:%M:%S from 2024-10"),
+    ),
     "nanoseconds": Case(columns=_LONG.format("us * 1000 + i % 200 * 1009"), hour="time // 3600000000000"),
     "quoted": Case(writing="(force_quote *)"),
     "wide": Case(

@@ -199,6 +199,8 @@ def _report_unless_filler(
 
 def time_cell(cells: list[str], layout: Layout) -> str:
     """The text of a row's time."""
+    if len(layout.time) == 1:
+        return cells[layout.time[0]].strip()
     return " ".join([cells[at].strip() for at in layout.time])
 
 

@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Iterator
+from operator import itemgetter
 from pathlib import Path
 
 from underlay.data import rules
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import blocks
 from underlay.data.tables.parsing.recording_times import lacks_date, pattern_and_day
-from underlay.data.tables.parsing.rows import Reading, readings
-from underlay.data.tables.parsing.yearless import lacks_month, lacks_year, pattern_and_start
+from underlay.data.tables.parsing.rows import Reading, aligned_cells, fitted, readings, time_cell
+from underlay.data.tables.parsing.yearless import day_parser, lacks_month, lacks_year, pattern_and_start
 from underlay.errors import InputError
 
 _HALF_DAY_S = 12 * 3600
 _DAY_S = 24 * 3600
+_MARGIN_DAYS = 2
+"""A step between dates ignores the times of day and the zones."""
 
 
 def checked_clock(path: Path, layout: Layout, *, needs_order: bool) -> Layout:
@@ -56,13 +60,38 @@ def with_year_note(layout: Layout) -> Layout:
 
 def _wraps(path: Path, layout: Layout) -> bool:
     """Whether a series jumps by most of a year, as from December to January, or by most of its only month."""
-    step_max_s = (25 if lacks_month(layout.time_format) else 300) * _DAY_S
+    step_max_days = 25 if lacks_month(layout.time_format) else 300
+    if all(days < step_max_days - _MARGIN_DAYS for days in _date_steps(path, layout)):
+        return False
+    step_max_s = step_max_days * _DAY_S
     latest_s: dict[tuple[str, str], float] = {}
     for row in readings(layout, blocks(path, layout), Reading, lambda *_: None):
         if abs(row.t_event - latest_s.get((row.device, row.kind), row.t_event)) > step_max_s:
             return True
         latest_s[row.device, row.kind] = row.t_event
     return False
+
+
+def _date_steps(path: Path, layout: Layout) -> Iterator[int]:
+    """Yield the size in days of each change of a series' date. This is much faster than parsing the rows."""
+    day_of = day_parser(layout.time_format)
+    places = [at for at in (layout.device, layout.kind, *layout.tags) if at >= 0]
+    series_of = itemgetter(*places) if places else lambda _: ()
+    width = len(layout.names)
+    latest_days: dict[object, int] = {}
+    for block in blocks(path, layout):
+        for _, cells in aligned_cells(block, layout):
+            try:
+                if len(cells) != width:
+                    cells = fitted(cells, layout)
+                day = day_of(time_cell(cells, layout))
+            except ValueError:
+                continue
+            series = series_of(cells)
+            previous_day = latest_days.setdefault(series, day)
+            if day != previous_day:
+                latest_days[series] = day
+                yield abs(day - previous_day)
 
 
 def _restart_line(path: Path, layout: Layout) -> int:

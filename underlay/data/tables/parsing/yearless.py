@@ -7,8 +7,12 @@ from December 2024, so a log can cross New Year and each row is still parsed on 
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from datetime import datetime
 from functools import lru_cache
+from operator import itemgetter
+
+_CACHED_DATES_MAX = 1 << 16
 
 
 @lru_cache(maxsize=1024)
@@ -45,3 +49,26 @@ def yearless_moment(text: str, form: str) -> datetime:
         if (year, month) <= (moment.year, moment.month) < (year + 1, month):
             return moment
     raise ValueError(text)
+
+
+def day_parser(form: str) -> Callable[[str], int]:
+    """Return a converter of cells to the ordinal of their date. It raises ValueError.
+
+    Parsing every cell would be slow. So cells are cut at their colons, and those that agree in the parts with
+    the date are parsed once: `Dec 31 23:10:00` also gives the day of `Dec 31 23:59:30`.
+    """
+    pattern_parts = form.split(":")
+    date_parts_of = itemgetter(*(at for at, part in enumerate(pattern_parts) if lacks_year(part)))
+    days: dict[object, int] = {}
+
+    def day_of(cell: str) -> int:
+        parts = cell.split(":")
+        # %X and %z add colons, so that the date may be in other parts.
+        key = date_parts_of(parts) if len(parts) == len(pattern_parts) else (cell,)
+        if key not in days:
+            if len(days) == _CACHED_DATES_MAX:
+                days.clear()
+            days[key] = yearless_moment(cell.strip(), form).toordinal()
+        return days[key]
+
+    return day_of
