@@ -1,8 +1,9 @@
-"""The map step of built-in aggregates: DuckDB groups a batch by key and by pane.
+"""The map step of built-in aggregates: groups a batch by key and by pane.
 
-A *pane* is a span of times that are all in the same windows (`panes`). DuckDB computes counts, exact sums and
-extremes itself. For any other aggregate it lists the rows of each group, whose values go to `add_many` at
-once. Either way, the states equal those from adding the records one by one (the *row path*).
+A *pane* is a span of times that are all in the same windows (`panes`). Sorting brings the rows of each group
+together. NumPy then computes the counts, exact sums and extremes of all groups. Any other aggregate gets each
+group's values in one call of `add_many`. Either way, the states equal those from adding the records one by
+one (the *row path*).
 
 A *measure* is one column of states, such as the counts. An exact sum has a measure for each of its *digits*
 in base 2**32 (`states`).
@@ -14,14 +15,23 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import cache
 from itertools import chain, pairwise, repeat
-from math import frexp
+from math import frexp, inf
 from typing import Any
 
 import numpy as np
 from numpy.typing import NDArray
 
 from gateway.mapreduce.aggregates import First, Gaps, Last, is_built_in, takes_numbers
-from gateway.mapreduce.columnar.batch import WHOLE_LIMIT, Batch, Doubles, Integers, Mask, Texts, Values
+from gateway.mapreduce.columnar.batch import (
+    NO_TEXT,
+    WHOLE_LIMIT,
+    Batch,
+    Doubles,
+    Integers,
+    Mask,
+    Texts,
+    Values,
+)
 from gateway.mapreduce.columnar.panes import panes_of
 from gateway.mapreduce.columnar.readings import VALUE as VALUE_NAME
 from gateway.mapreduce.columnar.readings import Wanted
@@ -41,11 +51,8 @@ _ATTRIBUTES = {
 }
 _READING = "\0reading"
 """The field that `without_fields` adds to a batch."""
-_MANTISSA_BITS = 53
-_HALVED_ROWS_MIN = 10_000
-"""If DuckDB runs out of memory, a batch of at least this size is tried again in halves."""
 _EXPONENT_MAX = 200
-"""The limit on binary exponents in DuckDB's sums. Beyond it, digits and squares may not fit in doubles."""
+"""The limit on binary exponents in sums by column. Beyond it, digits and squares may not fit in doubles."""
 _STATE_BYTES = 100
 """Approximate memory use of a key or of one column's state."""
 
@@ -108,12 +115,8 @@ def _cells_of(batch: Batch, getter: Getter) -> Cells:
     return attribute
 
 
-def aggregated(
-    database: Any, batch: Batch, grouping: Grouping, budget_bytes: int
-) -> Iterator[States | list[Pair]]:
+def aggregated(batch: Batch, grouping: Grouping, budget_bytes: int) -> Iterator[States | list[Pair]]:
     """Yield sorted runs of about `budget_bytes` at most. Raises Unsuitable or BadKey for a bad record."""
-    from duckdb import OutOfMemoryException  # noqa: PLC0415 - the row path must work without DuckDB
-
     # Keep the records that give at least one column a value.
     used = np.any([_present(_cells_of(batch, column.value)) for column in grouping.columns], axis=0)
     if grouping.where:
@@ -122,16 +125,7 @@ def aggregated(
         return
     if not used.all():
         batch = batch.take(used)
-    try:
-        groups = _Groups(database, batch, grouping)
-    except OutOfMemoryException:
-        if len(batch) < _HALVED_ROWS_MIN:
-            raise
-        for half in np.array_split(np.arange(len(batch)), 2):
-            yield from aggregated(database, batch.take(half), grouping, budget_bytes)
-    else:
-        yield from groups.runs(budget_bytes)
-        database.execute("DROP TABLE key_groups")
+    yield from _Groups(batch, grouping).runs(budget_bytes)
 
 
 def states_of(summary: Summary, grouping: Grouping, budget_bytes: int) -> Iterator[States]:
@@ -198,46 +192,35 @@ class _Keying:
 
 
 class _Groups:
-    """The table `key_groups`, which has a row for each key and pane of a batch."""
+    """The rows of a batch, grouped by key and pane."""
 
-    def __init__(self, database: Any, batch: Batch, grouping: Grouping) -> None:
-        self._database = database
+    def __init__(self, batch: Batch, grouping: Grouping) -> None:
         self._batch = batch
         self._grouping = grouping
-        self._arrays: dict[str, NDArray[Any]] = {"record": np.arange(len(batch), dtype=np.int32)}
-        self._selected: list[tuple[Measure, str]] = []
         key_cells = [_cells_of(batch, getter) for getter in grouping.key_parts]
         self._keying = _Keying(grouping, key_cells, batch.t_event)
         self._listed = [column for column in grouping.stateful if not self._has_measures(column)]
-        """The columns that DuckDB cannot aggregate. For these, it lists each group's rows."""
-        for name, source in self._needed_measures():
-            self._selected += self._measured(name, source)
-        selected = [f"{sql} AS m{n}" for n, (_, sql) in enumerate(self._selected)]
-        if self._listed:
-            selected.append("list(record) AS records")
-        parts = chain.from_iterable(map(_identifying, key_cells))
-        group_by = ", ".join(map(self._named, [self._keying.panes, *parts]))
-        database.register("ungrouped", self._arrays)
-        [(self._count,)] = database.execute(
-            f"CREATE TEMP TABLE key_groups AS SELECT min(record) AS example, {', '.join(selected)} "
-            f"FROM ungrouped GROUP BY {group_by}"
-        ).fetchall()
-        database.unregister("ungrouped")
+        """The columns without measures. Their aggregates get a list of each group's values."""
 
     def runs(self, budget_bytes: int) -> Iterator[States | list[Pair]]:
+        key_codes = chain.from_iterable(map(_identifying, self._keying.cells))
+        order, edges = _grouped([*key_codes, self._keying.panes])
         step = self._keying.groups_max(budget_bytes)
-        for start in range(0, self._count, step):
-            page = f"FROM key_groups WHERE rowid >= {start} AND rowid < {start + step}"
-            arrays = self._database.sql(f"SELECT COLUMNS('^(example|m[0-9]+)$') {page}").fetchnumpy()
-            examples = arrays["example"]
-            measures = _carried((measure, arrays[f"m{n}"]) for n, (measure, _) in enumerate(self._selected))
-            states = States(self._grouping, examples, measures)
-            groups, packed_keys = self._keying.packed(examples)
-            if self._listed:
-                by_key = zip(packed_keys, self._packed(states, page)[groups], strict=True)
-                yield sorted((key, piece) for key, pieces in by_key for piece in pieces)
-            else:
-                yield States.merged(self._grouping, [replace(states.take(groups), keys=packed_keys)])
+        for first in range(0, len(edges) - 1, step):
+            page = edges[first : first + step + 1]
+            yield self._run(rows=order[page[0] : page[-1]], starts=page[:-1] - page[0])
+
+    def _run(self, rows: Integers, starts: Integers) -> States | list[Pair]:
+        """Aggregate some groups. `starts` has the index in `rows` at which each begins."""
+        columns: list[tuple[Measure, NDArray[Any]]] = []
+        for name, source in self._needed_measures():
+            columns += self._measured(name, source, rows, starts)
+        states = States(self._grouping, np.empty(len(starts), object), _carried(columns))
+        groups, packed_keys = self._keying.packed(rows[starts])
+        if self._listed:
+            by_key = zip(packed_keys, self._packed(states, rows, starts)[groups], strict=True)
+            return sorted((key, piece) for key, pieces in by_key for piece in pieces)
+        return States.merged(self._grouping, [replace(states.take(groups), keys=packed_keys)])
 
     def _needed_measures(self) -> list[tuple[str, int]]:
         """The name and source of each measure. It is listed once, even if several columns need it."""
@@ -248,17 +231,8 @@ class _Groups:
                 needed += [(name, source) for name in ("count", *MEASURES[type(column.aggregate)])]
         return list(dict.fromkeys(needed))
 
-    def _named(self, array: NDArray[Any]) -> str:
-        """Show an array to DuckDB, and return its name there. NaN becomes NULL."""
-        for name, known_array in self._arrays.items():
-            if known_array is array:
-                return name
-        name = f"c{len(self._arrays)}"
-        self._arrays[name] = np.ascontiguousarray(array)
-        return name
-
     def _has_measures(self, column: Column) -> bool:
-        """Whether DuckDB can compute the column's states for this batch."""
+        """Whether measures can hold the column's states for this batch."""
         needed = MEASURES.get(type(column.aggregate))
         if needed is None:
             return False
@@ -269,42 +243,34 @@ class _Groups:
             return False
         return "sum" not in needed or max(map(abs, _exponents(numbers))) < _EXPONENT_MAX
 
-    def _measured(self, name: str, source: int) -> Iterator[tuple[Measure, str]]:
-        """Yield the SQL of a measure. Several expressions for one digit must be added."""
-        cells = _cells_of(self._batch, self._grouping.columns[source].value)
+    def _measured(
+        self, name: str, source: int, rows: Integers, starts: Integers
+    ) -> Iterator[tuple[Measure, NDArray[Any]]]:
+        """Yield a measure of each group. Several columns for one digit must be added."""
+        cells = _cells_of(self._batch, self._grouping.columns[source].value).take(rows)
+        present = _present(cells)
         if name == "count":
-            present = _present(cells)
-            count = "count(*)" if present.all() else f"count_if({self._named(present)})"
-            yield Measure(name, source), count
+            yield Measure(name, source), np.add.reduceat(present, starts, dtype=np.int64)
             return
         numbers = _doubles(cells)
         assert numbers is not None
-        if name in ("min", "max"):
-            empty = "inf" if name == "min" else "-inf"
-            yield Measure(name, source), f"coalesce({name}({self._named(numbers)}), '{empty}'::DOUBLE)"
-            return
-        terms = [numbers] if name == "sum" else _square_terms(numbers)
-        for term in terms:
-            # Sum each digit separately, from the largest number's top bit to the smallest number's last bit.
-            least, greatest = _exponents(term)
-            top_position = greatest // DIGIT_BITS
-            bottom_position = (least - _MANTISSA_BITS) // DIGIT_BITS
-            column = self._named(term)
-            higher_digits = "0"
-            for position in range(top_position, bottom_position - 1, -1):
-                # Scaling by a power of two, truncating and this subtraction are all exact.
-                down_to_here = f"trunc({column} * '{2.0 ** (-DIGIT_BITS * position)!r}'::DOUBLE)"
-                digit = f"({down_to_here} - {higher_digits} * {1 << DIGIT_BITS})::BIGINT"
-                yield Measure(name, source, position), f"coalesce(sum({digit})::BIGINT, 0)"
-                higher_digits = down_to_here
+        if name == "min":
+            yield Measure(name, source), np.minimum.reduceat(np.where(present, numbers, inf), starts)
+        elif name == "max":
+            yield Measure(name, source), np.maximum.reduceat(np.where(present, numbers, -inf), starts)
+        else:
+            numbers = np.where(present, numbers, 0.0)
+            terms = [numbers] if name == "sum" else _square_terms(numbers)
+            for position, digits in chain.from_iterable(map(_digits, terms)):
+                yield Measure(name, source, position), np.add.reduceat(digits, starts)
 
-    def _packed(self, states: States, page: str) -> NDArray[np.object_]:
+    def _packed(self, states: States, rows: Integers, starts: Integers) -> NDArray[np.object_]:
         """The pieces of each group's states, in the form of the row path."""
-        rows, groups = self._database.sql(f"SELECT unnest(records), rowid {page}").fetchnumpy().values()
+        groups = np.arange(len(starts)).repeat(np.diff(starts, append=len(rows)))
         columns: list[Iterable[Any]] = []
         for column in self._grouping.stateful:
             if column in self._listed:
-                columns.append(self._added(column, rows, groups - groups[0]))
+                columns.append(self._added(column, rows, groups))
             else:
                 columns.append(states.of_column(column))
         states_by_group = zip(*columns, strict=True)
@@ -345,6 +311,38 @@ class _Groups:
             yield aggregate.add_many(aggregate.zero(), group_values)
 
 
+def _grouped(columns: list[Integers]) -> tuple[Integers, Integers]:
+    """Sort rows by columns of codes, none of which is negative. Equal rows form a group and keep their order.
+
+    Return the sorted row numbers, and the edges of the groups among them: each start, and the last end.
+    """
+    # NumPy sorts integers of up to 16 bits in linear time.
+    columns = [codes.astype(np.min_scalar_type(codes.max())) for codes in columns]
+    order = np.lexsort(columns[::-1])
+    is_edge = np.zeros(len(order) + 1, bool)
+    is_edge[[0, -1]] = True
+    for codes in columns:
+        ordered = codes[order]
+        is_edge[1:-1] |= ordered[1:] != ordered[:-1]
+    return order, np.flatnonzero(is_edge)
+
+
+def _digits(numbers: Doubles) -> Iterator[tuple[int, Integers]]:
+    """Yield each position and the digits of finite numbers there, from the highest bit to the lowest.
+
+    Scaling by a power of two, truncating and the subtraction are all exact.
+    """
+    _, greatest = _exponents(numbers)
+    position = greatest // DIGIT_BITS
+    rest = numbers * 2.0 ** (-DIGIT_BITS * position)
+    while rest.any():
+        digits = rest.astype(np.int64)
+        yield position, digits
+        rest -= digits
+        rest *= 1 << DIGIT_BITS
+        position -= 1
+
+
 def _carried(columns: Iterable[tuple[Measure, NDArray[Any]]]) -> dict[Measure, NDArray[Any]]:
     """Add the columns of each measure. Digits carry, so that millions of batches cannot overflow."""
     measures: dict[Measure, Any] = {}
@@ -371,13 +369,14 @@ def _present(cells: Cells) -> Mask:
     return np.ones(len(cells), bool)
 
 
-def _identifying(cells: Cells) -> list[NDArray[Any]]:
-    """Return the arrays to group by: rows have the same key if they are equal in all of these."""
+def _identifying(cells: Cells) -> list[Integers]:
+    """Return the codes to group by: rows have the same key if they are equal in all of these."""
     if isinstance(cells, Values):
-        return [cells.numbers, cells.texts.codes]
+        return _identifying(cells.numbers) + _identifying(cells.texts)
     if isinstance(cells, Texts):
-        return [cells.codes]
-    return [cells]
+        return [cells.codes - NO_TEXT]
+    _, codes = np.unique(cells, return_inverse=True)
+    return [codes]
 
 
 def _doubles(cells: Cells) -> Doubles | None:

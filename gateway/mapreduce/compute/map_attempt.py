@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, MutableSequence
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from itertools import chain
 from math import inf
 from typing import Any, cast
@@ -67,6 +67,7 @@ from gateway.mapreduce.model.outputs import outputs_of
 from gateway.mapreduce.model.query import TIMED, VALUE, reading
 from gateway.storage.import_records.tables import REMAINDER_KIND, ImportedTable
 from underlay.data.database import connect, has_duckdb
+from underlay.kernel.system import extra_memory
 
 COLUMNAR_BYTES_MIN: float = 1 << 17
 """A smaller input takes less time row by row than DuckDB needs to start."""
@@ -154,12 +155,12 @@ class MapAttempt:
     def _aggregate(self, grouping: Grouping) -> Mapped:
         """Aggregate the split, by columns where possible.
 
-        If DuckDB's path fails, the row path starts again. It needs less memory, and names records.
+        If the columnar path fails, the row path starts again. It needs less memory, and names records.
         """
         order = self._order
         reason = job_obstacle(grouping) or input_obstacle(order.given)
         retries_bad_records = bool(order.suspects or order.skip)
-        if not reason and not retries_bad_records and is_worth_duckdb(order.given, self._scratch):
+        if not reason and not retries_bad_records and is_worth_columns(order.given, self._scratch):
             try:
                 return self._by_columns(grouping)
             except MemoryError:
@@ -232,7 +233,7 @@ class MapAttempt:
         counters = Counters()
         collector = self._operator.collector()
         with (
-            connect(database_mb(self._job)) as database,
+            self._database() as database,
             counters,
             profiling(self._order, self._job, self._scratch) as profiler,
         ):
@@ -240,13 +241,19 @@ class MapAttempt:
                 self._records += len(batch)
                 self._watermark_s = float(batch.t_event.max(initial=self._watermark_s))
                 self._check_time(self._watermark_s)
-                for run in aggregated(database, batch, grouping, self._budget_bytes):
+                for run in aggregated(batch, grouping, self._budget_bytes):
                     self._output.spill(run)
                 for record in others:
                     self._slow[reason] += 1
                     self._take_single(record, collector, counters)
         self._check_time(self._watermark_s)
         return self._outcome(collector, counters)
+
+    def _database(self) -> AbstractContextManager[Any]:
+        """Open DuckDB to read files. Stored readings do not need it, so their columns may use its memory."""
+        if isinstance(self._order.given, FileSplit):
+            return connect(database_mb(self._job))
+        return extra_memory(database_mb(self._job))
 
     def _pieces(
         self, database: Any, grouping: Grouping, profiler: Profiler | None
@@ -500,13 +507,15 @@ def profiled(split: FileSplit, profiler: Profiler, left_out: OnSkipped) -> Itera
 
 def input_obstacle(given: str | FileSplit) -> str:
     """Why this worker must read an input row by row, or an empty string."""
+    if isinstance(given, str):
+        return ""
     if not has_duckdb():
         return "DuckDB is not installed"
-    return obstacle(given) if isinstance(given, FileSplit) else ""
+    return obstacle(given)
 
 
-def is_worth_duckdb(given: str | FileSplit, scratch: Scratch) -> bool:
-    """Whether the input is large enough to read with DuckDB.
+def is_worth_columns(given: str | FileSplit, scratch: Scratch) -> bool:
+    """Whether the input is large enough to read by columns.
 
     Always false in the simulation (scratch in memory), whose traces must not depend on what is installed.
     """

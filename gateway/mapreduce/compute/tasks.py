@@ -24,7 +24,7 @@ from gateway.mapreduce.compute.map_attempt import (
     MapAttempt,
     budget_of,
     input_obstacle,
-    is_worth_duckdb,
+    is_worth_columns,
     profiled,
 )
 from gateway.mapreduce.compute.map_output import merged_runs
@@ -104,7 +104,7 @@ def fingerprint_task(order: MapRequest, scratch: Scratch) -> Mapped:
         job = _enter(order.job, scratch)
         with profiling(order, job, scratch) as profiler:
             assert profiler is not None
-            if input_obstacle(split) or not is_worth_duckdb(split, scratch):
+            if input_obstacle(split) or not is_worth_columns(split, scratch):
                 _consume(profiled(split, profiler, lambda where, why: None))
                 return Mapped(order.output)
             wanted = Wanted(job.source, profiler.fields)

@@ -28,8 +28,8 @@ _DIRECTION = re.compile(
     r"|dir(ection|eccion|ezione|ec?cao)? ?(du |del? |do )?(vent|viento|vento))"
     r"( (avg|mean|deg|degt|degrees|rad|radians?|\d+ ?m?))*"
 )
-_MAY_BE_DIRECTION = re.compile(rb"(?i)wind|gust|wave|wd|vind|tuulen|wiatru|vi?ent")
-"""A quick test of a packed key."""
+_MAY_BE_DIRECTION = re.compile(rb"wind|gust|wave|wd|vind|tuulen|wiatru|vi?ent")
+"""A quick test of a packed key in lower case. A pattern that ignores case is several times slower."""
 _PLAIN = "a plain mean or percentile of directions is wrong if they cross north"
 _DEGREES = {"°", "deg", "degt", "degree", "degrees"}
 _UNNAMED_KINDS = ("value", "state", "sensor")
@@ -111,7 +111,7 @@ def _has_plain_statistics(job: Job) -> bool:
 
 def _choice_of_direction(key: bytes) -> str:
     """The parameter that selects a key's series if that is a direction, or else an empty string."""
-    if not _MAY_BE_DIRECTION.search(key):
+    if not _MAY_BE_DIRECTION.search(key.lower()):
         return ""
     parts = keys.unpack(key)
     assert isinstance(parts, tuple)

@@ -37,7 +37,7 @@ def test_no_clean_row_falls_back_to_python(case, parameters, batch_rows, tmp_pat
     order = tasks.MapRequest(source, split, "m", fingerprints=True)
     assert tasks.map_with_retries(order, DiskScratch(tmp_path / "scratch", isolated=False)).records == ROWS
 
-    in_batches = sum(len(call.args[1]) for call in map_attempt.aggregated.call_args_list)
+    in_batches = sum(len(call.args[0]) for call in map_attempt.aggregated.call_args_list)
     in_duckdb = sum(call.args[0].figures["readings"].sum() for call in map_attempt.states_of.call_args_list)
     assert in_batches + in_duckdb == ROWS, "rows went to the slow row reader: handle them in `Readings`"
     assert in_batches == batch_rows, "rows left DuckDB: see which groups `columnar.summary` finds clean"

@@ -144,9 +144,9 @@ def test_a_job_has_the_same_result_on_both_paths_for_any_splits(seed, case, data
 
     taken, aggregated = [], map_attempt.aggregated
 
-    def counting(connection, batch, *more):
+    def counting(batch, *more):
         taken.append(len(batch))
-        return aggregated(connection, batch, *more)
+        return aggregated(batch, *more)
 
     monkeypatch.setattr(map_attempt, "aggregated", counting)
     monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)

@@ -1,4 +1,4 @@
-"""Built-in aggregates give the same bytes on DuckDB as row by row, however the input is split."""
+"""Built-in aggregates give the same bytes by column as row by row, however the input is split."""
 
 import sys
 from itertools import pairwise
@@ -11,6 +11,7 @@ import pytest
 from gateway.mapreduce import JobFailed, JobSource, MinMax
 from gateway.mapreduce.columnar import grouping, states
 from gateway.mapreduce.columnar.batch import Batch, Texts, Values
+from gateway.mapreduce.columnar.scan import scan
 from gateway.mapreduce.compute import map_attempt, map_output, tasks
 from gateway.mapreduce.compute.scratch import DiskScratch, MemoryScratch
 from gateway.mapreduce.data import keys
@@ -18,7 +19,6 @@ from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.inputs.splits import FileSplit
 from gateway.mapreduce.loading.job_loading import load
 from tests.gateway.mapreduce.scene import IMPORT
-from underlay.data.database import connect
 from underlay.data.tables.layout import Field, Layout
 
 pytestmark = pytest.mark.integration
@@ -196,25 +196,24 @@ def test_many_keys_fit_in_little_memory(tmp_path):
     assert not result.facts.slow_reads
 
 
-def test_a_batch_with_too_many_groups_for_duckdb_is_divided():
-    numbers = np.arange(100_000)
+def test_a_batch_with_too_many_groups_for_the_budget_is_divided():
+    numbers = np.arange(70_000)  # more codes than 16 bits hold
     names, times_s = Texts(["a"], numbers * 0), numbers * 1.0
     batch = Batch(
         names, names, times_s, times_s, numbers, Values.of([1.5]).take(names.codes), {}, numbers, numbers
     )
     job = load(source('Observations().key("sequence").aggregate(m=Mean())'))
-    with connect(10) as database:
-        sizes = [len(run.keys) for run in grouping.aggregated(database, batch, job.does, 1 << 30)]
+    sizes = [len(run.keys) for run in grouping.aggregated(batch, job.does, 1 << 20)]
     assert len(sizes) > 1
     assert sum(sizes) == len(batch)
 
 
 def test_the_row_path_starts_again_if_duckdb_runs_out_of_memory(tmp_path, monkeypatch):
     def exhausting(database, *arguments):
-        yield from grouping.aggregated(database, *arguments)
+        yield from scan(database, *arguments)
         database.execute("SET memory_limit = '8MB'; CREATE TABLE large AS FROM range(100_000_000)")
 
-    monkeypatch.setattr(map_attempt, "aggregated", exhausting)
+    monkeypatch.setattr(map_attempt, "scan", exhausting)
     result = run_local(source(MEAN.replace("Mean", "Sum")), table(tmp_path, ["a,t,1,2\n", "a,t,2,3\n"]))
     assert list(result.rows()) == [(("a",), {"m": 5})]
     assert result.facts.slow_reads == {"memory_mb = 512 is too little for whole columns": 2}

@@ -1,5 +1,6 @@
-"""A split of the store gives the same rows and warnings through DuckDB as record by record."""
+"""A split of the store gives the same rows and warnings by column as record by record."""
 
+import sys
 from io import BytesIO
 from math import inf, nan
 from unittest.mock import Mock
@@ -74,10 +75,10 @@ def test_noisy_packed_values_are_not_decoded_one_by_one(monkeypatch):
     assert view.record.call_count < 10
 
 
-def test_a_small_file_of_many_packed_readings_is_worth_duckdb(tmp_path):
+def test_a_small_file_of_many_packed_readings_is_worth_columns(tmp_path):
     scratch = DiskScratch(tmp_path, isolated=False)
     scratch.append("split", split_of({"a": [encode(1.5)] * 9000}, "packed"))
-    assert map_attempt.is_worth_duckdb("split", scratch)
+    assert map_attempt.is_worth_columns("split", scratch)
 
 
 @pytest.mark.parametrize("form", FORMS)
@@ -112,6 +113,7 @@ def test_columns_give_the_result_of_records(job, tmp_path, monkeypatch):
     expected = outcome(inf, "loose")
     assert outcome(inf, "mixed") == expected
     monkeypatch.delattr(map_attempt.MapAttempt, "_by_records")
+    monkeypatch.setitem(sys.modules, "duckdb", None)  # starting it would slow down every task
     for form in FORMS:
         assert outcome(0, form) == expected
 
