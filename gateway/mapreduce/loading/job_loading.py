@@ -24,6 +24,8 @@ from gateway.mapreduce.inputs.bounds import BOUNDS, narrowed
 from gateway.mapreduce.inputs.splits import as_bad_file
 from gateway.mapreduce.inputs.stored.imported_kinds import ImportedNames
 from gateway.mapreduce.inputs.units import AS_WRITTEN, UNIT_RULE_PARAMETER
+from gateway.mapreduce.jobs import names as ready_made_names
+from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.loading.printing import printing_to_stderr
 from gateway.mapreduce.loading.usage import find_usage, wanted_of
 from gateway.mapreduce.model.job import (
@@ -210,10 +212,17 @@ def _called(source: JobSource, make: Callable[..., Any]) -> Job:
     try:
         job = make(**arguments)
     except Exception as error:
+        if isinstance(error, ValueError) and _is_ready_made(source):
+            # The mistake is in a parameter, so a line of our file would not help.
+            raise JobFailed(f"job {source.name}: {error}") from error
         raise JobFailed(f"job {source.name}: {describe_error(error, source.file)}") from error
     if not isinstance(job, Job):
         raise JobFailed(f"job {source.name}: `job()` must return a Job, not {job!r}")
     return job
+
+
+def _is_ready_made(source: JobSource) -> bool:
+    return source.name in ready_made_names() and source.text == ready_made(source.name).text
 
 
 def _typed(source: JobSource, known: Mapping[str, inspect.Parameter]) -> dict[str, Plain]:
