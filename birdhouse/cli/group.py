@@ -195,6 +195,8 @@ def _usage_hint(error: Any) -> str:
         return usage_hints.for_flag(error.option_name, error.ctx)
     if error.message.startswith("Got unexpected extra argument"):
         return usage_hints.for_extra_arguments(error.ctx)
+    if re.search(r"a valid (integer|number|float)", error.message) and getattr(error, "param", None):
+        return usage_hints.for_number(error.param, error.ctx)
     return usage_hints.for_choice(error.message) or f"see {error.ctx.command_path} --help"
 
 

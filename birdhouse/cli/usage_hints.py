@@ -45,6 +45,22 @@ def for_choice(message: str) -> str | None:
     return did_you_mean(matches) if matches else None
 
 
+def for_number(option: Any, ctx: Any) -> str:
+    """For other text in place of a number: what the number means, and the spec's table for the same thing."""
+    flag = _long_flag(option)
+    meaning = re.split(r"(?<!\.)\.(?: |$)", option.help or "")[0]
+    if not meaning:
+        return f"see {ctx.command_path} --help"
+    hint = f"{flag} {option.metavar or 'N'}: {meaning}"
+    if any(parameter.name == "spec" for parameter in ctx.command.params):
+        from topologies.spec.validation import hints, keys
+
+        matches = equivalent_names(flag, keys.spec_keys())
+        if matches and hints.is_table(matches[0]):
+            hint += f"; otherwise, {hints.for_table(matches[0])}"
+    return hint
+
+
 def for_extra_arguments(ctx: Any) -> str:
     """The arguments that the command takes, and its first options that take any number of values."""
     hint = f"usage: {_usage(ctx)}"

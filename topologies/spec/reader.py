@@ -33,6 +33,7 @@ from topologies.spec.shapes import Geometric, NetworkFile
 from topologies.spec.tables.protocols import PROTOCOL, declare, move_options
 from topologies.spec.text_files import decode
 from topologies.spec.validation import hints
+from topologies.spec.validation.corrections import follow_hints
 from topologies.spec.validation.draft import Draft
 from topologies.spec.validation.keys import table_errors, value_errors
 from topologies.spec.validation.plain import with_own_names
@@ -120,7 +121,7 @@ def parse_spec(
         is_old = file is not None and has_old_format(written) and is_stored(Path(file))
         if is_old:
             overrides = [("defaults", BEFORE_THE_KEY), *overrides]
-        draft = Draft(_expanded(written, overrides))
+        draft = _corrected_draft(_expanded(written, overrides))
         draft.spec = with_own_names(_with_auto_profiles(draft))
         draft.spec = with_sensors_on_all_birdhouses(draft.spec, draft.written("sensor"))
         check_rules(draft)
@@ -142,6 +143,21 @@ def parse_spec(
         if is_old:
             return migrated(spec, written)
         return spec
+
+
+def _corrected_draft(raw: dict[str, Any]) -> Draft:
+    """The draft as if each hint with one candidate had been followed. Those errors come first in its list."""
+    draft = Draft(raw)
+    corrected: list[InputError] = []
+    while followed := follow_hints(draft.raw, draft.errors):
+        corrected += followed
+        try:
+            # Under its right key, a text may be a duration or a protocol's file.
+            draft = Draft(_expanded(draft.raw, ()))
+        except InputError as error:
+            raise ErrorList([*corrected, *error.errors]).combined() from error
+    draft.errors[:0] = corrected
+    return draft
 
 
 def _with_default_length(

@@ -23,6 +23,13 @@ from underlay.faults.state import check_changes, directions
 from underlay.links.spec import LINK_KEYS
 from underlay.network import Network
 
+_LEADER_TRIGGER = 'give a spec\'s fault `when = { leader = "*" }` and no device'
+_TASK_HINTS = {
+    "leader": f'to hit the leader of storage.kind = "paxos" or "sharded", {_LEADER_TRIGGER}',
+    "primary": f'to hit the primary of storage.kind = "primary-backup", {_LEADER_TRIGGER}',
+    "worker": "a job's workers run on store1, store2, ..., or on the sink if there is no [storage] tier",
+}
+
 
 @with_parameters(bounded=True)
 class FaultRequest(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -116,11 +123,11 @@ def _convert_trace_form(kind: str, settings: dict[str, object]) -> None:
 
 
 def unknown_device(name: str, known: Iterable[str], key: str) -> InputError:
-    """The error for an unknown device. The store's leader has no fixed name, because it changes."""
+    """The error for an unknown device. Leaders and workers are no devices, but run on them."""
     error = unknown("device", name, known, key)
-    if name in ("leader", "primary"):
-        trigger = f'to hit the {name}, give a spec\'s fault `when = {{ leader = "*" }}` and no device'
-        return InputError(error.problem, key=key, hint=f"{trigger}; otherwise, {error.hint}")
+    advice = _TASK_HINTS.get(name.rstrip("s*-_0123456789"))  # also `workers`, `worker*` and `worker1`
+    if advice:
+        return InputError(error.problem, key=key, hint=f"{advice}; otherwise, {error.hint}")
     return error
 
 

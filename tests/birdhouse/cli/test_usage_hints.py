@@ -49,6 +49,8 @@ def test_everything_that_a_usual_word_points_to_exists():
         ("run --topology ring", "did you mean '--set network.shape=VALUE'?"),
         ("run --interval 1", "did you mean '--set sensor.0.period_s=VALUE'?"),
         ("run --crash hub", "use a [[fault]] table"),
+        ("compare --kill hub", "use a [[fault]] table"),
+        ("campaign --kill hub", "--kill K: Replace the spec's faults with 0, 1, ... K crashes"),
         ("run --seeds 3", "--seeds is an option of `compare`"),
         ("run --fabric sim", "did you mean 'simulation'?"),
         ("fault degrade --loss 1", "did you mean '--set loss_ratio=VALUE'?"),

@@ -17,8 +17,9 @@ from msgspec.structs import FieldInfo
 
 from topologies.spec.model import Spec
 from topologies.spec.validation import hints
+from topologies.spec.validation.corrections import hinted_error
 from underlay import durations, sizes
-from underlay.errors import InputError, suggestion, unknown
+from underlay.errors import InputError
 
 UNKNOWN_KEY = "unknown key"
 _TYPE_WORDS = {
@@ -43,10 +44,8 @@ def value_errors(value: Any, annotation: Any, key: str) -> list[InputError]:
 
 
 def unknown_choice(value: Any, choices: list[Any], key: str) -> InputError:
-    hint = f"one of {', '.join(map(str, choices))}"
-    if isinstance(value, str):
-        hint = suggestion(value, (choice for choice in choices if isinstance(choice, str)), hint)
-    return InputError(f"{_shown(value)} is not known", key=key, hint=hint)
+    hint = hints.for_choice(key, value, choices, f"one of {', '.join(map(str, choices))}")
+    return hinted_error(f"{_shown(value)} is not known", key, hint)
 
 
 def _inner_errors(value: Any, annotation: Any, key: str) -> Iterator[InputError]:
@@ -54,10 +53,7 @@ def _inner_errors(value: Any, annotation: Any, key: str) -> Iterator[InputError]
     alternatives = alternatives_of(annotation)
     tables = [kind for kind in alternatives if hasattr(kind, "__struct_fields__")]
     if tables and isinstance(value, dict):
-        try:
-            yield from table_errors(value, _selected(tables, value, key), key)
-        except InputError as error:
-            yield error
+        yield from _tagged_table_errors(value, tables, key)
     for kind in alternatives:
         arguments = get_args(kind)
         if get_origin(kind) is dict and isinstance(value, dict):
@@ -69,75 +65,132 @@ def _inner_errors(value: Any, annotation: Any, key: str) -> Iterator[InputError]
                 yield from value_errors(item, arguments[0], f"{key}[{n}]")
 
 
-def _selected(kinds: list[type[msgspec.Struct]], table: dict[str, Any], key: str) -> type[msgspec.Struct]:
-    """The class that a table's tag, such as `shape`, selects. Raises InputError."""
+def _tagged_table_errors(
+    table: dict[str, Any], kinds: list[type[msgspec.Struct]], key: str
+) -> Iterator[InputError]:
+    """The errors of a table whose class may be selected by a tag, such as `shape`."""
     tag_field = kinds[0].__struct_config__.tag_field
     if tag_field is None:
-        return kinds[0]
+        yield from table_errors(table, kinds[0], key)
+        return
     by_tag = {str(kind.__struct_config__.tag): kind for kind in kinds}
     tag = table.get(tag_field)
+    if str(tag) in by_tag:
+        yield from table_errors(table, by_tag[str(tag)], key)
+        return
+
+    tag_key = _join(key, tag_field)
+    choices = f"one of {', '.join(by_tag)}"
     if tag is None:
-        raise InputError("is missing", key=_join(key, tag_field), hint=f"one of {', '.join(by_tag)}")
-    if str(tag) not in by_tag:
-        raise unknown(tag_field, str(tag), by_tag, _join(key, tag_field))
-    return by_tag[tag]
+        yield InputError("is missing", key=tag_key, hint=choices)
+    else:
+        hint = hints.for_choice(tag_key, tag, list(by_tag), f"choose {choices}")
+        yield hinted_error(f"there is no {tag_field} {str(tag)!r}", tag_key, hint)
+    # A key that no class has is wrong with any tag.
+    for name, value in table.items():
+        if name not in _valid_keys(kinds):
+            yield _unknown_key(name, value, kinds, key)
 
 
 def table_errors(table: dict[str, Any], kind: type[msgspec.Struct], key: str) -> Iterator[InputError]:
     """The unknown keys, invalid values and missing keys of a table. A misspelled key is not also missing."""
     fields = fields_of(kind)
-    valid_keys = list(fields)
-    if kind.__struct_config__.tag_field:
-        valid_keys.append(kind.__struct_config__.tag_field)
+    valid_keys = _valid_keys([kind])
     misspelled = []
     for name, value in table.items():
         if name in fields:
             yield from value_errors(value, fields[name].type, _join(key, name))
         elif name not in valid_keys:
             misspelled.append(hints.intended_key(name, valid_keys))
-            full_keys = list(dict.fromkeys(_full_keys(kind, key)))
-            hint = hints.for_unknown_key(
-                name, value, valid_keys, full_keys, is_in_table=bool(key), other_keys=_keys_outside(key)
-            )
-            yield InputError(UNKNOWN_KEY, key=_join(key, name), hint=hint)
+            yield _unknown_key(name, value, [kind], key)
     for name, field in fields.items():
         if field.required and name not in table and name not in misspelled:
-            yield InputError("is missing", key=_join(key, name))
+            missing = _join(key, name)
+            hint = hints.for_missing_key(missing, _choices_of(field.type))
+            yield InputError("is missing", key=missing, hint=hint)
 
 
 @cache
 def spec_keys() -> tuple[str, ...]:
     """All keys and tables of a spec, as `--set` takes them."""
-    return tuple(dict.fromkeys(_full_keys(Spec, "")))
+    return tuple(dict(_typed_keys(Spec, "")))
 
 
-def _keys_outside(key: str) -> list[str]:
-    """The keys that are not in the same top-level table as `key`, without the names of such tables."""
+def _valid_keys(kinds: list[type[msgspec.Struct]]) -> list[str]:
+    names = list(dict.fromkeys(name for kind in kinds for name in fields_of(kind)))
+    tag_field = kinds[0].__struct_config__.tag_field
+    return [*names, tag_field] if tag_field else names
+
+
+def _unknown_key(name: str, value: Any, kinds: list[type[msgspec.Struct]], table: str) -> InputError:
+    hint = hints.for_unknown_key(
+        table,
+        name,
+        value,
+        valid_keys=_valid_keys(kinds),
+        fitting_keys=_fitting_keys(value, kinds, table),
+        other_keys=_keys_outside(table, value),
+    )
+    return hinted_error(UNKNOWN_KEY, _join(table, name), hint)
+
+
+def _keys_outside(key: str, value: Any) -> list[str]:
+    """The keys for `value` in other top-level tables than that of `key`, without the names of such tables."""
     table = re.split(r"[.\[]", key)[0]
-    outside = [other for other in spec_keys() if not other.startswith((f"{table}.", f"{table}["))]
+    fitting = _fitting_keys(value, [Spec], "")
+    outside = [other for other in fitting if not other.startswith((f"{table}.", f"{table}["))]
     return [other for other in outside if not hints.is_table(other)]
 
 
-def _full_keys(annotation: Any, key: str, outer: tuple[Any, ...] = ()) -> Iterator[str]:
-    """All keys below `key`, as `--set` takes them. `outer` has the enclosing tables, to end a recursion."""
+def _fitting_keys(value: Any, kinds: list[type[msgspec.Struct]], table: str) -> list[str]:
+    keys = [key for kind in kinds for key, annotation in _typed_keys(kind, table) if _fits(value, annotation)]
+    return list(dict.fromkeys(keys))
+
+
+def _fits(value: Any, annotation: Any) -> bool:
+    """Whether a value has this type, apart from its range and notation, such as a unit or missing brackets.
+
+    >>> _fits("10%", float), _fits("hub", float), _fits("star", tuple[str, ...])
+    (True, False, True)
+    """
+    alternatives = alternatives_of(annotation)
+    if len(alternatives) != 1:
+        return any(_fits(value, kind) for kind in alternatives)
+    kind = alternatives[0]
+    origin, arguments = get_origin(kind), get_args(kind)
+    if origin is Literal:
+        return any(_fits(value, type(choice)) for choice in arguments)
+    if origin is tuple and arguments:
+        first_items = value[:1] if isinstance(value, list) else [value]
+        return all(_fits(item, arguments[0]) for item in first_items)
+    if origin is dict and arguments:
+        return isinstance(value, dict) or _fits(value, arguments[1])
+    if hasattr(kind, "__struct_fields__"):
+        return isinstance(value, dict)
+    if kind in (int, float):
+        return type(value) in (int, float) or re.match(r"-?\.?\d", str(value)) is not None
+    if kind in (str, bool):
+        return isinstance(value, kind)
+    return True  # a user's options may have any type
+
+
+def _typed_keys(annotation: Any, key: str, outer: tuple[Any, ...] = ()) -> Iterator[tuple[str, Any]]:
+    """All full keys below `key`, with their types. `outer` has the enclosing tables, to end a recursion."""
     for kind in alternatives_of(annotation):
         if get_origin(kind) is tuple and ... in get_args(kind):
-            yield from _full_keys(get_args(kind)[0], f"{key}[0]", outer)
+            yield from _typed_keys(get_args(kind)[0], f"{key}[0]", outer)
         elif hasattr(kind, "__struct_fields__") and kind not in outer:
             if kind.__struct_config__.tag_field:
-                yield _join(key, kind.__struct_config__.tag_field)
+                yield _join(key, kind.__struct_config__.tag_field), str
             for name, field in fields_of(kind).items():
-                yield _join(key, name)
-                yield from _full_keys(field.type, _join(key, name), (*outer, kind))
+                yield _join(key, name), field.type
+                yield from _typed_keys(field.type, _join(key, name), (*outer, kind))
 
 
 def _explained(error: msgspec.ValidationError, value: Any, annotation: Any, key: str) -> InputError:
     """Restate msgspec's error about one value, with a hint."""
     alternatives = alternatives_of(annotation)
-    choices: list[Any] = []
-    for kind in alternatives:
-        if get_origin(kind) is Literal:
-            choices += get_args(kind)
+    choices = _choices_of(annotation)
     takes_numbers = float in alternatives or int in alternatives
     if choices and len(alternatives) == 1:
         return unknown_choice(value, sorted(choices, key=str), key)
@@ -155,7 +208,12 @@ def _explained(error: msgspec.ValidationError, value: Any, annotation: Any, key:
             break
         key = f"{key}[{index}]"
         value = value[int(index)]
-    return InputError(_in_toml_terms(problem, value), key=key, hint=hints.for_value(key, value, problem))
+    return hinted_error(_in_toml_terms(problem, value), key, hints.for_value(key, value, problem))
+
+
+def _choices_of(annotation: Any) -> list[Any]:
+    literals = [kind for kind in alternatives_of(annotation) if get_origin(kind) is Literal]
+    return [choice for literal in literals for choice in get_args(literal)]
 
 
 def _in_toml_terms(problem: str, value: Any) -> str:

@@ -68,8 +68,6 @@ WRONG = {
 }
 MISTAKES = [*MISSPELLED, *WRONG]
 WAITS_FOR = {
-    "fault[0].at_s": "duration_s",
-    "sensor[0].jitter_s": "sensor[0].period_s",
     "sensor[0].devices": "network.birdhouses",
     "fault[0].device": "network.birdhouses",
 }

@@ -1,5 +1,7 @@
 """The slips of a first spec get a message that says what to do."""
 
+import tomllib
+
 import pytest
 
 import topologies
@@ -25,6 +27,15 @@ CRASH = 'kind = "crash"\ndevice = "hub"\nat_s = 9\n'
         ("[links]\nbandwidth = 1", "did you mean 'links.radio.rate_kbps'?"),
         (f"[[fault]]\n{CRASH}mtbf_s = 9", "'random_fault[0].mtbf_s' is outside this table; here, valid keys"),
         (f"[[fault]]\n{CRASH}until_s = 20", "did you mean 'for_s' or 'to_s'?"),
+        ('storage.replication = "primary/backup"', "did you mean 'kind'?"),
+        ("storage.replication = 3", "did you mean 'replicas'?"),
+        ('[[fault]]\nto = "b"', "did you mean 'between'?"),
+        ("[[fault]]\nto = 20", "did you mean 'to_s'?"),
+        ('store = "paxos"', "use a [storage] table"),
+        ('link.loss = "10%"', "for 10 %, write 0.1"),
+        ("[[link]]\nloss_ratio = 0.1", "links.radio sets all"),
+        ("[[fault]]\nat_s = 9", "kind: is missing (one of "),
+        ("devices = 5", "did you mean 'network.birdhouses'?"),
         ("network:\n  shape: ring", "write `key = value`"),
         ("[links.radio]\nloss_ratio = 5", "for 5 %, write 0.05"),
         (
@@ -47,9 +58,37 @@ def test_other_errors_get_no_such_hint(text):
     assert caught.value.hint is None
 
 
-def test_the_leader_as_a_device_points_to_the_trigger():
-    fault = {"kind": "crash", "device": "leader", "at_s": 9}
-    with pytest.raises(InputError, match=r"when = \{ leader"):
+@pytest.mark.parametrize(
+    ("text", "keys"),
+    [
+        (
+            'faults = [{type = "kill", target = "leader", at = "9s"}]',
+            "faults fault[0].type fault[0].target fault[0].at fault[0].kind fault[0].device",
+        ),
+        (f"[fault]\n{CRASH}duration = 5", "fault fault[0].duration"),
+        ('store.type = "raft"', "store storage.type storage.kind"),
+        ("cameras = 6", "cameras network.shape"),
+        ('cameras = 6\ntopology = "ring"', "cameras topology"),
+        ('network = {type = "ring", nodes = 6}', "network.type network.nodes"),
+        ("link.loss = 0.1\nlinks.radio.delay_ms = -1", "link links.radio.loss links.radio.delay_ms"),
+        ('links = [{between = ["cam1", "hub"], latency = "2ms"}]', "links link[0].latency"),
+        ("link.radio.loss_ratio = 0.1", "link"),
+        ('link.between = ["cam1", "hub"]', "link"),
+        ('architecture = ["mine.py"]', "architecture"),
+        pytest.param("sed = 1\nseed = -1", "sed seed", id="a written key is not overwritten"),
+        pytest.param(f"[[fault]]\n{CRASH}until = -1", "fault[0].until", id="two candidates are not followed"),
+    ],
+)
+def test_checking_goes_on_as_if_a_hint_had_been_followed(text, keys):
+    with pytest.raises(InputError) as caught:
+        topologies.check(tomllib.loads(text))
+    assert [error.key for error in caught.value.errors] == keys.split()
+
+
+@pytest.mark.parametrize(("task", "advice"), [("leader", r"when = \{ leader"), ("worker2", "run on store1")])
+def test_a_task_as_a_device_gets_the_way_to_hit_it(task, advice):
+    fault = {"kind": "crash", "device": task, "at_s": 9}
+    with pytest.raises(InputError, match=advice):
         topologies.check({"storage": {"kind": "paxos"}, "fault": [fault]})
 
 
