@@ -215,17 +215,10 @@ def _called(source: JobSource, make: Callable[..., Any]) -> Job:
         if isinstance(error, ValueError) and _is_ready_made(source):
             # The mistake is in a parameter, so a line of our file would not help.
             raise JobFailed(f"job {source.name}: {error}") from error
-        if isinstance(error, ValueError) and _is_ready_made(source):
-            # The mistake is in a parameter, so a line of our file would not help.
-            raise JobFailed(f"job {source.name}: {error}") from error
         raise JobFailed(f"job {source.name}: {describe_error(error, source.file)}") from error
     if not isinstance(job, Job):
         raise JobFailed(f"job {source.name}: `job()` must return a Job, not {job!r}")
     return job
-
-
-def _is_ready_made(source: JobSource) -> bool:
-    return source.name in ready_made_names() and source.text == ready_made(source.name).text
 
 
 def _is_ready_made(source: JobSource) -> bool:
