@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from array import array
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
 from copy import copy
 from heapq import merge
@@ -42,12 +43,16 @@ class SlotTable:
         self._records = records
         self._prefix = prefix
         self._changed: dict[int, None] = {}
+        self._nonzero: list[int] | None = None
+        """Caches `nonzero`, which gateways poll. Frozen copies share the list, so it is never modified."""
         for key, data in records.scan(prefix, prefix_end(prefix)):
             page = key[1]  # the byte after the prefix
             first_slot = page * _PAGE_SLOTS
             self.values[first_slot : first_slot + _PAGE_SLOTS] = array("q", _decode_numbers(data))
 
     def set(self, slot: int, value: int) -> None:
+        if not value or not self.values[slot]:
+            self._nonzero = None
         self.values[slot] = value
         self._changed[slot // _PAGE_SLOTS] = None
 
@@ -56,8 +61,10 @@ class SlotTable:
         table.values = self.values[:]
         return table
 
-    def nonzero(self, first: int = 0, last: int = SLOTS - 1) -> Iterator[int]:
-        return compress(range(first, last + 1), self.values[first : last + 1])
+    def nonzero(self, first: int = 0, last: int = SLOTS - 1) -> list[int]:
+        if self._nonzero is None:
+            self._nonzero = list(compress(range(SLOTS), self.values))
+        return self._nonzero[bisect_left(self._nonzero, first) : bisect_right(self._nonzero, last)]
 
     def save(self) -> None:
         for page in self._changed:

@@ -65,6 +65,9 @@ _QUIET_S = 1.0
 _USER_KEY = slice(4, None)
 """A record's key has a prefix byte, two bytes for the slot, a type byte, and then the user's key."""
 
+ServedRanges = Callable[[], Sequence[tuple[int, int]]]
+"""Returns the first and the last slot of each maximal run of served slots, in order."""
+
 
 class Keyspace:
     """Slots, and one revision counter over all of them."""
@@ -74,6 +77,7 @@ class Keyspace:
         self.history = history
         self.serves: Callable[[int], bool] = lambda slot: True
         """Whether keyless commands such as SCAN include a slot."""
+        self.served_ranges: ServedRanges = lambda: [(0, SLOTS - 1)]
         self.drops: Callable[[int], bool] = lambda slot: False
         """Whether a slot is being deleted. After an upgrade, replicas differ in how much of it is left."""
         self.cursors = BoundedMap[int, bytes](CURSORS_MAX)

@@ -18,7 +18,7 @@ from kv.limits import KEY_BYTES_MAX
 from kv.machine import contents, dates, moving
 from kv.machine.commands import COMMANDS, CommandSpec, Refused, malformed, slot_of_keys, stop_if_internal
 from kv.machine.indexes import References
-from kv.machine.keyspace import HISTORY, Keyspace
+from kv.machine.keyspace import HISTORY, Keyspace, ServedRanges
 from kv.machine.records import Value, newest_key
 from kv.machine.slot import Slot
 from kv.operations import OK, Command, Operation, Outcome
@@ -45,10 +45,9 @@ class KeyValueMachine(StepwiseMachine):
         """The state that reads see. None if the records were opened in the middle of a change."""
 
     def open(self, records: Records) -> None:
-        serves = self._space.serves
-        drops = self._space.drops
-        self._space = Keyspace(records, self._space.history)
-        self.set_slot_filters(serves, drops)
+        previous = self._space
+        self._space = Keyspace(records, previous.history)
+        self.set_slot_filters(previous.serves, previous.drops, previous.served_ranges)
         self._publish()
 
     def save(self) -> None:
@@ -255,10 +254,13 @@ class KeyValueMachine(StepwiseMachine):
         except Refused:
             return None
 
-    def set_slot_filters(self, serves: Callable[[int], bool], drops: Callable[[int], bool]) -> None:
-        """Set `Keyspace.serves` and `Keyspace.drops`. They must depend only on replicated state."""
+    def set_slot_filters(
+        self, serves: Callable[[int], bool], drops: Callable[[int], bool], served_ranges: ServedRanges
+    ) -> None:
+        """Set these attributes of the `Keyspace`. They must depend only on replicated state."""
         self._space.serves = serves
         self._space.drops = drops
+        self._space.served_ranges = served_ranges
 
     def slot_records(self, slot: int, after: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
         """A slot's records above `after`. The iterator is valid only until the next operation."""

@@ -342,12 +342,9 @@ def slots(slot: Slot, command: Command) -> Outcome:
     first, last = _slot_range(first_text, last_text)
     # This is a flat list of the first and last slot of each range.
     ends: list[int] = []
-    for number in range(first, last + 1):
-        if space.serves(number):
-            if ends and ends[-1] == number - 1:
-                ends[-1] = number
-            else:
-                ends += [number, number]
+    for low, high in space.served_ranges():
+        if low <= last and high >= first:
+            ends += [max(low, first), min(high, last)]
     served = _occupied(space, first, last)
     return Outcome([space.revision, ends, served, [space.counts.values[number] for number in served]])
 

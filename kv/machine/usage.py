@@ -11,7 +11,6 @@ from kv.machine.records import Version
 from kv.machine.slot import Slot
 from kv.machine.values import size_of
 from kv.operations import Command, Outcome
-from kv.slots import SLOTS
 
 _PREFIX_TESTS_PER_WORK = 16
 """Testing a key against this many prefixes counts as one unit of work."""
@@ -28,7 +27,7 @@ def changes(slot: Slot, command: Command) -> Outcome:
     counts = [space.counts.values[number] for number in occupied]
     # A long write updates `deletions` before readers can see its revision.
     deletions = [min(space.deletions.values[number], space.revision) for number in occupied]
-    served_count = sum(map(space.serves, range(SLOTS)))
+    served_count = sum(last - first + 1 for first, last in space.served_ranges())
     return Outcome([served_count, occupied, counts, deletions])
 
 

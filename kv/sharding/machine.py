@@ -96,9 +96,12 @@ class ShardMachine(StepwiseMachine):
         self._unsettled = 0
         """The number of slots that are neither absent nor owned."""
         self._states_changed = False
+        self._served_ranges: tuple[Range, ...] | None = None
+        """Caches `served_ranges`, which gateways poll."""
         inner.set_slot_filters(
             serves=lambda slot: self._states[slot] in SERVED,
             drops=lambda slot: self._states[slot] == SlotState.DROPPING,
+            served_ranges=self.served_ranges,
         )
 
     @property
@@ -184,6 +187,7 @@ class ShardMachine(StepwiseMachine):
         self._states = bytearray(SLOTS)
         self._cursors = {}
         self._states_changed = False
+        self._served_ranges = None
         self.inner.open(records)
         self._load_own()
         self._owners = self.configuration.table()
@@ -210,7 +214,10 @@ class ShardMachine(StepwiseMachine):
         return self._states.count(state)
 
     def served_ranges(self) -> tuple[Range, ...]:
-        return tuple((run.start(), run.end() - 1) for run in _SERVED_RUN.finditer(self._states))
+        if self._served_ranges is None:
+            runs = _SERVED_RUN.finditer(self._states)
+            self._served_ranges = tuple((run.start(), run.end() - 1) for run in runs)
+        return self._served_ranges
 
     def owner_of(self, slot: int) -> str:
         """The slot's owner in the current configuration."""
@@ -338,6 +345,7 @@ class ShardMachine(StepwiseMachine):
 
     def _slots_changed(self) -> None:
         self._states_changed = True
+        self._served_ranges = None
         self._count_unsettled()
 
     def _count_unsettled(self) -> None:

@@ -71,7 +71,10 @@ def test_a_large_slot_keeps_its_scan_order_through_writes() -> None:
 def test_scans_and_counts_include_only_served_slots() -> None:
     machine = KeyValueMachine()
     put(machine, [b"{a}1", b"{b}1"])
-    machine.set_slot_filters(serves=lambda slot: slot == slot_of(b"{a}"), drops=lambda slot: False)
+    served = slot_of(b"{a}")
+    machine.set_slot_filters(
+        serves=lambda slot: slot == served, drops=lambda slot: False, served_ranges=lambda: [(served, served)]
+    )
     assert page(machine, b"0", 10) == (b"0", [b"{a}1"])
     assert machine.query((b"DBSIZE",)).value == 1
     assert machine.query((b"KEYS", b"*")).value == [b"{a}1"]

@@ -365,3 +365,23 @@ def test_a_long_write_is_finished_before_its_slot_is_released() -> None:
     target = receiving_group()
     told(target, *install_command(3, source.revision, parts_of(source)))
     assert target.query((b"DBSIZE",)) == Outcome(201)
+
+
+def test_the_lists_of_slots_follow_writes_and_a_move() -> None:
+    def listed(shard):
+        _, ends, slots, _ = shard.query((b"BH.SLOTS", b"%d" % (SLOT - 1), b"%d" % SLOT)).value
+        served_count, all_slots, _, _ = shard.query((b"BH.CHANGES",)).value
+        assert slots == all_slots
+        return served_count, ends, slots
+
+    source, target = source_group(), receiving_group()
+    assert listed(source) == (SLOTS, [SLOT - 1, SLOT], [SLOT])
+    assert listed(target) == (0, [], [])
+    told(source, *release_command(3, [SLOT]))
+    assert listed(source) == (SLOTS - 1, [SLOT - 1, SLOT - 1], [])
+    told(target, *install_command(3, source.revision, parts_of(source)))
+    assert listed(target) == (1, [SLOT, SLOT], [SLOT])
+    told(target, b"DEL", KEY)
+    assert listed(target) == (1, [SLOT, SLOT], [])
+    restore(target, [])
+    assert listed(target) == (0, [], [])
