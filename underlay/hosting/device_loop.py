@@ -57,6 +57,8 @@ TURN_S = 0.02
 """After this long a turn commits and sends, however much is still waiting."""
 SLOW_HANDLER_S = 0.01
 USAGE_SPACING_S = 0.002
+SERVICE_SLACK_S = 0.005
+"""How late a service's timers may fire. An experiment's have no slack, because it measures times."""
 INBOX_MAX = 2000
 """Above this many pending calls, external clients are not read. Above twice as many, datagrams are dropped.
 """
@@ -89,7 +91,7 @@ class DeviceLoop:
         self.hops = incarnation.hops
         self.failure: asyncio.Future[None] = loop.create_future()
         """Holds the exception of a handler; never completes otherwise."""
-        self.timers = Timers(loop)
+        self.timers = Timers(loop, SERVICE_SLACK_S if incarnation.run is None else 0.0)
         self.tls = None
         if incarnation.identity:
             self.tls = MutualTls(incarnation.identity, incarnation.hosts)

@@ -16,6 +16,8 @@ from underlay.kernel.system import LINUX
 
 _NEVER_S = 1e9
 _TICK_S = 0.001
+_SLACK_RATIO = 0.02
+"""The slack is at most this share of the time until a timer is due, so short timers stay precise."""
 _SWEPT_MIN = 256
 """Smaller heaps are not swept."""
 
@@ -45,9 +47,13 @@ class Timers:
     Firing has two steps, because a due timer is only queued for the next turn. A handler that runs before it
     in that turn may still cancel it, such as the reply for which it is the timeout. Each `set` therefore
     makes a new token, and `take` accepts only the current one.
+
+    A timer may fire up to `slack_s` late, but never early or out of order. Waking an idle process costs more
+    than most handlers do. With some slack, periodic timers share their wake-ups instead of drifting apart.
     """
 
-    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+    def __init__(self, loop: asyncio.AbstractEventLoop, slack_s: float = 0.0) -> None:
+        self._slack_s = slack_s
         self._wake_at = _alarm(loop, self._announce)
         # Entries are (due time, token, key, announce, arguments). One is stale unless its key has that token.
         self._heap: list[tuple[float, int, Hashable, Callable[..., None], tuple[Any, ...]]] = []
@@ -65,7 +71,7 @@ class Timers:
             self._sweep()
         heappush(self._heap, (due_s, token, key, announce, arguments))
         if due_s < self._wake_s:
-            self._arm(due_s)
+            self._arm(min(self._wake_s, due_s + self._slack_for(delay_s)))
 
     def cancel(self, key: Hashable) -> None:
         """Cancel the timer, if it is set."""
@@ -92,6 +98,9 @@ class Timers:
         """The number of heap entries, including stale ones."""
         return len(self._heap)
 
+    def _slack_for(self, delay_s: float) -> float:
+        return min(self._slack_s, _SLACK_RATIO * delay_s)
+
     def _arm(self, due_s: float) -> None:
         self._wake_s = due_s
         self._wake_at(due_s)
@@ -104,7 +113,7 @@ class Timers:
             is_current = self._tokens.get(key) == token
             is_due = due_s <= now_s
             if is_current and not is_due:
-                self._arm(due_s)
+                self._arm(due_s + self._slack_for(due_s - now_s))
                 return
             heappop(self._heap)
             if is_current:

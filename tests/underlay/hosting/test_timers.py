@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from functools import partial
 from random import Random
 
 import pytest
 
+from underlay.hosting.device_loop import SERVICE_SLACK_S
 from underlay.hosting.timers import Timers
 
 NEVER_S = 3600.0
@@ -67,3 +69,55 @@ def test_active_timers_are_announced_in_order(seed: int, monkeypatch: pytest.Mon
         assert len(timers) == 0
 
     asyncio.run(scenario())
+
+
+class VirtualTimers:
+    """`Timers` whose alarm rings exactly on time."""
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch, slack_s: float) -> None:
+        self.now_s = self._alarm_s = 0.0
+        self.wake_ups = 0
+        monkeypatch.setattr("underlay.hosting.timers.monotonic", lambda: self.now_s)
+        monkeypatch.setattr("underlay.hosting.timers._alarm", lambda *_: partial(setattr, self, "_alarm_s"))
+        self.timers = Timers(None, slack_s)
+
+    def run(self, duration_s: float) -> None:
+        end_s = self.now_s + duration_s
+        while self._alarm_s <= end_s:
+            self.now_s = self._alarm_s
+            self.wake_ups += 1
+            self.timers._announce()
+        self.now_s = end_s
+
+
+@pytest.mark.parametrize(("slack_s", "wake_ups"), [(0.0, 40), (SERVICE_SLACK_S, 10)])
+def test_periodic_timers_with_slack_share_their_wake_ups(monkeypatch, slack_s, wake_ups):
+    virtual = VirtualTimers(monkeypatch, slack_s)
+
+    def repeat(key, _token=0):
+        virtual.timers.set(key, 0.5, repeat, key)
+
+    for key in range(4):
+        repeat(key)
+        virtual.run(0.001)
+    virtual.run(5.25)
+    assert virtual.wake_ups == wake_ups
+
+
+@pytest.mark.parametrize("slack_s", [0.0, SERVICE_SLACK_S])
+def test_a_timer_is_never_early_and_at_most_its_slack_late(monkeypatch, slack_s):
+    virtual, rng = VirtualTimers(monkeypatch, slack_s), Random(0)
+    fired = []
+
+    def check(due_s, delay_s, _token):
+        assert due_s <= virtual.now_s <= due_s + min(slack_s, 0.02 * delay_s)
+        fired.append(due_s)
+
+    for _ in range(200):
+        for key in range(5):
+            delay_s = rng.choice([0.0, 0.004, 0.1, 0.5])
+            virtual.timers.set(key, delay_s, check, virtual.now_s + delay_s, delay_s)
+            virtual.run(rng.choice([0.001, 0.097, 0.497]))
+        virtual.run(1.0)
+    assert len(fired) == 1000
+    assert fired == sorted(fired)
