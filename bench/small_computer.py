@@ -17,11 +17,17 @@ import time
 from collections.abc import Iterable
 from pathlib import Path
 
+from gateway.cluster.config import read_text
+from gateway.cluster.folder import save_text
+from gateway.cluster.text import with_value
 from tests.gateway.service.served import Served, descendants, served
 
 CAMERAS = 30
 SETTLE_S = 3.0
-IDLE_S = 20.0
+CATCH_UP_S = 12.0
+"""The gateway still counts and verifies new series for some seconds, which is not idle work."""
+IDLE_S = 60.0
+"""Long enough to include the gateway's visit to every series, which happens once a minute."""
 SECTOR_BYTES = 512
 
 
@@ -38,6 +44,7 @@ def cpu_s(pid: int) -> float:
 
 
 def print_idle(service: Served) -> None:
+    time.sleep(CATCH_UP_S)
     names = {service.process.pid: "supervisor", **descendants(service.process.pid)}
     before_s = {pid: cpu_s(pid) for pid in names}
     time.sleep(IDLE_S)
@@ -57,17 +64,31 @@ def send(service: Served, kind: str, bodies: Iterable[bytes], pause_s: float) ->
     return written_bytes(service.folder) - before_bytes
 
 
+def folder_with_limits(parent: Path, options: list[str]) -> Path:
+    """Create a service's folder, with limits of retention that delete nothing during the benchmark."""
+    folder = parent / "data"
+    with served(folder, *options):
+        text = read_text(folder)
+    text = with_value(text, "storage", "keep_days", 730)
+    save_text(folder, with_value(text, "storage", "keep_bytes", 20_000_000_000))
+    return folder
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
     parser.add_argument("folder", type=Path)
     parser.add_argument("--count", type=int, default=60, help="messages of each kind")
+    parser.add_argument("--only-idle", action="store_true", help="measure no writes")
     given, options = parser.parse_known_args()
     with (
         tempfile.TemporaryDirectory(dir=given.folder) as parent,
-        served(Path(parent, "data"), *options) as service,
+        served(folder_with_limits(Path(parent), options), *options) as service,
     ):
-        send(service, "temperature", [b"20.5"] * CAMERAS, pause_s=0.0)  # registers the cameras
+        for kind in ("temperature", "humidity"):  # registers the cameras, with two series each
+            send(service, kind, [b"20.5"] * CAMERAS, pause_s=0.0)
         print_idle(service)
+        if given.only_idle:
+            return
         total_bytes = send(service, "temperature", [b"21.5"] * given.count, pause_s=0.6)
         print(f"reading: {total_bytes / given.count / 1000:.1f} kB written")
         for size_bytes in (100_000, 2_000_000):

@@ -63,6 +63,9 @@ _SUSPECT = b"n:suspect"
 _TOMBSTONES = b"deleted:{"
 _TOMBSTONE = re.compile(rb"deleted:\{([\w.-]+)\}:(\d+\.\d+)")
 
+_SlotVersion = int | tuple[int, int, str]
+"""A slot's number of keys. If the tier takes imports, also its last deletion and its group."""
+
 
 def tombstone_key(device: str, deleted_s: float) -> bytes:
     return _TOMBSTONES + f"{device}}}:{deleted_s:f}".encode()
@@ -110,8 +113,8 @@ class Recovery:
         self._spooled = spooled
         self._follow = follow
         self._clock = GatewayClock()
-        self._slot_versions: dict[int, tuple[int, int]] = {}
-        """Each slot's number of keys and last deletion, at its last visit."""
+        self._slot_versions: dict[int, _SlotVersion] = {}
+        """Each slot's version at its last visit."""
         self._ends = BoundedMap[bytes, Ends](SERIES_MAX)
         """The ends of each series at its last visit, by the series' prefix."""
         self._leaders = LeaderWatch()
@@ -244,18 +247,7 @@ class Recovery:
         entries = self._stored_entries()
         served_slots = 0
         for group in list(self._client.directory.groups):
-            deletions = yield from self._last_deletions(group)
-            for first in range(0, SLOTS, WINDOW_SLOTS):
-                command = b"BH.SLOTS", b"%d" % first, b"%d" % (first + WINDOW_SLOTS - 1)
-                _, range_ends, slots, counts = yield command, group
-                served_slots += count_slots(range_ends)
-                for slot, count in zip(slots, counts, strict=True):
-                    slot_entries = entries.pop(slot, [])
-                    version = count, deletions.get(slot, 0)
-                    has_changed = self._slot_versions.get(slot) != version
-                    if has_changed or not all(entry.verified for entry in slot_entries):
-                        yield from self._visit_slot(group, slot, slot_entries)
-                        self._slot_versions[slot] = version
+            served_slots += yield from self._search_group(group, entries)
         for slot, slot_entries in entries.items():  # these slots are empty, or moving
             self._slot_versions.pop(slot, None)
             self._round.deleted += yield from self._missing(slot_entries)
@@ -263,11 +255,31 @@ class Recovery:
             raise SlotsMissing
         return True
 
-    def _last_deletions(self, group: str) -> Script[dict[int, int]]:
-        if not self._takes_imports or self._client.features.level < Level.BLOCKS:
-            return {}
-        _, slots, _, revisions = yield (b"BH.CHANGES",), group
-        return dict(zip(slots, revisions, strict=True))
+    def _search_group(self, group: str, entries: dict[int, list[LatestEntry]]) -> Script[int]:
+        """Visit the changed slots, and return how many the group serves. Its slots leave `entries`."""
+        served_slots = 0
+        if self._takes_imports and self._client.features.level >= Level.BLOCKS:
+            served_slots, slots, counts, deletions = yield (b"BH.CHANGES",), group
+            for slot, count, deletion in zip(slots, counts, deletions, strict=True):
+                # A slot that moves before its visit looks empty, so its new group must count as a change.
+                version = count, deletion, group
+                yield from self._visit_if_changed(group, slot, version, entries.pop(slot, []))
+            return served_slots
+        for first in range(0, SLOTS, WINDOW_SLOTS):
+            command = b"BH.SLOTS", b"%d" % first, b"%d" % (first + WINDOW_SLOTS - 1)
+            _, range_ends, slots, counts = yield command, group
+            served_slots += count_slots(range_ends)
+            for slot, count in zip(slots, counts, strict=True):
+                yield from self._visit_if_changed(group, slot, count, entries.pop(slot, []))
+        return served_slots
+
+    def _visit_if_changed(
+        self, group: str, slot: int, version: _SlotVersion, entries: list[LatestEntry]
+    ) -> Script[None]:
+        has_changed = self._slot_versions.get(slot) != version
+        if has_changed or not all(entry.verified for entry in entries):
+            yield from self._visit_slot(group, slot, entries)
+            self._slot_versions[slot] = version
 
     def _stored_entries(self) -> dict[int, list[LatestEntry]]:
         """The registry's observations that have reached the tier, by slot."""

@@ -36,6 +36,8 @@ from underlay.hosting.loopback import Ended, Site
 from underlay.hosting.supervisor import Say, Supervisor
 from underlay.security.credentials import Credentials, Role
 
+IDLE_POLL_S = 1.0
+"""Files and logs are read this often while all processes run and no change waits to be applied."""
 SETTLE_S = 1.0
 """Changed files are applied after this long without another change, because a copy takes several writes."""
 RECHECK_S = 10.0
@@ -86,6 +88,13 @@ class MachineSupervisor(Supervisor[_Config]):
         if not self._was_ready and self._readiness.check():
             self._was_ready = True
             self._ready(self._urls())
+
+    def poll_s(self) -> float:
+        all_run = len(self.processes.running) == len(self._wanted)
+        change_waits = self._reload_s_max < inf
+        if self._was_ready and all_run and not change_waits:
+            return IDLE_POLL_S
+        return super().poll_s()
 
     def wanted(self) -> Mapping[str, _Config]:
         return self._wanted
@@ -138,6 +147,11 @@ class MachineSupervisor(Supervisor[_Config]):
     def on_started(self) -> None:
         self.say(announcement(self._machine, self._options, self._urls()))
         self._warn_of_misspelled_kinds(self._machine)
+
+    def on_interrupted(self) -> None:
+        for name in self.processes.running:
+            self._relay(name)
+        super().on_interrupted()
 
     def on_ended(self, ended: Ended) -> None:
         self._relay(ended.device)

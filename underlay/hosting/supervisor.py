@@ -67,12 +67,12 @@ class Supervisor(ABC, Generic[Config]):
                 while self.wanted():
                     self.step()
             except KeyboardInterrupt:
-                self.say("stopping")
+                self.on_interrupted()
             self.processes.stop()
 
     def step(self) -> None:
-        """Wait up to `POLL_S` for an exit, and do what is due."""
-        for ended in self.processes.ended(POLL_S):
+        """Wait up to `poll_s` for an exit, and do what is due."""
+        for ended in self.processes.ended(self.poll_s()):
             self.on_ended(ended)
         for name in self.processes.running:
             self._manage_space(name)
@@ -107,6 +107,10 @@ class Supervisor(ABC, Generic[Config]):
     def check_ports(self) -> None:
         """Raise InputError if a port is taken. Called while no process runs."""
 
+    def poll_s(self) -> float:
+        """The time until the next step, unless a process exits."""
+        return POLL_S
+
     def outdated(self, had: Config, now: Config) -> bool:
         """Whether this change needs a restart."""
         return had != now
@@ -119,6 +123,9 @@ class Supervisor(ABC, Generic[Config]):
 
     def on_started(self) -> None:
         """Called once, after the first start of all processes."""
+
+    def on_interrupted(self) -> None:
+        self.say("stopping")
 
     def on_ended(self, ended: Ended) -> None:
         headline = f"{ended.device} has ended: {_exit_reason(ended.status)}"

@@ -39,6 +39,7 @@ from underlay.security.access import Access
 
 NAME = "@http"
 PORT = 8080
+_DATE_S = 1.0
 _NEEDS_TLS = (
     b"HTTP/1.1 400 Bad Request\r\ncontent-type: application/json\r\nconnection: close\r\n\r\n"
     b'{"problem":"this port needs TLS: use https://"}'
@@ -137,7 +138,7 @@ class HttpBinding:
             await self._secure.wait_closed()
         if self._server is not None:
             self._keeping_up.cancel()
-            self._server.should_exit = True
+            self._server.closing.set()
             await self._task
 
 
@@ -152,6 +153,18 @@ def http_binding(config: HttpConfig | None = None, place: NetworkInfo | None = N
 
 
 class _Server(uvicorn.Server):
+    def __init__(self, config: uvicorn.Config) -> None:
+        super().__init__(config)
+        self.closing = asyncio.Event()
+
+    async def main_loop(self) -> None:
+        """Wait for `closing`. uvicorn's own loop polls ten times a second, which an idle service pays for."""
+        while not self.closing.is_set():
+            await self.on_tick(0)  # Renews the Date header.
+            with suppress(TimeoutError):
+                async with asyncio.timeout(_DATE_S):
+                    await self.closing.wait()
+
     @contextmanager
     def capture_signals(self) -> Iterator[None]:
         """Leave signal handling to the device process."""
