@@ -31,6 +31,9 @@ def write_rows(connection: duckdb.DuckDBPyConnection, query: str, path: Path) ->
     options = f"FORMAT parquet, ROW_GROUP_SIZE {_GROUP_ROWS}, DICTIONARY_SIZE_LIMIT 0"
     try:
         connection.execute(f"COPY ({query}) TO {literal(str(path))} ({options})")
+    except duckdb.PermissionException:  # The query has turned off files, so its rows stay in memory.
+        connection.execute(f'CREATE TEMPORARY TABLE "kept result" AS {query}')
+        return connection.sql('SELECT *, rowid AS file_row_number FROM "kept result"')
     except duckdb.IOException as error:
         if str(path) in str(error):
             raise _cannot_keep(error) from error

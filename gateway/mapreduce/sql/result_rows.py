@@ -62,7 +62,7 @@ def with_rows(
     try:
         cells = _cells(rows, types.values(), timezone)
         # Nested values are not written in batches, because their columns and types depend on all rows.
-        if row_count * len(types) <= BATCH_CELLS or "JSON" in types.values():
+        if row_count * len(types) <= BATCH_CELLS or "JSON" in types.values() or not path.exists():
             # The query may have turned off the setting by which its connection keeps rows in order.
             query = f"SELECT {cells} FROM ({rows.sql_query()}) ORDER BY file_row_number ASC"
             batches = _fetched(connection, query, len(types))

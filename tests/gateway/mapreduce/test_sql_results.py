@@ -132,7 +132,14 @@ def test_extreme_values_keep_their_text_and_the_released_digest(monkeypatch):
 
 
 @pytest.mark.parametrize("count", [5, 70_000])
-@pytest.mark.parametrize("setting", ["default_order = 'desc'", "preserve_insertion_order = false"])
+@pytest.mark.parametrize(
+    "setting",
+    [
+        "default_order = 'desc'",
+        "preserve_insertion_order = false",
+        "disabled_filesystems = 'LocalFileSystem'",
+    ],
+)
 def test_rows_keep_the_order_of_the_query(count, setting):
     result = outcome_of(f"set {setting}; from range({count}) t(i) order by i % 7 asc, i asc").result
     _, *lines = "".join(result.texts("csv")).split()
