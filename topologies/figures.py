@@ -367,7 +367,7 @@ class Storage(Section, title="Storage tier"):
     storage_availability = Figure("tier.availability", RATIO, "more", "available")
     """The share of the measurement window without a stall."""
     tier_unavailable_s = Figure("tier.unavailable_s", SECONDS, "less", "time unavailable")
-    """The total time of the stalls."""
+    """The total time of the stalls, including the time without a leader."""
     longest_stall_s = Figure("tier.longest_s", SECONDS, "less", "longest unavailability", column=False)
 
 

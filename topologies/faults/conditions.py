@@ -232,7 +232,7 @@ def _event(watch: Watch, event: str, nth: int, anywhere: bool) -> Handlers:
 
     def happened(record: Record) -> None:
         nonlocal seen
-        device = record.get("device") or record.get("source") or record.get("fault", {}).get("device")
+        device = _device_concerned(record)
         if record["t"] < watch.from_s:
             return
         if anywhere or device in watch.devices:
@@ -244,6 +244,15 @@ def _event(watch: Watch, event: str, nth: int, anywhere: bool) -> Handlers:
                 watch.fire(device, reason)
 
     return {event: happened}
+
+
+def _device_concerned(record: Record) -> str | None:
+    device: str | None
+    if record["event"] == "attempt-began":  # The coordinator records it, but it begins on the worker.
+        device = record["worker"]
+    else:
+        device = record.get("device") or record.get("source") or record.get("fault", {}).get("device")
+    return device
 
 
 def _origin(observation_id: str) -> str:

@@ -51,6 +51,7 @@ from topologies.rules.workloads import STORM
 from underlay.diagnostics import Diagnostic, grouped, report, texts
 from underlay.errors import InputError
 from underlay.support.garbage_collection import rare_collections
+from underlay.support.intervals import Period, union, within
 from underlay.wording import counted
 
 SCHEMA_VERSION = 3
@@ -350,7 +351,8 @@ def summary_of(trace: TraceData) -> Summary:
         ongoing=ongoing_fates,
     )
     if use.clients and not manifest.has_sensors:
-        summary = replace(summary, tier=_as_clients_saw_it(summary.tier, use))
+        leaderless = within(analysis.stalls.leaderless, manifest.warmup_s, manifest.stop_s)
+        summary = replace(summary, tier=_as_clients_saw_it(summary.tier, use, leaderless))
     summary = replace(summary, expectations=expectations(manifest.expect, summary.row))
     return _diagnosed(summary, manifest, in_trace)
 
@@ -403,13 +405,14 @@ def _storage_diagnostics(summary: Summary) -> Iterator[Diagnostic]:
                 yield rules.HOST_NOT_MEASURED("data and copies omit hosts that were down", subjects=[name])
 
 
-def _as_clients_saw_it(tier_metrics: Tier, use: StoreUse) -> Tier:
+def _as_clients_saw_it(tier_metrics: Tier, use: StoreUse, leaderless: list[Period]) -> Tier:
     """Take the tier's availability from its clients.
 
-    Without sensors no observation ever waits, so only the clients can tell whether the store was up.
+    Without sensors no observation ever waits, so only the clients can stall. The time unavailable also
+    includes the `leaderless` periods, into which no call may have fallen.
     """
     assert use.clients is not None
-    stalls_s = [round(end_s - start_s, 6) for start_s, end_s in use.stalled]
+    stalls_s = [round(end_s - start_s, 6) for start_s, end_s in union([*use.stalled, *leaderless])]
     return replace(
         tier_metrics,
         availability=use.clients.availability,

@@ -70,7 +70,7 @@ MAIN_FIELDS: dict[type[Message], tuple[str, ...]] = {
     mapreduce.AskPiece: ("task", "part"),
     mapreduce.Piece: ("data",),
 }
-"""A name may be that of a nested field."""
+"""A name may be that of a nested field. It is then taken only from the first field that contains it."""
 
 _FIELD = re.compile(r"\b(\w+)=(?=(?:\(\w+=)?(\[[^\]]*\]|<[^>]*>|[^ )]*))")
 """Matches a name at any depth, and looks ahead for its value. A structure's value is its first field."""
@@ -100,12 +100,14 @@ def main_fields(message: Transmission) -> list[tuple[str, str]]:
     if kind is None or kind not in MAIN_FIELDS:
         return list(message.fields.items())
     wanted = MAIN_FIELDS[kind]
-    fields = []
+    fields: list[tuple[str, str]] = []
     for name, value in message.fields.items():
         if name in wanted and not value.startswith("("):
             fields.append((name, value))
         else:
-            fields += _FIELD.findall(f"{name}={value}")
+            earlier = dict(fields)
+            nested = _FIELD.findall(f"{name}={value}")
+            fields += [(key, text) for key, text in nested if key not in earlier]
     return [(name, value) for name, value in fields if name in wanted and value != "None"]
 
 

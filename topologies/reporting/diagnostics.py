@@ -8,9 +8,11 @@ from msgspec.structs import replace
 
 from topologies.comparison_index import incompleteness
 from topologies.metrics.across_runs.failed_machines import failed_machine_diagnostics
+from topologies.metrics.ledger.outage_index import stops
 from topologies.reporting.shown_runs import ShownRun
 from topologies.rules.reports import ASSUMED_DISK, JOB_TOO_EARLY, JOB_UNFINISHED
 from underlay.diagnostics import Diagnostic, visible
+from underlay.tracing.trace import NODES
 
 
 def diagnostics_of(runs: Sequence[ShownRun], extra: Iterable[Diagnostic] = ()) -> tuple[Diagnostic, ...]:
@@ -31,6 +33,19 @@ def diagnostics_of(runs: Sequence[ShownRun], extra: Iterable[Diagnostic] = ()) -
     return visible(diagnostics, ignored_by_all)
 
 
+def _how_to_finish_a_job(run: ShownRun) -> str:
+    permanent = [outage for outage in run.summary.outages if outage.permanent and stops(outage, NODES)]
+    for outage in permanent:
+        if outage.subject == run.manifest.sink:
+            return (
+                f"The sink coordinates jobs, and never returned ({outage.label}). End that fault with for_s."
+            )
+    hint = "For more time, raise duration_s and cooldown_s, or leave both out."
+    if any(effect.outage in permanent for effect in run.summary.tier.effects):
+        hint += " If too few storage hosts are left, end their faults with for_s instead."
+    return hint
+
+
 def _of_run(run: ShownRun) -> Iterator[Diagnostic]:
     yield from run.summary.diagnostics
     foreseen = {(diagnostic.code, diagnostic.key) for diagnostic in run.summary.diagnostics}
@@ -43,7 +58,7 @@ def _of_run(run: ShownRun) -> Iterator[Diagnostic]:
             problem = job.problem.removeprefix(prefix)
             hint = ""
             if job.state == "unfinished":
-                hint = "For more time, raise duration_s and cooldown_s, or leave both out."
+                hint = _how_to_finish_a_job(run)
             yield JOB_UNFINISHED(
                 f"{prefix}{job.state}, {problem}{job.repetitions}", hint, architectures=[run.name]
             )

@@ -67,6 +67,16 @@ def test_a_report_is_shown_when_its_contents_receiver_or_fate_change():
     assert list(without_heartbeats(repeated)) == reports
 
 
+def test_a_nested_name_comes_from_the_first_field_that_has_it():
+    attempt = "(kind=reduce task=3)"
+    places = "[(task=0 worker=a) (task=1 worker=b)]"
+    assert main_fields(message("DoReduce", attempt=attempt, places=places, deadline_s="9")) == [("task", "3")]
+    assert main_fields(message("Places", attempt=attempt, places=places)) == [
+        ("worker", "a"),
+        ("worker", "b"),
+    ]
+
+
 @pytest.mark.parametrize("name", ["Heard", "Gossip", "Rumour"])
 def test_a_message_of_another_protocol_is_shown_whole_whatever_its_name(name):
     own = message(name, hops="2", ttl="5")

@@ -103,6 +103,33 @@ def test_delivery_comes_first_if_the_network_failed_too():
 
 
 @pytest.mark.experiment
+@pytest.mark.parametrize("kind", ["paxos", "primary-backup"])
+@pytest.mark.parametrize("workload", [{}, {"sensor": [], "client": [{"rate_per_s": 5, "stop_s": 8}]}])
+def test_a_failover_counts_although_no_write_falls_into_it(kind, workload, tmp_path):
+    spec = LINE | {
+        "warmup_s": 3,
+        "sensor": [{"kind": "temperature", "period_s": 1}],
+        "storage": {"kind": kind, "hosts": 3},
+        "network": {"shape": "star", "birdhouses": 3, "relays": 0},
+        "fault": [{"kind": "crash", "at_s": 10, "when": {"leader": "*"}}],
+    }
+    result = topologies.run(spec | workload, out=tmp_path / "out", **OPTIONS)
+    first, second = (record for record in result.trace() if record["event"] == "took-office")
+    vacant_s = second["t"] - result.summary.outages[0].start_s
+    assert result.summary.tier.unavailable_s == pytest.approx(vacant_s)
+    text = " ".join(line.plain.strip() for line in screen(shown_runs([result.folder]), result.folder))
+    assert f"was unavailable for {vacant_s * 1000:.0f} ms" in text
+    assert ("stalled no client" in text) == bool(workload)
+    assert f"fault in storage: crash {first['device']} at 10.0 s" in text
+
+
+def test_a_permanent_failure_that_is_the_main_reason_is_named_once():
+    row = run("star", 0.991, reason="cam5 was down")
+    row = row._replace(facts=Facts(lost_sources="cam5 was down from 50 s on"))
+    assert answer([row])[0] == "Star delivered 99.1 % on time: cam5 was down from 50 s on."
+
+
+@pytest.mark.experiment
 def test_clients_see_the_downtime_of_a_single_replica(tmp_path):
     spec = {
         "duration_s": 14,

@@ -8,6 +8,8 @@ import tomli_w
 import topologies
 from topologies.checks.diagnose import diagnose
 from topologies.planning.building import build_experiment
+from topologies.reporting.diagnostics import diagnostics_of
+from topologies.reporting.shown_runs import shown_runs
 from topologies.spec.reader import parse_spec, to_toml
 
 pytestmark = pytest.mark.experiment
@@ -49,6 +51,29 @@ def test_a_killed_worker_does_not_change_the_file(tmp_path):
     assert healthy.jobs[0].outcome == "6 rows from 27 records."
     # The worker's map and reduce tasks, and a backup for the reducer that waited for its output.
     assert run.jobs[0].outcome == "6 rows from 27 records; 3 tasks ran again."
+
+
+def test_a_fault_at_the_start_of_an_attempt_hits_its_worker_and_explains_all_stalls(tmp_path):
+    spec = SHARDED | {
+        "warmup_s": 3,
+        "job": [{"job": "hourly", "at_s": 10}],
+        "fault": [{"kind": "crash", "when": {"event": "attempt-began"}}],
+    }
+    run = simulate(spec, tmp_path)
+    worker = next(record["worker"] for record in run.trace() if record["event"] == "attempt-began")
+    assert [outage.subject for outage in run.summary.outages] == [worker]
+    assert run.jobs[0].repeated_tasks
+    # The gateway writes to the dead leader only after the election, and after a write to the other group.
+    election, search = (event for event in run.why().events if "storage stalled" in event)
+    assert f"{worker} was down, so the remaining replicas" in election
+    assert f"{worker} was down, so clients had to find another replica" in search
+
+
+@pytest.mark.parametrize(("keys", "advice"), [({}, "for_s"), ({"for_s": 60}, "duration_s")])
+def test_more_time_is_advised_only_if_the_sink_returns(keys, advice, tmp_path):
+    run = simulate(SHARDED | crash("sink", "attempt-began", **keys), tmp_path)
+    (warning,) = (item for item in diagnostics_of(shown_runs([run.folder])) if item.code == "job-unfinished")
+    assert [key for key in ("for_s", "duration_s") if key in warning.hint] == [advice]
 
 
 def test_a_job_whose_rows_were_not_read_back_is_unfinished(tmp_path):

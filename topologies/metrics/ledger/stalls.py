@@ -1,10 +1,10 @@
-"""When storage was unavailable: from the first write that stalls to the first that succeeds."""
+"""When storage was unavailable: while writes stalled, a group had no leader, or no gateway ran."""
 
 from __future__ import annotations
 
 from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import pairwise, permutations
 from math import inf
 from operator import attrgetter
@@ -27,14 +27,12 @@ WRITE_ROUND_TRIPS = 3
 
 On slow links, the stall threshold may therefore exceed `STALL_S_MAX`.
 """
-QUIET_S = 10.0
-"""Writes that are further apart than this are too rare to measure an outage."""
 
 
 class Stalls:
     """The periods in which storage was unavailable: writes waited and none succeeded, or no gateway ran.
 
-    If writes are too rare to reveal a stall, the time in which a group has no leader counts too.
+    The time in which a group has no leader counts too, whether or not a write falls into it.
 
     Attributes:
         given_s: by id, when each observation that is bound for storage first reached the sink.
@@ -43,6 +41,8 @@ class Stalls:
         quick_s: the time that the quickest tenth of the writes take, or None without any.
         stall_s: the wait without any success that counts as a stall.
         rate_limits: when gateways held writes back on purpose, which is no stall.
+        leaderless: the periods without a leader that overlap the measurement window.
+        answered_s: by the time at which writes stalled, when the last write of their queue had succeeded.
         periods: the stalls of the whole run, each with its full length.
     """
 
@@ -76,20 +76,19 @@ class Stalls:
             self.stall_s = min(max(STALL_FACTOR * self.quick_s, STALL_S_MIN), longest_s)
         self.rate_limits = RateLimits(trace)
         self._successes_s = sorted(stored_s.values())
-        self.periods = union(
-            [
-                *self._stalled(outage_index),
-                *self._without_gateway(outage_index),
-                *self._unnoticed(outage_index),
-            ]
-        )
+        self.leaderless = union(self._leaderless(outage_index))
+        stalled = dict(self._stalled(outage_index))
+        self.answered_s = {start_s: answered_s for (start_s, _), answered_s in stalled.items()}
+        periods = [*stalled, *self._without_gateway(outage_index)]
+        if self.given_s:
+            periods += self.leaderless
+        self.periods = union(periods)
 
     def last_success_s(self, t_s: float) -> float:
-        index = bisect_right(self._successes_s, t_s)
-        return self._successes_s[index - 1] if index else 0.0
+        return _latest_s(self._successes_s, t_s)
 
-    def _stalled(self, outage_index: OutageIndex) -> Iterator[Period]:
-        """The periods in which observations waited and no write succeeded.
+    def _stalled(self, outage_index: OutageIndex) -> Iterator[tuple[Period, float]]:
+        """The periods in which observations waited and no write succeeded, each with the previous success.
 
         A sharded store is judged for each source separately, because a source's observations go to one shard.
         """
@@ -122,7 +121,7 @@ class Stalls:
                 inside_s = times_s[bisect_right(times_s, start_s) : bisect_right(times_s, end_s)]
                 for from_s, to_s in pairwise([start_s, *inside_s, end_s]):
                     if to_s - from_s > self.stall_s:
-                        yield from_s, to_s
+                        yield (from_s, to_s), _latest_s(times_s, from_s)
 
     def _writable_s(self, id_: str, outage_index: OutageIndex) -> float:
         """When an observation began to wait for storage.
@@ -141,19 +140,13 @@ class Stalls:
                 return given_s
         return min(trace.custody.spooled.get(id_, {}).values(), default=inf)
 
-    def _unnoticed(self, outage_index: OutageIndex) -> Iterator[Period]:
-        """The periods without a leader that writes were too rare to measure."""
+    def _leaderless(self, outage_index: OutageIndex) -> Iterator[Period]:
         trace, manifest = self._trace, self._trace.manifest
-        if not self.given_s:
-            return
-        if manifest.storage == "sharded" and trace.schedule.changes:
-            return  # A group that joins or leaves may hold no data.
-        times_s = [0.0, *sorted(self.given_s.values()), manifest.duration_s]
-        pauses = within(list(pairwise(times_s)), manifest.warmup_s, manifest.stop_s)
-        quiet = [(start_s, end_s) for start_s, end_s in pauses if end_s - start_s > QUIET_S]
-        for group in trace.groups:
+        # A group that joins or leaves may hold no data.
+        changing = {change.subject for change in trace.schedule.changes if change.kind in ("join", "leave")}
+        for group in trace.groups.keys() - changing:
             for start_s, end_s in union(self._without_leader(group, outage_index)):
-                if end_s - start_s > self.stall_s and within(quiet, start_s, end_s):
+                if within([(start_s, end_s)], manifest.warmup_s, manifest.stop_s):
                     yield start_s, end_s
 
     def _without_leader(self, group: str, outage_index: OutageIndex) -> Iterator[Period]:
@@ -165,7 +158,8 @@ class Stalls:
         terms = [*self._trace.leaders.get(group, ()), (self._trace.manifest.duration_s, "")]
         for (start_s, leader), (end_s, _) in pairwise(terms):
             if not leader:
-                yield start_s, end_s
+                if end_s - start_s > self.stall_s:  # A quick handover is no outage.
+                    yield start_s, end_s
                 continue
             for outage in outage_index.at(leader).during(start_s, end_s):
                 if stops(outage, NODES) and outage.start_s >= start_s:
@@ -183,3 +177,9 @@ class Stalls:
             )
             running += gaps(union(down), 0.0, end_s)
         return gaps(union(running), 0.0, end_s)
+
+
+def _latest_s(times_s: Sequence[float], until_s: float) -> float:
+    """The last of the sorted times up to `until_s`, or 0 if there is none."""
+    count = bisect_right(times_s, until_s)
+    return times_s[count - 1] if count else 0.0

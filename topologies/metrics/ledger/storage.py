@@ -10,6 +10,7 @@ from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Collection, Iterator
 from functools import cache, partial
+from itertools import product
 from math import inf
 from operator import itemgetter
 
@@ -94,8 +95,7 @@ class StorageCauses:
     def of_calls(self, start_s: float, end_s: float, client: str, group: str, answered_s: float) -> Finding:
         """The cause of a client's stall. The client last heard from the group's leader at `answered_s`."""
         finding = self.of_stall(start_s, end_s, client, group)
-        outlasts_search = SHARE_MIN * (end_s - start_s) > self.replication.settling_s
-        if finding.faults or finding.mechanism or outlasts_search:
+        if not self._may_be_search(finding, end_s - start_s):
             return finding
         return self.replication.search(client, group, start_s, answered_s) or finding
 
@@ -126,6 +126,8 @@ class StorageCauses:
         for seconds, finding in claims:
             blocked_s[finding] += seconds
         if not blocked_s:
+            if not caller and self._may_be_search(slow, end_s - start_s):
+                return self._gateway_search(start_s) or slow
             return slow
         ranked = sorted(blocked_s, key=lambda finding: -blocked_s[finding])
         # Prefer the longest finding that names a fault or a mechanism.
@@ -143,6 +145,22 @@ class StorageCauses:
         same_group = (finding for finding in ranked if _group(finding) in ("", _group(main)))
         faults = dict.fromkeys(fault for finding in same_group for fault in finding.faults)
         return by_fault(*faults, keys=main.keys)._replace(mechanism=main.mechanism)
+
+    def _may_be_search(self, finding: Finding, length_s: float) -> bool:
+        """Whether a stall has no better explanation than a search for a replica, and is short enough."""
+        outlasts_search = SHARE_MIN * length_s > self.replication.settling_s
+        return not (finding.faults or finding.mechanism or outlasts_search)
+
+    def _gateway_search(self, start_s: float) -> Finding | None:
+        """Like any client, a gateway first writes to the leader that it knows, even after a failover."""
+        answered_s = self._stalls.answered_s.get(start_s)
+        if answered_s is None:
+            return None
+        for sink, group in product(sorted(self._sinks), sorted(self._accounts.trace.groups)):
+            finding = self.replication.search(sink, group, start_s, answered_s)
+            if finding:
+                return finding
+        return None
 
     def _of_loss(self, id_: str, lost_s: float) -> Finding:
         trace = self._accounts.trace

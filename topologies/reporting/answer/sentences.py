@@ -73,11 +73,22 @@ def answer(rows: Sequence[RunRow]) -> list[str]:
     news += scope.assumptions(runs)
     details = [*failure_details(headline), *scope.not_covered(runs)]
     if headline.ranks:
-        news += weak_spots(headline, rows)
+        for clause in weak_spots(headline, rows):
+            _add_without_repeating(news, clause)
         details += scope.ended_early(runs)
     details += [*_details(headline), *scope.limits(runs, headline.rate)]
     opening = " ".join(map(sentence, news[:HEADLINE_SENTENCES]))
     return [opening, *map(sentence, [*news[HEADLINE_SENTENCES:], *details])]
+
+
+def _add_without_repeating(news: list[str], clause: str) -> None:
+    """Append a clause. If it elaborates on the cause that ends an earlier one, it replaces that cause."""
+    for position, earlier in enumerate(news):
+        effect, _, cause = earlier.rpartition(": ")
+        if effect and clause.startswith(f"{cause} "):
+            news[position] = f"{effect}: {clause}"
+            return
+    news.append(clause)
 
 
 def _only_invalid(rows: Sequence[RunRow]) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from topologies.reporting.answer import contenders as by
+from topologies.reporting.answer.clients import only_clients
 from topologies.reporting.answer.contenders import RunRow
 from topologies.reporting.answer.phrases import span
 
@@ -56,7 +57,10 @@ def _downtime(runs: Sequence[RunRow]) -> str:
     times_s = [max(run.row.get("tier_unavailable_s") or 0.0, run.facts.clients_stalled_s) for run in runs]
     if not any(times_s):
         return "had no measurable downtime"
-    return f"was unavailable for {span(times_s, by.STORAGE_DOWN)}"
+    text = f"was unavailable for {span(times_s, by.STORAGE_DOWN)}"
+    if only_clients(runs) and not any(run.facts.clients_stalled_s for run in runs):
+        text += ", which stalled no client"  # so the clients' availability is 100 %
+    return text
 
 
 def _in_runs(count: int, runs: Sequence[RunRow]) -> str:

@@ -21,7 +21,7 @@ from rich.cells import cell_len
 from rich.console import Console
 from rich.text import Text
 
-from topologies.formats import exact_seconds, run_span
+from topologies.formats import exact_seconds, run_span, seconds
 from topologies.metrics.ledger.profile_loss import assumed_loss
 from topologies.metrics.summary import Summary
 from topologies.notebook_view import location_note
@@ -101,6 +101,7 @@ class _Content:
             *_notes(_power(hardest_hit), priority=4),
             *_notes(_degraded(runs), priority=5),
             *_notes(_jobs(runs), priority=6),
+            *_notes(_storage_faults(runs), priority=6),
         ]
 
     def lines(self) -> list[Text]:
@@ -330,7 +331,18 @@ def _jobs(runs: Sequence[ShownRun]) -> Iterable[str]:
             limit = "up to " if min(repeated) < max(repeated) else ""
             tasks = "task" if max(repeated) == 1 else "tasks"
             line += f"; {limit}{max(repeated)} {tasks} ran again"
+            times_s = [job.seconds for job in jobs if job.name == name]
+            limit = "up to " if min(times_s) < max(times_s) else ""
+            line += f", and the job took {limit}{seconds(max(times_s))}"
         yield line
+
+
+def _storage_faults(runs: Sequence[ShownRun]) -> Iterable[str]:
+    """The faults that hit the store, if they are the same in all runs."""
+    first, *others = ([effect.outage.label for effect in run.summary.tier.effects] for run in runs)
+    if first and all(labels == first for labels in others):
+        noun = "fault" if len(first) == 1 else "faults"
+        yield f"{noun} in storage: {listed(first, 3)}"
 
 
 def _by_delivery(contenders: Sequence[Contender]) -> list[int]:
