@@ -9,12 +9,10 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 
-from topologies.checks.routes import LOAD_WARNING_RATIO, background_kbps, next_hops
-from topologies.checks.workload import sent_rates
-from topologies.planning.airtime import HEADER_BYTES, PACKET_BYTES, observation_bytes
+from topologies.checks.routes import LOAD_WARNING_RATIO, background_kbps, carried_rates, next_hops
+from topologies.planning.airtime import HEADER_BYTES, PACKET_BYTES
 from topologies.planning.experiment import Experiment
 from topologies.rules import capacity as rules
-from topologies.spec.graph import hops_from
 from underlay.diagnostics import Diagnostic
 from underlay.links.spec import LinkSpec
 from underlay.network import Channel
@@ -24,9 +22,6 @@ from underlay.paths.routes import Router
 _HINT = "Send less data or use a faster link."
 _PART_BYTES = PACKET_BYTES - HEADER_BYTES
 
-PacketRates = dict[int, float]
-"""Packets a second, by their size."""
-
 
 def overloaded_channels(experiment: Experiment) -> Iterator[Diagnostic]:
     """Warn of channels whose load is near or above their airtime, or above a sender's duty cycle."""
@@ -35,7 +30,7 @@ def overloaded_channels(experiment: Experiment) -> Iterator[Diagnostic]:
         return
     router = Router(network)
     next_hop = next_hops(experiment, router)
-    packets = _observation_packets(experiment, next_hop)
+    carried = carried_rates(experiment, next_hop)
     hops = hops_of(network)
     background = background_kbps(experiment, router)
     for channel in network.channels:
@@ -44,8 +39,8 @@ def overloaded_channels(experiment: Experiment) -> Iterator[Diagnostic]:
         for sender in channel.members:
             if sender in next_hop and hops[sender, next_hop[sender]].medium is channel:
                 spec = spreading[sender].spec if sender in spreading else channel.spec
-                for size_bytes, per_s in packets[sender].items():
-                    ratios[sender] += per_s * _exchange_s(channel, spec, size_bytes)
+                for size_bytes, per_s in carried[sender].items():
+                    ratios[sender] += per_s * _observation_s(channel, spec, size_bytes)
         if not ratios:
             continue
         what = "observations"
@@ -78,25 +73,18 @@ def _loads(channel: Channel, ratios: Mapping[str, float]) -> Iterator[tuple[floa
         yield around[busiest], f"{airtime} at {busiest}"
 
 
+def _observation_s(channel: Channel, spec: LinkSpec, size_bytes: int) -> float:
+    """How long all packets of an observation take."""
+    full_packets, rest_bytes = divmod(size_bytes, _PART_BYTES)
+    total_s = full_packets * _exchange_s(channel, spec, PACKET_BYTES)
+    if rest_bytes:
+        total_s += _exchange_s(channel, spec, rest_bytes + HEADER_BYTES)
+    return total_s
+
+
 def _exchange_s(channel: Channel, spec: LinkSpec, size_bytes: int) -> float:
     """How long a packet takes. Under CSMA, even a short frame has a whole back-off and acknowledgement."""
     csma = channel.access.csma if channel.access else None
     if csma is None:
         return spec.airtime_s(size_bytes)
     return spec.fragments(size_bytes) * csma.overhead_s + spec.bytes_on_air(size_bytes) * csma.byte_s(spec)
-
-
-def _observation_packets(experiment: Experiment, next_hop: Mapping[str, str]) -> Mapping[str, PacketRates]:
-    """The packets in which each device sends its own observations and those that it forwards."""
-    packets: defaultdict[str, PacketRates] = defaultdict(lambda: defaultdict(float))
-    for device, rates in sent_rates(experiment).items():
-        for sensor, per_s in rates:
-            full_packets, rest_bytes = divmod(observation_bytes(sensor), _PART_BYTES)
-            packets[device][PACKET_BYTES] += per_s * full_packets
-            if rest_bytes:
-                packets[device][rest_bytes + HEADER_BYTES] += per_s
-    for device in reversed(hops_from(next_hop.items(), experiment.topology.sink)):  # the furthest first
-        if device in next_hop:
-            for size_bytes, per_s in packets[device].items():
-                packets[next_hop[device]][size_bytes] += per_s
-    return packets

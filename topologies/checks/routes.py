@@ -26,13 +26,14 @@ def overloaded_links(experiment: Experiment) -> Iterator[Diagnostic]:
     topology = experiment.topology
     router = Router(experiment.topology.network)
     next_hop = next_hops(experiment, router)
-    kbps = _observation_kbps(experiment, next_hop)
+    carried = carried_rates(experiment, next_hop)
     background = background_kbps(experiment, router)
     for link in topology.network.links:
         for a, b, spec in ((link.a, link.b, link.forward), (link.b, link.a, link.backward)):
-            load = kbps[a] + background.get((a, b), 0.0)
+            kbps = sum((size + HEADER_BYTES) * _KBIT_PER_BYTE * per_s for size, per_s in carried[a].items())
+            load = kbps + background.get((a, b), 0.0)
             rate = spec.rate_kbps * spec.duty_cycle_ratio
-            carries_observations = next_hop.get(a) == b and kbps[a] != 0
+            carries_observations = next_hop.get(a) == b and kbps != 0
             if carries_observations and load > LOAD_WARNING_RATIO * rate:
                 what = "observations and [[traffic]]" if (a, b) in background else "observations"
                 needed = f"{load:.0f}" if rate >= 10 else f"{load:.3f}"
@@ -79,18 +80,17 @@ def neighbour_detours(experiment: Experiment) -> Iterator[Diagnostic]:
         yield rules.NEIGHBOUR_DETOUR(message, "Use ctx.broadcast to send on every link.", subjects=detours)
 
 
-def _observation_kbps(experiment: Experiment, next_hop: dict[str, str]) -> dict[str, float]:
-    """The rate at which each device sends its own observations and those that it forwards."""
-    topology = experiment.topology
-    kbps = dict.fromkeys(topology.roles, 0.0)
+def carried_rates(experiment: Experiment, next_hop: dict[str, str]) -> dict[str, dict[int, float]]:
+    """The observations per second that each device sends or forwards, by their size in bytes."""
+    carried: dict[str, dict[int, float]] = defaultdict(lambda: defaultdict(float))
     for device, rates in sent_rates(experiment).items():
-        kbps[device] = sum(
-            (observation_bytes(sensor) + HEADER_BYTES) * _KBIT_PER_BYTE * rate for sensor, rate in rates
-        )
-    for device in reversed(hops_from(next_hop.items(), topology.sink)):  # the furthest first
+        for sensor, per_s in rates:
+            carried[device][observation_bytes(sensor)] += per_s
+    for device in reversed(hops_from(next_hop.items(), experiment.topology.sink)):  # the furthest first
         if device in next_hop:
-            kbps[next_hop[device]] += kbps[device]
-    return kbps
+            for size_bytes, per_s in carried[device].items():
+                carried[next_hop[device]][size_bytes] += per_s
+    return carried
 
 
 def next_hops(experiment: Experiment, router: Router) -> dict[str, str]:
