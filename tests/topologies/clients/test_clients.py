@@ -172,7 +172,7 @@ def test_a_comparison_speaks_of_the_clients(tmp_path, capsys):
     for show_all in (False, True):
         print_comparison(comparison, show_all=show_all)
         shown = capsys.readouterr().out
-        assert "Throughput rises from" in shown
+        assert "As the client count goes from 1 to 4, the throughput rises from" in shown
         assert " on time" not in shown
     page = next(comparison.folder.glob("report*.html")).read_text()
     assert "Throughput of the clients over time" in page
