@@ -111,7 +111,7 @@ def test_the_wheel_has_every_file_and_its_examples_work(checkout, tmp_path):
     assert json.loads(birdhouse_in(site, "check", valley, "--json"))["name"] == "valley"
 
 
-@pytest.mark.emulation
+@pytest.mark.root
 @pytest.mark.timeout(180)
 @pytest.mark.slow
 def test_sudo_leaves_no_file_of_root_in_a_checkout(checkout, sudo):
@@ -129,7 +129,7 @@ def test_sudo_leaves_no_file_of_root_in_a_checkout(checkout, sudo):
     assert [path for path in checkout.rglob("*") if path.stat().st_uid != CALLER] == []
 
 
-@pytest.mark.emulation
+@pytest.mark.root
 def test_sudo_gives_away_only_new_files(tmp_path, sudo):
     old, new = tmp_path / "old", tmp_path / "new"
     old.touch()

@@ -18,7 +18,7 @@ from gateway.delivery.destinations.lines import LinesFile
 from tests.gateway.delivery.destinations.files import read
 from tests.gateway.small_disk import resize, small_disk
 
-pytestmark = pytest.mark.emulation
+pytestmark = pytest.mark.root
 
 Target = LinesFile | ImagesFolder | ColumnarFolder
 

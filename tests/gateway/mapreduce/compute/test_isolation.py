@@ -25,7 +25,7 @@ from tests.needs import skip_or_fail
 from underlay.kernel.privileges import become
 from underlay.kernel.users import User
 
-pytestmark = pytest.mark.emulation  # needs root, and only Linux has it so
+pytestmark = pytest.mark.root
 
 INVOKER, GROUP = 65_534, 65_533
 WHO = """

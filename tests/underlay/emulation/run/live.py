@@ -147,5 +147,5 @@ def output_of(run: str, device: str, *argv: str) -> tuple[int, str]:
 
 
 both_fabrics = pytest.mark.parametrize(
-    "fabric", [simulated, pytest.param(emulated, marks=pytest.mark.emulation)]
+    "fabric", [simulated, pytest.param(emulated, marks=[pytest.mark.emulation, pytest.mark.patient])]
 )

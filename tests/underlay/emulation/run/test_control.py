@@ -22,7 +22,7 @@ from underlay.kernel.processes import run_to_end
 from underlay.links.spec import LinkSpec
 from underlay.network import Channel, Network
 
-pytestmark = pytest.mark.emulation
+pytestmark = [pytest.mark.emulation, pytest.mark.patient]
 
 
 @pytest.fixture

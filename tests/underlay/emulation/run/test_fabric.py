@@ -43,7 +43,7 @@ from underlay.links.link import LinkSpec
 from underlay.network import Device, Link, Network
 from underlay.plan import ProgramPlan
 
-pytestmark = pytest.mark.emulation
+pytestmark = [pytest.mark.emulation, pytest.mark.patient]
 
 LONG_S = 3600.0
 """The duration of a run that the test stops."""

@@ -19,6 +19,7 @@ CALLS_B = {"a": lambda: Caller("b/echo", Framed)}
 
 
 @pytest.mark.emulation
+@pytest.mark.patient
 @pytest.mark.parametrize("duration_s", [inf, 3600.0], ids=["up", "run"])
 def test_a_killed_process_fails_its_device_until_the_restart(duration_s, tmp_path):
     with emulated(plan(line("ab"), CALLS_B, duration_s, programs={"b": (TALKER,)}), tmp_path) as live:
@@ -43,6 +44,7 @@ def test_a_killed_process_fails_its_device_until_the_restart(duration_s, tmp_pat
 
 
 @pytest.mark.emulation
+@pytest.mark.patient
 def test_an_exception_in_a_network_that_is_up_is_shown_and_spares_the_others(tmp_path):
     with emulated(plan(line("abc"), {**CALLS_B, "c": Broken}, inf), tmp_path) as live:
         live.wait(device="c", cause="error")
@@ -52,6 +54,7 @@ def test_an_exception_in_a_network_that_is_up_is_shown_and_spares_the_others(tmp
 
 
 @pytest.mark.emulation
+@pytest.mark.patient
 def test_the_end_of_a_live_fault_leaves_the_others(tmp_path):
     with emulated(plan(line("abc"), {}, inf), tmp_path) as live:
         lasting = [live.apply(Crash("c"), for_s=1e8).number, live.apply(LinkDown("a", "b")).number]
@@ -65,6 +68,7 @@ def test_the_end_of_a_live_fault_leaves_the_others(tmp_path):
 
 
 @pytest.mark.emulation
+@pytest.mark.patient
 def test_faults_may_hit_a_device_that_is_still_starting(tmp_path):
     verbs = (Crash, Restart, Crash, Restart, Pause, Crash, Restart, Pause, Resume)
     faults = tuple((0.0, verb("b")) for verb in verbs)
@@ -83,6 +87,7 @@ signal.pause()
 
 
 @pytest.mark.emulation
+@pytest.mark.patient
 def test_a_crash_destroys_dual_stack_connections(tmp_path):
     if not Path("/proc/net/tcp6").exists():
         skip_or_fail("a kernel with IPv6")
@@ -94,6 +99,7 @@ def test_a_crash_destroys_dual_stack_connections(tmp_path):
 
 
 @pytest.mark.emulation
+@pytest.mark.patient
 def test_a_lost_disk_takes_the_files_of_programs(tmp_path):
     with emulated(plan(line("ab"), {}, inf, programs={"b": (TALKER,)}), tmp_path) as live:
         file = tmp_path / "devices/b/talker/state"
