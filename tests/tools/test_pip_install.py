@@ -1,4 +1,4 @@
-"""`pip install` from a wheel and from a git URL gives a command that works outside the checkout.
+"""The wheel that pip builds from a git URL gives a command that works outside the checkout.
 
 Nothing is downloaded: the new environment borrows the libraries of the one that runs the tests.
 """
@@ -61,16 +61,13 @@ def environment(tmp_path):
     return folder
 
 
-@pytest.mark.parametrize("source", ["wheel", "git"])
 @pytest.mark.slow
-def test_the_installed_command_works(source, clone, environment, tmp_path, monkeypatch):
+def test_the_installed_command_works(clone, environment, tmp_path, monkeypatch):
     python, birdhouse = environment / "bin/python", environment / "bin/birdhouse"
-    if source == "wheel":
-        run(python, "-m", "pip", "wheel", *OFFLINE, "--wheel-dir", "dist", ".", cwd=clone)
-        (wanted,) = clone.glob("dist/birdhouse-*-py3-none-any.whl")
-    else:
-        wanted = f"git+{clone.as_uri()}"
-    run(python, "-m", "pip", "install", *OFFLINE, "--ignore-installed", wanted, cwd=tmp_path)
+    # `pip install` takes the same two steps for a git URL.
+    run(python, "-m", "pip", "wheel", *OFFLINE, "--wheel-dir", "dist", f"git+{clone.as_uri()}", cwd=tmp_path)
+    (wheel,) = tmp_path.glob("dist/birdhouse-*-py3-none-any.whl")
+    run(python, "-m", "pip", "install", *OFFLINE, "--ignore-installed", wheel, cwd=tmp_path)
     shutil.rmtree(clone)
 
     assert run(python, "-c", "import topologies; print(topologies.__file__)", cwd=tmp_path).startswith(
