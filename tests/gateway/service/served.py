@@ -22,7 +22,8 @@ def descendants(pid: int) -> dict[int, str]:
     names = {}
     with suppress(OSError):
         for child in map(int, Path(f"/proc/{pid}/task/{pid}/children").read_text().split()):
-            names[child] = Path(f"/proc/{child}/comm").read_text().strip()
+            with suppress(OSError):  # A child that has just ended must not hide the later ones.
+                names[child] = Path(f"/proc/{child}/comm").read_text().strip()
             names |= descendants(child)
     return names
 

@@ -15,9 +15,12 @@ import pytest
 
 import birdhouse
 from gateway.cluster.config import parse
+from gateway.cluster.folder import ensure_local
 from gateway.delivery.destinations.webhook import Post
 from gateway.delivery.destinations.webhook_binding import post
+from gateway.service.ports import chosen_ports
 from tests.gateway.service.served import served
+from tests.ports import free_port
 from tests.waiting import until
 from underlay.errors import InputError
 
@@ -67,10 +70,18 @@ def promtool(*arguments, given=b""):
     subprocess.run(["promtool", *arguments], cwd=EXAMPLES, input=given, check=True)
 
 
+def complete_metrics(service):
+    """The metrics, if they have all that the example rules use. Some wait for the host's report."""
+    metrics = service.request("/metrics")
+    names = re.findall(rb"birdhouse_\w+", (EXAMPLES / "rules.yml").read_bytes())
+    return metrics if all(re.search(rb"\n%b\b" % name, metrics) for name in names) else None
+
+
 @pytest.fixture(scope="module")
 def folder(tmp_path_factory):
-    with served(tmp_path_factory.mktemp("alerts") / "data", "--replicas", "1") as service:
-        return service.folder
+    folder = tmp_path_factory.mktemp("alerts") / "data"
+    ensure_local(folder, replicas=1, **chosen_ports(free_port(), {}))
+    return folder
 
 
 @pytest.mark.parametrize(
@@ -126,6 +137,7 @@ def test_the_example_rules_pass_promtool():
 @pytest.mark.needs("promtool")
 def test_a_service_alerts_and_keeps_the_url_secret(folder):
     topic = "/api/v1/topics/birdhouse/nest/temperature"
+    recovery = {"nest: temperature 20 (resolved: celsius above 30)", "nest is back"}
     with webhook(503) as server:
         with (folder / "cluster.toml").open("a") as file:
             file.write(SETTINGS.format(url=server.url))
@@ -136,14 +148,13 @@ def test_a_service_alerts_and_keeps_the_url_secret(folder):
                 assert b"SECRET" not in service.request(path)
             server.status = 200
             until(lambda: len(server.texts) == 2)
-            metrics = service.request("/metrics")
+            metrics = until(lambda: complete_metrics(service), 0.1)
             service.request(topic, b"20")
-            until(lambda: len(server.texts) > 3)
+            until(lambda: recovery <= set(server.texts))
 
     assert set(server.texts[:2]) == {"nest: temperature 45 (alert: celsius above 30)", "nest has gone silent"}
-    assert set(server.texts[2:4]) == {"nest: temperature 20 (resolved: celsius above 30)", "nest is back"}
+    # The device goes silent again a second later, and that notice may overtake the reading's.
+    assert sorted(text for text in server.texts[2:] if text != "nest has gone silent") == sorted(recovery)
     assert "SECRET" not in service.said()
     assert b'birdhouse_device_silent{device="nest"} 1\n' in metrics
-    for name in re.findall(rb"birdhouse_\w+", (EXAMPLES / "rules.yml").read_bytes()):
-        assert re.search(rb"\n%b\b" % name, metrics)
     promtool("check", "metrics", given=metrics)

@@ -5,6 +5,7 @@ import re
 import shlex
 import socket
 import subprocess
+from contextlib import suppress
 from itertools import count
 
 import aiocoap
@@ -112,7 +113,8 @@ def test_redis_refuses_the_token_and_no_file_has_it(service, token):
         client.sendall(f"AUTH {token}\r\n".encode())
         assert client.recv(100).startswith(b"-WRONGPASS")
     for file in service.folder.rglob("*"):
-        assert not file.is_file() or token.encode() not in file.read_bytes()
+        with suppress(FileNotFoundError):  # The running service renames and deletes files.
+            assert not file.is_file() or token.encode() not in file.read_bytes()
 
 
 def test_the_shared_token_is_off(service):

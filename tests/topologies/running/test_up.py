@@ -84,12 +84,13 @@ def test_everybodys_tools_reach_it_a_crash_is_seen_and_nothing_is_left(tmp_path:
 @pytest.mark.needs("coap-client-notls")
 @pytest.mark.slow
 def test_coap_reaches_the_caches_and_a_killed_system_is_cleaned_up(tmp_path: Path) -> None:
-    with up(tmp_path, "-a", "caching") as system:
+    with up(tmp_path, "-a", "caching") as system, system.http() as http:
         address = f"coap://127.0.0.1:{system.port('coap')}/cam1/temperature"
         await_(lambda: _coap(address) != b"")
+        await_(lambda: http.get("/readyz").status_code == 200)  # A cache answers before the store is ready.
         door = f"coap://127.0.0.1:{system.port('coap-ingest')}/observations"
         seen = '{"device": "phone", "sequence": 1, "kind": "temperature", "payload": {"h": 2150, "u": "Cel"}}'
-        post = ("coap-client-notls", "-m", "post", "-t", "50", "-B", "3", "-e", seen, door)
+        post = ("coap-client-notls", "-m", "post", "-t", "50", "-e", seen, door)
         assert _said(post) == b"", "it is kept"
         assert _said(post) == b"duplicate"
         children = descendants(system.process.pid)

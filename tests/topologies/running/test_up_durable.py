@@ -8,6 +8,7 @@ import httpx
 import pytest
 
 from tests.topologies.running.live_system import await_, output, up
+from tests.waiting import until
 from underlay.emulation.run import control
 from underlay.faults.requests import parse_request
 
@@ -53,15 +54,17 @@ def test_acknowledged_readings_outlive_the_broker_and_the_network(tmp_path, gate
         fault("restart", "hub")
         for sink in sinks:
             fault("restart", sink)
-        await_(lambda: len(get(http, f"{SERIES}/observations").get("observations", ())) >= 3)
-        stored = get(http, f"{SERIES}/observations")["observations"]
-        assert len({json.dumps(observation["payload"]) for observation in stored}) == 3
-        latest = get(http, f"{SERIES}/latest")
+        await_(lambda: len(stored_payloads(http)) == 3)
+        latest = until(lambda: get(http, f"{SERIES}/latest"), 0.1)
     with up(tmp_path, *options, spec=SPEC) as system, system.http() as http:
-        await_(lambda: get(http, "/api/v1/devices"))
-        assert "phone" in [device["name"] for device in get(http, "/api/v1/devices")]
-        await_(lambda: get(http, f"{SERIES}/latest"))
-        assert get(http, f"{SERIES}/latest")["payload"] == latest["payload"]
+        await_(lambda: "phone" in [device["name"] for device in get(http, "/api/v1/devices")])
+        assert until(lambda: get(http, f"{SERIES}/latest"), 0.1)["payload"] == latest["payload"]
+
+
+def stored_payloads(http):
+    """The distinct ones. A publisher that missed its acknowledgement has sent its reading twice."""
+    observations = get(http, f"{SERIES}/observations").get("observations", ())
+    return {json.dumps(observation["payload"]) for observation in observations}
 
 
 def published(*arguments):

@@ -79,7 +79,8 @@ def test_jobs_on_a_network_that_is_up(tmp_path: Path) -> None:
             assert state["bad_records"] == 1, how
             assert state["bad"][0][1] == "cam2:3"
             assert rows
-            assert http.get("/readyz").status_code == 200
+            # `/readyz` is no proof of harm: on a busy machine it times out after a second.
+            assert not any(device["failed"] for device in http.get("/api/v1/network").json()["devices"])
 
         # What never ends and is of no single record is tried a few times, and no record is blamed.
         for how, task in (("endless reducer", "reduce"), ("endless combiner", "map")):
