@@ -38,7 +38,7 @@ dev: ## install that, and what all tests and the checks need
 demo: setup ## compare star, caching and gossip on Mininet, or else in the simulation, and write the report
 	@$(BIN)/python -B -m tools.demo
 
-test: ## run the unit tests, and each component end to end, also on Mininet; about five minutes
+test: ## run one case of each unit test, and each component end to end, also on Mininet; about three minutes
 	@tools/setup.sh test
 	@$(BIN)/python -B -m tools.run_tests short-mininet short
 

@@ -1,6 +1,6 @@
 """Fails a test that starts a process or simulates a whole experiment, unless its marks say so.
 
-Without this, `make test` would grow slower with every feature, and real processes would run at idle priority.
+Without this, `make test` would grow slower with every feature, and real processes would run at low priority.
 """
 
 import os

@@ -8,6 +8,7 @@ import json
 import re
 from pathlib import Path
 
+import hypothesis
 import pytest
 
 STAGES = ("short-mininet", "short", "user", "root", "compute", "alone", "netem")
@@ -15,10 +16,35 @@ STAGES = ("short-mininet", "short", "user", "root", "compute", "alone", "netem")
 _NOT_SHORT = {"emulation", "experiment", "integration", "needs", "netem", "root", "slow"}
 _END_TO_END = Path(__file__).with_name("end_to_end")
 _FILE_MARKS = re.compile(r"^pytestmark = (?:\[.*?\]|[^\n]*)", re.MULTILINE | re.DOTALL)
+_COMPUTE_TIMEOUT_S = 900
+"""Replaces each test's own limit. At its low priority, `compute` may get less than a tenth of a core."""
+
+
+def divide(items: list[pytest.Item]) -> dict[str, list[pytest.Item]]:
+    """The tests of each stage. The first two stages are `make test`.
+
+    `short` keeps all end-to-end tests, and the first case of each other test that is not randomised. The rest
+    goes to `user` and not to `compute`, because a unit test may use real sockets and needs normal priority.
+    """
+    by_stage: dict[str, list[pytest.Item]] = {stage: [] for stage in STAGES}
+    seen: set[str] = set()
+    for item in items:
+        stage = stage_of(item)
+        if stage == "short" and not item.path.is_relative_to(_END_TO_END):
+            function = item.nodeid.partition("[")[0]
+            if function in seen or is_randomised(item):
+                stage = "user"
+            seen.add(function)
+        by_stage[stage].append(item)
+    return by_stage
+
+
+def is_randomised(item: pytest.Item) -> bool:
+    return "sweep" in marks_of(item) or hypothesis.is_hypothesis_test(item.obj)
 
 
 def stage_of(item: pytest.Item) -> str:
-    """The stage that runs this test. The first two stages are `make test`."""
+    """The stage that this test's marks and folder qualify it for."""
     marks = marks_of(item)
     if "netem" in marks:
         return "netem"
@@ -67,9 +93,9 @@ class Selection:
         return None
 
     def pytest_collection_modifyitems(self, config: pytest.Config, items: list[pytest.Item]) -> None:
-        by_stage: dict[str, list[pytest.Item]] = {stage: [] for stage in STAGES}
-        for item in items:
-            by_stage[stage_of(item)].append(item)
+        by_stage = divide(items)
+        for item in by_stage["compute"]:
+            item.add_marker(pytest.mark.timeout(_COMPUTE_TIMEOUT_S), append=False)
 
         for file in {item.path for item in by_stage["short"]}:
             if has_no_short_test(file):

@@ -69,6 +69,21 @@ def test_slow():
 def test_smoke():
     subprocess.run(["true"])
 """
+CASES = """
+import pytest
+from hypothesis import given, strategies
+
+@pytest.mark.parametrize("case", [pytest.param("long", marks=pytest.mark.slow), "first", "second"])
+def test_table(case): ...
+
+@pytest.mark.sweep(2)
+def test_sweep(seed): ...
+
+@given(strategies.none())
+def test_property(value): ...
+
+def test_plain(): ...
+"""
 
 
 def run_pytest(folder, *options):
@@ -93,6 +108,20 @@ def test_the_marks_decide_the_stage(tmp_path):
     listed = [(file, stage) for stage, files in json.loads(index.read_text()).items() for file in files]
     assert sorted(listed) == sorted(stage_of_file.items())
     assert f"2/{len(EXPECTED)} tests collected" in output
+
+
+@pytest.mark.parametrize(
+    ("stage", "tests"),
+    [
+        ("short", ["table[first]", "plain"]),
+        ("user", ["table[second]", "sweep[seed 0]", "property"]),
+        ("compute", ["table[long]", "sweep[seed 1]"]),
+    ],
+)
+def test_further_cases_and_randomised_tests_run_in_later_stages(tmp_path, stage, tests):
+    (tmp_path / "test_a.py").write_text(CASES)
+    output = run_pytest(tmp_path, "--collect-only", f"--stage={stage}")
+    assert re.findall(r"::test_(.*)", output) == tests
 
 
 def test_the_short_stage_imports_no_file_of_integration_tests(tmp_path):

@@ -10,13 +10,12 @@ import argparse
 import json
 import os
 import shlex
-import shutil
 import signal
 import subprocess
 import sys
 import tempfile
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -45,12 +44,14 @@ _WORKERS = min(cores(), 8)
 STAGES = {
     "short-mininet": Stage("each architecture on Mininet", "mininet", 3, "tests/end_to_end"),
     "short": Stage("unit tests, and each component end to end", "user", _WORKERS),
-    # These wait for a third of their time.
-    "user": Stage("real processes and clients, and the manual", "user", _WORKERS * 3 // 2),
+    # Tests of real processes wait for a third of their time.
+    "user": Stage("further cases, real processes and clients, and the manual", "user", _WORKERS * 3 // 2),
     "root": Stage("tests that need root, side by side", "root", 3),
     "compute": Stage("whole experiments and extra seeds", "user", _WORKERS),
     "alone": Stage("tests on Mininet that need the machine to themselves", "root", 0),
 }
+_WAITING_STAGES = ("user", "root")
+"""Their tests often wait for real processes, and do not mind other work on the machine."""
 
 
 class Session:
@@ -68,16 +69,26 @@ class Session:
         with started(self._command(name)) as pytest:
             self._count(name, pytest.wait())
 
-    def run_root_and_compute(self) -> None:
-        """Run both stages at once, because the tests as root leave the processors idle for half of the time.
+    def run_all(self, names: Collection[str]) -> None:
+        """Run these stages in the order of `STAGES`."""
+        beside_compute = [name for name in _WAITING_STAGES if name in names and "compute" in names]
+        for name in STAGES:
+            if name == "compute" and beside_compute:
+                self._run_compute_beside(beside_compute)
+            elif name in names and name not in beside_compute:
+                self.run(name)
 
-        The others start no process and run in virtual time, so they can wait whenever a core is needed.
+    def _run_compute_beside(self, names: list[str]) -> None:
+        """Give `compute` the processor time that these stages leave unused.
+
+        Its tests start no process and run in virtual time, so they can wait whenever a core is needed.
+        Idle priority would be too low: it stops a test for as long as the others use all cores.
         """
         output = self._scratch / "compute.log"
-        idle_priority = ("chrt", "--idle", "0") if shutil.which("chrt") else ("nice",)
-        with output.open("wb") as log, started([*idle_priority, *self._command("compute")], log) as pytest:
+        with output.open("wb") as log, started(["nice", *self._command("compute")], log) as pytest:
             try:
-                self.run("root")
+                for name in names:
+                    self.run(name)
             except KeyboardInterrupt:
                 pytest.send_signal(signal.SIGINT)
                 raise
@@ -171,12 +182,7 @@ def main() -> int:
         if user_prefix():
             os.chmod(scratch, 0o1777)
         session = Session(Path(scratch))
-        together = {"root", "compute"} <= set(names)
-        for name in STAGES:
-            if together and name == "root":
-                session.run_root_and_compute()
-            elif name in names and not (together and name == "compute"):
-                session.run(name)
+        session.run_all(names)
     print()
     for note in session.notes:
         print(f"test: {note}")

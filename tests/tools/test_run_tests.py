@@ -76,6 +76,14 @@ def test_stages_that_run_at_once_are_both_counted(run):
     ]
 
 
+def test_compute_starts_with_the_waiting_stages_and_ends_before_those_that_run_alone(run):
+    _, lines, commands = run(*[(0, "passed")] * 4, names=("user", "root", "compute", "alone"))
+    starts = [word.removeprefix("--stage=") for command in commands for word in command if "--stage=" in word]
+    assert starts == ["compute", "user", "root", "alone"]
+    titles = [line.removeprefix("test: ") for line in lines if line.startswith("test: ")]
+    assert titles == [run_tests.STAGES[name].title for name in ("user", "root", "compute", "alone")]
+
+
 def test_without_mininet_the_rest_runs_and_the_reason_is_given(run):
     access = Access(problem="it needs Linux", remedy="use a virtual machine")
     status, lines, _ = run((0, "skipped"), (0, "passed"), access=access)

@@ -11,6 +11,8 @@ from typer.testing import CliRunner
 import birdhouse
 from birdhouse.cli.app import app
 
+pytestmark = pytest.mark.slow
+
 SPEC = """
 duration_s = 1500
 architectures = ["unconfirmed"]

@@ -20,6 +20,8 @@ from underlay.faults import Crash, Restart
 from underlay.power.energy import Radio
 from underlay.tracing.trace import FaultApplied, ProcessEnded
 
+pytestmark = pytest.mark.slow  # Each test draws all charts of a report.
+
 
 def headline(text: str) -> str:
     return re.search(r"<h1[^>]*>(.*?)</h1>", text)[1].replace("\u00a0", " ")

@@ -31,7 +31,7 @@ from topologies.running.folders import atomic_folder, new_folder
 from topologies.spec.reader import load_spec
 from underlay.errors import InputError, RunFailed
 
-pytestmark = pytest.mark.smoke
+pytestmark = pytest.mark.integration
 
 
 @pytest.fixture
