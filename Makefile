@@ -48,15 +48,15 @@ quick: dev ## run those tests without Mininet and sudo
 test-full: dev ## run all tests, with real clients, a browser, extra seeds, the whole manual and long Mininet cases
 	@$(BIN)/python -B -m tools.run_tests $(STAGES)
 
-netem: dev ## run the tests of the netem enforcer under a kernel that has netem, in QEMU (docs/emulation.md)
+netem: dev ## test the netem enforcer under a kernel that has netem, in QEMU (docs/failures/emulation.md)
 	tools/in_qemu.py --install -- env CI=true $(BIN)/python -m pytest -m netem -p no:cacheprovider -rA \
 		tests/underlay/emulation/netem/test_netem_kernel.py tests/underlay/test_syn_timeout.py
 
-rootless: dev ## test Mininet as an ordinary user, in QEMU (docs/emulation.md#without-root)
+rootless: dev ## test Mininet as an ordinary user, in QEMU (docs/failures/emulation.md#without-root)
 	tools/in_qemu.py --install --memory-mb 2048 -- env CI=true $(BIN)/python -m pytest -m netem \
 		--noconftest -p no:cacheprovider --timeout 900 -rA tests/topologies/running/test_rootless.py
 
-vm: ## boot and provision the Vagrantfile's machine in QEMU, and test it (docs/virtual-machine.md)
+vm: ## boot and provision the Vagrantfile's machine in QEMU, and test it (docs/start/virtual-machine.md)
 	python3 -m tools.vm.boot
 
 lowest: dev ## run the tests that need no root with the lowest version of each dependency that pyproject.toml allows
@@ -97,7 +97,7 @@ mutants: dev $(MUTMUT) ## plant bugs and print those that no test finds (make mu
 $(MUTMUT):
 	$(BIN)/python -m pip install --quiet --no-deps --target $@ mutmut==3.10.0 libcst==1.10.0
 
-bench: dev ## measure Birdhouse against its peers; the numbers are those of docs/performance.md
+bench: dev ## measure Birdhouse against its peers; the numbers are those of docs/design/performance.md
 	$(AS_ROOT) $(BIN)/python -m bench
 
 lock: ## make the lock files anew, with the newest versions pyproject.toml allows

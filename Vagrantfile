@@ -1,5 +1,5 @@
 # A machine with Mininet, for whoever has none: `vagrant up`, then `vagrant ssh -c 'cd /vagrant && make demo'`.
-# The reports are then at http://127.0.0.1:8000/. See docs/virtual-machine.md.
+# The reports are then at http://127.0.0.1:8000/. See docs/start/virtual-machine.md.
 
 require "digest"
 
@@ -32,7 +32,7 @@ missing_box = Class.new(Vagrant::Errors::VagrantError) do
         vagrant up --provider virtualbox
     - Set BIRDHOUSE_BOX_URL to the URL or path of a box of Debian 12, Ubuntu 22.04 or later.
 
-    See docs/virtual-machine.md.
+    See docs/start/virtual-machine.md.
   TEXT
 end
 

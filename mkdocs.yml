@@ -23,11 +23,11 @@ not_in_nav: /repository/
 nav:
   - Contents: index.md
   - Start:
-      - Install: install.md
-      - A virtual machine: virtual-machine.md
-      - Tutorial: tutorial.md
-      - Use Python: python.md
-      - Teach a course: course.md
+      - Install: start/install.md
+      - A virtual machine: start/virtual-machine.md
+      - Tutorial: start/tutorial.md
+      - Use Python: start/python.md
+      - Teach a course: start/course.md
   - Learn the algorithms:
       - Star: algorithms/star.md
       - Caching: algorithms/caching.md
@@ -37,61 +37,61 @@ nav:
       - Sharding: algorithms/sharding.md
       - MapReduce: algorithms/mapreduce.md
   - Compare topologies:
-      - Run an experiment: experiments.md
-      - Read a comparison: comparisons.md
-      - Plan a deployment: guides/plan-a-deployment.md
-      - Networks: networks.md
-      - Use measured links: measured-links.md
-      - Measure traffic flows: traffic.md
-      - Star, caching and gossip: disseminations.md
-      - Write your own protocol: guides/own-protocol.md
-      - Radio: radio.md
-      - Signal, terrain and motion: motion.md
-      - Sleep and energy: energy.md
+      - Run an experiment: compare/experiments.md
+      - Read a comparison: compare/comparisons.md
+      - Plan a deployment: compare/plan-a-deployment.md
+      - Networks: compare/networks.md
+      - Use measured links: compare/measured-links.md
+      - Measure traffic flows: compare/traffic.md
+      - Star, caching and gossip: compare/disseminations.md
+      - Write your own protocol: compare/own-protocol.md
+      - Radio: compare/radio.md
+      - Signal, terrain and motion: compare/motion.md
+      - Sleep and energy: compare/energy.md
   - Emulate failures:
-      - Break things: failures.md
-      - Ask why: why.md
-      - Run a campaign: campaigns.md
-      - Add viewers: viewers.md
-      - Load the store: clients.md
-      - Emulation: emulation.md
-      - Bring a network up: bring-up.md
-      - Run your own program: guides/own-program.md
-      - Test on a live network: testing.md
-      - Test your store: guides/test-your-store.md
+      - Break things: failures/failures.md
+      - Ask why: failures/why.md
+      - Run a campaign: failures/campaigns.md
+      - Add viewers: failures/viewers.md
+      - Load the store: failures/clients.md
+      - Emulation: failures/emulation.md
+      - Bring a network up: failures/bring-up.md
+      - Run your own program: failures/own-program.md
+      - Test on a live network: failures/testing.md
+      - Test your store: failures/test-your-store.md
   - Aggregate sensor data:
-      - Read your own tables: tables.md
-      - Run a job: jobs.md
-      - Aggregate time series: time-series.md
-      - Ask in SQL: sql.md
-      - Serve real sensors: serve.md
-      - Connect your devices: guides/connect-devices.md
-      - Import readings: import.md
-      - Limit and pack stored data: retention.md
-      - Delete and export: deletion.md
-      - Routes and alerts: routes.md
-      - Control access: access.md
-      - Serve on several machines: cluster.md
-      - Use the store: storage.md
+      - Read your own tables: data/tables.md
+      - Run a job: data/jobs.md
+      - Aggregate time series: data/time-series.md
+      - Ask in SQL: data/sql.md
+      - Serve real sensors: data/serve.md
+      - Connect your devices: data/connect-devices.md
+      - Import readings: data/import.md
+      - Limit and pack stored data: data/retention.md
+      - Delete and export: data/deletion.md
+      - Routes and alerts: data/routes.md
+      - Control access: data/access.md
+      - Serve on several machines: data/cluster.md
+      - Use the store: data/storage.md
   - Design and evidence:
       - Architecture: architecture.md
-      - Gateway: gateway.md
-      - The job engine: job-engine.md
-      - Storage internals: storage-internals.md
-      - Validation: validation.md
-      - Performance: performance.md
+      - Gateway: design/gateway.md
+      - The job engine: design/job-engine.md
+      - Storage internals: design/storage-internals.md
+      - Validation: design/validation.md
+      - Performance: design/performance.md
   - Reference:
       - Spec keys: reference/spec.md
       - Commands: reference/commands.md
       - Diagnostics: reference/diagnostics.md
-      - Results: results.md
+      - Results: reference/results.md
       - Figures: reference/figures.md
       - Trace events: reference/events.md
       - Python API: reference/python.md
-      - HTTP API: http-api.md
-      - Table reference: table-reference.md
+      - HTTP API: reference/http-api.md
+      - Table reference: reference/table-reference.md
       - Stability and formats: formats.md
-      - Dependencies: dependencies.md
+      - Dependencies: reference/dependencies.md
       - Changelog: repository/CHANGELOG.md
       - Security: repository/SECURITY.md
       - Contributing: repository/CONTRIBUTING.md

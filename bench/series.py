@@ -2,7 +2,7 @@
 
 Each store runs alone, in a fresh folder. It imports a file, settles, and then answers `hourly` and charts.
 CPU time is that of all processes, clients included. The benchmark fails if the answers differ.
-docs/performance.md describes the method.
+docs/design/performance.md describes the method.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Compares predictions with measured networks: `python -m bench.validation DATA`. See docs/validation.md.
+"""Compares predictions with measured networks: `python -m bench.validation DATA`.
 
-Each Saint Eynard log is calibrated on weeks 1, 3, 5 and so on. The TOML of that fit goes into an ordinary
-spec, whose runs predict the other weeks. Use `--calibration-weeks` while changing the fit, so that the
-predicted weeks do not influence it.
+See docs/design/validation.md. Each Saint Eynard log is calibrated on weeks 1, 3, 5 and so on. The TOML of
+that fit goes into an ordinary spec, whose runs predict the other weeks. Use `--calibration-weeks` while
+changing the fit, so that the predicted weeks do not influence it.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ def main() -> None:
     parser.add_argument("--calibration-weeks", action="store_true", help="compare with the fitted weeks")
     options = parser.parse_args()
     if missing := [name for name in (*LOGS, TRACE) if not (options.data / name).is_file()]:
-        parser.error(f"{options.data} lacks {', '.join(missing)}; docs/validation.md has the sources")
+        parser.error(f"{options.data} lacks {', '.join(missing)}; docs/design/validation.md has the sources")
     options.out.mkdir(parents=True, exist_ok=True)
     for name in LOGS:
         predict(options.data / name, options.out, options.seeds, held_out=not options.calibration_weeks)

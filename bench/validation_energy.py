@@ -1,7 +1,7 @@
 """Compares battery life with published measurements: `python -m bench.validation_energy`.
 
-docs/validation.md has the sources and the results. A case that changes the model or a profile is no longer
-a prediction, and must be marked as `informed`.
+docs/design/validation.md has the sources and the results. A case that changes the model or a profile is no
+longer a prediction, and must be marked as `informed`.
 """
 
 from __future__ import annotations

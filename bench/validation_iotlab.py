@@ -1,7 +1,8 @@
 """Requests and responses over two hops of 802.15.4, beside measurements on the IoT-LAB testbed.
 
 The measured figures are computed from the logs and captures of Lenders et al., CoNEXT 2023
-(github.com/anr-bmbf-pivot/Artifacts-CoNEXT23-DoC, CC BY 4.0). docs/validation.md describes the experiment.
+(github.com/anr-bmbf-pivot/Artifacts-CoNEXT23-DoC, CC BY 4.0). docs/design/validation.md describes the
+experiment.
 
 The channel is that of a spec with the profile and the three links. No architecture sends such requests, so
 this drives the channel directly.
@@ -167,7 +168,7 @@ def on_time_ratio(case: Case, *, testbed_stack: bool, runs: int = 50) -> float:
 
 
 def row(case: Case) -> str:
-    """The case's line in docs/validation.md."""
+    """The case's line in docs/design/validation.md."""
     frames = f"{len(case.request_bytes)} + {len(case.response_bytes)}"
     cells = [case.name, frames, f"{100 * case.measured_ratio:.1f}"]
     for testbed_stack in (False, True):

@@ -1,4 +1,4 @@
-"""Compares the environments with published ranges and path losses. docs/validation.md has the sources.
+"""Compares the environments with published ranges and path losses. docs/design/validation.md has the sources.
 
 Run `python -m bench.validation_range`. A positive error is optimistic: the model loses too little.
 """

@@ -1,13 +1,14 @@
 """The public Python interface of Birdhouse.
 
-- Experiments: `compare`, `run`, `load` and the other commands as functions (docs/python.md).
+- Experiments: `compare`, `run`, `load` and the other commands as functions (docs/start/python.md).
 - Jobs: `query` runs them or SQL; `Observations`, `Job`, and aggregates such as `Mean` define them
-  (docs/jobs.md).
-- Your own architecture: `Dissemination`, `Message`, `Options` (docs/guides/own-protocol.md).
-- Any other protocol in the simulation: `Node`, `Context`, `Simulation`, faults (docs/guides/own-protocol.md).
-- Tests of your own software: `live` starts a network and returns a handle on it (docs/testing.md).
-- Real sensors: `serve` runs the gateway and the store (docs/serve.md).
-- Storage: `kv` has the commands of `birdhouse kv` as functions; `Store` is the client (docs/storage.md).
+  (docs/data/jobs.md).
+- Your own architecture: `Dissemination`, `Message`, `Options` (docs/compare/own-protocol.md).
+- Any other protocol in the simulation: `Node`, `Context`, `Simulation`, faults
+  (docs/compare/own-protocol.md).
+- Tests of your own software: `live` starts a network and returns a handle on it (docs/failures/testing.md).
+- Real sensors: `serve` runs the gateway and the store (docs/data/serve.md).
+- Storage: `kv` has the commands of `birdhouse kv` as functions; `Store` is the client (docs/data/storage.md).
 
 `cli` is the command line, `queries` and `job_plots` implement `query`, and `pytest_plugin` has the fixtures.
 `name_clashes` handles a user's module that is named like one of our packages, such as `gateway`.

@@ -1,4 +1,4 @@
-"""The pytest fixtures for live networks (docs/testing.md).
+"""The pytest fixtures for live networks (docs/failures/testing.md).
 
 Pytest loads this module in every project of the environment, so it imports nothing else of Birdhouse.
 """

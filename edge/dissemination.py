@@ -1,4 +1,4 @@
-"""The interface of a dissemination protocol, and the node that runs one (docs/guides/own-protocol.md).
+"""The interface of a dissemination protocol, and the node that runs one (docs/compare/own-protocol.md).
 
 The protocol's author decides only what to send. `DisseminationNode` connects that to the device: it takes
 observations from the sensors, records deliveries, and retries at a sink or gateway that is busy.

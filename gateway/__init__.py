@@ -1,4 +1,4 @@
-"""The gateway accepts observations, delivers them to storage and answers queries (docs/gateway.md).
+"""The gateway accepts observations, delivers them to storage and answers queries (docs/design/gateway.md).
 
 Start with `node`, which connects the parts. `messages` has what endpoints and other gateways send to it.
 

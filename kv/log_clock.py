@@ -2,7 +2,7 @@
 
 Log time cannot go back, so a service must not take it from the time of day: one entry with a wrong year would
 expire every key, and then nothing for a year. Its leader continues from the last entry on the monotonic clock
-instead (docs/cluster.md, "Clocks").
+instead (docs/data/cluster.md, "Clocks").
 
 Nobody has measured the gap between that entry and the election. So a new leader asks the members for their
 time of day before it accepts writes. The gap counts as far as a majority confirms it. If it is long, the

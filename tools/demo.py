@@ -19,7 +19,7 @@ def main() -> int:
     access = find_access()
     if not access.problem:
         if not access.prefix and not is_root():
-            print("demo: running Mininet without root (docs/emulation.md#without-root).", flush=True)
+            print("demo: running Mininet without root (docs/failures/emulation.md#without-root).", flush=True)
         status = _run([*access.prefix, *COMPARE, "mininet"])
         if status != RunFailed.exit_code:
             return status

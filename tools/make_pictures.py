@@ -2,7 +2,7 @@
 
 The specs are the manual's own. All pictures but `tutorial-network` and `woodland-map` need Chromium,
 and `dashboard` needs root.
-The pictures of docs/course.md come from `tools.make_course`.
+The pictures of docs/start/course.md come from `tools.make_course`.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from tests.waiting import until
 FOLDER = ROOT / "docs" / "pictures"
 BYTES_MAX = 80_000
 COLOURS = 192
-TUTORIAL = "docs/tutorial.md"
+TUTORIAL = "docs/start/tutorial.md"
 FORWARDED = ("http", "mqtt", "coap-ingest", "dns", "redis-store1", "redis-store2", "redis-store3")
 
 
@@ -44,7 +44,9 @@ def report(shot: Path) -> None:
 
 def replay(shot: Path) -> None:
     """The election after a leader's crash."""
-    with _window(_replay_page("docs/why.md", "election.toml", shot.parent), shot, 1200, 760) as browser:
+    with _window(
+        _replay_page("docs/failures/why.md", "election.toml", shot.parent), shot, 1200, 760
+    ) as browser:
         browser.wait("document.querySelector('#clock').value")
         browser.click("#list li:last-child .vote")
 

@@ -18,7 +18,7 @@ from underlay.support.install_hints import system_package_hint
 
 _CHECKOUT = Path(__file__).parents[1]
 _PROMPT = "[sudo] password for %p, to run Mininet: "
-_VIRTUAL_MACHINE = "use a virtual machine (docs/virtual-machine.md)"
+_VIRTUAL_MACHINE = "use a virtual machine (docs/start/virtual-machine.md)"
 
 
 @dataclass(frozen=True)

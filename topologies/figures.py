@@ -259,7 +259,10 @@ class Reasons(Section, title="Reasons"):
     client_reason = Figure("clients.reason", NOTE)
     """The main reason why the store did not answer its clients."""
     limit = Figure("main_limit", NOTE)
-    """The saturated resource, if any. Without sensors, [the clients' bottleneck](clients.md#the-limit)."""
+    """The saturated resource, if any.
+
+    Without sensors, [the clients' bottleneck](failures/clients.md#the-limit).
+    """
     unknown_ratio = Figure("ledger.unknown_ratio", RATIO, "less")
     """The share of `scheduled` that missed the deadline for an unknown reason."""
 
@@ -388,13 +391,13 @@ class Jobs(Section, title="The first job, or the one with `on_the_way`"):
 
 class Clients(Section, title="Clients of the store"):
     client_calls = Figure("clients.calls", COUNT, None, "calls")
-    """Calls due in the measurement window. All [client figures](clients.md) refer to these."""
+    """Calls due in the measurement window. All [client figures](failures/clients.md) refer to these."""
     client_success_ratio = Figure("clients.success_ratio", RATIO, "more", "calls answered")
     """The share of the calls that were answered within the deadline. A closed loop hides outages here."""
     client_shed = Figure("clients.shed", COUNT, "less", "calls not sent (overload)", rare=True)
     """Calls that an open loop did not send, because `outstanding_max` were in flight."""
     client_availability = Figure("clients.availability", RATIO, "more", "store available")
-    """The share of the time in which waiting clients [got answers](clients.md#availability)."""
+    """The share of the time in which waiting clients [got answers](failures/clients.md#availability)."""
     client_throughput_per_s = Figure("clients.throughput_per_s", RATE, "more", "throughput")
     """Answers per second, over the measurement window in which there were clients."""
     client_final_throughput_per_s = Figure("clients.final_throughput_per_s", RATE, "more")
@@ -462,12 +465,12 @@ class StorageCost(Section, title="Cost of storage"):
     )
     """How busy the busiest host's processor was, as a multiple of the mean of all storage hosts."""
     tier_usd_per_gb = Figure("tier_cost.usd_per_gb", DOLLARS, "less", "disk price per stored GB")
-    """The [price of the media](clients.md#what-storage-costs) that all copies of one GB take."""
+    """The [price of the media](failures/clients.md#what-storage-costs) that all copies of one GB take."""
 
 
 class Viewers(Section, title="Viewers"):
     viewer_requests = Figure("viewers.requests", COUNT, None, "requests")
-    """The requests of [viewers](viewers.md) that were due in the measurement window."""
+    """The requests of [viewers](failures/viewers.md) that were due in the measurement window."""
     viewer_answered_ratio = Figure("viewers.answered_ratio", RATIO, "more", "requests answered in time")
     """The share of the requests that were answered within the deadline."""
     viewer_fresh_ratio = Figure("viewers.fresh_ratio", RATIO, "more", "fresh answers")
@@ -533,14 +536,17 @@ class Verdict(Section, title="Verdict"):
     device_utilisation_max = Figure("verdict.busiest_device.utilisation", RATIO, "less")
     """The utilisation of the busiest processor."""
     overload = Figure("verdict.overload", NOTE)
-    """The bottleneck, if a [backlog does not drain](results.md#growing-backlogs). Otherwise empty."""
+    """The bottleneck, if a [backlog does not drain](reference/results.md#growing-backlogs).
+
+    Otherwise empty.
+    """
     unmeasured = Figure("verdict.unmeasured", NOTE)
     """The sensors and faults that lie outside the measurement window, if any."""
 
 
 class Flows(Section, title="All flows"):
     flow_goodput_kbps = Figure("flows.goodput_kbps", BIT_RATE, "more")
-    """The total goodput of the [flows](traffic.md)."""
+    """The total goodput of the [flows](compare/traffic.md)."""
     flow_goodput_min_kbps = Figure("flows.goodput_min_kbps", BIT_RATE, "more")
     """The goodput of the slowest flow."""
     flow_loss_ratio_max = Figure("flows.loss_ratio_max", RATIO, "less")

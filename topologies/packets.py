@@ -1,4 +1,7 @@
-"""Reads captures. This is the only module that imports scapy (GPL-2.0-only, see `docs/dependencies.md`)."""
+"""Reads captures.
+
+This is the only module that imports scapy (GPL-2.0-only, see `docs/reference/dependencies.md`).
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """The throughput of 100 kB over a line of radios with the defaults, beside published figures.
 
-docs/validation.md gives the sources. Their hardware and protocols differ from ours, so the comparable figure
-is the share of one hop's throughput that is left.
+docs/design/validation.md gives the sources. Their hardware and protocols differ from ours, so the comparable
+figure is the share of one hop's throughput that is left.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Lets a user's programs carry the observations (docs/guides/own-program.md).
+"""Lets a user's programs carry the observations (docs/failures/own-program.md).
 
 sensors -> node -> input binding -> source program ... sink program -> output binding -> node -> sink
 

@@ -1,4 +1,4 @@
-"""The duty cycle of a sleeping device: wake, connect, send the queue, sleep (docs/energy.md).
+"""The duty cycle of a sleeping device: wake, connect, send the queue, sleep (docs/compare/energy.md).
 
 `DutyCycle` wraps the device's dissemination node, so all architectures share one policy. After each handler
 it looks at that node's `Backlog`. An empty one ends the connection, and so does a timeout without progress.

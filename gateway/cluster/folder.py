@@ -1,4 +1,4 @@
-"""The folder from which a machine serves: its cluster file, keys, tokens and data (docs/cluster.md).
+"""The folder from which a machine serves: its cluster file, keys, tokens and data (docs/data/cluster.md).
 
 `cluster_admin` creates the folders for several machines. A local service creates its own.
 

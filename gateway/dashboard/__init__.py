@@ -1,4 +1,4 @@
-"""The dashboard's static files, which `gateway.ingest.http` serves (docs/http-api.md).
+"""The dashboard's static files, which `gateway.ingest.http` serves (docs/reference/http-api.md).
 
 They are plain ES modules with no build step and no external resources. Start at `app.js`, which passes the
 state from `api.js` to each part of `index.html`.

@@ -105,7 +105,7 @@ export class Jobs {
   #showChoice() {
     const name = byId("job-name").value;
     byId("job-own").hidden = name !== "";
-    put(byId("job-about"), name ? (this.about?.[name] ?? "") : "Python code that defines “job”. See docs/jobs.md.");
+    put(byId("job-about"), name ? (this.about?.[name] ?? "") : "Python code that defines “job”. See docs/data/jobs.md.");
   }
 
   async #submit() {

@@ -1,6 +1,6 @@
 """Multi-Paxos with a stable leader. Start at `replica`.
 
-docs/algorithms/paxos.md explains the algorithm, and docs/storage-internals.md lists the invariants.
+docs/algorithms/paxos.md explains the algorithm, and docs/design/storage-internals.md lists the invariants.
 
 - Who becomes leader? `election`, `quorum`
 - How is an entry chosen? `leader`, `follower`, `acceptor`, `group_commit`

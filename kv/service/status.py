@@ -79,7 +79,7 @@ class GroupStatus(msgspec.Struct, frozen=True):
     ranges: tuple[tuple[int, int], ...]
     """Inclusive ranges of the served slots."""
     moving: Mapping[str, int]
-    """Number of migrating slots by state (docs/storage-internals.md)."""
+    """Number of migrating slots by state (docs/design/storage-internals.md)."""
     keys: int
     configuration: int | None
     """Number of the last applied configuration, if any."""

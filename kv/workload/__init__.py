@@ -1,4 +1,4 @@
-"""The nodes with which an experiment loads, changes and measures the store (docs/clients.md).
+"""The nodes with which an experiment loads, changes and measures the store (docs/failures/clients.md).
 
 Start at `clients`.
 

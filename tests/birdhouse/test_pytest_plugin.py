@@ -24,7 +24,7 @@ def test_loading_imports_nothing_else_of_birdhouse():
 @pytest.mark.patient
 @pytest.mark.needs("mosquitto_pub")
 def test_the_manuals_example_works_and_a_failure_shows_the_logs(tmp_path):
-    (example,) = (block for block in blocks("docs/testing.md") if block.file == "test_pond.py")
+    (example,) = (block for block in blocks("docs/failures/testing.md") if block.file == "test_pond.py")
     (tmp_path / example.file).write_text(f"{example.text}    raise ValueError('reached the end')\n")
     done = subprocess.run(
         [sys.executable, "-m", "pytest", "--tb=short"],

@@ -49,4 +49,4 @@ def test_handlers_are_in_the_files_named_beside_them(page):
 
 
 def test_course_links_to_the_chapter(page):
-    assert f"]({page.removeprefix('docs/')})" in prose("docs/course.md")
+    assert f"](../{page.removeprefix('docs/')})" in prose("docs/start/course.md")

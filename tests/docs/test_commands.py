@@ -3,6 +3,7 @@
 import re
 from dataclasses import replace
 from importlib.util import find_spec
+from pathlib import Path
 
 import pytest
 import typer
@@ -17,6 +18,7 @@ from tests.docs.terminal import Terminal
 pytestmark = pytest.mark.timeout(600)
 
 COMMAND_LINE = typer.main.get_command(app)
+TUTORIAL = "docs/start/tutorial.md"
 NOT_RUN = {
     "make setup": "installs packages",
     "make demo": "takes minutes; the same comparison runs here in the simulation",
@@ -52,7 +54,7 @@ def assert_shows_every_row(command, output):
 
 
 def with_marks(page):
-    marks = [] if str(page) in ("README.md", "docs/tutorial.md", *CHAPTERS) else [pytest.mark.slow]
+    marks = [] if str(page) in ("README.md", TUTORIAL, *CHAPTERS) else [pytest.mark.slow]
     if any(line.startswith("redis-cli") for line in shown_commands(page)):
         marks.append(pytest.mark.needs("redis-cli"))
     if any(line.startswith("birdhouse serve") for line in shown_commands(page)):
@@ -89,7 +91,7 @@ def test_page_works_without_root(page, tmp_path):
 @pytest.mark.slow
 def test_commands_work_on_a_network_that_is_up(tmp_path):
     # The tutorial repairs what it breaks. The faults of other pages may stay in force.
-    pages = sorted(PAGES, key=lambda page: (injects_faults(page), page != "docs/tutorial.md"))
+    pages = sorted(PAGES, key=lambda page: (injects_faults(page), page != TUTORIAL, Path(page).name))
     live = [command for block in blocks(*pages) if block.needs_network for command in block.commands]
     commands = [command for command in live if not starts_network(command)]
     up = next(filter(starts_network, live))

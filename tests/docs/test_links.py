@@ -21,7 +21,9 @@ FOLDERS = (
     "topologies",
     "underlay",
 )
-TEXT_SUFFIXES = {".py", ".toml", ".md", ".js", ".json", ".html", ".j2", ".sh"}
+TEXT_SUFFIXES = {".py", ".pyi", ".toml", ".yaml", ".md", ".js", ".json", ".html", ".j2", ".sh"}
+RELEASED = ROOT / "tests/compat/released"
+"""Recorded data, which may name the pages of its own release."""
 MARKDOWN = [*PAGES, "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"]
 
 
@@ -33,8 +35,22 @@ def resolves(link: str, page: Path) -> bool:
 
 def anchors(page: Path) -> set[str]:
     """The anchors that GitHub derives from the page's headings."""
-    headings = re.findall(r"^#+ (.*)", prose(page), re.MULTILINE)
-    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
+    return {anchor_of(heading) for heading in re.findall(r"^#+ (.*)", prose(page), re.MULTILINE)}
+
+
+def anchor_of(heading: str) -> str:
+    return re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
+
+
+def broken_references(text: str) -> list[str]:
+    """The missing files and sections of the manual. An anchor or a quoted heading names a section."""
+    path = r"\bdocs/[\w/.-]+\.(?:md|json|svg|png|jpg)"
+    references = re.findall(rf"{path}(?:#[\w-]+)?", text)
+    for heading, page in re.findall(rf'"([\w ]+)"\s+in\s+({path})', text):
+        references.append(f"{page}#{anchor_of(heading)}")
+    for page, heading in re.findall(rf'({path}),\s+"([\w ]+)"', text):
+        references.append(f"{page}#{anchor_of(heading)}")
+    return [reference for reference in references if not resolves(reference, ROOT / "README.md")]
 
 
 def links(page: str) -> list[str]:
@@ -65,14 +81,34 @@ def test_site_lists_the_pages_in_the_order_of_the_front_page():
 
 
 def test_references_from_the_source_resolve():
-    files = [ROOT / name for name in ("Makefile", "Vagrantfile", "pyproject.toml")]
+    files = [ROOT / name for name in ("Makefile", "Vagrantfile", "pyproject.toml", *MARKDOWN)]
     files += [path for name in FOLDERS for path in (ROOT / name).rglob("*") if path.suffix in TEXT_SUFFIXES]
     broken = [
         f"{file.relative_to(ROOT)}: {reference}"
-        for file in files
-        for reference in re.findall(
-            r"\bdocs/[\w/-]+\.md(?:#[\w-]+)?", file.read_text(encoding="utf-8", errors="replace")
-        )
-        if not resolves(reference, ROOT / "README.md")
+        for file in sorted(set(files))
+        if not file.is_relative_to(RELEASED)
+        for reference in broken_references(file.read_text(encoding="utf-8", errors="replace"))
     ]
     assert not broken, "\n".join(broken)
+
+
+@pytest.mark.parametrize(
+    ("text", "name"),
+    [
+        ("See docs/{}.md.", "index"),
+        ("#:schema ../docs/{}.schema.json", "spec"),
+        ("(docs/index.md#{})", "start"),
+        ('see "{}" in docs/index.md', "Compare topologies"),
+        ('(docs/index.md, "{}")', "Compare topologies"),
+    ],
+)
+def test_a_broken_reference_is_noticed(text, name):
+    assert not broken_references(text.format(name))
+    assert broken_references(text.format("missing"))
+
+
+def test_each_part_of_the_front_page_is_one_folder():
+    for part in read("docs/index.md").split("\n## ")[1:]:
+        assert len(set(re.findall(r"\]\((\w+)/", part))) == 1, part
+    outside = {page.name for page in (ROOT / "docs").glob("*.md")}
+    assert outside == {"index.md", "architecture.md", "formats.md"}

@@ -43,7 +43,7 @@ def test_only_the_buggy_client_loses_readings(client, status, output, tmp_path):
 
 
 def test_the_guide_quotes_the_example():
-    test, buggy, fixed = (block for block in blocks("docs/testing.md") if "sensor" in block.file)
+    test, buggy, fixed = (block for block in blocks("docs/failures/testing.md") if "sensor" in block.file)
     for block in (buggy, test, fixed):
         source = read(EXAMPLE / block.file)
         assert block.text in source or textwrap.indent(block.text, "    ") in source

@@ -6,6 +6,6 @@ from bench.validation_range import loss_rows, range_rows
 
 
 def test_the_page_has_the_benchmarks_tables():
-    page = (Path(__file__).parents[2] / "docs" / "validation.md").read_text(encoding="utf-8")
+    page = (Path(__file__).parents[2] / "docs/design/validation.md").read_text(encoding="utf-8")
     assert "\n".join(loss_rows()) in page
     assert "\n".join(range_rows()) in page

@@ -35,7 +35,7 @@ def test_a_batch_saves_connections_and_costs_latency(architecture, tmp_path):
 @pytest.mark.parametrize("shared", [False, True])
 @pytest.mark.parametrize("example", [0, 1])
 def test_the_guides_protocols_work_unchanged(example, shared, tmp_path):
-    guide = Path(__file__).parents[2].joinpath("docs/guides/own-protocol.md").read_text()
+    guide = Path(__file__).parents[2].joinpath("docs/compare/own-protocol.md").read_text()
     (file := tmp_path / "mine.py").write_text(
         re.findall(r"```python.*?\n(.*?)```", guide, re.DOTALL)[example]
     )

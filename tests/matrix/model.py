@@ -92,7 +92,7 @@ def units(question: Question) -> dict[str, str]:
 
 
 def as_stored(record: Record) -> Record:
-    """The only two ways in which a store may differ from a file (docs/import.md)."""
+    """The only two ways in which a store may differ from a file (docs/data/import.md)."""
     record = replace(record, device=record.device.replace(" ", "_"))
     if record.unit == "°F":
         record = replace(record, value=(record.value - 32) * 5 / 9, unit="°C")

@@ -1,4 +1,6 @@
-"""Prints the parity table of docs/validation.md: `python -m tests.parity.table FOLDER [ROW ...]`, as root.
+"""Prints the parity table of docs/design/validation.md.
+
+Run `python -m tests.parity.table FOLDER [ROW ...]` as root.
 
 Each row is one run on each fabric, with the same seed, and the bands are those of `birdhouse diff`. The runs
 stay in FOLDER, and valid ones are not repeated. Use a new folder after a change to the product.

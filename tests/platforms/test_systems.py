@@ -1,4 +1,4 @@
-"""The commands as on macOS, on Windows and without some packages (docs/install.md#platforms)."""
+"""The commands as on macOS, on Windows and without some packages (docs/start/install.md#platforms)."""
 
 import json
 import signal

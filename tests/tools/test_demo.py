@@ -50,7 +50,7 @@ def test_without_namespaces_it_simulates_and_ends_with_the_reason(machine, capfd
     *_, ran, _, reason, remedy = output_of_demo(capfd).splitlines()
     assert ran == "ran compare --fabric simulation"
     assert reason.endswith("namespaces: not permitted.")
-    assert "docs/virtual-machine.md" in remedy
+    assert "docs/start/virtual-machine.md" in remedy
 
 
 @pytest.mark.parametrize(

@@ -72,8 +72,8 @@ def test_a_key_without_a_meaning_is_refused(monkeypatch):
         ("2**a * b * _c_", "2**a * b * _c_"),
         ("runs/<name> [a](b)", "runs/&lt;name&gt; [a](b)"),
         ("a|b `c|<d>*e*` `<f>`", "a|b <code>c|&lt;d&gt;*e*</code> <code>&lt;f&gt;</code>"),
-        ("[`why`](why.md#limits)", '<a href="../why.md#limits"><code>why</code></a>'),
-        ("See docs/jobs.md.", 'See <a href="../jobs.md">jobs.md</a>.'),
+        ("[`why`](failures/why.md#limits)", '<a href="../failures/why.md#limits"><code>why</code></a>'),
+        ("See docs/data/jobs.md.", 'See <a href="../data/jobs.md">data/jobs.md</a>.'),
     ],
 )
 def test_a_docstring_stays_text_in_a_table(docstring, html):

@@ -48,7 +48,7 @@ def test_up_stops_with_advice_if_the_box_has_no_source(vagrant, provider, proces
     assert "provider: up" not in done.stdout
     assert "BIRDHOUSE_BOX_URL" in done.stderr
     (lima,) = [line.strip() for line in done.stderr.splitlines() if "limactl" in line]
-    assert lima in (ROOT / "docs/virtual-machine.md").read_text()
+    assert lima in (ROOT / "docs/start/virtual-machine.md").read_text()
 
 
 @pytest.mark.parametrize(

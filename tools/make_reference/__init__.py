@@ -1,4 +1,4 @@
-"""Generates the pages in `docs/reference/` and the spec's schema: `python -m tools.make_reference`.
+"""Generates most pages in `docs/reference/` and the spec's schema: `python -m tools.make_reference`.
 
 The meanings come from docstrings and help texts. A key, figure, event or public name without one is an error.
 Start with `files`. Each page has a module of its name. `source` reads docstrings, and `markdown` formats.

@@ -8,7 +8,8 @@ from topologies.rules import BY_TOPIC
 
 _INTRODUCTION = """\
 Every warning, assumption and note has one of these codes. Codes are stable, but the wording of a message may
-change. [Warnings](../experiments.md#warnings) shows how to ignore a code and how to fail on warnings."""
+change. [Warnings](../compare/experiments.md#warnings) shows how to ignore a code and how to fail on
+warnings."""
 
 
 def page() -> Iterator[str]:

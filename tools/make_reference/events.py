@@ -26,9 +26,9 @@ event, and these:
 A field that has its default may be left out. Unless its row says otherwise, `id` names an observation as
 `device:sequence`.
 
-A [fault](../failures.md) can wait for an event, as in `when = { event = "spool-full", on = "sink" }`. `on`
-selects by the record's `device`, or without one by its `source` or the device of its `fault`. A trigger does
-not look at the other fields."""
+A [fault](../failures/failures.md) can wait for an event, as in
+`when = { event = "spool-full", on = "sink" }`. `on` selects by the record's `device`, or without one by its
+`source` or the device of its `fault`. A trigger does not look at the other fields."""
 _TITLES = {
     "underlay": "The run, links and devices",
     "edge": "Observations and protocols",

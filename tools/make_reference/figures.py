@@ -8,8 +8,8 @@ from topologies.figures import SECTIONS
 
 _INTRODUCTION = """\
 These are the columns of `summary.csv`, which has one row per run. An empty field is `null`. `KIND` stands for
-each kind of data, as in `delivery_ratio_of_photograph`. [`[expect]`](../results.md#expectations) accepts
-every column that has a unit. [Results](../results.md#what-is-counted) defines pairs and the counted time."""
+each kind of data, as in `delivery_ratio_of_photograph`. [`[expect]`](results.md#expectations) accepts
+every column that has a unit. [Results](results.md#what-is-counted) defines pairs and the counted time."""
 
 
 def page() -> Iterator[str]:

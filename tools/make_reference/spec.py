@@ -12,7 +12,7 @@ from topologies.spec.schema import DAYS, DURATION, schema
 Schema = dict[str, Any]
 
 _INTRODUCTION = """\
-Every key of a spec, by table. [Experiments](../experiments.md) shows how to write one, and
+Every key of a spec, by table. [Experiments](../compare/experiments.md) shows how to write one, and
 [the schema](../spec.schema.json) gives an editor the same facts.
 
 A key is named as `--set` takes it: `links.radio.loss_ratio` is `loss_ratio` in the table `[links.radio]`. `N`

@@ -1,7 +1,7 @@
 """Tests the Vagrantfile's machine in QEMU: provisioning, Mininet, the reports, and a service across a reboot.
 
 Run it on Debian, as `python3 -m tools.vm.boot`. It uses sudo to install missing packages and to build the
-image. Its files are in build/vm. See docs/virtual-machine.md#the-boot-test.
+image. Its files are in build/vm. See docs/start/virtual-machine.md#the-boot-test.
 """
 
 import argparse

@@ -47,10 +47,10 @@ def fetch_report(machine: Machine, settings: Settings) -> str:
 
 def manual_unit(checkout: Path) -> str:
     """Return the systemd unit that the manual prints."""
-    page = (checkout / "docs/cluster.md").read_text()
+    page = (checkout / "docs/data/cluster.md").read_text()
     match = re.search(r"```text file=birdhouse@\.service\n(.*?)```", page, re.DOTALL)
     if match is None:
-        raise MachineError("docs/cluster.md has no block with file=birdhouse@.service")
+        raise MachineError("docs/data/cluster.md has no block with file=birdhouse@.service")
     return match[1]
 
 

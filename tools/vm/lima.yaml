@@ -1,4 +1,4 @@
-# A Debian 12 machine with Mininet, for Lima. See docs/virtual-machine.md. In the checkout:
+# A Debian 12 machine with Mininet, for Lima. See docs/start/virtual-machine.md. In the checkout:
 #
 #   limactl start --name birdhouse --set ".param.checkout = \"$PWD\"" tools/vm/lima.yaml
 minimumLimaVersion: 1.0.0

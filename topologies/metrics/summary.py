@@ -1,6 +1,6 @@
 """Combines all metrics of a run into `summary.json` and the one-row `summary.csv`.
 
-The schema is stable and documented in `docs/results.md`. Infinite and undefined values are null.
+The schema is stable and documented in `docs/reference/results.md`. Infinite and undefined values are null.
 """
 
 from __future__ import annotations

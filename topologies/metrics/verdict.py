@@ -1,4 +1,7 @@
-"""The verdict on a run, as data. `topologies.metrics.checks` computes it; docs/results.md defines it."""
+"""The verdict on a run, as data.
+
+`topologies.metrics.checks` computes it; docs/reference/results.md defines it.
+"""
 
 from __future__ import annotations
 

@@ -21,7 +21,7 @@ from underlay.network import Channel, Link
 from underlay.radio.access_rules import STANDARDS, Access, Spreading
 
 DEFAULT_SENSING_HOPS = 2
-"""See `underlay.access.hop_air` for the source, and docs/validation.md for the comparisons."""
+"""See `underlay.access.hop_air` for the source, and docs/design/validation.md for the comparisons."""
 _PAUSE_JITTER_RATIO = 0.02
 """At a duty cycle of 1 %, this is two frames. That separates senders, and costs only 1 % of the capacity."""
 _APPLIES_TO = {

@@ -1,4 +1,4 @@
-"""Runs a user's protocol file as an architecture (docs/guides/own-protocol.md).
+"""Runs a user's protocol file as an architecture (docs/compare/own-protocol.md).
 
 `source` finds the text, `rules` checks and compiles it, and `loading` executes it. On each device, `guard`
 runs a copy of its own, and `wire` carries its messages. Afterwards, `audit` checks what it delivered.

@@ -41,7 +41,10 @@ class Defaults:
     """Whether a channel whose members all have positions gets a signal model, and radios with such a model
     sense beyond their links."""
     hop_processing_ms: float
-    """The least that a channel with CSMA keeps of its profile's delay. Fitted: see docs/validation.md."""
+    """The least that a channel with CSMA keeps of its profile's delay.
+
+    Fitted: see docs/design/validation.md.
+    """
     profile_loss: dict[str, float]
     """The `loss_ratio` of the link profiles in which it differs from `profile_data/links.toml`."""
     standby_is_near_the_sink: bool

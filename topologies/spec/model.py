@@ -1,4 +1,4 @@
-"""The keys of a spec, with their types, bounds and defaults (docs/experiments.md).
+"""The keys of a spec, with their types, bounds and defaults (docs/compare/experiments.md).
 
 `docs/spec.schema.json` is generated from these types and their docstrings.
 """
@@ -107,7 +107,7 @@ class ChannelSettings(LinkSettings, frozen=True, kw_only=True):
 
     signal: SignalSettings | None = None
     """Makes the channel's rate and loss depend on distance. `{}` uses the profile's values.
-    That is the default if all members have positions (docs/motion.md)."""
+    That is the default if all members have positions (docs/compare/motion.md)."""
     access: Literal["queue", "aloha", "csma"] | None = None
     """Senders take ideal turns (`queue`), do not listen (`aloha`), or listen and back off (`csma`)."""
     capture_db: Annotated[float, msgspec.Meta(gt=0, le=100)] | Literal["never"] | None = None
@@ -245,7 +245,10 @@ class DeviceSettings(Table, frozen=True, kw_only=True):
     height_m: Annotated[float, msgspec.Meta(ge=0.1, le=1e4)] | None = None
     """The antenna's height above the surrounding ground, in an outdoor `signal.environment`. Default: 1.5."""
     sleep: bool | Sleep | None = None
-    """Whether the devices sleep between connections (docs/energy.md). A table also says when they connect."""
+    """Whether the devices sleep between connections (docs/compare/energy.md).
+
+    A table also says when they connect.
+    """
     battery_mah: Annotated[float, msgspec.Meta(ge=1e-6, le=1e9)] | None = None
     """The usable capacity at `battery_volts`, instead of `battery_j`."""
     battery_volts: Annotated[float, msgspec.Meta(ge=0.5, le=1000)] | None = None
@@ -324,7 +327,7 @@ class StorageSettings(Table, frozen=True, kw_only=True):
 
 
 class JobSettings(Table, frozen=True, kw_only=True):
-    """An aggregation job that runs once over the stored data (docs/jobs.md)."""
+    """An aggregation job that runs once over the stored data (docs/data/jobs.md)."""
 
     job: str
     """The name of a built-in job (`hourly`), or a job file relative to the spec (`mine.py`)."""
@@ -353,7 +356,7 @@ class FabricSettings(Table, frozen=True, kw_only=True):
     default: Literal["auto", "simulation", "mininet"] = "auto"
     """The fabric unless `--fabric` is given. `auto` is Mininet if it can run the spec here."""
     enforcer: Literal["auto", "ether", "netem"] = "auto"
-    """The link emulator on Mininet. `auto` is the ether (docs/emulation.md)."""
+    """The link emulator on Mininet. `auto` is the ether (docs/failures/emulation.md)."""
     disk_sync_ms: Seconds = 1.0
     """Duration of a disk sync in an experiment, on both fabrics."""
     dilation: Annotated[float, msgspec.Meta(ge=1, le=100)] | Literal["auto"] = "auto"
@@ -379,7 +382,7 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     """Seeds all random choices. In the simulation, the same spec and seed give the same run."""
     duration_s: PositiveSeconds = 120.0
     """The length of the run, with warm-up and cool-down.
-    By default it is longer where the sensors and faults need that (docs/experiments.md)."""
+    By default it is longer where the sensors and faults need that (docs/compare/experiments.md)."""
     warmup_s: Seconds = 5.0
     """Initial period that the metrics ignore, while connections are set up. Sensors start halfway in.
     A run that is too short for the default gets a shorter one."""
@@ -388,7 +391,7 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     The default is at most half of the run, or `cooldown_s` if that is set."""
     cooldown_s: Seconds | None = None
     """Final period without new observations. Its default and minimum is `deadline_s`.
-    A job without `at_s` adds its own time to the default (docs/jobs.md)."""
+    A job without `at_s` adds its own time to the default (docs/data/jobs.md)."""
     subscribers: Literal["storage", "all"] = "storage"
     """Who must receive every observation: the sink (`storage`), or the sink and all birdhouses (`all`)."""
     replay_speed: PositiveSeconds = 600.0
@@ -417,7 +420,7 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     variant: dict[str, Variant] = msgspec.field(default_factory=dict)
     storage: StorageSettings = StorageSettings()
     gateway: Routing = Routing()
-    """Routes and destinations of the sink's gateway (docs/routes.md)."""
+    """Routes and destinations of the sink's gateway (docs/data/routes.md)."""
     gateways: dict[str, Routing] = msgspec.field(default_factory=dict)
     """Upstream gateways by device or role. A destination with `type = "gateway"` forwards to them."""
     job: tuple[JobSettings, ...] = ()

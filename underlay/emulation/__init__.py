@@ -2,5 +2,5 @@
 
 Start reading at `run.fabric`, which starts `run.supervisor`. The supervisor builds the network (`mininet`, on
 top of `underlay.kernel`), starts a link emulator (`ether` or `netem`), checks the links (`verify`) and forks
-a process for each device (`underlay.hosting`). See docs/emulation.md.
+a process for each device (`underlay.hosting`). See docs/failures/emulation.md.
 """

@@ -1,4 +1,4 @@
-"""Faults, for both fabrics. docs/failures.md describes them for users.
+"""Faults, for both fabrics. docs/failures/failures.md describes them for users.
 
 - `kinds` has one class for each kind, `verb` their base classes, and `catalogue` what follows from them.
 - `requests` validates what users write, and `state` tracks the faults in force and their effects.

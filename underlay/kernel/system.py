@@ -1,4 +1,4 @@
-"""What differs between Linux, macOS and Windows (docs/install.md). Every system can import this module.
+"""What differs between Linux, macOS and Windows (docs/start/install.md). Every system can import this module.
 
 `sockets` and parts of `processes` also serve macOS. The other system calls of this package need Linux.
 """

@@ -18,7 +18,7 @@ WakeCause = Literal["observation", "schedule", "retry"]
 
 
 class Sleep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """When a sleeping device connects, and when it gives up (docs/energy.md#devices-that-sleep)."""
+    """When a sleeping device connects, and when it gives up (docs/compare/energy.md#devices-that-sleep)."""
 
     batch: Annotated[int, msgspec.Meta(ge=1, le=100_000)] | None = None
     """Connect when this many observations are queued. Default: 1, or no limit with `interval_s`."""

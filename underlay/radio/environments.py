@@ -2,7 +2,7 @@
 
 The models ignore a site's terrain. The loss is never below that of free space, and outdoors never below that
 of `open`. These bounds limit the empirical formulas where they are extrapolated, to short distances and low
-antennas. docs/validation.md compares the models with measurements.
+antennas. docs/design/validation.md compares the models with measurements.
 """
 
 from __future__ import annotations

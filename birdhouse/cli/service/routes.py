@@ -27,7 +27,9 @@ def explain(
     spec: Annotated[Path, typer.Argument(metavar="SPEC", help="A spec with gateway routes.")],
     observation: Annotated[
         str,
-        typer.Argument(metavar="OBSERVATION", help="JSON (docs/http-api.md), @FILE, or - for stdin."),
+        typer.Argument(
+            metavar="OBSERVATION", help="JSON (docs/reference/http-api.md), @FILE, or - for stdin."
+        ),
     ],
     age_s: Annotated[float, typer.Option(min=0.0, help="Its age on arrival, in seconds.")] = 0.0,
     as_json: JsonOption = False,
@@ -47,7 +49,10 @@ def explain(
 
 
 def explain_routing(spec: Path, observation: bytes, age_s: float = 0.0) -> tuple[Step, ...]:
-    """Each route's decision on a JSON observation (docs/http-api.md) of age `age_s`. Raises InputError."""
+    """Each route's decision on a JSON observation (docs/reference/http-api.md) of age `age_s`.
+
+    Raises InputError.
+    """
     from gateway.observations.formats.documents import Malformed, from_json
     from topologies.spec.reader import load_spec
 

@@ -1,4 +1,4 @@
-"""The HTTP API, for uploads, reads and administration (docs/http-api.md). `server` runs `app`.
+"""The HTTP API, for uploads, reads and administration (docs/reference/http-api.md). `server` runs `app`.
 
 Start with `app`. A new endpoint also needs its role in `roles` and its answer in `answers`.
 

@@ -1,4 +1,4 @@
-"""Retention: deletes observations by age or by size. `docs/retention.md` has the rules.
+"""Retention: deletes observations by age or by size. `docs/data/retention.md` has the rules.
 
 All state is in the store, as `pages` that list each observation's size and time of storing. Writers add them
 (`recording`). A sweep (`sweeper`) sums them up (`census`), merges and corrects them (`rebuilding`), and then

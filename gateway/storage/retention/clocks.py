@@ -1,4 +1,4 @@
-"""Keeps a wrong clock from deleting observations early (docs/cluster.md, "Clocks").
+"""Keeps a wrong clock from deleting observations early (docs/data/cluster.md, "Clocks").
 
 An observation's age is the sweeper's time now, minus the writer's time when it was stored. Either may be
 wrong. So a sweep uses the earliest of the gateways' clocks, and a writer no earlier time than their median.

@@ -20,7 +20,7 @@ def cluster(tmp_path):
 
 @pytest.fixture
 def update():
-    (recipe,) = [block.text for block in blocks("docs/storage.md") if "def update(" in block.text]
+    (recipe,) = [block.text for block in blocks("docs/data/storage.md") if "def update(" in block.text]
     exec(recipe, names := {})
     return names["update"]
 

@@ -13,7 +13,7 @@ SLOWER_THAN_THE_AIM = {
     ("star", "lora-sf7_private_line_2000_0_asleep"),
     ("star", "lorawan-sf7_private_star_20_0.02_asleep"),
 }
-"""These deliver everything, but too slowly. docs/validation.md gives the figures."""
+"""These deliver everything, but too slowly. docs/design/validation.md gives the figures."""
 
 
 class Outcome(NamedTuple):

@@ -1,4 +1,4 @@
-"""Each reliable architecture does about as well as the radio allows (docs/validation.md)."""
+"""Each reliable architecture does about as well as the radio allows (docs/design/validation.md)."""
 
 from dataclasses import replace
 from itertools import product

@@ -10,7 +10,7 @@ import birdhouse
 from birdhouse.cli.app import app
 
 ROOT = Path(__file__).parents[3]
-TUTORIAL = (ROOT / "docs/tutorial.md").read_text(encoding="utf-8")
+TUTORIAL = (ROOT / "docs/start/tutorial.md").read_text(encoding="utf-8")
 FILES = dict(re.findall(r"```\w+ file=(\S+)\n(.*?)```", TUTORIAL, re.DOTALL))
 SPECS = [name for name in FILES if name.endswith(".toml")]
 assert SPECS

@@ -13,7 +13,7 @@ from topologies.metrics import read_summary, summarize, to_csv
 from topologies.metrics.summary import Summary
 from underlay.errors import InputError
 
-DOCS = Path(__file__).parents[3] / "docs" / "results.md"
+DOCS = Path(__file__).parents[3] / "docs"
 
 
 def fields(kind: type, seen: set[type]) -> set[str]:
@@ -36,13 +36,13 @@ def structs_in(annotation: object) -> list[type]:
 
 def test_every_field_is_documented() -> None:
     pages = (
-        DOCS,
-        DOCS.with_name("why.md"),
-        DOCS.with_name("energy.md"),
-        DOCS.with_name("clients.md"),
-        DOCS.with_name("traffic.md"),
-        DOCS.with_name("viewers.md"),
-        DOCS.parent / "reference/figures.md",
+        DOCS / "reference/results.md",
+        DOCS / "failures/why.md",
+        DOCS / "compare/energy.md",
+        DOCS / "failures/clients.md",
+        DOCS / "compare/traffic.md",
+        DOCS / "failures/viewers.md",
+        DOCS / "reference/figures.md",
     )
     text = "".join(page.read_text(encoding="utf-8") for page in pages)
     told = set(re.findall(r"[a-z][a-z0-9_]*", text))

@@ -14,7 +14,7 @@ from tests.topologies.protocols.line import FLOOD, SPEC, changed, reasons, run
 
 pytestmark = pytest.mark.smoke
 
-ACKED = next(block.text for block in blocks("docs/guides/own-protocol.md") if block.file == "acked.py")
+ACKED = next(block.text for block in blocks("docs/compare/own-protocol.md") if block.file == "acked.py")
 LOSSY = {"radio": {"profile": "ethernet-100m", "loss_ratio": 0.3}}
 CRASH = {"kind": "crash", "device": "cam1", "at_s": 5, "for_s": 3}
 
@@ -25,7 +25,7 @@ def on_time(result):
 
 def test_the_guide_shows_what_new_writes():
     assert birdhouse.new("mine", protocol=True).read_text() == FLOOD
-    assert FLOOD in [block.text for block in blocks("docs/guides/own-protocol.md")]
+    assert FLOOD in [block.text for block in blocks("docs/compare/own-protocol.md")]
 
 
 def test_a_flood_crosses_each_link_of_a_line_once():

@@ -214,7 +214,7 @@ def test_a_resolved_spec_reads_back_as_itself(path: Path) -> None:
     assert parse_spec(to_toml(spec)) == spec
 
 
-MANUAL = (ROOT / "docs" / "experiments.md").read_text(encoding="utf-8")
+MANUAL = (ROOT / "docs/compare/experiments.md").read_text(encoding="utf-8")
 
 
 @pytest.mark.parametrize("text", re.findall(r"```toml\n(.*?)```", MANUAL, re.DOTALL))

@@ -38,5 +38,5 @@ def test_the_fragments_after_a_failed_one(sends_all_fragments, fragments):
 
 
 def test_the_validation_page_has_todays_figures():
-    page = Path(__file__).parents[3] / "docs" / "validation.md"
+    page = Path(__file__).parents[3] / "docs/design/validation.md"
     assert validation_iotlab.row(validation_iotlab.HELD_OUT[0]) in page.read_text()

@@ -71,7 +71,7 @@ def test_a_spec_and_a_live_request_have_the_same_bounds(tmp_path, factor, accept
 
 @pytest.mark.parametrize("name", KINDS)
 def test_the_manual_names_each_kind_with_its_parameters(name):
-    manual = (Path(__file__).parents[3] / "docs/failures.md").read_text(encoding="utf-8")
+    manual = (Path(__file__).parents[3] / "docs/failures/failures.md").read_text(encoding="utf-8")
     rows = [line for line in manual.splitlines() if line.startswith("| `") and f"`{name}`" in line]
     keys = [key for key, parameter in PARAMETERS.items() if name in parameter.kinds]
     assert any(all(f"`{key}`" in row for key in keys) for row in rows)

@@ -1,4 +1,4 @@
-"""What the clients of the store experienced, and what its changes did (docs/clients.md).
+"""What the clients of the store experienced, and what its changes did (docs/failures/clients.md).
 
 Start at `totals`, which combines the rest.
 

@@ -1,4 +1,4 @@
-"""The ledger: what became of every observation that the spec schedules, and why (docs/why.md).
+"""The ledger: what became of every observation that the spec schedules, and why (docs/failures/why.md).
 
 A *pair* is one observation and one subscriber. Each pair has one *fate*, such as on time, late or lost. A
 pair that is not on time is a *miss*, and a *finding* says why. Similar findings are grouped into *reasons*.

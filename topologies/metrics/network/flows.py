@@ -1,4 +1,4 @@
-"""Goodput, loss and delay of each `[[traffic]]` flow (docs/traffic.md)."""
+"""Goodput, loss and delay of each `[[traffic]]` flow (docs/compare/traffic.md)."""
 
 from __future__ import annotations
 

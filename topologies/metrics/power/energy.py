@@ -1,4 +1,4 @@
-"""Energy and data volume by device, and the projected battery life (docs/energy.md).
+"""Energy and data volume by device, and the projected battery life (docs/compare/energy.md).
 
 Joules cover the measurement window. Power, battery life and monthly volume are those of a device that keeps
 running through the seasons, and come from `topologies.metrics.power.projection`.

@@ -1,4 +1,4 @@
-"""What viewers got, and what the birdhouses sent meanwhile (docs/viewers.md)."""
+"""What viewers got, and what the birdhouses sent meanwhile (docs/failures/viewers.md)."""
 
 from __future__ import annotations
 

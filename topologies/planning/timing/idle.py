@@ -1,4 +1,7 @@
-"""The time scale of a workload, from which the default idle timers follow (docs/disseminations.md)."""
+"""The time scale of a workload, from which the default idle timers follow.
+
+See docs/compare/disseminations.md.
+"""
 
 from __future__ import annotations
 

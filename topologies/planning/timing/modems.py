@@ -1,4 +1,4 @@
-"""Decides whether each sleeper switches its cellular modem off (docs/energy.md#devices-that-sleep).
+"""Decides whether each sleeper switches its cellular modem off (docs/compare/energy.md#devices-that-sleep).
 
 A modem in standby stays registered. It connects quickly, but pays for a tail after each connection and draws
 `sleep_ma` all day. One that is switched off pays neither, but must attach to the network at each wake-up,

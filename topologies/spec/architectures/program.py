@@ -15,7 +15,7 @@ ROLES = (SOURCE, SINK, RELAY)
 
 
 class ProgramOptions(Options, frozen=True):
-    """Your own programs carry the observations, on Mininet (docs/guides/own-program.md)."""
+    """Your own programs carry the observations, on Mininet (docs/failures/own-program.md)."""
 
     source: tuple[str, ...] = ()
     """The command on each device with a sensor. It reads one observation per line, as JSON."""

@@ -1,4 +1,4 @@
-"""The tables `[[client]]` and `[[change]]` (docs/clients.md)."""
+"""The tables `[[client]]` and `[[change]]` (docs/failures/clients.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The `[expect]` table: conditions on the columns of `summary.csv` (docs/results.md)."""
+"""The `[expect]` table: conditions on the columns of `summary.csv` (docs/reference/results.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The tables of a spec that describe failures (docs/failures.md)."""
+"""The tables of a spec that describe failures (docs/failures/failures.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The tables `power` and `radio` of a `[[device]]`, which override the profiles (docs/energy.md)."""
+"""The tables `power` and `radio` of a `[[device]]`, which override the profiles (docs/compare/energy.md)."""
 
 from __future__ import annotations
 

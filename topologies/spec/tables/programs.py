@@ -1,4 +1,4 @@
-"""The keys of a `[[program]]`, and their rules (docs/guides/own-program.md)."""
+"""The keys of a `[[program]]`, and their rules (docs/failures/own-program.md)."""
 
 from __future__ import annotations
 

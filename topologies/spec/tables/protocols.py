@@ -29,7 +29,7 @@ _FILE = re.compile(r"(.*\.py)(?::(\w+))?", re.DOTALL)
 
 
 class ProtocolSettings(Table, frozen=True, kw_only=True):
-    """Your own protocol (docs/guides/own-protocol.md). It needs one of `file`, `module` and `source`."""
+    """Your own protocol (docs/compare/own-protocol.md). It needs one of `file`, `module` and `source`."""
 
     file: str | None = None
     """A Python file, relative to the spec. `mine.py:Flooding` names one of several classes."""

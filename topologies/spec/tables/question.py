@@ -1,4 +1,4 @@
-"""The keys of `[question]` (docs/course.md)."""
+"""The keys of `[question]` (docs/start/course.md)."""
 
 from __future__ import annotations
 

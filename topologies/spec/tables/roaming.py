@@ -10,7 +10,7 @@ from topologies.spec.values import Globs, Seconds, Table
 
 
 class RoamingSettings(Table, frozen=True, kw_only=True):
-    """Devices that use one access point at a time and keep their address (docs/motion.md)."""
+    """Devices that use one access point at a time and keep their address (docs/compare/motion.md)."""
 
     devices: Globs
     """The roaming devices. They may use only channels with `signal`."""

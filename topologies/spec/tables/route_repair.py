@@ -1,4 +1,7 @@
-"""How long routing protocols take to route around a failed neighbour. docs/failures.md has the sources."""
+"""How long routing protocols take to route around a failed neighbour.
+
+docs/failures/failures.md has the sources.
+"""
 
 from __future__ import annotations
 

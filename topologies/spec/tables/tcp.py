@@ -1,4 +1,4 @@
-"""The table `[tcp]` (docs/traffic.md)."""
+"""The table `[tcp]` (docs/compare/traffic.md)."""
 
 from __future__ import annotations
 

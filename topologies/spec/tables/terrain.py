@@ -18,7 +18,7 @@ Altitude = Annotated[float, Meta(ge=ALTITUDE_MIN_M, le=ALTITUDE_MAX_M)]
 
 
 class TerrainSettings(Table, frozen=True, kw_only=True):
-    """The ground between the devices, for channels with a `signal` (docs/motion.md#terrain)."""
+    """The ground between the devices, for channels with a `signal` (docs/compare/motion.md#terrain)."""
 
     file: str | tuple[str, ...] = ()
     """An elevation file (GeoTIFF or SRTM `.hgt`), or a list of tiles, relative to the spec.

@@ -1,4 +1,4 @@
-"""The table `[[traffic]]` (docs/traffic.md)."""
+"""The table `[[traffic]]` (docs/compare/traffic.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The table `[[viewer]]` (docs/viewers.md)."""
+"""The table `[[viewer]]` (docs/failures/viewers.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The rules for the spec of a plain network: its host names, and the keys that apply (docs/testing.md)."""
+"""The rules for the spec of a plain network: its host names, and the keys that apply.
+
+See docs/failures/testing.md.
+"""
 
 from __future__ import annotations
 

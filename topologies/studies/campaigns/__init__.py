@@ -1,4 +1,4 @@
-"""Campaigns: many runs of one spec, of which only the outcomes are kept (docs/campaigns.md).
+"""Campaigns: many runs of one spec, of which only the outcomes are kept (docs/failures/campaigns.md).
 
 Start at `execution`, which drives the rest. `design` numbers the runs, `trial` makes one, and `journal`
 stores its outcome. `extension` adds seeds to a campaign. `shrinking` proposes smaller fault schedules for a

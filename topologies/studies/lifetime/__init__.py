@@ -1,4 +1,4 @@
-"""Estimates years of a colony, on two levels (docs/campaigns.md#years-after-deployment).
+"""Estimates years of a colony, on two levels (docs/failures/campaigns.md#years-after-deployment).
 
 Simulating years packet by packet would take far too long, and nearly all of that time nothing changes. So
 the study separates two questions. A *state* is the set of devices that are down. A *history* is one possible

@@ -1,6 +1,7 @@
-"""Lists the defaults that a spec relies on, with other plausible values. docs/comparisons.md has the sources.
+"""Lists the defaults that a spec relies on, with other plausible values.
 
-A default is listed only if it has an effect in this spec, and the user did not set its key.
+docs/compare/comparisons.md has the sources. A default is listed only if it has an effect in this spec, and
+the user did not set its key.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ _HIGH_LOSS_MIN = 0.01
 """The lowest loss for the case "more frame loss". Three times a loss of 0.01 % would test nothing."""
 _ATTEMPT_KEY = "attempt_loss_ratio"
 _PATH_LOSS_DB = 10
-"""How far measured signals scatter around a model (docs/validation.md)."""
+"""How far measured signals scatter around a model (docs/design/validation.md)."""
 _UNICAST_ONLY = ("star", "caching", "unconfirmed")
 _REPAIR_KEY = "route_convergence_s"
 _STACK_KEYS = ("deaf_backoff", "sends_all_fragments")

@@ -2,7 +2,8 @@
 
 Most of TCP's timers follow the measured round trip, and so slow down by themselves. The others are constants
 in real time. Without these settings, a factor of 10 would shorten the least retransmission timeout to 20 ms
-of the experiment, and losses would cost far too little. docs/emulation.md lists the timers that remain.
+of the experiment, and losses would cost far too little. docs/failures/emulation.md lists the timers that
+remain.
 
 A *dilated* run takes `dilation.factor()` real seconds for each second of the experiment.
 """

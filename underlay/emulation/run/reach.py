@@ -274,4 +274,4 @@ REACH: dict[str, Reach] = {
     "reorder-frames": _PACKETS,
     "corrupt-frames": _PACKETS,
 }
-"""A test compares this with the kinds, and with the table in docs/guides/own-program.md."""
+"""A test compares this with the kinds, and with the table in docs/failures/own-program.md."""

@@ -35,7 +35,7 @@ from tests.waiting import until
 from underlay.kernel.namespace import processes_in
 from underlay.security.tls import ADMIN, Identity
 
-GUIDE = blocks("docs/cluster.md")
+GUIDE = blocks("docs/data/cluster.md")
 FAULT_COUNT = int(os.environ.get("BIRDHOUSE_FAULTS", "3"))
 CLOCKS = {"barn": (300, 1.005), "house": (-300, 0.995), "shed": (0, 1)}
 FIRST_NODE_PORT = 7100

@@ -157,7 +157,7 @@ class Model:
         newest = [row for row in past if newest_s - row.t_event <= 0.001]
         return newest + [row for row in future if self.expected[row.item].in_doubt]
 
-    # -- retention, as docs/retention.md defines it
+    # -- retention, as docs/data/retention.md defines it
 
     def _allow_deletions(self) -> None:
         for item, expected in self.expected.items():

@@ -1,4 +1,4 @@
-"""The rules of `docs/retention.md`, applied to a dictionary."""
+"""The rules of `docs/data/retention.md`, applied to a dictionary."""
 
 from math import inf
 

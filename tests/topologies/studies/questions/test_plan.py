@@ -109,7 +109,7 @@ def test_every_question_can_be_asked_of_the_starter_spec(name, tmp_path):
 
 
 def test_every_change_that_the_course_suggests_is_valid():
-    commands = [shlex.split(span) for span in code_spans("docs/course.md") if " --set " in span]
+    commands = [shlex.split(span) for span in code_spans("docs/start/course.md") if " --set " in span]
     for _, _, name, *arguments in commands:
         plan_question(
             questions.file_of(name), overrides=[*single_settings(arguments[1::2]).items()], seeds=1, cases=[]

@@ -52,7 +52,7 @@ def test_lorawan_sends_least_but_does_not_win_without_photographs(answer):
 
 
 def test_the_guide_has_the_rows_and_columns_of_the_answer(answer):
-    guide = (DOCS / "guides" / "plan-a-deployment.md").read_text(encoding="utf-8")
+    guide = (DOCS / "compare/plan-a-deployment.md").read_text(encoding="utf-8")
     (_, *choices), *rows = answer.short_table
     assert f"| | {' | '.join(map(str.strip, choices))} |" in guide
     assert all(f"| {row[0].capitalize()} |" in guide for row in rows)

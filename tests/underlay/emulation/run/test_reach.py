@@ -44,7 +44,7 @@ def test_every_kind_has_a_row_or_ends_one_that_has():
 
 
 def test_the_manual_has_the_same_table():
-    lines = (Path(__file__).parents[4] / "docs/guides/own-program.md").read_text().splitlines()
+    lines = (Path(__file__).parents[4] / "docs/failures/own-program.md").read_text().splitlines()
     for kind, row in reach.REACH.items():
         assert any(f"`{kind}`" in line and f"| {row.programs} | {row.commands} |" in line for line in lines)
 

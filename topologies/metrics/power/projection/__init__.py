@@ -1,4 +1,4 @@
-"""Extrapolates one run to years of operation, for summaries and lifetime studies (docs/energy.md).
+"""Extrapolates one run to years of operation, for summaries and lifetime studies (docs/compare/energy.md).
 
 `one_offs` and `steady_state` select the parts of the run that show normal operation. `usage` turns these
 parts into rates by day and by night. If a device's work varies, `attribution` divides the measured usage
