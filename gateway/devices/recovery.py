@@ -264,7 +264,7 @@ class Recovery:
                 # A slot that moves before its visit looks empty, so its new group must count as a change.
                 version = count, deletion, group
                 yield from self._visit_if_changed(group, slot, version, entries.pop(slot, []))
-            return served_slots
+            return int(served_slots)
         for first in range(0, SLOTS, WINDOW_SLOTS):
             command = b"BH.SLOTS", b"%d" % first, b"%d" % (first + WINDOW_SLOTS - 1)
             _, range_ends, slots, counts = yield command, group

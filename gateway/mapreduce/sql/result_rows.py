@@ -132,7 +132,7 @@ def _type_in_file(type_id: str) -> str:
     return _RESULT_TYPES.get(type_id, "VARCHAR")
 
 
-def _result_types(rows: duckdb.DuckDBPyRelation, type_ids: list[str]) -> list[str]:
+def _result_types(rows: duckdb.DuckDBPyRelation, type_ids: Sequence[str]) -> list[str]:
     types = [_RESULT_TYPES.get(type_id, "VARCHAR") for type_id in type_ids]
     wide = [at for at, type_id in enumerate(type_ids) if type_id in _WIDE_INTEGERS]
     if wide:
