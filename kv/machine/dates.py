@@ -7,6 +7,8 @@ pause gets a later deadline, and one that was set aside returns unless it has be
 
 A slot that moves meanwhile takes along what is set aside, and its `Doubt`. Its keys keep their revisions,
 which say nothing about the receiver's own pause. So the receiver notes for the slot which of them have aged.
+Once the source has frozen the slot, only the receiver refunds. If its date is earlier than the slot's when a
+key arrives, that key gets the difference at once. So the two groups may be corrected at any time.
 
 Ticks do this work in batches. Nothing here happens before the first `@LEAD`, so older logs replay unchanged.
 """
@@ -23,7 +25,19 @@ from msgspec.structs import replace
 
 from kv.log_clock import DOUBT_S, GAP_S_MAX
 from kv.machine.indexes import References
-from kv.machine.records import AGED, ASIDE, DATES, DEADLINE, Reference, Value, Version, decode_version, encode
+from kv.machine.records import (
+    AGED,
+    ASIDE,
+    DATES,
+    DEADLINE,
+    INCOMING,
+    LEAVING,
+    Reference,
+    Value,
+    Version,
+    decode_version,
+    encode,
+)
 from kv.state.records import Record, Records
 from underlay.store import prefix_end
 
@@ -74,6 +88,7 @@ class Doubt(msgspec.Struct, frozen=True, array_like=True):
     revision: int
     refundable_ms: int
     remaining_ms: int
+    lead_ms: int
 
 
 class Keyspace(Protocol):
@@ -84,7 +99,7 @@ class Keyspace(Protocol):
     revision: int
     records: Records
     references: References
-    serves: Callable[[int], bool]
+    drops: Callable[[int], bool]
 
     def present(self, slot: int, key: bytes) -> Version | None:
         """A key's newest version, if the key exists."""
@@ -168,27 +183,54 @@ def returnable(space: Keyspace) -> Iterator[tuple[int, bytes, Version]]:
             yield slot, key, decode_version(data)
 
 
+def on_release(space: Keyspace, slot: int) -> None:
+    """Freeze a leaving slot's doubt with its keys."""
+    _put_doubt(space, LEAVING, slot, doubt_of(space, slot))
+
+
+def on_drop(space: Keyspace, slot: int) -> None:
+    for prefix in (INCOMING, LEAVING):
+        _put_doubt(space, prefix, slot, None)
+
+
 def doubt_of(space: Keyspace, slot: int) -> Doubt | None:
+    if frozen := _get_doubt(space, LEAVING, slot):
+        return frozen
     dates = space.dates
     if dates is None or not _is_in_doubt(space, dates):
         return None
     remaining_ms = dates.doubt_until_ms - _running_ms(space, dates)
-    return Doubt(_aged_revision(space, slot, dates.revision), dates.refundable_ms, remaining_ms)
+    return Doubt(
+        _aged_revision(space, slot, dates.revision), dates.refundable_ms, remaining_ms, dates.lead_ms
+    )
 
 
 def on_arrival(space: Keyspace, slot: int, doubt: Doubt | None) -> None:
     """Note which keys of an arriving slot have aged by a pause. Without a doubt, none has."""
     dates = space.dates or Dates()
+    if doubt and doubt.lead_ms - dates.lead_ms >= _REFUND_MS_MIN:
+        doubt = None  # The source has had its correction, and this group's must not count again.
+    _put_doubt(space, INCOMING, slot, doubt)
     if not _is_in_doubt(space, dates):
         if doubt is None:
             return
         dates = replace(dates, refundable_ms=0, revision=0, generation=dates.generation + 1)
     if doubt:
         until_ms = max(dates.doubt_until_ms, _running_ms(space, dates) + doubt.remaining_ms)
-        refundable_ms = max(dates.refundable_ms, doubt.refundable_ms)
+        refundable_ms = max(dates.refundable_ms, doubt.refundable_ms - _owed_ms(dates, doubt))
         _save(space, replace(dates, doubt_until_ms=until_ms, refundable_ms=refundable_ms))
     aged = (dates.generation, doubt.revision if doubt else 0)
     space.records.put(AGED + slot.to_bytes(2), msgspec.msgpack.encode(aged))
+
+
+def with_refund(space: Keyspace, slot: int, version: Version) -> Version:
+    """An arriving version, with the time by which this group's date is earlier than the slot's."""
+    if space.dates is None or not version.expires_ms:
+        return version
+    doubt = _get_doubt(space, INCOMING, slot)
+    if doubt is None or version.revision > doubt.revision:
+        return version
+    return replace(version, expires_ms=version.expires_ms + _owed_ms(space.dates, doubt))
 
 
 def next_tick_s(space: Keyspace) -> float | None:
@@ -223,10 +265,9 @@ def discard_all(space: Keyspace) -> None:
 
 
 def _continue_refund(space: Keyspace, dates: Dates, refund: Refund) -> None:
-    # The remains of dropped slots may differ between replicas, so they must not count towards the batch.
     records = space.records.scan(refund.next_record, prefix_end(refund.next_record[:1]))
-    served = ((record, data) for record, data in records if space.serves(int.from_bytes(record[_SLOT])))
-    batch = list(islice(served, BATCH_MAX))
+    own = ((record, data) for record, data in records if _is_own(space, int.from_bytes(record[_SLOT])))
+    batch = list(islice(own, BATCH_MAX))
     for record, data in batch:
         _refund_key(space, refund, record, data)
     if batch:
@@ -263,6 +304,28 @@ def _discard(space: Keyspace, record: bytes, data: bytes) -> None:
     value = decode_version(data).value
     if type(value) is Reference:
         space.references.count(value, -1)
+
+
+def _is_own(space: Keyspace, slot: int) -> bool:
+    # The remains of dropped slots may differ between replicas, so they must not count towards a batch.
+    return not space.drops(slot) and _get_doubt(space, LEAVING, slot) is None
+
+
+def _owed_ms(dates: Dates, doubt: Doubt) -> int:
+    owed_ms = min(dates.lead_ms - doubt.lead_ms, doubt.refundable_ms)
+    return owed_ms if owed_ms >= _REFUND_MS_MIN else 0
+
+
+def _get_doubt(space: Keyspace, prefix: bytes, slot: int) -> Doubt | None:
+    data = space.records.get(prefix + slot.to_bytes(2)) if space.dates else None
+    return None if data is None else msgspec.msgpack.decode(data, type=Doubt)
+
+
+def _put_doubt(space: Keyspace, prefix: bytes, slot: int, doubt: Doubt | None) -> None:
+    if doubt:
+        space.records.put(prefix + slot.to_bytes(2), msgspec.msgpack.encode(doubt))
+    elif _get_doubt(space, prefix, slot):
+        space.records.delete(prefix + slot.to_bytes(2))
 
 
 def _aged_revision(space: Keyspace, slot: int, of_group: int) -> int:

@@ -262,6 +262,11 @@ class KeyValueMachine(StepwiseMachine):
         self._space.drops = drops
         self._space.served_ranges = served_ranges
 
+    def release(self, slot: int) -> None:
+        """Note that a leaving slot is no longer served."""
+        if self._space.used.values[slot]:
+            dates.on_release(self._space, slot)
+
     def slot_records(self, slot: int, after: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
         """A slot's records above `after`. The iterator is valid only until the next operation."""
         return moving.slot_records(self._space, slot, after)

@@ -116,7 +116,8 @@ def shifted(records: Iterable[Record], shift_ms: int) -> Iterator[Record]:
     """A moving slot's records, for a group whose log time is `shift_ms` ahead of the source's."""
     for key, data in records:
         if key[_KIND] == _DOUBT:
-            yield key, data
+            doubt = msgspec.msgpack.decode(data, type=dates.Doubt)
+            yield key, msgspec.msgpack.encode(replace(doubt, lead_ms=doubt.lead_ms + shift_ms))
         elif key[_KIND] == _SESSION:
             yield key, _shifted_session(data, shift_ms)
         else:
@@ -133,6 +134,8 @@ def install(space: Keyspace, records: Iterable[Record], revision: int, oldest: i
     space.arrived = max(space.arrived, revision)
     space.flushed = max(space.flushed, oldest)
     for key, value in records:
+        if space.dates and key[_KIND] in (_NEWEST, _ASIDE):
+            value = encode(dates.with_refund(space, int.from_bytes(key[_SLOT]), decode_version(value)))
         if key[_KIND] == _NEWEST:
             space.records.put(key, value)
         _adopt(space, key, value)
@@ -172,6 +175,7 @@ def drop(space: Keyspace, number: int, records_max: int) -> int:
             space.references.count(version.value, -1)
     if count < records_max:
         space.used.set(number, 0)
+        dates.on_drop(space, number)
         space.dropped_through = (number, b"")
     else:
         last_key, _ = records[-1]
@@ -210,7 +214,11 @@ def _adopt(space: Keyspace, key: bytes, value: bytes) -> None:
     version = decode_version(value)
     if kind == _ASIDE:
         dates.on_deletion(space, name)  # The key may have expired in both groups while its slot was moving.
-        dates.after_expiry(space, name, version)
+        if not version.is_live(space.now_ms):
+            dates.after_expiry(space, name, version)
+        elif space.present(number, key[_SUFFIX]) is None:
+            space.put(number, key[_SUFFIX], version.value, version.expires_ms)
+            space.end()
         return
     if kind == _NEWEST:
         space.index(number, key[_SUFFIX], None, version)

@@ -4,6 +4,7 @@
 |---|---|---|
 | last revision that a pause aged, in a slot that has arrived | `A` slot | `kv.machine.dates` |
 | dates, once the lead was set | `D` | `kv.machine.dates` |
+| doubt that a slot came with, and leaves with | `I` slot, `L` slot | `kv.machine.dates` |
 | an interrupted operation | `P`, `P` page | `kv.machine.progress` |
 | references of sessions | `R` digest | count |
 | session | `S` slot session | `Session` |
@@ -41,6 +42,8 @@ from kv.operations import Outcome
 # The prefixes of the table above, in the same order.
 AGED = b"A"
 DATES = b"D"
+INCOMING = b"I"
+LEAVING = b"L"
 PROGRESS = b"P"
 SESSION_REFERENCES = b"R"
 SESSION = b"S"

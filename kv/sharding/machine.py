@@ -295,6 +295,7 @@ class ShardMachine(StepwiseMachine):
     def _release(self, number: bytes, ranges: bytes) -> Outcome:
         for slot in self._listed_slots_in(number, ranges, SlotState.LEAVING):
             self._states[slot] = SlotState.FROZEN
+            self.inner.release(slot)
         self._slots_changed()
         return OK
 

@@ -1,5 +1,6 @@
 """A service's keys keep their time to live under wrong clocks."""
 
+from itertools import permutations
 from random import Random
 
 import pytest
@@ -11,6 +12,8 @@ from kv.machine.dates import BATCH_MAX
 from kv.messages import Submit
 from kv.operations import Operation
 from kv.server import Server
+from kv.sharding.machine import SlotState
+from kv.sharding.moves import Timings
 from kv.slots import SLOTS, slot_of
 from kv.tiers import tier
 from tests.kv.sharding.service import Service, keys_in
@@ -20,6 +23,8 @@ from underlay.faults import Crash, Restart, SkewClock
 YEAR_S = 365 * 86_400
 START_S = 10 * YEAR_S
 LIFE_S = 100_000
+JOIN = (b"BH.JOIN", b"g2", b"s3/g2", b"s4/g2")
+GROUPS = {"g1": ["s1", "s2"], "g2": ["s3", "s4"]}
 SHAPES = [("paxos", 1), ("paxos", 3), ("primary-backup", 3)]
 
 
@@ -296,39 +301,71 @@ def test_a_correction_reaches_the_keys_of_a_slot_that_has_moved(moves):
     assert {key: machine.query((b"TTL", key)).value + 10 for key in lives_s} == lives_s
 
 
-@pytest.mark.parametrize("steps", [("join", "correct"), ("correct", "join")], ids="-".join)
-def test_a_join_and_a_correction_may_follow_each_other_at_once(steps):
-    groups = {"g1": ["s1", "s2"], "g2": ["s3", "s4"]}
-    service = Service(groups=groups, joined=["g1"], controllers=["c1", "c2"])
-    hosts = [*groups["g1"], *groups["g2"]]
-    deadlines_s = {}
+class AheadService(Service):
+    """Two groups that have started a year ahead. g1 has keys from before and after that, and g2 may join."""
 
-    def set_clocks(error_s, restarted=()):
-        for host in hosts:
-            service.world.apply(SkewClock(host, offset_s=START_S + error_s))
-        for host in restarted:
-            service.world.apply(Crash(host))
-            service.world.apply(Restart(host))
+    def __init__(self, keys_per_slot=1, **options):
+        super().__init__(groups=GROUPS, joined=["g1"], controllers=["c1", "c2"], **options)
+        self._deadlines_s = {}
+        (tag,) = keys_in(SLOTS // 2, SLOTS // 2 + 99, 1)
+        self.moving_slot = slot_of(tag)
+        self._prefixes = [b"{%b}%d:" % (tag, number) for number in range(keys_per_slot)]
+        for group in GROUPS:
+            self.set_clocks(group, 0)
+        self.settle(1)
+        self._write(LIFE_S)
+        self._write(2 * YEAR_S)
+        for group in GROUPS:
+            self.set_clocks(group, YEAR_S, restart=True)
+        self.run(5)
+        self._write(3600)
 
-    def write(life_s):
-        for tag in (*keys_in(0, 99, 1), *keys_in(SLOTS - 100, SLOTS - 1, 1)):
-            key = b"{%b}%d" % (tag, life_s)
-            service.do((b"SET", key, b"1", b"EX", b"%d" % life_s))
-            deadlines_s[key] = service.world.now + life_s
+    def set_clocks(self, group, error_s, restart=False):
+        for host in GROUPS[group]:
+            self.world.apply(SkewClock(host, offset_s=START_S + error_s))
+            if restart:
+                self.world.apply(Crash(host))
+                self.world.apply(Restart(host))
 
-    set_clocks(0)
-    service.settle(1)
-    write(LIFE_S)
-    write(2 * YEAR_S)
-    set_clocks(YEAR_S, restarted=hosts)
-    write(3600)
+    def _write(self, life_s):
+        for key in (prefix + b"%d" % life_s for prefix in self._prefixes):
+            self.do((b"SET", key, bytes(100), b"EX", b"%d" % life_s))
+            self._deadlines_s[key] = self.world.now + life_s
+
+    def assert_deadlines_hold(self):
+        self.run(POLL_S + 5)
+        assert self.leader("g2").shards.state(self.moving_slot) is SlotState.OWNED
+        for key, deadline_s in self._deadlines_s.items():
+            (left_s,) = self.do((b"TTL", key))
+            assert round((self.world.now + left_s - deadline_s) / 60) == 0, key
+
+
+@pytest.mark.parametrize("steps", list(permutations(["join", *GROUPS])), ids="-".join)
+def test_a_join_and_the_corrections_may_come_in_any_order(steps):
+    service = AheadService()
     for step in steps:
-        if step == "correct":
-            set_clocks(0, restarted=groups["g2"])
-        else:
-            service.do((b"BH.JOIN", b"g2", b"s3/g2", b"s4/g2"))
+        if step == "join":
+            service.do(JOIN)
             service.settle(2)
-    service.run(POLL_S + 5)
-    for key, deadline_s in deadlines_s.items():
-        (left_s,) = service.do((b"TTL", key))
-        assert round((service.world.now + left_s - deadline_s) / 60) == 0, key
+        else:
+            service.set_clocks(step, 0, restart=step == "g2")
+    service.assert_deadlines_hold()
+
+
+@pytest.mark.sweep(6)
+def test_each_group_may_be_corrected_at_any_point_of_a_move(seed):
+    rng = Random(seed)
+    service = AheadService(keys_per_slot=6, timings=Timings(chunk_bytes=400, chunks_max=1))
+    service.order(JOIN)
+    arrivals = service.leader("g2").shards
+    due = {group: rng.randint(0, 14) for group in GROUPS}
+    cursors = set()
+    while due:
+        cursors.add(arrivals.cursor(service.moving_slot))
+        has_arrived = arrivals.state(service.moving_slot) is SlotState.OWNED
+        for group in [group for group in due if has_arrived or len(cursors) > due[group]]:
+            del due[group]
+            service.set_clocks(group, 0)
+        service.run(0.002)
+    service.settle(2)
+    service.assert_deadlines_hold()
