@@ -112,11 +112,11 @@ def _is_usual(word: str) -> bool:
 
 
 def _valid_names(entry: str, known: Collection[str]) -> list[str]:
-    """The known names in an entry of the table, such as `network.shape` or `for_s or to_s`."""
+    """The known name for an entry of the table, such as `network.shape`, if there is one."""
     last_part = entry.rpartition(".")[2]
     if last_part in known:
         return [last_part]
-    return [name for name in entry.split(" or ") if name in known]
+    return [entry] if entry in known else []
 
 
 def _entries_with(form: str) -> list[str]:

@@ -126,7 +126,9 @@ def _subcommands(group: Any) -> dict[str, Any]:
 
 
 def _usage(ctx: Any) -> str:
-    arguments = [piece.strip("{}") for piece in ctx.command.collect_usage_pieces(ctx) if piece != "[OPTIONS]"]
+    arguments = [
+        re.sub("[{}]", "", piece) for piece in ctx.command.collect_usage_pieces(ctx) if piece != "[OPTIONS]"
+    ]
     return " ".join([ctx.command_path, *arguments])
 
 

@@ -27,7 +27,8 @@ _LEADER_TRIGGER = 'give a spec\'s fault `when = { leader = "*" }` and no device'
 _TASK_HINTS = {
     "leader": f'to hit the leader of storage.kind = "paxos" or "sharded", {_LEADER_TRIGGER}',
     "primary": f'to hit the primary of storage.kind = "primary-backup", {_LEADER_TRIGGER}',
-    "worker": "a job's workers run on store1, store2, ..., or on the sink if there is no [storage] tier",
+    "worker": "a job's workers run on store1, store2, ..., or on the sink if there is no [storage] tier; "
+    '`when = { event = "attempt-began" }` without a device hits one during a job',
 }
 
 

@@ -144,7 +144,7 @@ class Stalls:
         trace, manifest = self._trace, self._trace.manifest
         # A group that joins or leaves may hold no data.
         changing = {change.subject for change in trace.schedule.changes if change.kind in ("join", "leave")}
-        for group in trace.groups.keys() - changing:
+        for group in sorted(trace.groups.keys() - changing):
             for start_s, end_s in union(self._without_leader(group, outage_index)):
                 if within([(start_s, end_s)], manifest.warmup_s, manifest.stop_s):
                     yield start_s, end_s

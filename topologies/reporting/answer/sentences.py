@@ -136,7 +136,7 @@ def _news(headline: Headline, rows: Sequence[RunRow]) -> list[str]:
 def _victims(headline: Headline) -> str:
     """The names of the victims if all runs have the same, and otherwise their number."""
     sets = {tuple(sorted(run.killed or ())) for run in runs_of(headline.field)}
-    return listed(sets.pop()) if len(sets) == 1 else counted(headline.victim_count, "machine")
+    return listed(min(sets)) if len(sets) == 1 else counted(headline.victim_count, "machine")
 
 
 def _nothing_measured(headline: Headline, victims: int) -> str:

@@ -53,7 +53,7 @@ def _cured_harm(before: Sequence[RunRow], after: Sequence[RunRow]) -> Criterion 
     cured = decide(before).harmed.keys() - decide(after).harmed.keys()
     if not cured:
         return None
-    (harm,) = cured  # a contender is listed only under its worst harm
+    (harm,) = cured  # set order: a contender is listed only under its worst harm
     figure: Criterion = harm.value
     if harm in OUTAGES:
         return figure

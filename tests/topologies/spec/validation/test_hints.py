@@ -26,7 +26,7 @@ CRASH = 'kind = "crash"\ndevice = "hub"\nat_s = 9\n'
         ('storage = "paxos"', "use a [storage] table"),
         ("[links]\nbandwidth = 1", "did you mean 'links.radio.rate_kbps'?"),
         (f"[[fault]]\n{CRASH}mtbf_s = 9", "'random_fault[0].mtbf_s' is outside this table; here, valid keys"),
-        (f"[[fault]]\n{CRASH}until_s = 20", "did you mean 'for_s' or 'to_s'?"),
+        (f"[[fault]]\n{CRASH}until_s = 20", "did you mean 'for_s'?"),
         ('storage.replication = "primary/backup"', "did you mean 'kind'?"),
         ("storage.replication = 3", "did you mean 'replicas'?"),
         ('[[fault]]\nto = "b"', "did you mean 'between'?"),
