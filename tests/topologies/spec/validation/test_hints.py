@@ -76,7 +76,7 @@ def test_other_errors_get_no_such_hint(text):
         ('link.between = ["cam1", "hub"]', "link"),
         ('architecture = ["mine.py"]', "architecture"),
         pytest.param("sed = 1\nseed = -1", "sed seed", id="a written key is not overwritten"),
-        pytest.param(f"[[fault]]\n{CRASH}until = -1", "fault[0].until", id="two candidates are not followed"),
+        pytest.param("caching.pend = -1", "caching.pend", id="two candidates are not followed"),
     ],
 )
 def test_checking_goes_on_as_if_a_hint_had_been_followed(text, keys):
