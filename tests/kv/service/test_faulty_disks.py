@@ -43,6 +43,8 @@ def test_a_rotten_block_that_no_client_reads_is_found_and_healed(tmp_path, monke
     service.restore(write_backup(tmp_path / "file", items), folder)
     with running(folder):
         until(folder, lambda now: all_vote(now) and now.slots)
+        # A comparison reads every block, and must not leave it in a cache that the scrubber would use.
+        until(folder, lambda now: all(replica.compared_unix_s for replica in now.replicas))
         for table in (folder / "store1").rglob("*.sst"):
             with table.open("r+b") as file:
                 if (at := file.read().find(items[300][1][100:200])) >= 0:

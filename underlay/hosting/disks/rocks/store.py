@@ -76,7 +76,8 @@ class RocksStore:
             self.tables.prefetcher.start(map(self._prefix.__add__, keys))
 
     def snapshot(self) -> Readable:
-        return self._view(end=None, lookups=True)
+        # Comparisons and backups read everything, and a cached block would hide its damage from `scan_disk`.
+        return self._view(end=None, lookups=True, fill_cache=False)
 
     def scan_disk(self, start: bytes) -> Iterator[tuple[bytes, bytes]]:
         """Scan without filling the cache, so that the next such scan verifies the blocks again."""
