@@ -41,8 +41,8 @@ JSON_COMMANDS = (
     "check garden.toml",
     "check garden.toml --set links.radio.rate_kbps=0.5",  # fills the list of warnings
     *(f"list {topic}" for topic in ("architectures", "profiles", "shapes", "devices", "faults", "examples")),
-    "run garden.toml -a star --fabric simulation --out run",
     # Some recorded keys are data, such as the name of a link that lost a frame. They need the same run.
+    "run garden.toml -a star --fabric simulation --out run --set defaults=0.5",
     "compare garden.toml --fabric simulation --out comparison --set defaults=0.4",
     "diff run comparison/gossip",
     "routes explain garden.toml @observation.json",

@@ -33,7 +33,7 @@ def test_everything_that_a_usual_word_points_to_exists():
         existing.update(jobs.parameters_of(job))
     for choices in re.findall(r'"enum": \[(.*?)\]', SCHEMA.read_text(encoding="utf-8"), re.DOTALL):
         existing.update(re.findall(r'"(.*?)"', choices))
-    targets = {name for entry in USUAL_WORDS for name in entry.split(" or ")}
+    targets = set(USUAL_WORDS)
     assert targets - existing == set()
 
 
