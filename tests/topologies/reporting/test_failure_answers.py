@@ -83,7 +83,7 @@ def hit_store(*, network_was_hit=False, **changes):
 @pytest.mark.parametrize(
     ("figures", "words"),
     [
-        ({}, "lost no acknowledged writes, was linearizable, and had no measurable downtime."),
+        ({}, "lost no acknowledged writes, was linearizable, and had no downtime in the measurement window."),
         ({"tier_unavailable_s": 2}, "was unavailable for 2 s."),
         ({"tier_lost": 2, "client_calls": 9, "client_writes_lost": 3}, "lost 5 acknowledged writes"),
         ({"tier_lost": None}, "could not be checked for lost writes"),

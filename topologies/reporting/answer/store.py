@@ -56,7 +56,7 @@ def _consistency(runs: Sequence[RunRow]) -> str:
 def _downtime(runs: Sequence[RunRow]) -> str:
     times_s = [max(run.row.get("tier_unavailable_s") or 0.0, run.facts.clients_stalled_s) for run in runs]
     if not any(times_s):
-        return "had no measurable downtime"
+        return "had no downtime in the measurement window"
     text = f"was unavailable for {span(times_s, by.STORAGE_DOWN)}"
     if only_clients(runs) and not any(run.facts.clients_stalled_s for run in runs):
         text += ", which stalled no client"  # so the clients' availability is 100 %
