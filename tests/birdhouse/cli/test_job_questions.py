@@ -115,6 +115,16 @@ def test_dates_that_do_not_fit_the_first_month_get_a_warning(tmp_path):
     assert "dates start again" in result.stderr
 
 
+def test_a_saved_schema_does_not_make_an_assumed_leap_year_a_stated_one(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "log.csv").write_text("Month,Date,Time,temperature\nFeb,29,10:00,5\n")
+    look = CliRunner().invoke(app, ["data", "look", "log.csv", "--save-schema", "log.toml"])
+    assert "read as in 1904" in look.stderr
+    result = run(["job", "run", "hourly", "--input", "log.csv", "--schema", "log.toml"])
+    assert "1904-02-29T10:00" in result.stdout
+    assert "--time-format '%d %b %H:%M from YYYY-MM'" in result.stderr
+
+
 def test_a_job_by_hour_of_the_day_needs_no_year(tmp_path):
     job = tmp_path / "hours.py"
     job.write_text(

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.parsing import undated, yearless
+from underlay.data.tables.parsing import patterns, undated
 
 NEW_YEAR = datetime(2024, 1, 1, tzinfo=UTC)
 SYSLOG = "%b %d %H:%M:%S"
@@ -45,6 +45,6 @@ def test_a_jump_is_over_300_days_within_one_series(tmp_path, last_row, expected)
 
 
 def test_the_check_parses_one_time_for_each_hour(tmp_path, monkeypatch):
-    monkeypatch.setattr(yearless, "datetime", Mock(wraps=datetime))
+    monkeypatch.setattr(patterns, "datetime", Mock(wraps=datetime))
     assert not warnings_of(tmp_path, f"{SYSLOG} from 2024-01", around_new_year(SYSLOG)[120:])
-    assert yearless.datetime.strptime.call_count == 2
+    assert patterns.datetime.strptime.call_count == 2

@@ -26,7 +26,8 @@ from underlay.data.tables.detecting.sniffing import blaming
 from underlay.data.tables.detecting.untimed import untimed_layout
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import MissedKeys, TableOptions
-from underlay.data.tables.parsing.undated import checked_clock, checked_year
+from underlay.data.tables.parsing.undated import checked_clock, checked_year, needs_leap_year
+from underlay.data.tables.parsing.yearless import in_leap_year
 from underlay.data.tables.series import in_one_unit, meanings_of
 
 _EVERYTHING = Wanted()
@@ -43,11 +44,14 @@ def layouts_for(
     layouts = []
     meanings = _meanings(paths, options, needs_time=wanted.time)
     meanings = compatibility.as_selected(paths, meanings, options, missed, wanted)
+    is_leap = not options.time_format and any(map(needs_leap_year, paths, meanings))
     for path, meaning in zip(paths, meanings, strict=True):
         if wanted.time and not meaning.time:
             raise NoTimeColumn("the schema has no column with the role t_event", file=path)
         layout = compatibility.with_released_kinds(path, meaning, options, kind, wanted)
         layout = compatibility.with_released_devices(path, layout, missed, wanted)
+        if is_leap:
+            layout = replace(layout, time_format=in_leap_year(layout.time_format))
         if wanted.time:
             layout = checked_clock(path, layout, needs_order=wanted.gaps)
             layout = checked_year(path, layout)

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 
 from underlay.data.meaning import is_one_of
 from underlay.data.tables.columns.headings import by_spelling, heading_key, listed
+from underlay.data.tables.columns.time_parts import joined_columns, mostly_fit, named_parts, pattern_of_parts
 from underlay.data.tables.parsing.times import PER_SECOND, format_of, is_date
 from underlay.errors import InputError, nearest
 
@@ -23,16 +24,6 @@ _OF_HANDLING = re.compile(
 _UNIX_TIME = re.compile(r"time|epoch|unix|^ts?_", re.IGNORECASE)
 _SMALL_NUMBER = re.compile(r"\d{1,7}([.,]\d*)?")
 """Too short for a Unix time or a date such as 20240501."""
-_TIME_PARTS = (
-    "year yr yy yyyy",
-    "month mon mo mm",
-    "day dy dd",
-    "hour hr hh",
-    "minute min mn mm",
-    "second sec ss",
-)
-_DATE_PARTS = 3
-"""Year, month and day."""
 _EXAMINED_CELLS = 9
 
 Columns = Sequence[Sequence[str]]
@@ -70,11 +61,13 @@ def time_columns(
         if not candidates:
             return _required_time_parts(names, free)
         best = candidates[0]
-    # Only a time of day was found. The date may be in columns of year, month and day.
-    if best in clocks:
-        parts = _time_parts(names, free)
-        if parts:
-            return (*parts[:_DATE_PARTS], best)
+    # The best column may be only one part of the time: the time of day, or a `Date` such as 14.
+    parts = named_parts(names, [best, *free])
+    if parts and (best in clocks or best == parts["day"]):
+        joined = joined_columns(parts, clocks)
+        is_complete = best in clocks and "year" in parts
+        if is_complete or _are_times(with_half_day(joined, sample, free), names, sample, time_format):
+            return joined
     if not _lacks_time_of_day(cells[best]):
         return (best,)
     return _complete_date(best, names, cells, dates, clocks)
@@ -132,12 +125,20 @@ def _complete_date(
 
 
 def _required_time_parts(names: Sequence[str], free: Sequence[int]) -> tuple[int, ...]:
-    parts = _time_parts(names, free)
-    if not parts:
+    parts = named_parts(names, free)
+    if "year" not in parts:
         close = nearest("t_event", names) or nearest("time", names) or "NAME"
         hint = f"use --columns t_event={close}"
         raise NoTimeColumn(f"found no column of times among {listed(names)}", hint=hint)
-    return parts
+    return joined_columns(parts, clocks=())
+
+
+def _are_times(joined: Sequence[int], names: Sequence[str], sample: Columns, time_format: str) -> bool:
+    """Whether the columns together give times, in the stated format if there is one."""
+    rows = zip(*(sample[at] for at in joined), strict=True)
+    cells = [" ".join(map(str.strip, row)) for row in rows]
+    headings = [names[at] for at in joined]
+    return mostly_fit(cells, time_format or pattern_of_parts(headings, cells) or "iso")
 
 
 def _has_times_of_day(cells: Sequence[str]) -> bool:
@@ -169,25 +170,6 @@ def _has_compact_dates(cells: Sequence[str]) -> bool:
 def _has_unix_times(cells: Sequence[str]) -> bool:
     """Whether the cells count seconds, or a finer unit, from 1970 and not from a logger's start."""
     return bool(cells) and all(re.fullmatch(r"[1-3]\d{9}(\d{3}){0,3}([.,]\d*)?", cell) for cell in cells)
-
-
-def _time_parts(names: Sequence[str], free: Sequence[int]) -> tuple[int, ...]:
-    """The columns of year, month, day and any finer parts. Of two called `mm`, the first is the month."""
-    keys = {at: heading_key(names[at]) for at in free}
-    # Next to a column `max`, `min` is a minimum and not the minute.
-    if "max" in keys.values():
-        keys = {at: key for at, key in keys.items() if key != "min"}
-    parts: list[int] = []
-    for words in _TIME_PARTS:
-        named = [at for at in keys if at not in parts and is_one_of(keys[at], words)]
-        if not named:
-            break
-        # Unless they directly follow the hour's column, `min` means a minimum and `mm` means rainfall.
-        has_hour = len(parts) > _DATE_PARTS
-        if has_hour and named[0] != parts[-1] + 1:
-            break
-        parts.append(named[0])
-    return tuple(parts) if len(parts) >= _DATE_PARTS else ()
 
 
 def _refines(stamps: Sequence[str], dates: Sequence[str]) -> bool:

@@ -17,6 +17,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from underlay.data import rules
+from underlay.data.tables.columns.time_parts import pattern_of_parts
 from underlay.data.tables.detecting.headers import SAMPLE_ROWS
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import blocks
@@ -63,7 +64,8 @@ def evidence_in(path: Path, layout: Layout, rows: list[list[str]], options: Tabl
     form = format_for_file(options.time_format, path.name, time_columns=len(layout.time))
     if rows and not form:
         sample = [time_cell(row, layout) for row in rows]
-        form = times.format_of(sample, unix=time_heading(layout) == "t_event")
+        pattern = pattern_of_parts([layout.names[at] for at in layout.time], sample)
+        form = pattern or times.format_of(sample, unix=time_heading(layout) == "t_event")
     date = ""
     dates: tuple[str, ...] = ()
     if not form:

@@ -1,6 +1,6 @@
 """Turns delimited text into readings. Start with `rows`.
 
-- How are numbers and times written? `cells` and `times` recognise and parse the notations.
+- How are numbers and times written? `cells`, `times` and `patterns` recognise and parse the notations.
 - Which times need more? `short_years`, `named_zones`, `repeated_hours`, `recording_times`, `yearless` and
   `undated`.
 """

@@ -14,6 +14,7 @@ from statistics import median_low
 from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing.cells import number_of
+from underlay.data.tables.parsing.patterns import parse_pattern
 from underlay.data.tables.parsing.recording_times import (
     FROM_NAME,
     is_offset,
@@ -66,7 +67,7 @@ _FILLER = re.compile(
 NUMERIC_DATE = re.compile(r"(?<![\d:./-])(\d\d?)([./-]) ?(\d\d?)\2 ?\d\d(?:\d\d)?(?!\d)")
 _COMPACT = re.compile(r"((?:19|20)\d\d[01]\d[0-3]\d)(\d\d|\d{4}|\d{6})?")
 _DATE_AND_HOUR = re.compile(
-    r"(\d{8}|\d+[-./]\d+[-./]\d+|\d{4} \d\d? \d\d?) (\d\d?)(?: (\d\d?))?(?: ([0-5]?\d))?"
+    r"(\d{8}|\d+[-./]\d+[-./]\d+|\d{4} (?:\d\d?|[A-Za-z]+) \d\d?) (\d\d?)(?: (\d\d?))?(?: ([0-5]?\d))?"
 )
 ZONE_COLUMN = re.compile(r"tz(_cd)?|time[ _]?zone|utc[ _]?offset", re.IGNORECASE)
 OFFSETS_H = {"Z": 0, "UTC": 0, "GMT": 0, "CET": 1, "CEST": 2, "EET": 2, "EEST": 3, "JST": 9}
@@ -145,8 +146,10 @@ def moment_of(cell: str, form: str) -> datetime:
         if lacks_year(form):
             return yearless_moment(text, form)
         pattern, day = pattern_and_day(form)
-        moment = datetime.strptime(text, pattern)  # noqa: DTZ007
-        return datetime.combine(day, moment.timetz()) if day else moment
+        moment, carry = parse_pattern(text, pattern)
+        if day:
+            moment = datetime.combine(day, moment.timetz())
+        return moment + carry
     if text.isdecimal():
         compact = _COMPACT.fullmatch(text)
         if not compact:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterator
+from datetime import date
 from operator import itemgetter
 from pathlib import Path
 
@@ -12,7 +13,14 @@ from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import blocks
 from underlay.data.tables.parsing.recording_times import lacks_date, pattern_and_day
 from underlay.data.tables.parsing.rows import Reading, aligned_cells, fitted, readings, time_cell
-from underlay.data.tables.parsing.yearless import day_parser, lacks_month, lacks_year, pattern_and_start
+from underlay.data.tables.parsing.yearless import (
+    assumed_year,
+    day_parser,
+    in_leap_year,
+    lacks_month,
+    lacks_year,
+    pattern_and_start,
+)
 from underlay.errors import InputError
 
 _HALF_DAY_S = 12 * 3600
@@ -40,6 +48,15 @@ def checked_clock(path: Path, layout: Layout, *, needs_order: bool) -> Layout:
     return layout.noting(rules.TIME_FORMAT_GUESSED(problem, "Name the file like oak_2025-05-01.csv."))
 
 
+def needs_leap_year(path: Path, layout: Layout) -> bool:
+    """Whether the table has 29 February, and no year."""
+    leap_format = in_leap_year(layout.time_format)
+    if leap_format == layout.time_format or "%j" in leap_format:  # every year has a day 60
+        return False
+    leap_day = date(assumed_year(leap_format), 2, 29).toordinal()
+    return any(day == leap_day for day, _ in _days(path, layout, leap_format))
+
+
 def checked_year(path: Path, layout: Layout) -> Layout:
     """Add a warning if the year is only assumed, or if the dates do not fit the stated first month."""
     pattern, start = pattern_and_start(layout.time_format)
@@ -55,7 +72,8 @@ def with_year_note(layout: Layout) -> Layout:
     if start or not lacks_year(pattern):
         return layout
     hint = f"State the first month with --time-format '{pattern} from YYYY-MM'."
-    return layout.noting(rules.YEAR_GUESSED("the times have no year and are read as in 1900", hint))
+    problem = f"the times have no year and are read as in {assumed_year(layout.time_format)}"
+    return layout.noting(rules.YEAR_GUESSED(problem, hint))
 
 
 def _wraps(path: Path, layout: Layout) -> bool:
@@ -73,25 +91,30 @@ def _wraps(path: Path, layout: Layout) -> bool:
 
 
 def _date_steps(path: Path, layout: Layout) -> Iterator[int]:
-    """Yield the size in days of each change of a series' date. This is much faster than parsing the rows."""
-    day_of = day_parser(layout.time_format)
+    """Yield the size in days of each change of a series' date."""
     places = [at for at in (layout.device, layout.kind, *layout.tags) if at >= 0]
     series_of = itemgetter(*places) if places else lambda _: ()
-    width = len(layout.names)
     latest_days: dict[object, int] = {}
+    for day, cells in _days(path, layout, layout.time_format):
+        series = series_of(cells)
+        previous_day = latest_days.setdefault(series, day)
+        if day != previous_day:
+            latest_days[series] = day
+            yield abs(day - previous_day)
+
+
+def _days(path: Path, layout: Layout, time_format: str) -> Iterator[tuple[int, list[str]]]:
+    """Yield the ordinal of each row's date, and its cells. This is much faster than parsing the rows."""
+    day_of = day_parser(time_format)
+    width = len(layout.names)
     for block in blocks(path, layout):
         for _, cells in aligned_cells(block, layout):
             try:
                 if len(cells) != width:
                     cells = fitted(cells, layout)
-                day = day_of(time_cell(cells, layout))
+                yield day_of(time_cell(cells, layout)), cells
             except ValueError:
                 continue
-            series = series_of(cells)
-            previous_day = latest_days.setdefault(series, day)
-            if day != previous_day:
-                latest_days[series] = day
-                yield abs(day - previous_day)
 
 
 def _restart_line(path: Path, layout: Layout) -> int:

@@ -1,0 +1,110 @@
+"""A time that is spread over several columns gives the same readings as one in a single column."""
+
+from datetime import UTC, datetime
+
+import pytest
+
+from underlay.data.tables.columns.views import Wanted
+from underlay.data.tables.opening.blocks import blocks
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.parsing.rows import Reading, readings
+from underlay.data.tables.parsing.times import moment_of
+from underlay.data.tables.selection import layouts_for
+
+# The first rows show neither the order of day and month, nor whether the months' names are short.
+MOMENTS = [datetime(2005, 5, day, day + 7, tzinfo=UTC) for day in range(1, 13)]
+MOMENTS.append(datetime(2005, 6, 24, 15, tzinfo=UTC))
+
+
+def read(tmp_path, lines, *, needs_time=True, **options):
+    """The times of the readings, and the codes of the diagnostics."""
+    path = tmp_path / "log.csv"
+    path.write_text(f"{lines[0]},temperature\n" + "".join(f"{line},3.5\n" for line in lines[1:]))
+    (layout,) = layouts_for([path], TableOptions(**options), wanted=Wanted(time=needs_time))
+    rows = readings(layout, blocks(path, layout), Reading, lambda *why: pytest.fail(str(why)))
+    moments = [datetime.fromtimestamp(row.t_event, UTC) for row in rows if row.kind == "temperature"]
+    return moments, [diagnostic.code for diagnostic in layout.diagnostics]
+
+
+def table(headings, pattern):
+    return [headings, *(f"{moment:{pattern}}" for moment in MOMENTS)]
+
+
+@pytest.mark.parametrize("year", ["%Y", "%y", ""])
+@pytest.mark.parametrize("month", ["%-m", "%b", "%B"])
+@pytest.mark.parametrize(
+    ("headings", "pattern"),
+    [
+        ("Date,Time", "%-d,%H:%M:%S"),
+        ("Day,Time", "%d,%H:%M"),
+        ("Time,Date", "%I:%M %p,%-d"),
+        ("Date,Time,Half", "%-d,%I:%M,%p"),
+        ("Day,Date,Time", "%a,%-d,%H:%M:%S.000"),
+        ("Date,Hour", "%-d,%-H"),
+        ("Date,Hour,Minute", "%-d,%-H,%-M"),
+    ],
+)
+def test_parts_are_joined(tmp_path, year, month, headings, pattern):
+    if year:
+        headings, pattern = f"{headings},Year", f"{pattern},{year}"
+    moments, codes = read(tmp_path, table(f"Month,{headings}", f"{month},{pattern}"))
+    assert moments == [moment.replace(year=2005 if year else 1900) for moment in MOMENTS]
+    assert ("year-guessed" in codes) == (not year)
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        {"time_format": "%d %b %H:%M from 2005-05"},
+        {"time_format": "%b %d %H:%M from 2005-05", "columns": "t_event=Month+Date+Time"},
+    ],
+)
+def test_the_year_can_be_stated(tmp_path, options):
+    moments, codes = read(tmp_path, table("Month,Date,Time", "%b,%d,%H:%M"), **options)
+    assert moments == MOMENTS
+    assert "year-guessed" not in codes
+
+
+@pytest.mark.parametrize("date", ["%F", "%Y%m%d", "%d.%m.%Y"])
+def test_a_whole_date_is_not_joined_to_its_month(tmp_path, date):
+    assert read(tmp_path, table("Year,Month,Date,Time", f"%Y,%m,{date},%H:%M"))[0] == MOMENTS
+
+
+def test_a_stated_format_of_one_column_holds(tmp_path):
+    moments, _ = read(tmp_path, ["Month,Date", "Jun,14"], time_format="%d from 2005-06")
+    assert moments == [datetime(2005, 6, 14, tzinfo=UTC)]
+
+
+@pytest.mark.parametrize("needs_time", [True, False])
+@pytest.mark.parametrize(("row", "day"), [("Feb,29,10:00", "1904-02-29"), ("Feb,28,24:00", "1900-03-01")])
+def test_a_leap_day_gets_a_leap_year(tmp_path, needs_time, row, day):
+    moments, codes = read(tmp_path, ["Month,Date,Time", row, "Mar,2,10:00"], needs_time=needs_time)
+    assert [f"{moment:%F}" for moment in moments] == [day, f"{day[:4]}-03-02"]
+    assert ("year-guessed" in codes) == needs_time
+
+
+def test_all_files_get_the_same_year(tmp_path):
+    for month in ("Jan", "Feb"):
+        (tmp_path / f"{month}.csv").write_text(f"Month,Date,temperature\n{month},29,3.5\n")
+    layouts = layouts_for(sorted(tmp_path.iterdir()), TableOptions())
+    assert [moment_of("29 Jan", layout.time_format).year for layout in layouts] == [1904, 1904]
+
+
+@pytest.mark.parametrize(
+    ("cell", "pattern"),
+    [
+        ("12/31  24:00:00", "%m/%d %H:%M:%S from 2024-01"),
+        ("31 24:00", "%d %H:%M from 2024-12"),
+        ("24 12 31 24", "%y %m %d %H"),
+        ("2024 366 2400", "%Y %j %H%M"),
+        ("24:00", "%H:%M on 2024-12-31"),
+    ],
+)
+def test_hour_24_ends_the_day(cell, pattern):
+    assert moment_of(cell, pattern).isoformat() == "2025-01-01T00:00:00"
+
+
+@pytest.mark.parametrize("cell", ["24:00:01", "24:30:00", "25:00:00"])
+def test_no_time_follows_the_end_of_the_day(cell):
+    with pytest.raises(ValueError, match=cell):
+        moment_of(cell, "%H:%M:%S")

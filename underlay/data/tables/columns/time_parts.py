@@ -1,0 +1,89 @@
+"""Recognises a time that is spread over columns such as `year,month,day,hour`, by their headings."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from itertools import product
+
+from underlay.data.meaning import is_one_of
+from underlay.data.tables.columns.headings import heading_key
+from underlay.data.tables.parsing.times import moment_of
+from underlay.data.tables.parsing.yearless import in_leap_year
+
+_HEADINGS = {
+    "year": "year yr yy yyyy",
+    "month": "month mon mo mm",
+    "day": "day dy dd date",
+    "hour": "hour hr hh",
+    "minute": "minute min mn mm",
+    "second": "second sec ss",
+}
+_PATTERNS = {
+    "year": ("%y",),  # a date with a full year needs no pattern
+    "month": ("%m", "%b"),
+    "day": ("%d",),
+}
+_TIMES_OF_DAY = ("%H:%M", "%H:%M:%S", "%H:%M:%S.%f", "%I:%M %p", "%I:%M:%S %p")
+_HOURS = ("%H", "%H %M", "%H %M %S")
+_EXAMINED_CELLS = 9
+
+
+def named_parts(names: Sequence[str], free: Sequence[int]) -> dict[str, int]:
+    """The `free` column of each part, from the year down. Empty unless there are a month and a day.
+
+    Of two columns called `mm`, the first is the month.
+    """
+    keys = {at: heading_key(names[at]) for at in free}
+    # Next to a column `max`, `min` is a minimum and not the minute.
+    if "max" in keys.values():
+        keys = {at: key for at, key in keys.items() if key != "min"}
+    parts: dict[str, int] = {}
+    previous = -1
+    for part, headings in _HEADINGS.items():
+        named = [at for at in keys if at not in parts.values() and is_one_of(keys[at], headings)]
+        if not named and part == "year":
+            continue
+        # Unless they directly follow the hour's column, `min` means a minimum and `mm` means rainfall.
+        if not named or ("hour" in parts and named[0] != previous + 1):
+            break
+        parts[part] = previous = named[0]
+    return parts if "day" in parts else {}
+
+
+def joined_columns(parts: dict[str, int], clocks: Sequence[int]) -> tuple[int, ...]:
+    """The date's columns, then the first column of times of day in `clocks`, or else the finer parts.
+
+    A row has a time if the first of these columns has digits, so that column is never the month.
+    """
+    date = ("year", "month", "day") if "year" in parts else ("day", "month")
+    finer = [at for part, at in parts.items() if part not in date]
+    return (*(parts[part] for part in date), *(clocks[:1] or finer))
+
+
+def pattern_of_parts(headings: Sequence[str], sample: Sequence[str]) -> str:
+    """The pattern of joined cells whose year is short or missing. Empty for any other times.
+
+    >>> pattern_of_parts(["Date", "Month", "Time"], ["14 Jun 15:16:01"])
+    '%d %b %H:%M:%S'
+    """
+    parts = named_parts(headings, range(len(headings)))
+    if not parts:
+        return ""
+    date = sorted((part for part in parts if part in _PATTERNS), key=parts.__getitem__)
+    times_of_day = ("", *_TIMES_OF_DAY, *(_HOURS if "hour" in parts else ()))
+    for pieces in product(*(_PATTERNS[part] for part in date), times_of_day):
+        pattern = " ".join(pieces).strip()
+        if mostly_fit(sample, pattern):
+            return pattern
+    return ""
+
+
+def mostly_fit(sample: Sequence[str], time_format: str) -> bool:
+    """Whether most of the first cells with digits are times in that format."""
+    cells = [cell for cell in sample if any(map(str.isdigit, cell))][:_EXAMINED_CELLS]
+    moments = []
+    for cell in cells:
+        with suppress(ValueError, OverflowError):
+            moments.append(moment_of(cell, in_leap_year(time_format)))
+    return len(moments) > len(cells) / 2
