@@ -18,6 +18,8 @@ from typing import Any, ClassVar, Generic, TypeVar
 import msgspec
 from msgspec.msgpack import Decoder
 
+from gateway.mapreduce.aggregates.compass import compass_degrees
+
 Number = int | float
 State = TypeVar("State")
 Value = TypeVar("Value")
@@ -92,7 +94,10 @@ def number(value: Any) -> int | float:
         return number(int(value))
     if isinstance(value, float):
         return number(float(value))
-    raise Unsuitable(f"{value!r} is not a number")
+    hint = ""
+    if compass_degrees(value) is not None:
+        hint = " (for compass points, use the job resample with --set how=mean_direction)"
+    raise Unsuitable(f"{value!r} is not a number{hint}")
 
 
 def add_counts(counts: dict[Value, int], more: dict[Value, int]) -> dict[Value, int]:

@@ -6,6 +6,7 @@ from math import atan2, cos, degrees, hypot, radians, sin
 from typing import Any, NamedTuple
 
 from gateway.mapreduce.aggregates.aggregate import Aggregate, Number, decode, encode, number
+from gateway.mapreduce.aggregates.compass import compass_degrees
 from gateway.mapreduce.aggregates.moments import Mean, Moments
 
 _DIGITS = 9
@@ -13,13 +14,6 @@ _DIGITS = 9
 _MEAN = Mean()
 _Components = tuple[Moments, Moments, Moments]
 """East, north, and the values of `MeanOfRadians`."""
-_POINTS = ("N", "NNE", "NE", "ENE", "E", "ESE", "SE", "SSE", "S", "SSW", "SW", "WSW", "W", "WNW", "NW", "NNW")
-_DEGREES = {point: 22.5 * index for index, point in enumerate(_POINTS)}
-
-
-def compass_degrees(value: object) -> float | None:
-    """The direction of an English compass point such as `SSE`, or None for any other value."""
-    return _DEGREES.get(value.strip().upper()) if isinstance(value, str) else None
 
 
 class MeanDirection(Aggregate[_Components, Number | str, "float | None"]):

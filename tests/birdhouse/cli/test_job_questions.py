@@ -154,3 +154,13 @@ def test_a_missing_year_gets_one_warning(tmp_path, monkeypatch, command, expecte
     result = run([*shlex.split(command), "log.csv", "--time-format", "%b %d %H:%M"])
     assert result.stdout.endswith(f"{expected}\n"), result.output
     assert result.stderr.count("--time-format '%b %d %H:%M from YYYY-MM'") == 1
+
+
+def test_the_hint_for_compass_points_gives_their_mean(tmp_path):
+    path = tmp_path / "log.csv"
+    path.write_text("time,DD,T\n2024-01-01 10:00,N,3\n2024-01-01 10:10,E,4\n")
+    table = ["--input", str(path), "--set", "value=DD"]
+    hint = re.search(
+        r"use the job (\w+) with (--set) (\w+=\w+)", run(["job", "run", "hourly", *table]).stderr
+    )
+    assert run(["job", "run", *hint.groups(), *table]).stdout.endswith(",2,45.0\n")
