@@ -407,6 +407,15 @@ def test_a_full_route_is_not_blamed_on_a_replica_that_was_not_needed(runs):
     assert {evidence.blame for evidence in lost.evidence} == {()}
 
 
+@pytest.mark.parametrize("ratio", [0.2, 0.4])
+def test_only_corrupted_frames_are_blamed_on_corruption(ratio, runs):
+    fault = {"kind": "corrupt-frames", "devices": "cam*", "ratio": ratio, "at_s": 0}
+    run = runs.of(spec_with("unconfirmed spokes wifi", fault=[fault], links=radio(loss_ratio=0.3)))
+    drops = TraceData.of(run.folder).copies.drops
+    blamed = {(drops[miss.id][-1].reason, miss.finding.cause) for miss in run.misses}
+    assert blamed == {("loss", "air"), ("corrupted", "fault")}
+
+
 def test_a_wrong_cause_breaks_the_law(runs):
     spec = PLANTED["the next listen window of relay1"]
     wrong = harms(runs.of(spec))["missed deadlines"]._replace(findings=[Finding("processor", "relay1")])

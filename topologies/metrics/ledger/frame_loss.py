@@ -137,16 +137,23 @@ class FrameLoss:
                 return Finding("channel", channel.name, faults, keys, devices=channel.devices)
         return None
 
-    def lost_on(self, hop: Pair, start_s: float, end_s: float) -> Finding:
-        """The cause of a lost frame: a fault that at least doubled the hop's loss, or else the hop."""
+    def lost_on(self, hop: Pair, start_s: float, end_s: float, reason: str = "") -> Finding:
+        """The cause of a lost frame: a fault that at least doubled the hop's loss, or else the hop.
+
+        If the trace has the frame's `reason`, that decides between corruption and loss.
+        """
         sender, receiver = hop
         medium = self._routes.reachability.media[hop]
         outage_index = self._routes.outage_index
         for outage in outage_index.at(hop).during(start_s, end_s):
-            match outage_index.verb(outage):
-                case CorruptFrames(ratio=ratio) if ratio >= mean_loss_ratio(medium):
+            match outage_index.verb(outage), reason:
+                case CorruptFrames(), "corrupted":
                     return by_fault(outage)
-                case Degrade(changes={"loss_ratio": ratio}) if ratio > 2 * mean_loss_ratio(medium):
+                case CorruptFrames(ratio=ratio), "" if ratio >= mean_loss_ratio(medium):
+                    return by_fault(outage)
+                case Degrade(changes={"loss_ratio": ratio}), "" | "loss" if ratio > 2 * mean_loss_ratio(
+                    medium
+                ):
                     return by_fault(outage)
         table = self._routes.resources.table_of(medium)
         keys = signal_keys(self._routes, medium)

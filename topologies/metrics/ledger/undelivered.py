@@ -144,7 +144,7 @@ class Undelivered:
             return None
         match drop.reason:
             case "loss" | "corrupted":
-                return self._obstacles.frame_loss.lost_on(hop, drop.t_s, drop.t_s)
+                return self._obstacles.frame_loss.lost_on(hop, drop.t_s, drop.t_s, drop.reason)
             case "collision":
                 return self._obstacles.frame_loss.collision(hop, drop.t_s, drop.t_s)
             case "duty-cycle":
