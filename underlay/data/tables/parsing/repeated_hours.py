@@ -95,6 +95,8 @@ class _RowOrder(NamedTuple):
 def _read_order(path: Path, layout: Layout, parse: Callable[[str], float]) -> _RowOrder:
     moment_of = lru_cache(maxsize=1024)(partial(_first_moment, parse))
     places = [at for at in (layout.device, layout.kind, *layout.tags) if at >= 0]
+    # These columns separate series too, although only the job decides whether they name its devices.
+    places += [at for question in layout.questions if question.is_clear for at in question.likely]
     repeated: dict[tuple[str, ...], list[tuple[int, float]]] = {}
     last_times_s: dict[tuple[str, ...], float] = {}
     first_lines: dict[tuple[str, ...], int] = {}
