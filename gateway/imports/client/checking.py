@@ -117,7 +117,9 @@ class InputFiles:
         user_options = self._memory.options
         options = earlier.options_for(user_options) if earlier else user_options
         expected = expected_input(self._source)
-        expected = replace(expected, options=options, wanted=replace(expected.wanted, time=True))
+        expected = replace(
+            expected, options=options, wanted=replace(expected.wanted, time=True, needs_dates=True)
+        )
         if earlier and expected.missed_keys == "add-or-stop":
             expected = replace(expected, missed_keys="stop")
         if expected.missed_keys == "keep":  # a job that shows its devices would get their former names

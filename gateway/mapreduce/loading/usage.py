@@ -136,6 +136,7 @@ def find_wanted(operator: Operator, selection: Selection, text: str, parameters:
         rows=usage.selects_computed_fields and not uses_readings,
         devices=tuple(device for device in devices if device != "*"),
         time=_uses_time(operator, selection, attributes | usage.strings),
+        needs_dates=_uses_dates(operator, selection),
         kinds=tuple(kind for kind in kinds if kind != "*"),
         columns=tuple(sorted(columns - {"value"})),
         numbers=_names_of_fields(column.value for column in numeric),

@@ -122,7 +122,7 @@ def test_a_saved_schema_does_not_make_an_assumed_leap_year_a_stated_one(tmp_path
     assert "read as in 1904" in look.stderr
     result = run(["job", "run", "hourly", "--input", "log.csv", "--schema", "log.toml"])
     assert "1904-02-29T10:00" in result.stdout
-    assert "--time-format '%d %b %H:%M from YYYY-MM'" in result.stderr
+    assert "--time-format '%b %d %H:%M from YYYY-MM'" in result.stderr
 
 
 def test_a_job_by_hour_of_the_day_needs_no_year(tmp_path):

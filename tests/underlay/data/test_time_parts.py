@@ -55,7 +55,7 @@ def test_parts_are_joined(tmp_path, year, month, headings, pattern):
 @pytest.mark.parametrize(
     "options",
     [
-        {"time_format": "%d %b %H:%M from 2005-05"},
+        {"time_format": "%b %d %H:%M from 2005-05"},
         {"time_format": "%b %d %H:%M from 2005-05", "columns": "t_event=Month+Date+Time"},
     ],
 )
@@ -87,7 +87,7 @@ def test_all_files_get_the_same_year(tmp_path):
     for month in ("Jan", "Feb"):
         (tmp_path / f"{month}.csv").write_text(f"Month,Date,temperature\n{month},29,3.5\n")
     layouts = layouts_for(sorted(tmp_path.iterdir()), TableOptions())
-    assert [moment_of("29 Jan", layout.time_format).year for layout in layouts] == [1904, 1904]
+    assert [moment_of("Jan 29", layout.time_format).year for layout in layouts] == [1904, 1904]
 
 
 @pytest.mark.parametrize(

@@ -40,7 +40,7 @@ class Choice(msgspec.Struct, frozen=True):
 class Question(msgspec.Struct, frozen=True):
     """An ambiguity in a table. Only a job that depends on the answer raises `Ambiguous`."""
 
-    about: Literal["device", "time", "value"]
+    about: Literal["date", "device", "time", "value"]
     problem: str
     choices: tuple[Choice, ...]
     likely: tuple[int, ...] = ()

@@ -95,6 +95,8 @@ def _check_questions(
 
 
 def _affects(question: Question, missed: MissedKeys, wanted: Wanted) -> bool:
+    if question.about == "date":
+        return wanted.needs_dates
     if question.about == "time":
         return wanted.time
     if question.about == "value":

@@ -25,6 +25,7 @@ from underlay.data.tables.checking.file_rules import apart
 from underlay.data.tables.checking.series_rules import Rows, check_series
 from underlay.data.tables.checking.units import Usage, units_in, with_one_unit
 from underlay.data.tables.columns.column_types import ambiguous_list
+from underlay.data.tables.columns.time_parts import column_with_digits
 from underlay.data.tables.columns.views import Wanted
 from underlay.data.tables.detecting.detection import decided, renamed, stored_as
 from underlay.data.tables.detecting.headers import (
@@ -320,7 +321,7 @@ def sample_rows(path: Path, layout: Layout) -> tuple[Rows, bool]:
     rows = (cells for block in sampled for _, cells in aligned_cells(block, layout))
     if not layout.time:
         return list(rows), whole
-    at = layout.time[0]
+    at = column_with_digits(layout.names, layout.time)
     heading = layout.names[at]
     timed_rows = []
     for row in rows:

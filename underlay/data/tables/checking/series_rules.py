@@ -31,6 +31,7 @@ from underlay.data.tables.checking.profile import Coded, Hashes, hashed, shared_
 from underlay.data.tables.columns.devices import may_be_a_code, may_name_devices, with_device_columns
 from underlay.data.tables.columns.headings import ROW_COUNTER, heading_of, listed, platform_of
 from underlay.data.tables.columns.roles import is_standard
+from underlay.data.tables.columns.time_parts import column_with_digits
 from underlay.data.tables.detecting.distinct import distinct_rows
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
@@ -265,7 +266,8 @@ def _with_rare_identifiers(sample: _Sample, files: Sequence[tuple[Path, Layout]]
         return sample
     identifiers = [at for at in candidates if at in constant_columns or sample.is_label(at)]
     for path, layout in files:
-        distinct = distinct_rows(path, layout, sample.known + identifiers, layout.time[0], _COMBINATIONS_MAX)
+        time = column_with_digits(layout.names, layout.time)
+        distinct = distinct_rows(path, layout, sample.known + identifiers, time, _COMBINATIONS_MAX)
         distinct = [row for row in distinct if len(row) == len(layout.names)]
         if any(map(_Sample(layout, distinct).varies, constant_columns)):
             sample = _Sample(sample.layout, [*sample.rows, *distinct])

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.checking.series_rules import as_device
+from underlay.data.tables.columns.time_parts import column_with_digits
 from underlay.data.tables.detecting.distinct import distinct_rows
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.parsing.cells import name_of
@@ -45,7 +46,7 @@ def tags_in(path: Path, layout: Layout) -> Iterator[Tag]:
         kinds = [field.name for field in layout.fields]
     else:
         kinds = [layout.kind_name]
-    for row in distinct_rows(path, layout, series + unused, layout.time[0]):
+    for row in distinct_rows(path, layout, series + unused, column_with_digits(layout.names, layout.time)):
         if is_filler(row, layout):
             continue
         if layout.kind >= 0:

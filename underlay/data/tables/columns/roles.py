@@ -46,6 +46,7 @@ from underlay.data.tables.columns.headings import (
 from underlay.data.tables.columns.kinds_and_units import KindsAndUnits, are_units
 from underlay.data.tables.columns.stated_columns import check_kinds, find_column, pop_joined
 from underlay.data.tables.columns.time_columns import Columns, has_dates, time_columns, with_half_day
+from underlay.data.tables.columns.time_parts import column_with_digits
 from underlay.data.tables.columns.value_column import with_guessed_value, with_value_at
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.options import TableOptions
@@ -225,7 +226,8 @@ class _Table:
         self._row_has_time: list[bool] = []
         """Whether each row of the sample has a time."""
         if timed:
-            self._row_has_time = [bool(re.search(r"\d", cell)) for cell in sample[self.time[0]]]
+            time_cells = sample[column_with_digits(names, self.time)]
+            self._row_has_time = [bool(re.search(r"\d", cell)) for cell in time_cells]
         self._kinds_and_units = KindsAndUnits(names, known, options.kind, self._unit_line())
         self._types = self._column_types(later, timed=timed)
         self._numeric = [column_type.numeric for column_type in self._types]
@@ -275,7 +277,7 @@ class _Table:
         later_values = {}
         if timed:
             empty = [at for at, name in enumerate(self._names) if name and not values[at]]
-            later_values = later(self.time[0], empty)
+            later_values = later(column_with_digits(self._names, self.time), empty)
         types = [type_of(name, later_values.get(at, values[at])) for at, name in enumerate(self._names)]
         for at, column in self._known.items():
             if at not in self._stated or column.role in ("value", "reading"):

@@ -52,13 +52,17 @@ def named_parts(names: Sequence[str], free: Sequence[int]) -> dict[str, int]:
 
 
 def joined_columns(parts: dict[str, int], clocks: Sequence[int]) -> tuple[int, ...]:
-    """The date's columns, then the first column of times of day in `clocks`, or else the finer parts.
+    """The date's columns, then the first column of times of day in `clocks`, or else the finer parts."""
+    date = [at for part, at in parts.items() if part in _PATTERNS]
+    finer = [at for at in parts.values() if at not in date]
+    if "year" not in parts:
+        date.sort()  # the user will state a pattern, in the table's order
+    return (*date, *(clocks[:1] or finer))
 
-    A row has a time if the first of these columns has digits, so that column is never the month.
-    """
-    date = ("year", "month", "day") if "year" in parts else ("day", "month")
-    finer = [at for part, at in parts.items() if part not in date]
-    return (*(parts[part] for part in date), *(clocks[:1] or finer))
+
+def column_with_digits(names: Sequence[str], time: Sequence[int]) -> int:
+    """The column of `time` whose digits show that a row has a time. A month may be a word."""
+    return next((at for at in time if not is_one_of(heading_key(names[at]), _HEADINGS["month"])), time[0])
 
 
 def pattern_of_parts(headings: Sequence[str], sample: Sequence[str]) -> str:

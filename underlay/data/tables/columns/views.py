@@ -74,6 +74,8 @@ class Wanted(msgspec.Struct, frozen=True):
     """Whether it needs each value in the unit in which the table has it."""
     holds_until_next: bool = False
     """Whether it assumes that each value lasts from its time to the next reading."""
+    needs_dates: bool = False
+    """Whether it certainly depends on the dates, as windows and imports do."""
 
 
 def with_spellings(layout: Layout, wanted: Wanted) -> Layout:

@@ -3,6 +3,7 @@
 - How is one file examined for thousands? `styles`.
 - What is the format? `sniffing`. Where is the header? `header_search`, `header_rows` and `headers`.
 - How are numbers and times written? `notations` combines the evidence of all files.
+- What if a date and a time look like numbers? `compact_times`.
 - Which rows are not records? `skipped_rows`. What lies beyond the sample? `distinct`.
 - What if there are no times? `untimed` and `totals`.
 - What if the user gives a schema? `schema_layouts`.

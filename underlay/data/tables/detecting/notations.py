@@ -18,6 +18,7 @@ from msgspec.structs import replace
 
 from underlay.data import rules
 from underlay.data.tables.columns.time_parts import pattern_of_parts
+from underlay.data.tables.detecting.compact_times import with_date_question
 from underlay.data.tables.detecting.headers import SAMPLE_ROWS
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import blocks
@@ -160,6 +161,8 @@ def with_notations(
         layout = layout.noting(rules.OPTION_IGNORED(problem))
     if rows and not options.time_format:
         layout = layout.noting(*_about_format(form, heading, sample))
+        if layout.time and "t_event" not in options.column_map():
+            layout = with_date_question(layout, rows)
     if not zone and has_local_times(layout, rows):
         question = zone_question(heading)
         if question:

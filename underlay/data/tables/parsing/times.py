@@ -14,6 +14,7 @@ from statistics import median_low
 from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing.cells import number_of
+from underlay.data.tables.parsing.pattern_hints import fitting_patterns
 from underlay.data.tables.parsing.patterns import parse_pattern
 from underlay.data.tables.parsing.recording_times import (
     FROM_NAME,
@@ -317,11 +318,12 @@ def _format_of_numbers(cells: list[str], numbers: Sequence[float], *, unix: bool
 def _format_of_dates(cells: list[str]) -> str:
     dates = list(filter(is_date, cells))
     if not dates:
-        raise InputError(
-            f"{cells[0]!r:.50} is not a known date and time format",
-            hint="use --time-format, such as '%d %m %Y %Hh%M', "
-            "or join two columns with --columns t_event=Date+Time",
-        )
+        hint = "use --time-format, such as '%d %m %Y %Hh%M'"
+        if patterns := fitting_patterns(cells):
+            hint = "use " + " or ".join(f"--time-format '{pattern}'" for pattern in patterns)
+        elif " " not in cells[0]:
+            hint += ", or join two columns with --columns t_event=Date+Time"
+        raise InputError(f"{cells[0]!r:.50} is not a known date and time format", hint=hint)
     numeric = list(filter(NUMERIC_DATE.search, dates))
     has_full_year_last = any(re.search(r"[./-]\d{4}\b", cell[:10]) for cell in numeric)
     if len(numeric) < len(dates) / 2 and not has_full_year_last:
