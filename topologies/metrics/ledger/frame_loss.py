@@ -145,15 +145,14 @@ class FrameLoss:
         sender, receiver = hop
         medium = self._routes.reachability.media[hop]
         outage_index = self._routes.outage_index
+        usual_ratio = mean_loss_ratio(medium)
         for outage in outage_index.at(hop).during(start_s, end_s):
             match outage_index.verb(outage), reason:
                 case CorruptFrames(), "corrupted":
                     return by_fault(outage)
-                case CorruptFrames(ratio=ratio), "" if ratio >= mean_loss_ratio(medium):
+                case CorruptFrames(ratio=ratio), "" if ratio >= usual_ratio:
                     return by_fault(outage)
-                case Degrade(changes={"loss_ratio": ratio}), "" | "loss" if ratio > 2 * mean_loss_ratio(
-                    medium
-                ):
+                case Degrade(changes={"loss_ratio": ratio}), "" | "loss" if ratio > 2 * usual_ratio:
                     return by_fault(outage)
         table = self._routes.resources.table_of(medium)
         keys = signal_keys(self._routes, medium)
