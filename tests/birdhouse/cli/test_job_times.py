@@ -76,3 +76,11 @@ def test_each_device_passes_the_repeated_hour_twice(flags, headings, date, patte
     found = windows(f"{HOURLY} --timezone America/New_York --time-format '{pattern}' {flags}")
     repeated = [window for window in found if "T01" in window]
     assert repeated == ["2013-11-03T01:00:00-04:00", "2013-11-03T01:00:00-05:00"] * 3
+
+
+def test_an_unreadable_month_stops_only_a_job_that_needs_dates():
+    Path("log.csv").write_text("Month,Date,temperature\nOktober,14,5\n")
+    result = run(HOURLY)
+    assert result.exit_code == 2
+    assert "English names of months" in result.stderr
+    assert run("job run count --input log.csv --format csv").stdout.endswith("log,1\n")

@@ -70,6 +70,10 @@ def test_a_whole_date_is_not_joined_to_its_month(tmp_path, date):
     assert read(tmp_path, table("Year,Month,Date,Time", f"%Y,%m,{date},%H:%M"))[0] == MOMENTS
 
 
+def test_parts_may_be_floats(tmp_path):
+    assert read(tmp_path, table("Year,Month,Date,Hour", "%Y.0,%-m.0,%-d.0,%-H.0"))[0] == MOMENTS
+
+
 def test_a_stated_format_of_one_column_holds(tmp_path):
     moments, _ = read(tmp_path, ["Month,Date", "Jun,14"], time_format="%d from 2005-06")
     assert moments == [datetime(2005, 6, 14, tzinfo=UTC)]

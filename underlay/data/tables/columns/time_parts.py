@@ -20,12 +20,13 @@ _HEADINGS = {
     "second": "second sec ss",
 }
 _PATTERNS = {
-    "year": ("%y",),  # a date with a full year needs no pattern
-    "month": ("%m", "%b"),
-    "day": ("%d",),
+    "year": ("%y", "%Y.0"),  # a date with a full year needs no pattern
+    "month": ("%m", "%b", "%m.0"),
+    "day": ("%d", "%d.0"),
 }
+"""A program that holds all numbers as floats writes 14 as `14.0`."""
 _TIMES_OF_DAY = ("%H:%M", "%H:%M:%S", "%H:%M:%S.%f", "%I:%M %p", "%I:%M:%S %p")
-_HOURS = ("%H", "%H %M", "%H %M %S")
+_HOURS = ("%H", "%H %M", "%H %M %S", "%H.0", "%H.0 %M.0", "%H.0 %M.0 %S.0")
 _EXAMINED_CELLS = 9
 
 
@@ -66,7 +67,7 @@ def column_with_digits(names: Sequence[str], time: Sequence[int]) -> int:
 
 
 def pattern_of_parts(headings: Sequence[str], sample: Sequence[str]) -> str:
-    """The pattern of joined cells whose year is short or missing. Empty for any other times.
+    """The pattern of joined cells that lack a plain four-digit year. Empty for any other times.
 
     >>> pattern_of_parts(["Date", "Month", "Time"], ["14 Jun 15:16:01"])
     '%d %b %H:%M:%S'

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 
 from msgspec.structs import replace
@@ -9,6 +10,7 @@ from msgspec.structs import replace
 from underlay.data import rules
 from underlay.data.tables.ambiguity import Choice, Question, column_argument
 from underlay.data.tables.columns.headings import heading_key
+from underlay.data.tables.columns.time_parts import named_parts
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions, flags_of
 from underlay.data.tables.parsing.pattern_hints import fitting_patterns
@@ -43,4 +45,18 @@ def with_date_question(layout: Layout, rows: list[list[str]]) -> Layout:
     warning = rules.AMBIGUOUS_TIME(f"{problem}, but {as_number}", f"Use {flags}.")
     choices.append(Choice(as_number, TableOptions(time_format=layout.time_format)))
     layout = replace(layout, questions=(Question("date", problem, tuple(choices)), *layout.questions))
+    return layout.noting(warning, replacing=rules.TIME_FORMAT_GUESSED)
+
+
+def with_month_question(layout: Layout, sample: list[str]) -> Layout:
+    """Add a question if days of the month are read as seconds, because the other parts are unreadable."""
+    parts = named_parts(layout.names, [*layout.time, *range(len(layout.names))])
+    are_days = layout.time == (parts.get("day"),) and re.fullmatch(r"[0-3]?\d(\.0)?", sample[-1])
+    if layout.time_format != "s" or not are_days:
+        return layout
+    day, month = (layout.names[parts[part]] for part in ("day", "month"))
+    problem = f"{month!r} and {day!r} do not give times, which need whole numbers or English names of months"
+    as_number = Choice(f"{day!r} is read as Unix seconds", TableOptions(time_format="s"))
+    layout = replace(layout, questions=(Question("date", problem, (as_number,)), *layout.questions))
+    warning = rules.AMBIGUOUS_TIME(f"{problem}, so {as_number.description}")
     return layout.noting(warning, replacing=rules.TIME_FORMAT_GUESSED)

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from underlay.data import rules
 from underlay.data.tables.columns.time_parts import pattern_of_parts
-from underlay.data.tables.detecting.compact_times import with_date_question
+from underlay.data.tables.detecting.compact_times import with_date_question, with_month_question
 from underlay.data.tables.detecting.headers import SAMPLE_ROWS
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import blocks
@@ -163,6 +163,7 @@ def with_notations(
         layout = layout.noting(*_about_format(form, heading, sample))
         if layout.time and "t_event" not in options.column_map():
             layout = with_date_question(layout, rows)
+            layout = with_month_question(layout, sample)
     if not zone and has_local_times(layout, rows):
         question = zone_question(heading)
         if question:
