@@ -162,6 +162,17 @@ def _one_command_line_parser() -> Iterator[None]:
         yield
 
 
+@pytest.fixture(autouse=True, scope="session")
+def _own_folder_for_a_second_pytest(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+    """Keep any pytest that a test starts away from the temporary files of earlier runs.
+
+    When pytest exits, it deletes those of all but the last three runs. For a full run, that takes minutes.
+    """
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PYTEST_DEBUG_TEMPROOT", str(tmp_path_factory.getbasetemp()))
+        yield
+
+
 @pytest.fixture(autouse=True)
 def _no_process_after_a_failure(request: pytest.FixtureRequest) -> Iterator[None]:
     """Fixtures of a wider scope start before this one, so their processes are not marked."""

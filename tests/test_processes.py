@@ -54,3 +54,10 @@ def test_children_get_default_signals_and_end_with_a_failed_test(tmp_path):
     assert "1 failed, 6 passed" in process.stdout, process.stdout + process.stderr
     assert "ResourceWarning" not in process.stdout + process.stderr
     assert [pid for pid in map(int, (tmp_path / "pids").read_text().split()) if is_alive(pid)] == []
+
+
+def test_a_second_pytest_keeps_its_temporary_files_inside_those_of_the_first(tmp_path, tmp_path_factory):
+    (tmp_path / "test_it.py").write_text("def test(tmp_path): print(tmp_path)")
+    command = [sys.executable, "-m", "pytest", "--quiet", "--capture=no"]
+    folder = subprocess.check_output(command, cwd=tmp_path, text=True).splitlines()[0]
+    assert Path(folder).is_relative_to(tmp_path_factory.getbasetemp())
