@@ -65,9 +65,25 @@ def test_the_year_can_be_stated(tmp_path, options):
     assert "year-guessed" not in codes
 
 
+@pytest.mark.parametrize("heading", ["Date", "Day"])
 @pytest.mark.parametrize("date", ["%F", "%Y%m%d", "%d.%m.%Y"])
-def test_a_whole_date_is_not_joined_to_its_month(tmp_path, date):
-    assert read(tmp_path, table("Year,Month,Date,Time", f"%Y,%m,{date},%H:%M"))[0] == MOMENTS
+@pytest.mark.parametrize("time", [{}, {"Hour": "%-H"}, {"Time": "%H:%M"}])
+@pytest.mark.parametrize(
+    "others", [{"Month": "%-m"}, {"Month": "%Y-%m"}, {"mm": "3"}, {"Year": "%Y", "Month": "%m"}]
+)
+def test_a_whole_date_is_not_joined_to_its_month(tmp_path, heading, date, time, others):
+    expected = MOMENTS if time else [moment.replace(hour=0) for moment in MOMENTS]
+    for columns in ({heading: date} | time | others, others | time | {heading: date}):
+        assert read(tmp_path, table(",".join(columns), ",".join(columns.values())))[0] == expected
+
+
+@pytest.mark.parametrize(
+    ("headings", "pattern"),
+    [("Date", "%-d"), ("Year,Date", "%Y,%-d"), ("Month,Date", "%-m,%-d"), ("Year,Month,Day", "%Y,%-m,%-d")],
+)
+def test_millimetres_of_rain_do_not_change_the_times(tmp_path, headings, pattern):
+    without_rain, _ = read(tmp_path, table(headings, pattern))
+    assert read(tmp_path, table(f"mm,{headings}", f"3,{pattern}"))[0] == without_rain
 
 
 def test_parts_may_be_floats(tmp_path):

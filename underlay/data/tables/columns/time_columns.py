@@ -10,7 +10,13 @@ from collections.abc import Sequence
 
 from underlay.data.meaning import is_one_of
 from underlay.data.tables.columns.headings import by_spelling, heading_key, listed
-from underlay.data.tables.columns.time_parts import joined_columns, mostly_fit, named_parts, pattern_of_parts
+from underlay.data.tables.columns.time_parts import (
+    are_day_numbers,
+    joined_columns,
+    mostly_fit,
+    named_parts,
+    pattern_of_parts,
+)
 from underlay.data.tables.parsing.times import PER_SECOND, format_of, is_date
 from underlay.errors import InputError, nearest
 
@@ -63,7 +69,8 @@ def time_columns(
         best = candidates[0]
     # The best column may be only one part of the time: the time of day, or a `Date` such as 14.
     parts = named_parts(names, [best, *free])
-    if parts and (best in clocks or best == parts["day"]):
+    is_day = best == parts.get("day") and are_day_numbers(cells[best])
+    if parts and (best in clocks or is_day):
         joined = joined_columns(parts, clocks)
         is_complete = best in clocks and "year" in parts
         if is_complete or _are_times(with_half_day(joined, sample, free), names, sample, time_format):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from contextlib import suppress
 from itertools import product
@@ -11,10 +12,11 @@ from underlay.data.tables.columns.headings import heading_key
 from underlay.data.tables.parsing.times import moment_of
 from underlay.data.tables.parsing.yearless import in_leap_year
 
+_DAY_HEADINGS = "day dy dd"
 _HEADINGS = {
     "year": "year yr yy yyyy",
-    "month": "month mon mo mm",
-    "day": "day dy dd date",
+    "month": "month mon mo",
+    "day": f"{_DAY_HEADINGS} date",
     "hour": "hour hr hh",
     "minute": "minute min mn mm",
     "second": "second sec ss",
@@ -27,18 +29,13 @@ _PATTERNS = {
 """A program that holds all numbers as floats writes 14 as `14.0`."""
 _TIMES_OF_DAY = ("%H:%M", "%H:%M:%S", "%H:%M:%S.%f", "%I:%M %p", "%I:%M:%S %p")
 _HOURS = ("%H", "%H %M", "%H %M %S", "%H.0", "%H.0 %M.0", "%H.0 %M.0 %S.0")
+_DAY_NUMBER = re.compile(r"[0-3]?\d(\.0)?")
 _EXAMINED_CELLS = 9
 
 
 def named_parts(names: Sequence[str], free: Sequence[int]) -> dict[str, int]:
-    """The `free` column of each part, from the year down. Empty unless there are a month and a day.
-
-    Of two columns called `mm`, the first is the month.
-    """
-    keys = {at: heading_key(names[at]) for at in free}
-    # Next to a column `max`, `min` is a minimum and not the minute.
-    if "max" in keys.values():
-        keys = {at: key for at, key in keys.items() if key != "min"}
+    """The `free` column of each part, from the year down. Empty unless there are a month and a day."""
+    keys = _unambiguous({at: heading_key(names[at]) for at in free})
     parts: dict[str, int] = {}
     previous = -1
     for part, headings in _HEADINGS.items():
@@ -50,6 +47,26 @@ def named_parts(names: Sequence[str], free: Sequence[int]) -> dict[str, int]:
             break
         parts[part] = previous = named[0]
     return parts if "day" in parts else {}
+
+
+def _unambiguous(keys: dict[int, str]) -> dict[int, str]:
+    """Spell out the headings whose meaning depends on the other headings."""
+
+    def has(headings: str) -> bool:
+        return any(is_one_of(key, headings) for key in keys.values())
+
+    if has("max"):
+        keys = keys | {at: "minimum" for at, key in keys.items() if key == "min"}
+    # `mm` is often rainfall. It is the month only if it completes a year and a day, as in `YY MM DD hh mm`.
+    if has("mm") and has(_HEADINGS["year"]) and has(_DAY_HEADINGS) and not has(_HEADINGS["month"]):
+        keys = keys | {min(at for at, key in keys.items() if key == "mm"): "month"}
+    return keys
+
+
+def are_day_numbers(sample: Sequence[str]) -> bool:
+    """Whether most of the first cells with digits are days of a month, as opposed to whole dates."""
+    cells = _examined(sample)
+    return sum(bool(_DAY_NUMBER.fullmatch(cell.strip())) for cell in cells) > len(cells) / 2
 
 
 def joined_columns(parts: dict[str, int], clocks: Sequence[int]) -> tuple[int, ...]:
@@ -86,9 +103,13 @@ def pattern_of_parts(headings: Sequence[str], sample: Sequence[str]) -> str:
 
 def mostly_fit(sample: Sequence[str], time_format: str) -> bool:
     """Whether most of the first cells with digits are times in that format."""
-    cells = [cell for cell in sample if any(map(str.isdigit, cell))][:_EXAMINED_CELLS]
+    cells = _examined(sample)
     moments = []
     for cell in cells:
         with suppress(ValueError, OverflowError):
             moments.append(moment_of(cell, in_leap_year(time_format)))
     return len(moments) > len(cells) / 2
+
+
+def _examined(sample: Sequence[str]) -> list[str]:
+    return [cell for cell in sample if any(map(str.isdigit, cell))][:_EXAMINED_CELLS]

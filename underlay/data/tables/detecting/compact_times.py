@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import shlex
 
 from msgspec.structs import replace
@@ -10,7 +9,7 @@ from msgspec.structs import replace
 from underlay.data import rules
 from underlay.data.tables.ambiguity import Choice, Question, column_argument
 from underlay.data.tables.columns.headings import heading_key
-from underlay.data.tables.columns.time_parts import named_parts
+from underlay.data.tables.columns.time_parts import are_day_numbers, named_parts
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions, flags_of
 from underlay.data.tables.parsing.pattern_hints import fitting_patterns
@@ -51,7 +50,7 @@ def with_date_question(layout: Layout, rows: list[list[str]]) -> Layout:
 def with_month_question(layout: Layout, sample: list[str]) -> Layout:
     """Add a question if days of the month are read as seconds, because the other parts are unreadable."""
     parts = named_parts(layout.names, [*layout.time, *range(len(layout.names))])
-    are_days = layout.time == (parts.get("day"),) and re.fullmatch(r"[0-3]?\d(\.0)?", sample[-1])
+    are_days = layout.time == (parts.get("day"),) and are_day_numbers(sample)
     if layout.time_format != "s" or not are_days:
         return layout
     day, month = (layout.names[parts[part]] for part in ("day", "month"))
