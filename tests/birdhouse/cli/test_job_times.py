@@ -34,6 +34,10 @@ def windows(command):
         ("241109,20:36:15", ["2024-11-09", "2009-11-24"]),
         ("20081109,2036", ["2008-11-09"]),
         ("2008-11-09,203615", ["2008-11-09"]),
+        ("2008/11/9,2036", ["2008-11-09"]),
+        ("11/9/2008,2036", ["2008-09-11", "2008-11-09"]),
+        ("11/19/08,2036", ["2008-11-19"]),
+        ("9.11.2008,2036", ["2008-11-09"]),
     ],
 )
 def test_windows_ask_for_the_pattern_of_a_compact_date_and_time(cells, days):
@@ -43,6 +47,21 @@ def test_windows_ask_for_the_pattern_of_a_compact_date_and_time(cells, days):
     *as_dates, as_number = re.findall(r"birdhouse (job run .*)", result.stderr)
     assert list(map(windows, as_dates)) == [[f"{day}T20:00:00Z"] for day in days]
     assert windows(as_number)[0].startswith("1970")
+
+
+@pytest.mark.parametrize("scale", [1, 100], ids=["HHMM", "HHMMSS"])
+def test_a_compact_time_may_lack_its_leading_zeros(scale):
+    times = [divmod(minutes, 60) for minutes in range(0, 24 * 60, 5)]
+    rows = [f"2024-05-13,{(hour * 100 + minute) * scale},5\n" for hour, minute in times]
+    Path("log.csv").write_text("Date,Time,temperature\n" + "".join(rows))
+    as_dates, _ = re.findall(r"birdhouse (job run .*)", run(f"{HOURLY} --set window=1min").stderr)
+    assert windows(as_dates) == [f"2024-05-13T{hour:02}:{minute:02}:00Z" for hour, minute in times]
+
+
+@pytest.mark.parametrize("seconds", [range(60), range(1200), range(0, 3600, 60), range(0, 3600, 600)])
+def test_elapsed_seconds_beside_a_date_are_no_times_of_day(seconds):
+    Path("log.csv").write_text("Date,Time,temperature\n" + "".join(f"2024-05-13,{s},5\n" for s in seconds))
+    assert windows(HOURLY) == ["1970-01-01T00:00:00Z"]
 
 
 @pytest.mark.parametrize(

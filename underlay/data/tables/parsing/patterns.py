@@ -11,6 +11,7 @@ _FULL_MONTH = re.compile(
     r"|(?<=oct)ober|(?<=nov)ember|(?<=dec)ember",
     re.IGNORECASE,
 )
+_COMPACT_DIGITS = {"%H%M": 4, "%H%M%S": 6}
 
 
 def parse_pattern(text: str, pattern: str) -> tuple[datetime, timedelta]:
@@ -18,6 +19,7 @@ def parse_pattern(text: str, pattern: str) -> tuple[datetime, timedelta]:
 
     `%b` also matches a month's full name, because rows from May do not show which of the two a table has.
     """
+    text = _with_leading_zeros(text, pattern)
     with suppress(ValueError):
         return datetime.strptime(text, pattern), timedelta()  # noqa: DTZ007
     if "%b" in pattern:
@@ -28,3 +30,12 @@ def parse_pattern(text: str, pattern: str) -> tuple[datetime, timedelta]:
     if moment.time() != time.min:
         raise ValueError(text)
     return moment, timedelta(days=1)
+
+
+def _with_leading_zeros(text: str, pattern: str) -> str:
+    """Pad a time of day that was saved as a number. `strptime` would read `130` as 13:00, and not 01:30."""
+    digits = _COMPACT_DIGITS.get(pattern.rpartition(" ")[2])
+    date, blank, time_of_day = text.rpartition(" ")
+    if digits and time_of_day.isdecimal():
+        return date + blank + time_of_day.zfill(digits)
+    return text
