@@ -416,6 +416,12 @@ def test_only_corrupted_frames_are_blamed_on_corruption(ratio, runs):
     assert blamed == {("loss", "air"), ("corrupted", "fault")}
 
 
+def test_a_packet_in_flight_at_a_crash_is_not_blamed_on_route_convergence(runs):
+    names = "minutes unconfirmed spokes 802.15.4 route-repair triggered-fault"
+    run = runs.of(Case(tuple(names.split()), seed=31).spec())
+    assert [(miss.finding.cause, miss.finding.place) for miss in run.misses] == [("fault", "hub")]
+
+
 def test_a_wrong_cause_breaks_the_law(runs):
     spec = PLANTED["the next listen window of relay1"]
     wrong = harms(runs.of(spec))["missed deadlines"]._replace(findings=[Finding("processor", "relay1")])

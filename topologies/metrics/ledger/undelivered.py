@@ -29,6 +29,8 @@ from topologies.metrics.records.copies import Drop
 _START = attrgetter("start_s")
 _RECORD_LAG_S = 0.25
 """On Mininet, a fault and its first effect are recorded by different processes."""
+_FLIGHT_S = 0.25
+"""An observation that is dropped this soon is assumed to have been sent at once, and not in a later batch."""
 _AFTER_WAITING = {
     "buffer-full": "queue-full",
     "receive-buffer": "receive-buffer",
@@ -177,7 +179,11 @@ class Undelivered:
         for other in routes.outage_index.at(drop.device).during(t_s, t_s):
             if other.kind == "handover" and other.start_s > outage.start_s:  # The station had found a detour.
                 outage = other
-        return self._obstacles.blockages.blamed(outage, route, t_s)
+        finding = self._obstacles.blockages.blamed(outage, route, t_s)
+        was_in_flight = t_s - _FLIGHT_S < case.made_s < outage.start_s
+        if finding.cause == "convergence" and was_in_flight:  # It had its route before the fault began.
+            return by_fault(outage)
+        return finding
 
     def _in_device(self, case: Case, drop: Drop) -> Finding | None:
         outage_index = self._routes.outage_index
