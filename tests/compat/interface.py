@@ -96,8 +96,6 @@ def released(part):
     """The facts of all releases. `corrected_jobs.txt` has pandas' percentiles in place of their estimates."""
     corrections = RELEASED.with_name("corrected_jobs.txt").read_text(encoding="utf-8").splitlines()
     corrected = {fact.partition(": ")[0]: fact for fact in corrections}
-    # A spec that names no row of defaults has the current one, which corrects those of earlier releases.
-    corrected["birdhouse.Spec defaults defaults to '0.5'"] = "birdhouse.Spec defaults defaults to '0.6'"
     files = RELEASED.rglob(f"{part}.txt")
     facts = [fact for file in files for fact in file.read_text(encoding="utf-8").splitlines()]
     return [corrected.get(fact.partition(": ")[0], fact) for fact in facts]

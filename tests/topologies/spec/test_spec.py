@@ -15,6 +15,7 @@ from topologies.spec.model import LinkSettings, Spec, Variant
 from topologies.spec.reader import load_spec, parse_spec, to_toml
 from topologies.spec.schema import field_docs, schema_text
 from topologies.spec.shapes import Grid, Tree
+from topologies.spec_source import source_of
 from underlay.errors import InputError
 
 ROOT = Path(__file__).parents[3]
@@ -144,8 +145,13 @@ def test_a_bad_spec_is_one_exact_error(text: str, message: str) -> None:
 def test_an_empty_spec_is_a_whole_experiment() -> None:
     """Everything has a default."""
     spec = parse_spec("")
-    assert spec == Spec()
+    assert spec == Spec(defaults="0.6")
     assert spec.counted_s == (5.0, 60.0)
+
+
+@pytest.mark.parametrize(("given", "release"), [({}, "0.6"), (Spec(), "0.5"), (Spec(defaults="0.6"), "0.6")])
+def test_only_the_constructor_keeps_its_released_defaults(given, release):
+    assert source_of(given).read().defaults == release
 
 
 def test_only_what_differs_needs_writing() -> None:
