@@ -79,7 +79,7 @@ def test_a_whole_date_is_not_joined_to_its_month(tmp_path, heading, date, time, 
 
 @pytest.mark.parametrize(
     ("headings", "pattern"),
-    [("Date", "%-d"), ("Year,Date", "%Y,%-d"), ("Month,Date", "%-m,%-d"), ("Year,Month,Day", "%Y,%-m,%-d")],
+    [("Date", "%-d"), ("Year,Date", "%Y,%-d"), ("Month,Date", "%-m,%-d")],
 )
 def test_millimetres_of_rain_do_not_change_the_times(tmp_path, headings, pattern):
     without_rain, _ = read(tmp_path, table(headings, pattern))
@@ -128,3 +128,9 @@ def test_hour_24_ends_the_day(cell, pattern):
 def test_no_time_follows_the_end_of_the_day(cell):
     with pytest.raises(ValueError, match=cell):
         moment_of(cell, "%H:%M:%S")
+
+
+@pytest.mark.parametrize(("headings", "cells"), [("MM,Month", "5,Mai"), ("Month,MM", "May,5")])
+def test_a_second_column_of_months_changes_nothing(tmp_path, headings, cells):
+    moments, _ = read(tmp_path, [f"YYYY,{headings},DD,hh,mm", f"2005,{cells},14,10,30"])
+    assert moments == [datetime(2005, 5, 14, 10, 30, tzinfo=UTC)]

@@ -43,7 +43,9 @@ def named_parts(names: Sequence[str], free: Sequence[int]) -> dict[str, int]:
         if not named and part == "year":
             continue
         # Unless they directly follow the hour's column, `min` means a minimum and `mm` means rainfall.
-        if not named or ("hour" in parts and named[0] != previous + 1):
+        if "hour" in parts:
+            named = [at for at in named if at == previous + 1]
+        if not named:
             break
         parts[part] = previous = named[0]
     return parts if "day" in parts else {}
@@ -52,14 +54,15 @@ def named_parts(names: Sequence[str], free: Sequence[int]) -> dict[str, int]:
 def _unambiguous(keys: dict[int, str]) -> dict[int, str]:
     """Spell out the headings whose meaning depends on the other headings."""
 
-    def has(headings: str) -> bool:
-        return any(is_one_of(key, headings) for key in keys.values())
+    def places(headings: str) -> list[int]:
+        return sorted(at for at, key in keys.items() if is_one_of(key, headings))
 
-    if has("max"):
-        keys = keys | {at: "minimum" for at, key in keys.items() if key == "min"}
-    # `mm` is often rainfall. It is the month only if it completes a year and a day, as in `YY MM DD hh mm`.
-    if has("mm") and has(_HEADINGS["year"]) and has(_DAY_HEADINGS) and not has(_HEADINGS["month"]):
-        keys = keys | {min(at for at, key in keys.items() if key == "mm"): "month"}
+    if places("max"):
+        keys = keys | dict.fromkeys(places("min"), "minimum")
+    # `mm` is often rainfall. It can be the month only with a year and a day, as in `YY MM DD hh mm`.
+    months = places(f"{_HEADINGS['month']} mm")
+    if months and places(_HEADINGS["year"]) and places(_DAY_HEADINGS):
+        keys = keys | {months[0]: "month"}
     return keys
 
 
