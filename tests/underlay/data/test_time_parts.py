@@ -130,7 +130,17 @@ def test_no_time_follows_the_end_of_the_day(cell):
         moment_of(cell, "%H:%M:%S")
 
 
-@pytest.mark.parametrize(("headings", "cells"), [("MM,Month", "5,Mai"), ("Month,MM", "May,5")])
+@pytest.mark.parametrize(
+    ("headings", "cells"), [("MM,Month", "5,Mai"), ("Month,MM", "May,5"), ("Mo,Month", "5,May")]
+)
 def test_a_second_column_of_months_changes_nothing(tmp_path, headings, cells):
     moments, _ = read(tmp_path, [f"YYYY,{headings},DD,hh,mm", f"2005,{cells},14,10,30"])
     assert moments == [datetime(2005, 5, 14, 10, 30, tzinfo=UTC)]
+
+
+@pytest.mark.parametrize("time", ["Hour", "Time"])
+@pytest.mark.parametrize(("heading", "value"), [("mm", 0), ("mm", 2.5), ("mm", 13), ("DD", 270)])
+def test_a_measurement_before_the_date_is_no_part_of_it(tmp_path, time, heading, value):
+    hour = {"Hour": "10", "Time": "10:00"}[time]
+    lines = [f"{heading},Year,Month,Day,{time}", f"3,2005,5,14,{hour}", f"{value},2005,5,15,{hour}"]
+    assert read(tmp_path, lines)[0] == [datetime(2005, 5, day, 10, tzinfo=UTC) for day in (14, 15)]

@@ -16,6 +16,7 @@ from underlay.data.tables.columns.time_parts import (
     mostly_fit,
     named_parts,
     pattern_of_parts,
+    without_measurements,
 )
 from underlay.data.tables.parsing.times import PER_SECOND, format_of, is_date
 from underlay.errors import InputError, nearest
@@ -47,6 +48,7 @@ def time_columns(
     A usual heading wins over the first column of dates, unless it has small numbers, such as durations, and
     another column has changing timestamps. A date and a time of day are joined.
     """
+    free = without_measurements(names, sample, free)
     cells = {at: _filled_cells(sample[at])[:_EXAMINED_CELLS] for at in free}
     clocks = [at for at in free if _has_times_of_day(cells[at])]
     dates = [at for at in free if _has_mostly_dates(cells[at])]

@@ -30,7 +30,25 @@ _PATTERNS = {
 _TIMES_OF_DAY = ("%H:%M", "%H:%M:%S", "%H:%M:%S.%f", "%I:%M %p", "%I:%M:%S %p")
 _HOURS = ("%H", "%H %M", "%H %M %S", "%H.0", "%H.0 %M.0", "%H.0 %M.0 %S.0")
 _DAY_NUMBER = re.compile(r"[0-3]?\d(\.0)?")
+_NUMBER = re.compile(r"\d+([.,]\d*)?")
 _EXAMINED_CELLS = 9
+
+
+def without_measurements(
+    names: Sequence[str], sample: Sequence[Sequence[str]], free: Sequence[int]
+) -> list[int]:
+    """Leave out rainfall in `mm` or a wind direction in `dd`, where it would hide a later month or day."""
+    keys = [heading_key(name) for name in names]
+    kept = list(free)
+    for short, full, last in (("mm", "month", 12), ("dd", "day", 31)):
+        named = [at for at in free if is_one_of(keys[at], f"{short} {_HEADINGS[full]}")]
+        if full not in keys or not named or keys[named[0]] != short:
+            continue
+        at = named[0]
+        numbers = [float(cell.replace(",", ".")) for cell in sample[at] if _NUMBER.fullmatch(cell.strip())]
+        if any(number not in range(1, last + 1) for number in numbers):
+            kept.remove(at)
+    return kept
 
 
 def named_parts(names: Sequence[str], free: Sequence[int]) -> dict[str, int]:
