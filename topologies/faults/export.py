@@ -14,7 +14,6 @@ from topologies.faults.explicit import applied, tables_of, with_faults
 from topologies.manifest import Manifest
 from topologies.rules import specs as rules
 from topologies.schedule import RunSchedule
-from topologies.spec.defaults import CURRENT
 from topologies.spec.model import Spec
 from topologies.spec.network_copy import with_copy_found
 from topologies.spec.reader import load_spec, to_toml
@@ -83,7 +82,7 @@ def _recurring_numbers(folder: Path, records: Sequence[Record]) -> set[int]:
 
 def _without_defaults(spec: Spec) -> str:
     keys = tomllib.loads(to_toml(spec))
-    defaults = tomllib.loads(to_toml(Spec(defaults=CURRENT)))
+    defaults = tomllib.loads(to_toml(Spec()))
     # Without a default, a key is always written. The default timing depends on the faults and the length.
     for key in ("seed", "duration_s", "warmup_s", "deadline_s"):
         del defaults[key]

@@ -13,9 +13,6 @@ from topologies.spec.profiles import link_profile
 
 Release = Literal["0.4", "0.5", "0.6"]
 CURRENT: Final = "0.6"
-"""The row of a file or dict that names none."""
-OF_THE_CONSTRUCTOR: Final = "0.5"
-"""The row of a call of `Spec` that names none. A released parameter keeps its default."""
 BEFORE_THE_KEY: Final = "0.4"
 """The row of the runs and campaigns that were stored without one. `legacy` adds what changed before 0.4."""
 

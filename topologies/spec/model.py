@@ -17,7 +17,7 @@ from edge.sensors.datasets import Pictures
 from gateway.delivery.routing.config import Routing
 from topologies.rules import check_codes
 from topologies.spec.architectures.program import PROGRAM
-from topologies.spec.defaults import DEFAULTS, OF_THE_CONSTRUCTOR, Defaults, Release
+from topologies.spec.defaults import CURRENT, DEFAULTS, Defaults, Release
 from topologies.spec.options import ARCHITECTURES
 from topologies.spec.shapes import AnyShape, Plain, Tree
 from topologies.spec.tables.clients import ChangeSettings, ClientSettings
@@ -467,7 +467,7 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     strict_positions: bool = True
     """With `false`, files of positions are read as in earlier releases: points without a usual name are
     numbered, repeated names get a suffix, and altitudes are not read."""
-    defaults: Release = OF_THE_CONSTRUCTOR
+    defaults: Release = CURRENT
     """The release whose defaults apply to the keys that the spec omits (docs/formats.md)."""
     viewer: tuple[ViewerSettings, ...] = ()
 

@@ -14,7 +14,6 @@ from typing import Any
 
 import msgspec
 
-from topologies.spec.defaults import CURRENT
 from topologies.spec.model import Spec
 from topologies.spec.tables.faults import FaultKeys
 from underlay import durations, sizes
@@ -28,7 +27,6 @@ SIZE = {"type": "string", "pattern": sizes.PATTERN}
 def schema() -> dict[str, Any]:
     (root,), components = msgspec.json.schema_components([Spec], ref_template="#/$defs/{name}")
     described = {name: _described(name, component) for name, component in components.items()}
-    described["Spec"]["properties"]["defaults"]["default"] = CURRENT  # The schema describes files.
     return {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "A Birdhouse experiment",

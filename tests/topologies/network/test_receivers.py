@@ -5,13 +5,11 @@ import pytest
 
 from topologies.network.topology import build_topology
 from topologies.planning.timing.pace import paces, receive_waits_s
-from topologies.spec.defaults import CURRENT
 from topologies.spec.model import Spec
 
 
 def network_of(profile, device=None, **keys):
     defaults = {
-        "defaults": CURRENT,
         "network": {"shape": "star", "birdhouses": 2, "relays": 0, "sink_at": ["hub"]},
         "channel": [{"name": "air", "profile": profile, "members": ["hub", "cam*"]}],
         "device": [{"devices": "cam1", **device}] if device else [],

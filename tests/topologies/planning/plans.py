@@ -8,7 +8,6 @@ import msgspec
 
 from topologies.planning.building import build_experiment
 from topologies.planning.plan import build_plan
-from topologies.spec.defaults import CURRENT
 from topologies.spec.model import (
     Links,
     RadioLinks,
@@ -20,7 +19,6 @@ from underlay.plan import Plan
 from underlay.simulation import Simulation
 
 SMALL = Spec(
-    defaults=CURRENT,
     duration_s=20,
     warmup_s=2,
     deadline_s=5,

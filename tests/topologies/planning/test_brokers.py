@@ -10,7 +10,6 @@ from topologies.checks.star import distant_broker
 from topologies.planning import deployment
 from topologies.planning.building import build_experiment
 from topologies.planning.resumption import resume
-from topologies.spec.defaults import CURRENT
 from topologies.spec.model import Spec
 from underlay.errors import InputError
 
@@ -31,7 +30,7 @@ ASLEEP = [{"devices": "cam2", "sleep": True}]
 
 
 def experiment_of(**keys):
-    return build_experiment(msgspec.convert({"defaults": CURRENT} | SPEC | keys, Spec), "star")
+    return build_experiment(msgspec.convert(SPEC | keys, Spec), "star")
 
 
 def crash(device, **keys):

@@ -9,7 +9,6 @@ from edge.mqtt.model_client import Connection
 from tests.topologies.simulating import simulate
 from topologies.planning.architectures.star import deploy
 from topologies.planning.building import build_experiment
-from topologies.spec.defaults import CURRENT
 from topologies.spec.model import Spec
 
 pytestmark = pytest.mark.experiment
@@ -110,7 +109,7 @@ def test_a_sleeper_fails_over_across_wakeups_and_stays_with_the_standby(run):
 )
 def test_the_default_session_outlasts_the_sleep(star, expiry_s):
     device = [{"devices": "cam*", "sleep": {"interval_s": 172_800, "backoff_max_s": 600}}]
-    parsed = msgspec.convert({"defaults": CURRENT} | spec(device=device, star=star), Spec)
+    parsed = msgspec.convert(spec(device=device, star=star), Spec)
     [node] = deploy(build_experiment(parsed, "star")).devices["cam1"].nodes
     assert node.make().node._sessions["hub"]._config.session_expiry_s == expiry_s
 

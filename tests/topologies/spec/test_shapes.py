@@ -13,7 +13,6 @@ from hypothesis import given, settings
 
 from tests.topologies.spec.paths import two_disjoint_paths
 from topologies.network.topology import Topology, build_topology
-from topologies.spec.defaults import CURRENT
 from topologies.spec.graph import hops_from
 from topologies.spec.model import ExplicitChannel, ExplicitLink, Links, RadioLinks, Spec
 from topologies.spec.shapes import (
@@ -41,7 +40,7 @@ SHAPES = st.one_of(
 
 
 def topology_of(shape: Any, **spec: Any) -> Topology:
-    return build_topology(Spec(defaults=CURRENT, network=shape, **spec))
+    return build_topology(Spec(network=shape, **spec))
 
 
 def graph_of(topology: Topology) -> Any:

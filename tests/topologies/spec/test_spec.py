@@ -145,13 +145,12 @@ def test_a_bad_spec_is_one_exact_error(text: str, message: str) -> None:
 def test_an_empty_spec_is_a_whole_experiment() -> None:
     """Everything has a default."""
     spec = parse_spec("")
-    assert spec == Spec(defaults="0.6")
+    assert spec == Spec()
     assert spec.counted_s == (5.0, 60.0)
 
 
-@pytest.mark.parametrize(("given", "release"), [({}, "0.6"), (Spec(), "0.5"), (Spec(defaults="0.6"), "0.6")])
-def test_only_the_constructor_keeps_its_released_defaults(given, release):
-    assert source_of(given).read().defaults == release
+def test_the_constructor_and_a_dict_mean_the_same():
+    assert source_of(Spec(seed=3)).read() == source_of({"seed": 3}).read()
 
 
 def test_only_what_differs_needs_writing() -> None:

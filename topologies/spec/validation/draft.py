@@ -13,7 +13,6 @@ from typing import Any, get_args, get_origin
 
 import msgspec
 
-from topologies.spec.defaults import CURRENT
 from topologies.spec.model import Spec, StorageSettings
 from topologies.spec.validation import hints
 from topologies.spec.validation.keys import alternatives_of, fields_of, value_errors
@@ -31,11 +30,10 @@ class Draft:
         self._misplaced_keys: set[str] = set()  # misspelled, or written inside a table
         self._partial_lists: dict[str, dict[str, Any]] = {}
         self._known_inner_keys: set[str] = set()
-        implied: dict[str, Any] = {"defaults": CURRENT}
         try:
-            self.spec = msgspec.convert(implied | raw, Spec)
+            self.spec = msgspec.convert(raw, Spec)
         except (msgspec.ValidationError, InputError):
-            self.spec = msgspec.convert(implied | self._valid_part(), Spec)
+            self.spec = msgspec.convert(self._valid_part(), Spec)
 
     def knows(self, *keys: str) -> bool:
         """Whether `spec` has these keys as the user meant them, such as `seed` or `storage.hosts`."""
