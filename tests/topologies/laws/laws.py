@@ -4,9 +4,12 @@ The laws share five runs of a case: as it is, with a long cool-down, with faults
 anything harmful, and without the harmless additions too.
 """
 
+import json
 from collections import Counter, defaultdict
-from math import ceil
+from itertools import pairwise
+from math import ceil, inf, nan
 from pathlib import Path
+from statistics import fmean
 
 import pytest
 
@@ -28,6 +31,7 @@ from tests.topologies.laws.locations import locations
 from topologies.metrics.ledger.causes import FRAME_LOSSES
 from topologies.metrics.ledger.reasons import faults_of
 from topologies.metrics.ledger.totals import FATES
+from topologies.reporting.charts.time_charts import on_time_series
 from underlay.power.energy import YEAR_S
 
 OF_THE_COUNTED_TIME = (
@@ -106,6 +110,34 @@ def fates_add_up(case, runs):
     assert (fates.on_time, fates.late) == (delivery.on_time, delivery.late)
     assert fates.under_way + fates.lost + fates.no_path == delivery.undelivered
     assert sum(reason.count for reason in ledger.reasons) == fates.scheduled - fates.on_time
+
+
+def each_window_of_the_chart_is_a_plain_count(case, runs):
+    """The count uses only `schedule.json` and the trace, and none of the metrics."""
+    run = runs.of(case.spec())
+    start_s, stop_s = _window_s(case)
+    schedule = json.loads((run.folder / "schedule.json").read_text())
+    due_s = {
+        (source, number): t_s
+        for source, observations in schedule["due"].items()
+        for number, (t_s, _) in enumerate(observations)
+    }
+    arrived_s = {}
+    for record in run.trace():
+        if record["event"] == "delivered":
+            receiver = record["device"] if record["device"] in CAMS else "sink"  # or a second gateway
+            arrived_s.setdefault((record["id"], receiver), record["t"])
+    receivers = ["sink", *CAMS] if case.has("all-subscribe") else ["sink"]
+    starts_s, drawn = on_time_series(run.summary)
+    assert starts_s[0] == start_s
+    for (from_s, until_s), ratio in zip(pairwise([*starts_s, stop_s]), drawn, strict=True):
+        on_time = [
+            arrived_s.get((f"{source}:{number}", receiver), inf) - t_s <= run.manifest.deadline_s
+            for (source, number), t_s in due_s.items()
+            for receiver in receivers
+            if from_s <= t_s < until_s and receiver != source
+        ]
+        assert ratio == pytest.approx(fmean(on_time) if on_time else nan, nan_ok=True), from_s
 
 
 def nearly_every_miss_has_a_reason(case, runs):
@@ -233,6 +265,7 @@ LAWS = (
     a_healthy_network_is_safe_and_complete,
     harmless_features_cost_little,
     fates_add_up,
+    each_window_of_the_chart_is_a_plain_count,
     nearly_every_miss_has_a_reason,
     cooldown_only_settles_what_was_under_way,
     each_observation_is_delivered_held_or_dropped,

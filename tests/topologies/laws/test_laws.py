@@ -46,6 +46,12 @@ def test_a_law_of_battery_life_holds(law, seed, runs):
     law(case, runs)
 
 
+def test_the_chart_does_not_move_misses_in_transit_under_a_later_fault(runs):
+    slow = {"between": ["cam1", "hub"], "delay_ms": 1500}
+    case = small_case("unconfirmed", link=[slow], fault=[crash("cam4", 10), crash("hub", 21)])
+    laws.each_window_of_the_chart_is_a_plain_count(case, runs)
+
+
 def test_a_job_survives_the_death_of_a_worker(runs):
     laws.a_done_job_has_the_file_of_a_job_without_faults(small_case("unconfirmed", "paxos", "job"), runs)
 

@@ -15,14 +15,14 @@ from topologies.reporting.charts.time_charts import on_time_series
 
 
 @pytest.mark.experiment
-@pytest.mark.parametrize(("at_s", "delay_ms"), [(10, 0), (10.6, 0), (11, 400)])
-def test_the_curve_drops_exactly_at_the_crash(at_s, delay_ms, tmp_path):
+@pytest.mark.parametrize("at_s", [10, 10.6])
+def test_the_curve_drops_exactly_at_the_crash(at_s, tmp_path):
     spec = {
         "duration_s": 30,
         "warmup_s": 3,
         "deadline_s": 2,
         "network": {"shape": "star", "birdhouses": 6},
-        "links": {"radio": {"profile": "ideal", "delay_ms": delay_ms}},
+        "links": {"radio": {"profile": "ideal"}},
         "sensor": [{"kind": "temperature", "period_s": 1}],
         "fault": [{"kind": "crash", "device": "hub", "at_s": at_s}],
     }

@@ -1,9 +1,9 @@
 """The windows of the delivery chart, which have a boundary wherever a fault begins or ends.
 
 A window across a crash would mix the observations before and after it, and the curve would drop too early.
-For the same reason, observations that a fault caught in transit count in its first window.
+Each observation counts at the time that it was due, also if a later fault caught it in transit.
 
-A *pair* is one observation and one subscriber. A *miss* is a pair that is not on time.
+A *pair* is one observation and one subscriber.
 """
 
 from __future__ import annotations
@@ -42,31 +42,8 @@ def windows_at_faults(
     # Each fault replaces the regular start that is nearest to it.
     moved_s = {starts_s[int(np.abs(np.subtract(starts_s, t_s)).argmin())] for t_s in faults_s}
     edges_s = sorted({starts_s[0], *(set(starts_s) - moved_s), *faults_s, end_s})
-    onsets_s = {outage.start_s for outage in outages}.intersection(faults_s)
-    # The chart is drawn at `edges_s`, but pairs are divided at `cuts_s`. A cut comes before its edge if a
-    # fault begins there and caught observations in transit.
-    cuts_s = [edges_s[0]]
-    for previous_s, edge_s in pairwise(edges_s):
-        if edge_s in onsets_s:
-            cuts_s.append(_caught_since(pairs, previous_s, edge_s))
-        else:
-            cuts_s.append(edge_s)
     windows: list[ChartWindow] = []
-    for edge_s, (from_s, until_s) in zip(edges_s, pairwise(cuts_s), strict=False):
+    for from_s, until_s in pairwise(edges_s):
         inside = pairs.between(from_s, until_s)
-        windows.append(ChartWindow(edge_s, inside.expected, int(np.count_nonzero(inside.on_time))))
+        windows.append(ChartWindow(from_s, inside.expected, int(np.count_nonzero(inside.on_time))))
     return tuple(windows)
-
-
-def _caught_since(pairs: Pairs, start_s: float, fault_s: float) -> float:
-    """The generation time of the window's first miss that may have been in transit at the fault.
-
-    The longest latency of earlier on-time pairs bounds the transit time. Without such a miss, the result is
-    `fault_s`.
-    """
-    before = pairs.between(0.0, fault_s)
-    arrived = before.on_time & (before.arrived_s <= fault_s)
-    transit_s = (before.arrived_s - before.made_s[:, None])[arrived].max(initial=0.0)
-    recent = pairs.between(max(start_s, fault_s - transit_s), fault_s)
-    caught = (~recent.on_time & (recent.arrived_s > fault_s)).any(axis=1)
-    return float(recent.made_s[caught].min(initial=fault_s))
