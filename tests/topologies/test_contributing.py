@@ -133,6 +133,27 @@ def test_a_new_fault_obeys_its_parameter_and_is_known_everywhere(checkout):
         birdhouse(checkout, "check", "my.toml", "--set", "fault.0.kind=isolate", "--set", "fault.0.spare=snk")
 
 
+@pytest.mark.slow
+def test_a_new_fault_that_cuts_one_direction_is_named_as_the_cause(checkout):
+    with (checkout / "underlay/faults/kinds.py").open("a") as kinds:
+        kinds.write(
+            'class Deaf(DeviceFault, frozen=True, tag="deaf"):\n'
+            '    "Nothing reaches the device."\n'
+            '    clause, ended_by, cuts = "{} was deaf", "heal", True\n'
+            "    def hops(self, network):\n"
+            "        others = network.neighbours()[self.device] if network else ()\n"
+            "        return [(other, self.device) for other in others]\n"
+        )
+    (checkout / "deaf.toml").write_text(
+        "duration_s = 60\ndeadline_s = 5\n"
+        'network = { shape = "line", birdhouses = 3, relays = 0 }\n'
+        'sensor = [{ kind = "temperature", period_s = 2 }]\n'
+        'fault = [{ kind = "deaf", devices = "cam3", at_s = 15, for_s = 20 }]\n'
+    )
+    output = birdhouse(checkout, "run", "deaf.toml", "--fabric", "simulation", "--no-report")
+    assert "on time: cam3 was deaf" in " ".join(output.split())
+
+
 def test_the_files_that_the_guide_names_exist():
     paths = re.findall(r"[`(]((?:tests|docs|edge|underlay)/[\w./]+)[`)]", GUIDE)
     assert paths

@@ -20,6 +20,7 @@ from topologies.metrics.ledger.frame_loss import signal_keys
 from topologies.metrics.ledger.outage_index import CUTS, stops
 from topologies.metrics.ledger.routes import Route, Routes
 from topologies.metrics.records.trace_data import TraceData
+from underlay.faults.verb import Pair
 
 BRIEF_S = 1.0
 """A cut shorter than this causes a retransmission or two, but does not break a connection."""
@@ -47,6 +48,7 @@ class Blockages:
         self._lag_s = 0.0 if routes.convergence_s == inf else routes.convergence_s
         self.aftermath_s = patience_s + self._lag_s
         self._can_avoid = cache(self._find_can_avoid)
+        self._one_way_hops = cache(self._find_one_way_hops)
 
     def outage(self, case: Case, route: Route, until_s: float) -> DelayClaim | None:
         """The outage on the route that blocked the pair longest."""
@@ -80,7 +82,7 @@ class Blockages:
         # Some arrivals during an outage do not mean that the flow has recovered. After a one-way cut, a
         # sender continues until its window is full. A device that moves out of range still gets some frames
         # through at first.
-        is_gradual = outage.kind == "one-way-cut" or (outage.kind == "out-of-range" and start_s > 0)
+        is_gradual = self._one_way_hops(outage) or (outage.kind == "out-of-range" and start_s > 0)
         if is_gradual and not has_detour:
             resumed_s = case.flow.resumed_s(end_s)
         else:
@@ -117,12 +119,21 @@ class Blockages:
         if host and stops(outage, host.process) and not self._can_avoid(route, host.device):
             return True
         t_s = _nearest(outage, t_s)
-        if outage.kind == "one-way-cut" and outage.devices not in route.forward:
+        one_way_hops = self._one_way_hops(outage)
+        if one_way_hops and one_way_hops.isdisjoint(route.forward):
             # This cut stops only answers. If the data has no path either, another outage is responsible.
             forward = tuple(leg._replace(answered=False) for leg in route.legs)
             if not self._routes.connected(forward, t_s):
                 t_s = outage.start_s
         return not self._routes.connected(route.legs, t_s)
+
+    def _find_one_way_hops(self, outage: Outage) -> frozenset[Pair]:
+        """The hops that an outage closes while it leaves the opposite direction open."""
+        fault = self._routes.outage_index.verb(outage)
+        if fault is None or not fault.cuts:
+            return frozenset()
+        hops = fault.hops(self._routes.reachability.network)
+        return frozenset(hops).difference((b, a) for a, b in hops)
 
     def _find_can_avoid(self, route: Route, device: str) -> bool:
         """Whether any leg can do without the process on a device, in a network without other faults."""
