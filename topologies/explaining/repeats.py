@@ -29,6 +29,7 @@ from topologies.spec.model import Spec
 from topologies.spec.network_copy import with_copy_found
 from topologies.spec.reader import errors_in_file, load_spec
 from topologies.spec.tables.faults import FaultSettings
+from topologies.spec.validation.timing import with_job_overtime
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 from underlay.simulation import Simulation
@@ -63,7 +64,7 @@ def repeats(
             groups.setdefault((outage.kind, outage.detail, outage.subject), []).append(outage)
 
     def repeat(name: str, kept: Sequence[FaultSettings]) -> Repeat:
-        changed = with_faults(spec, kept)
+        changed = with_job_overtime(with_faults(spec, kept))
         repetition = replace(
             experiment, spec=changed, faults=timeline(changed, experiment.topology), drains_batteries=False
         )

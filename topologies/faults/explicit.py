@@ -21,6 +21,7 @@ from topologies.faults.timeline import timeline
 from topologies.network.topology import Topology
 from topologies.spec.model import Spec
 from topologies.spec.tables.faults import FaultSettings
+from topologies.spec.validation.timing import with_job_overtime
 from underlay.faults import AnyFault, Degrade, TimedFault
 from underlay.faults.requests import parse_request
 from underlay.tracing.trace import Record, read_trace
@@ -31,7 +32,7 @@ _INSTANT_S = 1e-10
 
 def explicit_faults(spec: Spec, topology: Topology) -> tuple[FaultSettings, ...]:
     """The faults that are known before the run: all but those from `when` and cascades."""
-    return tuple(table for _, table in tables_of(timeline(spec, topology)))
+    return tuple(table for _, table in tables_of(timeline(with_job_overtime(spec), topology)))
 
 
 def recorded_faults(trace: Path) -> tuple[FaultSettings, ...]:

@@ -45,6 +45,7 @@ from topologies.spec.model import Spec
 from topologies.spec.shapes import Geometric, NetworkFile
 from topologies.spec.validation.changes import host_count
 from topologies.spec.validation.fault_rules import fault_tables
+from topologies.spec.validation.timing import with_job_overtime
 from underlay.diagnostics import Diagnostic, grouped
 from underlay.errors import InputError, Unavailable
 from underlay.network import Channel, Link, Network
@@ -95,6 +96,7 @@ def build_topology(spec: Spec, folder: Path = Path()) -> Topology:
             hint="start it with `birdhouse up` or `birdhouse.live`; "
             'for an experiment with your own names, use shape = "custom" and a [[sensor]]',
         )
+    spec = with_job_overtime(spec)  # Tracks and measured links must cover the whole run.
     spec, base = with_site_radio(spec, _layout(spec, folder))
     layout = with_storage(base, replace(spec.storage, hosts=host_count(spec)))
     if not shares_by_default(spec):

@@ -32,6 +32,7 @@ from topologies.spec.architectures import Options
 from topologies.spec.architectures.program import PROGRAM
 from topologies.spec.model import Spec
 from topologies.spec.tables.protocols import PROTOCOL, ProtocolOptions
+from topologies.spec.validation.timing import with_job_overtime
 from topologies.spec.variants import options_of
 from underlay.errors import InputError
 from underlay.paths.transmissions import weighed
@@ -48,6 +49,8 @@ def build_experiment(
 
     File names are relative to `folder`. Pass `topology` to reuse a network that is already built.
     """
+    stated = spec
+    spec = with_job_overtime(stated)
     topology = topology or build_topology(spec, folder)
     architecture, options = options_of(spec, name)
     if architecture == "unconfirmed":
@@ -79,6 +82,7 @@ def build_experiment(
         replays=replays,
         protocol=protocol,
         folder=folder.absolute(),
+        stated_duration_s=None if spec is stated else stated.duration_s,
     )
     _validate(experiment)
     with_modems = with_modem_modes(topology, experiment.sources)

@@ -94,6 +94,14 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
     """False in a study that decides by itself when the stated batteries are empty."""
     former_standby: str | None = None
     """Where a network that resumes from saved data had its standby broker."""
+    stated_duration_s: float | None = None
+    """The user's `duration_s`, if `spec` goes on beyond it for a job."""
+
+    def without_overtime(self, spec: Spec) -> Spec:
+        """Restore the user's times in a copy of `self.spec` that will be read and built again."""
+        if self.stated_duration_s is None:
+            return spec
+        return replace(spec, duration_s=self.stated_duration_s, cooldown_s=None)
 
     @cached_property
     def brokers(self) -> tuple[str, ...]:

@@ -236,7 +236,7 @@ def _store_spec(experiment: Experiment, folder: Path) -> dict[str, str]:
     spec = with_network_copy(spec, experiment.folder, folder)
     # This run's architecture comes first, because `run` takes the first.
     architectures = tuple(dict.fromkeys((experiment.name, *spec.architectures)))
-    spec = replace(spec, architectures=architectures)
+    spec = replace(experiment.without_overtime(spec), architectures=architectures)
     (folder / "spec.toml").write_text(to_toml(spec), encoding="utf-8")
     return input_digests
 

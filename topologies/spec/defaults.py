@@ -1,7 +1,10 @@
 """The defaults that differ between releases, in one table. The spec's key `defaults` selects a row.
 
 Code that applies such a default reads its field from `Spec.release_defaults`, and never compares versions.
-A stored run or campaign names its row, so it gives the same run in every later release.
+A stored run or campaign names its row, so it keeps its defaults in every later release.
+
+A bug fix gets no field here, unless a stored campaign could not otherwise be resumed. It applies to all rows,
+and the changelog lists the results that it changes.
 """
 
 from __future__ import annotations
@@ -55,10 +58,8 @@ class Defaults:
     """Whether readings replace pings at any period, and the deadline limits the wait for a failover."""
     mqtt_pings_are_punctual: bool
     """Whether a simulated publisher pings in time even if its keep-alive is below its reply timeout."""
-    job_s: float
-    """The least default time for a job after the last deadline. A dead worker alone costs a job 4 s."""
     jobs_outlast_faults: bool
-    """Whether the default length allows for faults that a job triggers, and a failed read-back is retried."""
+    """Whether a run goes on so that its job can recover from faults, and a failed read-back is retried."""
 
     def loss_ratio(self, profile: str) -> float:
         """The loss that a link profile assumes."""
@@ -82,7 +83,6 @@ DEFAULTS: Final[dict[Release, Defaults]] = {
         brokers_start_with_sessions=False,
         mqtt_timers_follow_readings=False,
         mqtt_pings_are_punctual=False,
-        job_s=5.0,
         jobs_outlast_faults=False,
     ),
     "0.5": Defaults(
@@ -101,7 +101,6 @@ DEFAULTS: Final[dict[Release, Defaults]] = {
         brokers_start_with_sessions=False,
         mqtt_timers_follow_readings=False,
         mqtt_pings_are_punctual=False,
-        job_s=5.0,
         jobs_outlast_faults=False,
     ),
     "0.6": Defaults(
@@ -120,7 +119,6 @@ DEFAULTS: Final[dict[Release, Defaults]] = {
         brokers_start_with_sessions=True,
         mqtt_timers_follow_readings=True,
         mqtt_pings_are_punctual=True,
-        job_s=15.0,
         jobs_outlast_faults=True,
     ),
 }

@@ -365,6 +365,8 @@ class FabricSettings(Table, frozen=True, kw_only=True):
 
 JOB_TIME_RATIO = 0.9
 """A job's share of the time after the last deadline. Before it, the gateway stores the last arrivals."""
+_JOB_S = 5.0
+"""The least time that a job takes from the measurement window, if the run has room."""
 _JOB_S_MIN = 1.0
 """With less time than this after the last deadline, a job does not wait for that deadline."""
 
@@ -381,7 +383,7 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     seed: Annotated[int, msgspec.Meta(ge=0)] = 1
     """Seeds all random choices. In the simulation, the same spec and seed give the same run."""
     duration_s: PositiveSeconds = 120.0
-    """The length of the run, with warm-up and cool-down.
+    """The length of the run, with warm-up and cool-down. A final job may add up to 15 s.
     By default it is longer where the sensors and faults need that (docs/compare/experiments.md)."""
     warmup_s: Seconds = 5.0
     """Initial period that the metrics ignore, while connections are set up. Sensors start halfway in.
@@ -499,7 +501,7 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
             return self.deadline_s
         window_s = max(0.0, self.duration_s - self.warmup_s - self.deadline_s)
         # This ignores the faults, so that a job has the same input with and without them.
-        job_s = max(self.release_defaults.job_s, self.deadline_s / 2)
+        job_s = max(_JOB_S, self.deadline_s / 2)
         return self.deadline_s + min(job_s, window_s / 2)
 
     @property

@@ -48,9 +48,9 @@ def test_a_killed_worker_does_not_change_the_file(tmp_path):
     healthy = simulate(SHARDED, tmp_path / "healthy")
     run = simulate(SHARDED | crash("store2", "attempt-ended"), tmp_path / "crash")
     assert saved(run) == saved(healthy)
-    assert healthy.jobs[0].outcome == "6 rows from 27 records."
+    assert healthy.jobs[0].outcome == "6 rows from 33 records."
     # The worker's map and reduce tasks, and a backup for the reducer that waited for its output.
-    assert run.jobs[0].outcome == "6 rows from 27 records; 3 tasks ran again."
+    assert run.jobs[0].outcome == "6 rows from 33 records; 3 tasks ran again."
 
 
 def test_a_fault_at_the_start_of_an_attempt_hits_its_worker_and_explains_all_stalls(tmp_path):
@@ -109,6 +109,26 @@ def test_the_default_length_allows_for_a_fault_that_the_job_triggers():
     assert spec.duration_s - spec.submitted_s(spec.job[0]) >= usual_s + 31
     assert parse_spec(to_toml(spec)) == spec
     assert parsed(fault | {"defaults": "0.5"}).effective_cooldown_s == 2 + 5
+
+
+def test_a_job_recovers_after_the_stated_duration_and_leaves_a_late_fault_in_the_window(tmp_path):
+    fault = {"kind": "crash", "device": "cam1", "at_s": 42, "for_s": 5}
+    run = simulate(UNTIMED | {"duration_s": 60, "deadline_s": 5, "fault": [fault]}, tmp_path / "first")
+    assert (run.manifest.warmup_s, run.manifest.stop_s, run.manifest.duration_s) == (5, 50, 70)
+    assert run.summary.ledger.fates.never_made == 5
+    stored = topologies.load_spec(run.folder / "spec.toml")
+    assert (stored.duration_s, stored.cooldown_s) == (60, None)
+    assert list(simulate(stored, tmp_path / "again").trace()) == list(run.trace())
+
+
+@pytest.mark.parametrize("duration_s", [9, 20, 200])
+@pytest.mark.parametrize("deadline_s", [1, 3.3])
+def test_a_job_leaves_the_window_of_release_0_5(duration_s, deadline_s):
+    text = tomli_w.dumps(UNTIMED | {"duration_s": duration_s, "deadline_s": deadline_s})
+    old, new = (build_experiment(parse_spec(text, keys), "star").spec for keys in ([("defaults", "0.5")], []))
+    assert new.counted_s == pytest.approx(old.counted_s)
+    assert old.duration_s == duration_s
+    assert new.effective_cooldown_s == deadline_s + 15
 
 
 def test_a_kind_that_no_sensor_has_is_reported_before_the_run():

@@ -13,6 +13,7 @@ from topologies.spec.length.load import busy_window_ends_s
 from topologies.spec.length.needs import triggered_outages_s, window_ends_s
 from topologies.spec.length.outline import Outline
 from topologies.spec.model import JOB_TIME_RATIO, Spec
+from topologies.spec.validation.timing import with_job_overtime
 
 WAIT_S_MAX = 300.0
 """The longest default run on Mininet."""
@@ -52,11 +53,12 @@ def with_time_for_jobs(spec: Spec, *, real_time: bool) -> Spec:
     """
     if not (spec.job and spec.cooldown_s is None and spec.release_defaults.jobs_outlast_faults):
         return spec
-    room_s = spec.duration_s
+    run = with_job_overtime(spec)
+    room_s = run.duration_s
     if real_time:
-        room_s = min(room_s, WAIT_S_MAX - spec.duration_s)
+        room_s = min(room_s, WAIT_S_MAX - run.duration_s)
     needs_s = [ceil(outage_s / JOB_TIME_RATIO) for outage_s in triggered_outages_s(spec)]
     extra_s = max((need_s for need_s in needs_s if need_s <= room_s), default=0)
     if not extra_s:
         return spec
-    return replace(spec, duration_s=spec.duration_s + extra_s, cooldown_s=spec.effective_cooldown_s + extra_s)
+    return replace(run, duration_s=run.duration_s + extra_s, cooldown_s=run.effective_cooldown_s + extra_s)

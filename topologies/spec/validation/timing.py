@@ -10,6 +10,8 @@ from topologies.spec.model import Spec
 from underlay.errors import InputError
 
 TIMING_KEYS = ("duration_s", "warmup_s", "deadline_s", "cooldown_s")
+_JOB_RECOVERY_S = 15.0
+"""The least time for a job after the last deadline. A dead worker alone costs a job 4 s."""
 
 
 def with_fitted_defaults(spec: Spec, written_keys: Collection[str]) -> Spec:
@@ -40,6 +42,21 @@ def with_fitted_defaults(spec: Spec, written_keys: Collection[str]) -> Spec:
     return fitted
 
 
+def with_job_overtime(spec: Spec) -> Spec:
+    """Extend the default cool-down beyond `duration_s`, so that a final job can recover from a fault.
+
+    The measurement window stays the same. The result states its cool-down, so a second call changes nothing.
+    """
+    has_final_job = any(job.at_s is None for job in spec.job)
+    if not (has_final_job and spec.cooldown_s is None and spec.release_defaults.jobs_outlast_faults):
+        return spec
+    cooldown_s = spec.deadline_s + _JOB_RECOVERY_S
+    if cooldown_s <= spec.effective_cooldown_s:
+        return spec
+    _, stop_s = spec.counted_s
+    return replace(spec, duration_s=stop_s + cooldown_s, cooldown_s=cooldown_s)
+
+
 def check_window(spec: Spec) -> None:
     """Raise InputError unless some observations count, and each has its whole deadline to arrive."""
     cooldown_s = spec.effective_cooldown_s
@@ -61,7 +78,7 @@ def check_window(spec: Spec) -> None:
 
 def check_start(at_s: float | None, spec: Spec, key: str) -> None:
     """Raise InputError if a job, fault or change would begin after the run."""
-    if at_s is not None and at_s >= spec.duration_s:
+    if at_s is not None and at_s >= with_job_overtime(spec).duration_s:
         hint = f"use less than {spec.duration_s:g}, or a longer duration_s"
         raise InputError(f"{at_s:g} s is after the end of the run", key=key, hint=hint)
 

@@ -194,7 +194,8 @@ class _Search:
 
     def _baseline(self) -> Outcome:
         """Choose the duration of the screening, and return the unchanged run of that duration."""
-        spec, whole = self._experiment.spec, self._run.summary
+        spec = self._experiment.without_overtime(self._experiment.spec)
+        whole = self._run.summary
         for duration_s in short_durations_s(spec, whole, self._figure):
             self._screening_s = duration_s
             (short,) = self._simulate([{}], [self._seed], duration_s)
