@@ -5,9 +5,9 @@ and a client would reset its connection before it is established. Nothing would 
 timeout is its default or a multiple of the round trip, whichever is longer. The round trips are those of the
 healthy network: a fault that slows a link is meant to be felt.
 
-A store that only receives rare readings would spend nearly all its messages on heartbeats. Its failure
-detectors therefore follow the deadline. Retries, which run only when there is work, still follow the network,
-and slow down only in a long outage.
+With rare readings, simulating the store's heartbeats takes nearly all the CPU time. Its failure detectors
+then follow the deadline, but only if no fault can hit it or the run is longer than `SHORT_RUN_S`. Retries,
+which run only when there is work, still follow the network, and slow down only in a long outage.
 """
 
 from __future__ import annotations
@@ -24,6 +24,8 @@ from kv import paxos, primary_backup
 from kv.client import RetryPolicy
 from kv.sharding.moves import Timings
 from kv.tiers import Tier
+from topologies.faults.timeline import timeline
+from topologies.faults.timeline.schedule import Schedule
 from topologies.network.topology import Topology
 from topologies.planning.timing.idle import BUSY_PERIOD_S, idle_scale_of
 from topologies.spec.length.effort import payload_bytes
@@ -42,6 +44,8 @@ ELECTION_RATIO = 0.25
 TAKEOVER_RATIO = 0.1
 """Shares of the deadline, or of a shorter period. A failover takes up to 1.5 timeouts, so the loss of both a
 leader and a gateway leaves about half of the deadline."""
+SHORT_RUN_S = 3 * 3600
+"""An hour of a sharded store's real heartbeats takes about 16 s to simulate."""
 _SLACK_S_MAX = 300.0
 _OUTAGE_PAUSE_RATIO = 0.01
 """The longest delay between a client's retries, as a share of `StorageTiming.slack_s`."""
@@ -70,6 +74,8 @@ class StorageTiming:
         self._write_bytes = _write_bytes(spec)
         self._hosts_round_trip_s = self._round_trip_s(combinations(topology.storage, 2), self._write_bytes)
         self.slack_s = 0.0 if live else _slack_s(spec)
+        if self.slack_s and spec.duration_s <= SHORT_RUN_S and _can_be_hit(spec, topology):
+            self.slack_s = 0.0
         if spec.storage.election_timeout_s:
             self._busy_timeout_s: float = spec.storage.election_timeout_s
             self.election_timeout_s: float = spec.storage.election_timeout_s
@@ -164,6 +170,21 @@ class StorageTiming:
             delay_s = (spec.delay_ms + spec.jitter_ms) * 1e-3
             hop_times_s.append(delay_s + spec.airtime_s(size_bytes) / spec.pacing_ratio)
         return sum(hop_times_s)
+
+
+def _can_be_hit(spec: Spec, topology: Topology) -> bool:
+    """Whether a fault or an empty battery can hit a storage host, a sink, or a link between them."""
+    faults = [timed.fault for timed in timeline(spec, topology)]
+    if spec.has_triggers:
+        for source in Schedule(spec, topology).sources.values():
+            faults += (verb for target in source.targets for verb in target.verbs)
+    hosts = {*topology.storage, *topology.sinks}
+    devices = topology.network.devices
+    victims = {device.name for device in devices if device.power and device.power.battery_is_stated}
+    for fault in faults:
+        if fault.takes != "between" or hosts.issuperset(fault.devices):
+            victims.update(fault.devices)
+    return not hosts.isdisjoint(victims)
 
 
 def _write_bytes(spec: Spec) -> int:
