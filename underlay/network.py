@@ -24,6 +24,7 @@ from underlay.radio.receive_windows import WindowRules
 
 TTL = 64
 """The hop limit of an IP packet: Linux's default (RFC 1700)."""
+CABLE_PROFILES = ("ethernet-100m", "ideal")
 
 
 class Device(msgspec.Struct, frozen=True):

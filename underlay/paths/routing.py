@@ -20,6 +20,7 @@ from typing import NamedTuple, Protocol
 
 from underlay.faults.state import NetworkState
 from underlay.faults.verb import Pair
+from underlay.network import CABLE_PROFILES
 from underlay.node import Context
 from underlay.paths.transmissions import SignalHops, measured_changes, signal_hops
 from underlay.plan import Plan
@@ -61,7 +62,7 @@ class RoutedRun(NamedTuple):
     at: Callable[[float, Callable[[], object]], None]
     write: Callable[[Event], None]
     reroute: Callable[[str | None], int]
-    """Installs routes from `Routing.down`, `cut` and `moving`, and returns the number of entries.
+    """Installs routes from `Routing.down`, `cut`, `moving` and `direct`, and returns the number of entries.
 
     The argument is the station that has roamed, or None.
     """
@@ -75,6 +76,12 @@ class Routing:
     def __init__(self, plan: Plan, state: NetworkState) -> None:
         self.down: tuple[str, ...] = ()
         self._failed: tuple[Pair, ...] = ()
+        self.direct: list[Pair] = []
+        """Working cables that routes still avoid. Their ends need no routing protocol to reach each other."""
+        self._cables: list[Pair] = []
+        for link in plan.network.links:
+            if link.profile in CABLE_PROFILES and plan.stations.keys().isdisjoint((link.a, link.b)):
+                self._cables += [(link.a, link.b), (link.b, link.a)]
         self._changes = 0
         self._failed_since: dict[str | Pair, int] = {}
         """For each failed device or hop, the number of the change at which it failed."""
@@ -124,7 +131,15 @@ class Routing:
         cut = self._state.cut
         failed: list[str | Pair] = [*down, *cut]
         self._failed_since = {failure: self._failed_since.get(failure, self._changes) for failure in failed}
+        if self._repaired_cables() != self.direct:
+            self._install_routes()
         return partial(self._converge, down, cut, self._changes)
+
+    def _repaired_cables(self) -> list[Pair]:
+        failures = self._failed_since.keys()
+        repairs = {*self.down, *self._failed} - failures
+        avoided = (hop for hop in self._cables if repairs.intersection((hop, *hop)))
+        return [hop for hop in avoided if failures.isdisjoint((hop, *hop))]
 
     def _converge(self, down: tuple[str, ...], failed: tuple[Pair, ...], change: int) -> None:
         """Route around the devices and hops that had failed `route_convergence_s` ago.
@@ -175,6 +190,7 @@ class Routing:
         self._install_routes()
 
     def _install_routes(self) -> None:
+        self.direct = self._repaired_cables()
         entries = self._run.reroute(None)
         self._run.write(RoutesChanged(entries))
 

@@ -179,6 +179,7 @@ class IpLayer:
         self._router = Router(network)
         self._planned = self._router.without(down=(), cut=())
         self._down: Sequence[str] = ()
+        self._direct: set[Pair] = set()
         self._state = state
         self.transceivers = Transceivers(network, seed, events)
         self.ends: dict[Hop, Ends] = {}
@@ -209,7 +210,7 @@ class IpLayer:
                     hop.on_busy = self.transceivers.on_busy[medium].get(hop.source)
 
     def find_step(self, source: str, target: str) -> tuple[Hop, Machine] | None:
-        neighbour = self._router.next_hop(source, target)
+        neighbour = target if (source, target) in self._direct else self._router.next_hop(source, target)
         is_live_sleeper = source in self.transceivers.sleepers.names and source not in self._down
         if neighbour is None and is_live_sleeper:
             neighbour = self._planned.next_hop(source, target)  # A sleeper does not learn that it is cut off.
@@ -340,6 +341,8 @@ class IpLayer:
 
     def hops_to(self, source: str, target: str) -> int:
         """The route's hop count, or 0 without a route."""
+        if (source, target) in self._direct:
+            return 1
         route = self._router.route(source, target)
         if route is None:
             return 0
@@ -384,10 +387,17 @@ class IpLayer:
             for packet in self._events.drop_packets(closed_hops):
                 self.drops.cut(*packet)
 
-    def reroute(self, down: Sequence[str], cut: Sequence[Pair], moving: Transmissions | None = None) -> int:
+    def reroute(
+        self,
+        down: Sequence[str],
+        cut: Sequence[Pair],
+        moving: Transmissions | None = None,
+        direct: Sequence[Pair] = (),
+    ) -> int:
         """Route around these devices and hops; return the number of discarded route entries."""
         entries = self._router.entries
         self._down = down
+        self._direct = set(direct)
         self._router.change(down, cut, moving)
         for machine in self.machines.values():
             machine.clear_routes()

@@ -258,4 +258,5 @@ class World:
     def _reroute(self, _station: str | None) -> int:
         for endpoint in self.endpoints.values():
             endpoint.transports.clear()
-        return self.carrier.reroute(self._routing.down, self._routing.cut, self._routing.moving)
+        routing = self._routing
+        return self.carrier.reroute(routing.down, routing.cut, routing.moving, routing.direct)

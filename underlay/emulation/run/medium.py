@@ -68,12 +68,15 @@ class Medium:
         cut: Sequence[Pair],
         station: str | None,
         moving: Transmissions | None = None,
+        direct: Sequence[Pair] = (),
     ) -> int:
         """Install routes that avoid the `down` devices and the `cut` hops. Return the number of entries.
 
         If a `station` has moved, the devices nearest to it are updated first, so that its packets never loop.
         """
         self.routes = routes = shortest_paths(self._graph, down=down, cut=cut, moving=moving)
+        for source, target in direct:
+            routes.setdefault(source, {})[target] = target
         if station is not None:
             distances = {device: len(path(routes, device, station) or ()) for device in routes}
             nearest_first = sorted(routes, key=lambda device: distances[device])

@@ -290,7 +290,8 @@ class Supervisor:
         return self._routing.changed()
 
     def _reroute(self, station: str | None) -> int:
-        entries = self._medium.reroute(self._routing.down, self._routing.cut, station, self._routing.moving)
+        routing = self._routing
+        entries = self._medium.reroute(routing.down, routing.cut, station, routing.moving, routing.direct)
         self._hops = hop_counts(self._medium.routes)
         for machine in self._machines.values():
             machine.set_hops(self._hops.get(machine.name, {}))
