@@ -2,7 +2,6 @@
 
 import re
 from itertools import pairwise
-from types import SimpleNamespace
 
 import numpy as np
 import pytest
@@ -11,14 +10,11 @@ import birdhouse
 from gateway.mapreduce.output.results import Table
 from tests.topologies.made_up_runs import manifest
 from tests.topologies.reporting.pages import headline_row
-from topologies.formats import percent, seconds
+from topologies.formats import percent
 from topologies.manifest import DeviceInfo, LinkInfo
 from topologies.metrics import summarize
-from topologies.reporting.answer.contenders import Criterion
 from topologies.reporting.charts.job_chart import job_figure
 from topologies.reporting.charts.network_traffic import network
-from topologies.reporting.charts.palette import SERIES_COLOURS
-from topologies.studies.questions.picture import draw_cases
 
 pytestmark = pytest.mark.integration
 
@@ -156,16 +152,6 @@ def test_links_from_a_corner_find_a_way_through_a_grid(columns, rows):
     devices = [DeviceInfo(f"d{x}-{y}", "birdhouse", "", x, y) for x in range(columns) for y in range(rows)]
     links = [LinkInfo(device.name, "d0-0", device.name, "", None, 0, 0, 0) for device in devices[1:]]
     assert_links_touch_only_their_ends(network(manifest(devices=tuple(devices), links=tuple(links)), []))
-
-
-def test_the_panels_of_a_question_share_the_scale_of_their_unit(tmp_path):
-    means_s = {"median": 1.0, "p99": 4.0}
-    choice = SimpleNamespace(name="star", mean=lambda figure: means_s[figure.noun], estimate=lambda _: None)
-    figures = [Criterion(noun, None, seconds) for noun in means_s]
-    draw_cases("", {"": [choice]}, figures, tmp_path / "bars.svg", ranks=False)
-    bars = re.findall(rf'<path d="([^"]+)" clip[^>]*{SERIES_COLOURS[0]}', (tmp_path / "bars.svg").read_text())
-    short, long = (np.ptp(corners(bar)[:, 0]) for bar in bars)
-    assert long / short == pytest.approx(4)
 
 
 def test_the_panels_of_a_job_share_the_scale_of_their_unit():

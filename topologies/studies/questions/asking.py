@@ -6,7 +6,6 @@ under which all choices are compared; the base case, `AS_WRITTEN`, has none (see
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from math import inf
 from pathlib import Path
@@ -315,25 +314,15 @@ def _draw(
 ) -> None:
     from topologies.studies.questions import picture  # imports matplotlib
 
-    settings = plan.settings
-    target = comparison.folder / PICTURE
     if sites:
         picture.draw_sites(sites, comparison.folder / MAP)
     curves: dict[str, picture.Curve] = {}
-    if settings.over_time:
+    if plan.settings.over_time:
         for choice, indexes in plan.cells[AS_WRITTEN].items():
             curve = _throughput([comparison.runs[n] for n in indexes])
             if curve:
                 curves[choice] = curve
-    if curves:
-        picture.draw_over_time(settings.asks, "calls per second", curves, target)
-        return
-    if settings.answer_kind == "choice" and len(cases) > 1:
-        picture.draw_rankings(plan, cases, target)
-        return
-    figures = deciding(settings) or list(criteria(settings).values())
-    ranks = settings.answer_kind != "effect" and not settings.yes_if
-    picture.draw_cases(settings.asks, cases, figures, target, ranks=ranks)
+    picture.draw_answer(plan, cases, curves, comparison.folder / PICTURE)
 
 
 def _throughput(runs: Sequence[Run]) -> tuple[list[float], list[float]] | None:
@@ -351,16 +340,9 @@ def _throughput(runs: Sequence[Run]) -> tuple[list[float], list[float]] | None:
 def _beside_heading(heading: str, sentences: str, width: int) -> Iterator[str]:
     margin = f"{heading}:"
     for paragraph in sentences.splitlines():
-        for line in _wrapped(paragraph, max(width - _HEADING_LETTERS, 30)):
+        for line in wording.wrapped(paragraph, max(width - _HEADING_LETTERS, 30)):
             yield margin.ljust(_HEADING_LETTERS) + line
             margin = ""
-
-
-def _wrapped(text: str, width: int) -> list[str]:
-    """Wrap text without breaking a line between a number and its unit."""
-    # NUL stands in for the space while the text is wrapped.
-    glued = re.sub(r"(?<=\d) (?=(%|m?s|[dkMG]?B|m?J|[µm]?W|days)(?!\w))", "\0", text)
-    return [row.replace("\0", " ") for row in wrap(glued, width, break_on_hyphens=False)]
 
 
 def _aligned(rows: Sequence[Sequence[str]]) -> list[str]:

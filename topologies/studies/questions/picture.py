@@ -1,4 +1,4 @@
-"""Draws the picture of a question: its deciding figures in every case, or throughput over time."""
+"""Draws the picture of a question, and the maps of its site. `wording.claims` selects titles and figures."""
 
 from __future__ import annotations
 
@@ -12,25 +12,20 @@ from typing import Any
 from matplotlib import rc_context
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
-from matplotlib.patches import Patch
 
 from topologies.checks.site_wording import ground_sentences
-from topologies.reporting.answer.contenders import Contender, Criterion
-from topologies.reporting.answer.sweep import Outcome
 from topologies.reporting.charts.bars import Bar, common_scale, draw_bars
 from topologies.reporting.charts.images import save
 from topologies.reporting.charts.overlaps import alternate_colours
 from topologies.reporting.charts.palette import GRID, MUTED, SERIES_COLOURS
 from topologies.reporting.charts.site_map import KEY, draw_site
 from topologies.reporting.site import Site
-from topologies.studies.questions.findings import Ranking, deciding, rankings
+from topologies.studies.questions.findings import is_over_budget, is_overloaded
 from topologies.studies.questions.options import in_words
 from topologies.studies.questions.plan import AS_WRITTEN, QuestionPlan
-from topologies.studies.questions.wording import Cases
+from topologies.studies.questions.wording import Cases, Panel, claims, wrapped
 
-PANELS_MAX = 4
-_STYLE: Any = {"font.size": 10, "text.parse_math": False, "font.family": "sans-serif"}
-_BAR_INCHES = 0.17
+_STYLE: Any = {"font.size": 9, "text.parse_math": False, "font.family": "sans-serif"}
 _PHONE_INCHES = 4.0
 """A picture of this width keeps the size of its text on a phone."""
 _PHONE_LETTERS = 52
@@ -48,70 +43,35 @@ Curve = tuple[Sequence[float], Sequence[float]]
 """The middles of equal windows, and their values."""
 
 
-def draw_rankings(plan: QuestionPlan, cases: Cases, target: Path) -> None:
-    """A narrow column with the winner of each case, the figure that decided, and the changed options."""
+def draw_answer(plan: QuestionPlan, cases: Cases, curves: Mapping[str, Curve], target: Path) -> None:
+    """A narrow column with each case's answer above its bars. `curves` are the first case's throughput."""
+    claims_by_case = claims(plan.settings, cases)
+    panels = [panel for case in cases for claim in claims_by_case[case] for panel in claim.panels]
+    # A choice is made within one case, where another case's large values would hide the lead.
+    shares_scales = plan.settings.answer_kind != "choice"
     with rc_context(_STYLE):
-        column = _Column()
+        column = _Column([choice.name for choice in cases[AS_WRITTEN]])
         column.write(plan.settings.asks, bold=True)
         column.write(plan.about, colour=MUTED)
-        for case, ranking in rankings(plan.settings, cases).items():
-            choices = cases[case]
-            figure = ranking.decisive or deciding(plan.settings.in_case(case))[0]
-            situation = "In this setup" if case == AS_WRITTEN else f"With {case}"
-            direction = "higher" if figure.more_is_better else "lower"
-            column.skip()
-            column.write(f"{situation}: {_outcome(ranking).words(len(choices))}", bold=True)
-            column.write(f"{figure.noun} ({direction} is better)")
-            _draw_choices(column.add_axes([choice.name for choice in choices]), choices, figure)
-            for step in ranking.steps:
-                if step.worse and step.figure is not figure:  # Such a loser may have the best bar.
-                    column.write(
-                        f"worse in {step.figure.noun}: {', '.join(rank.name for rank in step.worse)}"
-                    )
+        for case, choices in cases.items():
+            column.add_rule()
+            if case != AS_WRITTEN:
+                column.write(f"With {case}:")
+            for claim in claims_by_case[case]:
+                column.write(claim.title, bold=True)
+                for panel in claim.panels:
+                    column.add_bars(panel, panels if shares_scales else [panel])
+            # These can decide an answer, and no bar shows them.
+            for choice in choices:
+                if is_over_budget(choice):
+                    column.write(f"{choice.name} exceeds its airtime budget.")
+                elif is_overloaded(choice):
+                    column.write(f"{choice.name} has a growing backlog.")
+            if curves and case == AS_WRITTEN:
+                column.add_curves(curves)
             for phrase in in_words(plan, case):
                 column.write(phrase, colour=MUTED)
         _save(column.finish(), target)
-
-
-def draw_cases(title: str, cases: Cases, figures: Sequence[Criterion], target: Path, *, ranks: bool) -> None:
-    """A panel for each figure, with a bar for each case and choice. Whiskers are 95 % intervals."""
-    names = [choice.name for choice in next(iter(cases.values()))]
-    with rc_context(_STYLE):
-        height = 1.6 + _BAR_INCHES * len(cases) * (len(names) + 1)
-        drawing = Figure(figsize=(9, height), layout="constrained")
-        figures = figures[:PANELS_MAX]
-        panels = drawing.subplots(1, len(figures), sharey=True, squeeze=False)[0]
-        for axes, figure in zip(panels, figures, strict=True):
-            # Panels with the same unit share one scale.
-            same_unit = [other for other in figures if other.format == figure.format]
-            scale = common_scale(
-                [bar for other in same_unit for bar in _bars(cases, other)], share=figure.share
-            )
-            draw_bars(axes, _bars(cases, figure), 0.9 * _bar_spacing(cases), scale)
-            panel_title = fill(figure.noun, width=min(32, 96 // len(figures)))
-            if ranks:
-                direction = "higher" if figure.more_is_better else "lower"
-                panel_title += f"\n({direction} is better)"
-            axes.set_title(panel_title, fontsize=10, loc="left", color=MUTED)
-        case_labels = [""]  # A single case needs no label.
-        if len(cases) > 1:
-            case_labels = [fill(case, width=26) for case in cases]
-        panels[0].set_yticks(range(len(cases)), case_labels)
-        panels[0].set_ylim(len(cases) - 0.5, -0.5)
-        _finish(drawing, title, names, target)
-
-
-def draw_over_time(title: str, noun: str, curves: Mapping[str, Curve], target: Path) -> None:
-    with rc_context(_STYLE):
-        drawing = Figure(figsize=(9, 3.8), layout="constrained")
-        axes = drawing.subplots()
-        for colour, (times_s, values) in zip(SERIES_COLOURS, curves.values(), strict=False):
-            axes.plot(times_s, values, color=colour, linewidth=2, drawstyle="steps-mid")
-        axes.set(xlabel="time (s)", ylabel=noun, ylim=(0, None))
-        alternate_colours(axes, axes.get_lines())
-        axes.grid(axis="y", color=GRID)
-        axes.spines[["top", "right"]].set_visible(False)
-        _finish(drawing, title, list(curves), target)
 
 
 def draw_sites(sites: Mapping[str, Site], target: Path) -> None:
@@ -141,89 +101,73 @@ def draw_sites(sites: Mapping[str, Site], target: Path) -> None:
 class _Column:
     """Stacks text and panels downwards from y = 0. Heights are in lines of text."""
 
-    def __init__(self) -> None:
-        self._drawing = Figure()
-        self._page = self._drawing.add_axes((0, 0, 1, 1))
+    def __init__(self, choices: Sequence[str]) -> None:
+        self._colours = dict(zip(choices, cycle(SERIES_COLOURS)))
+        self._labels = {name: wrap(name, _PHONE_LETTERS // 3) or [""] for name in choices}
+        # The page starts with one line at its final size, so that a panel has its final size when drawn.
+        self._drawing = Figure(figsize=(_PHONE_INCHES, _LINE_INCHES))
+        self._page = self._drawing.add_axes((0, 0, 1, 1), xlim=(0, 1), ylim=(-1, 0))
         self._page.set_axis_off()
         self._lines = 0.5
 
-    def skip(self) -> None:
+    def add_rule(self) -> None:
+        self._page.axhline(-self._lines - 0.4, _MARGIN, 1 - _MARGIN, color=GRID, linewidth=0.8)
         self._lines += 0.8
 
     def write(self, text: str, *, bold: bool = False, colour: str = "black") -> None:
         letters, size, weight = _PHONE_LETTERS, 9, "normal"
         if bold:
             letters, size, weight = _PHONE_BOLD_LETTERS, 10, "bold"
-        for line in wrap(text, letters, break_on_hyphens=False):
+        for line in wrapped(text, letters):
             self._page.text(_MARGIN, -self._lines - 0.75, line, size=size, weight=weight, color=colour)
             self._lines += 1
 
-    def add_axes(self, names: Sequence[str]) -> Axes:
-        """Add a panel with a labelled row for each name. The rows are at 0, 1, 2 and so on."""
-        labels = [wrap(name, _PHONE_LETTERS // 3) or [""] for name in names]
-        left = _MARGIN + _LETTER * (1 + max(len(line) for label in labels for line in label))
-        height = len(labels) * max(map(len, labels))
-        bounds = (left, -self._lines - height - 0.1, 1 - _MARGIN - left, height)
-        axes = self._page.inset_axes(bounds, transform=self._page.transData)
-        axes.set_yticks(range(len(labels)), ["\n".join(label) for label in labels], size=9)
+    def add_bars(self, panel: Panel, scaled_with: Sequence[Panel]) -> None:
+        """Add a panel. Its scale also fits the panels of `scaled_with` that have its unit."""
+        figure = panel.figure
+        self.write(f"{figure.noun} ({panel.hint})" if panel.hint else figure.noun)
+        labels = [self._labels[choice.name] for choice in panel.choices]
+        letters = max(len(line) for label in self._labels.values() for line in label)
+        axes = self._add_axes(letters, height=len(labels) * max(map(len, labels)))
+        axes.set_yticks(range(len(labels)), ["\n".join(label) for label in labels])
         axes.set_ylim(len(labels) - 0.5, -0.5)
-        self._lines += height + 0.2
-        return axes
+        same_unit = [other for other in scaled_with if other.figure.format == figure.format]
+        scale = common_scale([bar for other in same_unit for bar in self._bars(other)], share=figure.share)
+        draw_bars(axes, self._bars(panel), 0.8, scale)
+
+    def add_curves(self, curves: Mapping[str, Curve]) -> None:
+        """Add throughput over time. The colours of the bars serve as its legend."""
+        self.write("calls per second")
+        axes = self._add_axes(label_letters=6, height=7)
+        for choice, (times_s, values) in curves.items():
+            axes.plot(times_s, values, color=self._colours[choice], linewidth=2, drawstyle="steps-mid")
+        axes.set(xlabel="time (s)", ylim=(0, None))
+        alternate_colours(axes, axes.get_lines())
+        axes.grid(axis="y", color=GRID)
+        axes.spines[["top", "right"]].set_visible(False)
+        self._lines += 2  # for the time axis
 
     def finish(self) -> Figure:
-        self.skip()
-        self._page.set(xlim=(0, 1), ylim=(-self._lines, 0))
+        self._lines += 0.5
+        self._page.set_ylim(-self._lines, 0)
         self._drawing.set_size_inches(_PHONE_INCHES, self._lines * _LINE_INCHES)
         return self._drawing
 
+    def _add_axes(self, label_letters: int, height: int) -> Axes:
+        left = _MARGIN + _LETTER * (1 + label_letters)
+        bounds = (left, -self._lines - height - 0.1, 1 - _MARGIN - left, height)
+        self._lines += height + 0.5
+        return self._page.inset_axes(bounds, transform=self._page.transData)
 
-def _draw_choices(axes: Axes, choices: Sequence[Contender], figure: Criterion) -> None:
-    """A bar for each choice, on a linear scale from zero."""
-    bars = []
-    for row, (choice, colour) in enumerate(zip(choices, cycle(SERIES_COLOURS))):
-        bars.append(_bar(choice, figure, row, colour))
-    scale = common_scale(bars, share=figure.share)._replace(logarithmic=False)
-    draw_bars(axes, bars, 0.8, scale)
-
-
-def _outcome(result: Ranking) -> Outcome:
-    if result.all_fail:
-        return Outcome("no winner")
-    leaders = tuple(result.leaders)
-    if len(leaders) == 1:
-        return Outcome("win", leaders)
-    if result.unmeasured:
-        return Outcome("incomplete")
-    return Outcome("undecided" if result.is_open else "tie", leaders)
-
-
-def _bar_spacing(cases: Cases) -> float:
-    """The distance between two bars. A case has the height 1, which includes one empty place."""
-    return 1 / (max(map(len, cases.values())) + 1)
-
-
-def _bars(cases: Cases, figure: Criterion) -> list[Bar]:
-    spacing = _bar_spacing(cases)
-    bars = []
-    for row, choices in enumerate(cases.values()):
-        for n, (choice, colour) in enumerate(zip(choices, SERIES_COLOURS, strict=False), 1):
-            bars.append(_bar(choice, figure, row + n * spacing - 0.5, colour))
-    return bars
-
-
-def _bar(choice: Contender, figure: Criterion, y: float, colour: str) -> Bar:
-    mean = choice.mean(figure)
-    estimate = choice.estimate(figure)
-    text = "not measured" if mean is None else figure.format(mean)
-    interval = (estimate.low, estimate.high) if estimate else None
-    return Bar(y, mean, text, colour, interval)
-
-
-def _finish(drawing: Figure, title: str, names: Sequence[str], target: Path) -> None:
-    drawing.suptitle(fill(title, 90), fontweight="bold")
-    patches = [Patch(color=colour) for colour in SERIES_COLOURS[: len(names)]]
-    drawing.legend(patches, names, loc="outside lower center", ncols=min(len(names), 4), frameon=False)
-    _save(drawing, target)
+    def _bars(self, panel: Panel) -> list[Bar]:
+        bars = []
+        for row, choice in enumerate(panel.choices):
+            mean = choice.mean(panel.figure)
+            estimate = choice.estimate(panel.figure)
+            text = "not measured" if mean is None else panel.figure.format(mean)
+            interval = (estimate.low, estimate.high) if estimate else None
+            bars.append(Bar(row, mean, text, self._colours[choice.name], interval))
+        return bars
 
 
 def _save(drawing: Figure, target: Path) -> None:

@@ -6,9 +6,11 @@ under which all choices are compared; the base case, `AS_WRITTEN`, has none (see
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import product
+from itertools import product, zip_longest
 from statistics import fmean
+from textwrap import wrap
 from typing import Literal, NamedTuple
 
 from topologies.reporting.answer.contenders import Contender, Criterion
@@ -34,6 +36,27 @@ class Change(NamedTuple):
 
 
 _SAME = Change("Same answer")
+
+
+class Panel(NamedTuple):
+    """One figure of some choices. `hint` says how to read it."""
+
+    figure: Criterion
+    choices: Sequence[Contender]
+    hint: str = ""
+
+
+class Claim(NamedTuple):
+    """An answer in one case, with the figures on which it rests."""
+
+    title: str
+    panels: Sequence[Panel]
+
+
+def claims(question: QuestionSettings, cases: Cases) -> dict[str, list[Claim]]:
+    """What the picture shows, by case."""
+    answerer = _answerer(question, cases)
+    return {case: list(answerer.claims(case)) for case in cases}
 
 
 def sections(question: QuestionSettings, cases: Cases) -> Iterator[tuple[Line, list[str]]]:
@@ -102,6 +125,13 @@ def sentence(clause: str) -> str:
     return f"{clause[:1].upper()}{clause[1:]}."
 
 
+def wrapped(text: str, width: int) -> list[str]:
+    """Wrap text without breaking a line between a number and its unit."""
+    # NUL stands in for the space while the text is wrapped.
+    glued = re.sub(r"(?<=\d) (?=(%|m?s|[dkMG]?B|m?J|[µm]?W|days)(?!\w))", "\0", text)
+    return [row.replace("\0", " ") for row in wrap(glued, width, break_on_hyphens=False)]
+
+
 class _Choice:
     """Answers which choice is best. The other kinds of answer are subclasses."""
 
@@ -149,6 +179,24 @@ class _Choice:
                 return f"there is too little data to rank {names}"
             return f"it is a draw between {names}"
         return f"the best is {names}" if len(self.base) > 1 else f"there is only {names}"
+
+    def claims(self, case: str) -> Iterator[Claim]:
+        """Show each figure that ruled a choice out, and the last one tried, for the choices that were left.
+
+        A choice that loses much of the data has little traffic. Its bar of traffic would look like a win.
+        """
+        ranking = self.rankings[case]
+        remaining = self.cases[case]
+        figures = findings.deciding(self.question.in_case(case), ranking_only=True)
+        tried = figures[: len(ranking.steps) + len(ranking.unmeasured)]
+        panels = []
+        for figure, step in zip_longest(tried, ranking.steps):
+            kept = [rank.name for rank in (*step.best, *step.open)] if step else []
+            if len(kept) < len(remaining) or figure is tried[-1]:
+                hint = "higher is better" if figure.more_is_better else "lower is better"
+                panels.append(Panel(figure, remaining, hint))
+            remaining = [choice for choice in remaining if choice.name in kept]
+        yield Claim(sentence(self.verdict(case)), panels)
 
 
 def _evidence(step: Step, choices: Sequence[Contender], leaders: Sequence[str]) -> str:
@@ -214,12 +262,24 @@ class _Conditions(_Choice):
     def answer(self) -> str:
         lines = []
         for asked in self.question.yes_if:
-            sentences = [sentence(self._votes(asked, self.base)), *map(sentence, self._measured(asked))]
-            # Repeat the condition's question, unless it is the only one and is already the title.
-            if list(self.question.yes_if) != [self.question.asks]:
-                sentences.insert(0, asked)
+            sentences = [self._reply(asked, self.base), *map(sentence, self._measured(asked))]
             lines.append(" ".join(sentences))
         return "\n".join(lines)
+
+    def claims(self, case: str) -> Iterator[Claim]:
+        choices = self.cases[case]
+        for asked, test in self.question.yes_if.items():
+            panels = [
+                Panel(figure, choices, f"must be {test[name]}".removesuffix(".0"))
+                for name, figure in findings.criteria(self.question).items()
+                if name in test
+            ]
+            yield Claim(self._reply(asked, choices), panels)
+
+    def _reply(self, asked: str, choices: Sequence[Contender]) -> str:
+        votes = sentence(self._votes(asked, choices))
+        # Repeat the condition's question, unless it is the only one and is already the title.
+        return votes if list(self.question.yes_if) == [self.question.asks] else f"{asked} {votes}"
 
     def _measured(self, asked: str) -> Iterator[str]:
         """Describe the tested figures of the choices that fail, or of all choices if none fails."""
@@ -310,6 +370,16 @@ class _Effect(_Choice):
                 return Change("Undecided", f"{clause}, but that may be chance")
         return _SAME
 
+    def claims(self, case: str) -> Iterator[Claim]:
+        choices = self.cases[case]
+        if case == AS_WRITTEN:
+            title = self.answer()
+        elif case == self.question.baseline:
+            title = sentence(f"the {self.figures[0].noun} is {values(choices, self.figures[0])}")
+        else:
+            title = sentence(self.change(case).clause or "the result is about the same")
+        yield Claim(title, [Panel(figure, choices) for figure in self.figures])
+
     def _effect(self, figure: Criterion) -> str:
         before = {choice.name: choice for choice in self.cases.get(self.question.baseline, ())}
         means = {name: choice.mean(figure) for name, choice in before.items()}
@@ -347,6 +417,10 @@ class _Bottleneck(_Choice):
 
     def verdict(self, case: str) -> str:
         return self._limits(self.cases[case])
+
+    def claims(self, case: str) -> Iterator[Claim]:
+        panels = [Panel(figure, self.cases[case]) for figure in self.figures]
+        yield Claim(sentence(self.verdict(case)), panels)
 
     def _limits(self, choices: Sequence[Contender]) -> str:
         names_by_limit: dict[str, list[str]] = {}
