@@ -130,7 +130,8 @@ def test_a_small_spool_holds_the_senders_back(tmp_path):
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.sweep(1)
-def test_a_quiet_store_starts_at_once_and_fails_over_within_the_deadline(kind, seed, tmp_path):
+def test_a_quiet_store_starts_at_once_and_fails_over_within_the_deadline(kind, seed, tmp_path, monkeypatch):
+    monkeypatch.setattr("topologies.planning.timing.storage_timing.SHORT_RUN_S", 0)
     spec = {
         "seed": seed + 1,
         "duration_s": 700,
@@ -167,6 +168,30 @@ def test_the_election_timeout_follows_the_deadline_only_if_nobody_waits(line, ti
     experiment = build_experiment(spec_of("sharded", 12_000, line, deadline_s=30), "star")
     assert experiment.tier.settings.election_timeout_s == timeout_s
     assert unending(experiment).tier.settings.idle_stretch == 1
+
+
+@pytest.mark.parametrize(
+    ("line", "timeout_s"),
+    [
+        ('fault = [{ kind = "crash", device = "storage", at_s = 900 }]', 0.5),
+        ('fault = [{ kind = "crash", when = { leader = "*" } }]', 0.5),
+        ('fault = [{ kind = "crash", device = "sink", at_s = 900 }]', 0.5),
+        ('fault = [{ kind = "link-down", between = ["sink", "store1"], at_s = 900 }]', 0.5),
+        ('fault = [{ kind = "partition", groups = [["store1", "cam1"]], at_s = 900 }]', 0.5),
+        ('random_fault = [{ devices = "store*", mtbf_s = 900 }]', 0.5),
+        ('cascade = [{ devices = "store*", capacity_kbps = 900 }]', 0.5),
+        ('device = [{ devices = "store1", battery_mah = 100 }]', 0.5),
+        ('fault = [{ kind = "crash", device = "hub", at_s = 900 }]', 7.5),
+        ('fault = [{ kind = "link-down", between = ["sink", "hub"], at_s = 900 }]', 7.5),
+        ('cascade = [{ devices = "cam*", capacity_kbps = 900 }]', 7.5),
+    ],
+)
+def test_a_store_that_a_fault_can_hit_has_its_real_timers_for_three_hours(line, timeout_s):
+    short, long = (
+        build_experiment(spec_of("paxos", duration_s, line, deadline_s=30), "star").timing
+        for duration_s in (10_800, 10_801)
+    )
+    assert (short.election_timeout_s, long.election_timeout_s) == (timeout_s, 7.5)
 
 
 def test_workers_that_were_silent_until_their_job_do_not_delay_it():

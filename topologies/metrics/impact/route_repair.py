@@ -83,5 +83,5 @@ def _broken_routes(analysis: DeliveryAnalysis, outages: Sequence[Outage]) -> Ite
         for source, target in affected_ends:
             during = route(source, target, outage.start_s + _INSTANT_S)
             before = route(source, target, outage.start_s - _INSTANT_S)
-            if during != before:
+            if during != before and (during or not analysis.accounts.routes.is_cabled(source, target)):
                 yield outage, bool(during)

@@ -73,6 +73,8 @@ class DeliveryAnalysis:
             for periods in accounts.unavailable.values()
         ]
         arrived = sum(id_ in self.stalls.given_s for id_ in self.trace.counted.made)
+        stalled_s = self.storage.stalled_s()
+        mechanisms = [finding.mechanism for finding in stalled_s if finding.mechanism]
         return Ledger(
             fates=accounts.between(-inf, inf),
             by_kind=accounts.by("kind"),
@@ -84,7 +86,9 @@ class DeliveryAnalysis:
             limits=accounts.resources.limits(),
             schedule_known=self.trace.counted.schedule_known,
             stored_in_time_ratio=1 - len(self.storage_misses) / arrived if arrived else None,
-            stall_reason=main_clause(self.storage.stalled_s()),
+            stall_reason=main_clause(stalled_s),
+            stalls_awaited_routes=any(mechanism.awaited_routes for mechanism in mechanisms),
+            stalls_were_partial={mechanism.others_served for mechanism in mechanisms} == {True},
         )
 
 

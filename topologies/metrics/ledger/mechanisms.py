@@ -36,6 +36,7 @@ _WORDING = {
         "primary or backup unreachable",
     ),
     "cut-off": ("the store's leader could not be reached ({faults})", "leader unreachable"),
+    "route-repair": ("the store had to wait for route repair ({faults})", "route repair"),
     "search": ("{faults}, so clients had to find another replica", "search for a replica"),
     "no-gateway": ("{faults}, so no gateway could write to the store", "gateway outage"),
 }
@@ -56,9 +57,15 @@ class Mechanism(NamedTuple):
     round_trip_s: float = 0.0
     faults: tuple[Outage, ...] = ()
     """The faults that caused this state. The whole stall may involve more."""
+    awaited_routes: bool = False
+    """Whether route repair caused any part of the stall."""
+    others_served: bool = False
+    """Whether another group could answer during the whole stall."""
 
     def clause(self, faults: str) -> str:
         template, _ = _WORDING[self.name]
+        if self.awaited_routes and self.name != "route-repair":
+            template += ", and route repair prolonged the wait"
         of_group = f" of {self.group}" if self.group else ""
         return template.format(
             faults=faults,

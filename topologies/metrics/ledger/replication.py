@@ -46,7 +46,8 @@ class Replication:
         faults = (*routes.outage_index.all.outages, *routes.outage_index.disk_losses.outages)
         changes_s: set[float] = set()
         for outage in faults:
-            changes_s.update((outage.start_s, outage.start_s + routes.convergence_s, outage.until(inf)))
+            for change_s in (outage.start_s, outage.until(inf)):
+                changes_s.update((change_s, change_s + routes.convergence_s))
         for terms in trace.leaders.values():
             changes_s.update(since_s for since_s, _ in terms)
         for view in trace.views:
@@ -68,13 +69,19 @@ class Replication:
             if running:
                 groups = [group] if group in trace.groups else self._serving(t_s)
                 for name in groups:
-                    finding = self._blocked(name, running, t_s)
+                    finding = self._awaited_routes(name, running, t_s) or self._blocked(name, running, t_s)
                     if finding:
                         yield DelayClaim(to_s - from_s, finding)
             else:
                 faults = [fault for host in callers for fault in self._stopped(host, t_s)]
                 mechanism = Mechanism("no-gateway") if trace.groups and not caller else None
                 yield DelayClaim(to_s - from_s, _finding(mechanism, faults))
+
+    def is_partial(self, start_s: float, end_s: float) -> bool:
+        """Whether some groups were blocked in a period, and others never."""
+        groups = [group for group in self._serving(start_s) if group != CONTROLLER]
+        blocked = [group for group in groups if any(self.claims(start_s, end_s, group=group))]
+        return 0 < len(blocked) < len(groups)
 
     def search(self, client: str, group: str, t_s: float, answered_s: float) -> Finding | None:
         """Blame a stall on a client's search for a live replica, while the group itself could serve.
@@ -191,6 +198,40 @@ class Replication:
         if all(cuts):
             return _finding(Mechanism("cut-off"), chain(*cuts))
         return None
+
+    def _awaited_routes(self, group: str, callers: Sequence[str], t_s: float) -> Finding | None:
+        """Blame route repair if working links join a caller, a leader and its majority, but routes do not."""
+        if self._routes.convergence_s == inf:
+            return None
+        members = self._members(group, t_s)
+        up = [host for host in members if not self._kept_from_voting(host, group, t_s)]
+        leader, leads = self._leader(group, t_s)
+        faults: list[Outage] = []
+        for candidate in [leader] if leads else up:
+            to_callers = self._stale_routes(candidate, callers, t_s)
+            to_voters = self._stale_routes(candidate, up, t_s)
+            if to_callers and len(to_voters) > len(members) / 2:
+                if [] in to_callers and to_voters.count([]) > len(members) / 2:
+                    return None
+                faults += chain(*to_callers, *to_voters)
+        return _finding(Mechanism("route-repair"), faults, "route_convergence_s") if faults else None
+
+    def _stale_routes(self, host: str, peers: Sequence[str], t_s: float) -> list[list[Outage]]:
+        """For each peer that working links join to a host: the outages that their route has not followed."""
+        routes = self._routes
+        path = routes.reachability.route
+        known_s = t_s - routes.convergence_s
+        stale = []
+        for peer in peers:
+            if path(host, peer, t_s) and path(peer, host, t_s):
+                outages = self._between(host, peer, t_s, t_s) + self._between(peer, host, t_s, t_s)
+                if routes.is_cabled(host, peer) and path(host, peer, t_s) == (host, peer):
+                    outages = []
+                elif host != peer and not path(host, peer, known_s):
+                    ended = self._between(host, peer, known_s, t_s) + self._stopped(host, known_s)
+                    outages += (o for o in ended if o.until(inf) - o.start_s > routes.convergence_s)
+                stale.append(outages)
+        return stale
 
     def _leader(self, group: str, t_s: float) -> tuple[str, bool]:
         """The latest leader, or "" before the first election, and whether it still leads."""

@@ -17,6 +17,7 @@ from topologies.metrics.ledger.outage_index import CUTTING_FAULTS, OutageIndex, 
 from topologies.metrics.ledger.reachability import DevicePath, Reachability, spec_of
 from topologies.metrics.ledger.resources import Resource, Resources
 from underlay.faults.verb import Pair
+from underlay.network import CABLE_PROFILES
 from underlay.support.intervals import Period
 from underlay.tracing.trace import NODES
 
@@ -150,6 +151,11 @@ class Routes:
         if key not in self._known:
             self._known[key] = Route(key, self)
         return self._by_epochs.setdefault((legs, epochs), self._known[key])
+
+    def is_cabled(self, a: str, b: str) -> bool:
+        """Whether a cable joins two devices. It needs no route repair when it returns."""
+        medium = self.reachability.media.get((a, b))
+        return medium is not None and not medium.channel and medium.profile in CABLE_PROFILES
 
     def hops_at(self, device: str) -> list[Pair]:
         """The hops from and to a device."""

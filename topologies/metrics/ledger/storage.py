@@ -144,7 +144,13 @@ class StorageCauses:
         # Faults that follow each other prolong one stall. Another group's faults are not part of it.
         same_group = (finding for finding in ranked if _group(finding) in ("", _group(main)))
         faults = dict.fromkeys(fault for finding in same_group for fault in finding.faults)
-        return by_fault(*faults, keys=main.keys)._replace(mechanism=main.mechanism)
+        mechanism = main.mechanism
+        if mechanism:
+            mechanism = mechanism._replace(
+                awaited_routes=any("route_convergence_s" in finding.keys for finding in ranked),
+                others_served=not slow.faults and replication.is_partial(start_s, end_s),
+            )
+        return by_fault(*faults, keys=main.keys)._replace(mechanism=mechanism)
 
     def _may_be_search(self, finding: Finding, length_s: float) -> bool:
         """Whether a stall has no better explanation than a search for a replica, and is short enough."""

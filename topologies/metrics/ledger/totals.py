@@ -145,6 +145,10 @@ class Ledger(msgspec.Struct, frozen=True, kw_only=True):
     """The share of the observations at the sink that were neither lost nor stored late. None without any."""
     stall_reason: str = ""
     """A clause that says why storage was unavailable, even if it stored everything in time."""
+    stalls_awaited_routes: bool = False
+    """Whether route repair caused a part of that time."""
+    stalls_were_partial: bool = False
+    """Whether other groups of a sharded store kept serving in all of that time."""
 
     @property
     def unknown_ratio(self) -> float | None:
