@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import tomllib
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 from pathlib import Path
@@ -94,6 +95,8 @@ def shown_runs(folders: Sequence[Path], names: Sequence[str] = ()) -> list[Shown
         facts = _with_faults(facts_of(summary, RunSchedule.read(folder)), manifest, summary, killed)
         if manifest.architecture == "star" and any(is_lorawan(link.profile) for link in manifest.links):
             facts = facts._replace(mqtt_over_lorawan=True)
+        if summary.ledger.reasons and summary.ledger.reasons[0].cause == "hidden-terminals":
+            facts = facts._replace(hidden_by_shared=_shared_narrows_sensing(folder, manifest))
         row = RunRow(architecture, settings, manifest.seed, manifest.weight, summary.row, killed, facts=facts)
         kills = manifest.kills if killed is None else len(killed)
         shown_manifest = msgspec.structs.replace(manifest, architecture=name, kills=kills)
@@ -128,6 +131,17 @@ def facts_of(summary: Summary, schedule: RunSchedule | None = None) -> Facts:
         ground=schedule.ground if schedule else None,
         too_short_for_traffic=is_too_short_for_traffic(summary),
     )
+
+
+def _shared_narrows_sensing(folder: Path, manifest: Manifest) -> bool:
+    """Whether the spec has `shared = true`, and nothing else decides who senses whom."""
+    try:
+        radio = tomllib.loads((folder / "spec.toml").read_text(encoding="utf-8"))["links"]["radio"]
+    except (OSError, ValueError, KeyError):  # a report needs no spec
+        return False
+    if "sensing_hops" in radio or "signal" in radio or any(link.measured_loss for link in manifest.links):
+        return False
+    return bool(radio.get("shared"))
 
 
 def _with_faults(facts: Facts, manifest: Manifest, summary: Summary, killed: Sequence[str] | None) -> Facts:

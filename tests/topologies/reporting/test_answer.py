@@ -505,7 +505,16 @@ def test_an_infinite_latency_is_worse_with_any_number_of_seeds(latencies_s):
     assert moves([finite], [infinite], LATENCY, significant=True) == {"rises": [infinite]}
 
 
-def test_an_overloaded_architecture_loses_to_one_that_keeps_up():
+def test_a_loser_with_the_same_rate_is_told_apart():
+    rows = [
+        run("gossip", 1.0, link_silence_max_s=1.0, bytes_per_delivered=100.0),
+        run("caching", 1.0, link_silence_max_s=1.0),
+        run("star", 1.0, link_silence_max_s=9.0),
+    ]
+    assert answer(rows)[0].endswith("Star reached 100 % (behind in handover gap).")
+
+
+def test_an_overloaded_architecture_loses_a_tie_to_one_that_keeps_up():
     rows = [run("star", 1.0, overload="a link was saturated"), run("caching", 0.97)]
     assert answer(rows)[0] == "Star is overloaded: a link was saturated. Caching wins: 97.0 % on time."
 

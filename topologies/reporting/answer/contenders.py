@@ -67,6 +67,8 @@ class Facts(NamedTuple):
     """See `grouping.is_too_short_for_traffic`."""
     mqtt_over_lorawan: bool = False
     """Whether this is `star` on LoRaWAN, which a reader could take for LoRaWAN's own star."""
+    hidden_by_shared: bool = False
+    """Whether hidden terminals are the main reason, and `shared = true` narrowed the sensing range."""
     store_was_hit: bool = False
     """Whether a fault hit a host, a disk or a link of a replicated store."""
     network_was_hit: bool = False
@@ -262,6 +264,7 @@ SCHEDULED = compared(figures.Delivery.scheduled_ratio, "delivery")
 NEVER_MADE = Criterion("not generated", _never_made_ratio, percent, share=True)
 STORAGE_AVAILABLE = compared(figures.Storage.storage_availability, "storage availability")
 DATA_LOST = Criterion("data loss", _lost_ratio, percent, share=True, noise=SHARE_TIE)
+OVERLOADED = Criterion("overloaded (runs)", lambda row: float(bool(row.get("overload"))), percent, share=True)
 STORAGE_LOST = Criterion("loss of stored observations", figures.lost_in_storage, count)
 HANDOVER = compared(figures.Roaming.link_silence_max_s, "handover gap")
 STORAGE_DOWN = compared(figures.Storage.tier_unavailable_s, "storage downtime")

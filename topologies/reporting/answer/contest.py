@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from math import inf, isinf
 from typing import NamedTuple
 
@@ -26,6 +26,8 @@ class Winner(NamedTuple):
     criterion: Criterion
     significant: bool
     """False if the leaders' means differ, but the difference may be noise."""
+    lost_on: Mapping[str, Criterion] = {}
+    """By name, the criterion that removed each loser of a `contest`."""
 
 
 def best_at(field: Sequence[Contender], criterion: Criterion) -> Winner:
@@ -33,7 +35,8 @@ def best_at(field: Sequence[Contender], criterion: Criterion) -> Winner:
     close = undecided(ranks, criterion)
     leaders = [*tied(ranks, criterion), *close]
     beaten = [rank for rank in ranks if rank not in leaders]
-    return Winner(leaders, beaten, criterion, significant=not close)
+    lost_on = {rank.name: criterion for rank in beaten}
+    return Winner(leaders, beaten, criterion, significant=not close, lost_on=lost_on)
 
 
 def contest(field: Sequence[Contender], rate: Criterion) -> Winner:
@@ -44,6 +47,8 @@ def contest(field: Sequence[Contender], rate: Criterion) -> Winner:
 
     If the leaders' difference may be noise, only clearly worse delivery removes a leader; a higher cost does
     not. One seed cannot show that two rates are equal, so costs then name no winner. See `cheapest`.
+
+    An overload is only a forecast, so it comes after all measured shares, and breaks only a tie.
     """
     shares = _shares(field, rate)
     ranking = best_at(field, shares[0])
@@ -53,11 +58,22 @@ def contest(field: Sequence[Contender], rate: Criterion) -> Winner:
     if not single and rate is not clients.SUCCESS:
         # The last tie-breaker is the cost in which the leaders differ by the largest factor.
         criteria.append(max(_costs(leaders), key=lambda cost: _spread(leaders, cost)))
+    ranking = _narrowed(ranking, [criterion for criterion in criteria if criterion.share], single=single)
+    steady = [rank for rank in ranking.leaders if not rank.contender.mean(by.OVERLOADED)]
+    if steady and is_tie(ranking) and is_tie(best_at([rank.contender for rank in ranking.leaders], rate)):
+        significant = ranking.significant or len(steady) == 1
+        ranking = ranking._replace(leaders=steady, significant=significant)
+    return _narrowed(ranking, [criterion for criterion in criteria if not criterion.share], single=single)
+
+
+def _narrowed(ranking: Winner, criteria: Sequence[Criterion], *, single: bool) -> Winner:
+    """Apply each criterion to the leaders that the previous one left."""
     for criterion in criteria:
         remaining = [rank.contender for rank in ranking.leaders]
         if not _spread(remaining, criterion):
             continue
         narrowed = best_at(remaining, criterion)
+        narrowed = narrowed._replace(lost_on={**ranking.lost_on, **narrowed.lost_on})
         # Data loss, or any share in a single run, may separate leaders whose order is still uncertain.
         overrules = criterion in (by.DATA_LOST, viewers.FRESH) or (single and criterion.share)
         if ranking.significant:
@@ -96,7 +112,8 @@ def cheapest(tie: Winner, rate: Criterion) -> Winner | None:
 
 def differing_criteria(field: Sequence[Contender], rate: Criterion) -> list[Criterion]:
     """The criteria before the costs in which the means do not tie, in the order of `contest`."""
-    criteria = [*_shares(field, rate), *_tie_breakers(field, rate)]
+    criteria = [*_shares(field, rate), *_tie_breakers(field, rate), by.OVERLOADED]
+    criteria.sort(key=lambda criterion: not criterion.share)
     return [criterion for criterion in criteria if _spread(field, criterion)]
 
 

@@ -43,7 +43,7 @@ class Harm(Enum):
     WRITES_LOST = clients.WRITES_LOST
     NOTHING_STORED = Criterion("nothing stored", _stored_nothing, str)
     OVER_BUDGET = Criterion("over budget", lambda row: bool(row.get("over_budget")), str)
-    OVERLOADED = Criterion("overloaded", lambda row: bool(row.get("overload")), str)
+    OVERLOADED = by.OVERLOADED
     UNAVAILABLE_TO_CLIENTS = clients.AVAILABILITY
     UNAVAILABLE = by.STORAGE_AVAILABLE
     STORED_LATE = Criterion("stored late", _stored_late, str)
@@ -69,6 +69,8 @@ class Headline(NamedTuple):
     """By `rate`. Empty if nothing was measured."""
     harmed: dict[Harm, list[Contender]]
     """Each contender appears under its worst harm."""
+    measured_harms: dict[str, set[Harm]]
+    """All harms of each contender but an overload, which is a forecast."""
     winner: Winner | None
     """None if even the best contender failed."""
     gap: Winner | None
@@ -103,8 +105,15 @@ def decide(rows: Sequence[RunRow], *, in_words: bool = False) -> Headline:
     runs = [run for run in valid if run.k == victim_count]
     field = by.grouped(runs, naming(runs))
     rate = clients.SUCCESS if clients.only_clients(runs) else by.delivery_figure(runs)
-    harmed = _by_worst_harm(by.grouped(valid, naming(valid)), victim_count, rate)
-    best = _best(field, rate, harmed)
+    harmed: dict[Harm, list[Contender]] = {harm: [] for harm in Harm}
+    measured_harms = {}
+    for contender in by.grouped(valid, naming(valid)):
+        harms = list(_harms(contender, victim_count, rate))
+        measured_harms[contender.name] = set(harms) - {Harm.OVERLOADED}
+        if harms:
+            harmed[harms[0]].append(contender)
+    harmed = {harm: affected for harm, affected in harmed.items() if affected}
+    best = _best(field, rate, measured_harms)
     gap = None
     if best is None:
         availabilities = [harm.value for harm in OUTAGES if harm in harmed]
@@ -119,10 +128,18 @@ def decide(rows: Sequence[RunRow], *, in_words: bool = False) -> Headline:
         rate=rate,
         ranks=ranked(field, rate),
         harmed=harmed,
+        measured_harms=measured_harms,
         winner=best,
         gap=gap,
         by_setting=by_setting,
     )
+
+
+def overloaded_leaders(headline: Headline) -> list[str]:
+    """The contenders that lead, at any setting, although their backlogs grow."""
+    winners = filter(None, headline.by_setting.values() or [headline.winner])
+    leaders = [rank.contender for won in winners for rank in won.leaders]
+    return sorted({leader.name for leader in leaders if leader.mean(by.OVERLOADED)})
 
 
 def deciding_criteria(headline: Headline) -> list[Criterion]:
@@ -141,27 +158,15 @@ def deciding_criteria(headline: Headline) -> list[Criterion]:
     return [criterion for criterion in criteria if criterion is not headline.rate]
 
 
-def _by_worst_harm(
-    contenders: Sequence[Contender], victim_count: int, rate: Criterion
-) -> dict[Harm, list[Contender]]:
-    harmed: dict[Harm, list[Contender]] = {harm: [] for harm in Harm}
-    for contender in contenders:
-        worst = next(_harms(contender, victim_count, rate), None)
-        if worst:
-            harmed[worst].append(contender)
-    return {harm: affected for harm, affected in harmed.items() if affected}
-
-
-def _best(field: Sequence[Contender], rate: Criterion, harmed: dict[Harm, list[Contender]]) -> Winner | None:
+def _best(field: Sequence[Contender], rate: Criterion, harms: dict[str, set[Harm]]) -> Winner | None:
     """The winner of the contest. None if every leader was harmed or delivered too little."""
-    harm_of = {contender.name: harm for harm, affected in harmed.items() for contender in affected}
     # An outage is a matter of degree, so it excludes nobody: a threshold would pick winners within noise.
-    eligible = [contender for contender in field if harm_of.get(contender.name) in (None, *OUTAGES)]
+    eligible = [contender for contender in field if harms.get(contender.name, set()).issubset(OUTAGES)]
     best = contest(eligible, rate)
     for leader in best.leaders:
         lasting_rate = by.ONGOING if by.is_diluted([leader.contender], rate) else rate
         leader_rate = leader.contender.mean(lasting_rate) or 0.0
-        if leader.name not in harm_of and leader_rate >= FAILING_RATE:
+        if not harms.get(leader.name) and leader_rate >= FAILING_RATE:
             return best
     return None
 

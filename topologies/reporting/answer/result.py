@@ -27,6 +27,7 @@ from topologies.reporting.answer.decision import (
     OVERLOADS,
     Harm,
     Headline,
+    overloaded_leaders,
 )
 from topologies.reporting.answer.failures import swept_victims, worst_failure
 from topologies.reporting.answer.main_reasons import typical_run
@@ -70,7 +71,8 @@ def _clauses(headline: Headline) -> Iterator[str]:
         if lead:
             yield advantage(lead, headline.rate)
     else:
-        yield _winner(won, headline)
+        text = _winner(won, headline)
+        yield f"so far, {text}" if overloaded_leaders(headline) else text
         losers = list(_losers(won, headline))
         if losers:
             (name, rate), *others = losers
@@ -84,15 +86,16 @@ def _losers(won: Winner, headline: Headline) -> Iterator[tuple[str, str]]:
     others = [rank for rank in headline.ranks if rank.contender not in leaders]
     if _is_sweep(headline):
         others = [rank for rank in others[-1:] if headline.rate.differs([rank.mean, best_rate])]
-    overloaded = {contender.name for harm in OVERLOADS for contender in headline.harmed.get(harm, ())}
     named = {contender.name for affected in headline.harmed.values() for contender in affected}
     if len(leaders) == 1 and won.beaten and won.criterion is not headline.rate:
         named.add(won.beaten[0].name)  # the winner is compared with it
     for rank in others:
         if rank.name in named and not headline.rate.differs([rank.mean, best_rate]):
             continue
-        if rank.name in overloaded and rank.mean > best_rate:
-            continue  # its rate would not last
+        lost_on = won.lost_on.get(rank.name, headline.rate)
+        if lost_on not in (headline.rate, by.ONGOING):
+            yield rank.name, f"{percent(rank.mean)} (behind in {lost_on.noun})"
+            continue
         cause = _cause_in_parentheses([rank.contender], headline)
         if cause == _cause_in_parentheses(leaders, headline):
             cause = ""  # the winner's clause has it

@@ -25,6 +25,7 @@ from topologies.reporting.answer.decision import (
     Harm,
     Headline,
     decide,
+    overloaded_leaders,
 )
 from topologies.reporting.answer.failures import (
     failure_details,
@@ -180,6 +181,11 @@ def _details(headline: Headline) -> Iterator[str]:
         if headline.winner.criterion is not headline.rate:
             yield from _difference(headline.winner, headline.rate)
         yield from _difference(best_at(headline.field, headline.rate), headline.rate)
+    overloaded = overloaded_leaders(headline)
+    if overloaded and len(headline.field) > 1:
+        yield f"the backlog grows in {listed(overloaded)}; raise duration_s to see whether the result lasts"
+    if any(run.facts.hidden_by_shared for run in runs):
+        yield "with shared = true, radios sense one hop instead of two; see links.radio.sensing_hops"
     several_have_traffic = len(ranked(headline.field, by.BYTES)) > 1
     if headline.winner and several_have_traffic and not by.can_rank_traffic(headline.field):
         yield "the run is too short to compare traffic, which includes the idle cool-down; raise duration_s"

@@ -42,7 +42,7 @@ def cautions(
         for choice in filter(is_over_budget, choices):
             yield f"In the case {case!r}, {choice.name} cannot last: it exceeds the duty cycle's budget."
         for choice in filter(is_overloaded, choices):
-            yield f"In the case {case!r}, {choice.name} is overloaded."
+            yield f"In the case {case!r}, {choice.name} is overloaded; try a longer duration_s."
         # A figure decides if a condition tests it, or if the ranking got as far as that figure.
         steps_taken = len(ranking_by_case[case].steps)
         deciding = tested.union(list(settings.in_case(case).figures)[:steps_taken])

@@ -14,6 +14,7 @@ A *choice* is one of the alternatives that the question compares, and a *case* i
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import takewhile
 from math import inf, isinf
 from typing import NamedTuple
 
@@ -233,13 +234,26 @@ def is_over_budget(choice: Contender) -> bool:
 
 
 def is_overloaded(choice: Contender) -> bool:
-    """Whether the choice has a growing backlog, so that a longer run would have worse figures."""
+    """Whether the choice has a growing backlog, so that a longer run may have worse figures."""
     return any(run.row.get("overload") for run in choice.runs)
 
 
 def ranking(choices: Sequence[Contender], deciding: Sequence[Criterion]) -> Ranking:
-    lasting = [choice for choice in choices if not is_over_budget(choice) and not is_overloaded(choice)]
-    remaining = lasting or list(choices)
+    """Rank the choices. An overload breaks only a tie in the first figure and the shares that follow it."""
+    allowed = [choice for choice in choices if not is_over_budget(choice)] or list(choices)
+    overloaded = {choice.name for choice in allowed if is_overloaded(choice)}
+    if overloaded:
+        measured = _by_figures(
+            allowed, [*deciding[:1], *takewhile(lambda figure: figure.share, deciding[1:])]
+        )
+        if measured.is_settled and not overloaded.issuperset(measured.leaders):
+            losers = overloaded.intersection(measured.leaders)
+            allowed = [choice for choice in allowed if choice.name not in losers]
+    return _by_figures(allowed, deciding)
+
+
+def _by_figures(choices: Sequence[Contender], deciding: Sequence[Criterion]) -> Ranking:
+    remaining = list(choices)
     steps = list[Step]()
     unmeasured = list[str]()
     lacking: list[str] = []

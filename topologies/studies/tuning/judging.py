@@ -40,20 +40,23 @@ def improvement(before: Sequence[RunRow], after: Sequence[RunRow]) -> Criterion 
 def _standing(runs: Sequence[RunRow]) -> tuple[bool, bool]:
     """Whether a headline could name these runs as the winner, and whether they deliver without a violation.
 
-    Both need a passing rate. Otherwise a change could cure an overload by delivering nothing.
+    Both need a passing rate. Otherwise a change could cure a harm by delivering nothing.
     """
-    headline = decide(runs)
-    delivers = any(rank.mean >= FAILING_RATE for rank in headline.ranks)
-    harms = headline.harmed.keys() - OUTAGES
+    delivers = any(rank.mean >= FAILING_RATE for rank in decide(runs).ranks)
+    harms = _harms(runs).difference(OUTAGES)
     return delivers and not harms, delivers and Harm.BROKEN not in harms
+
+
+def _harms(runs: Sequence[RunRow]) -> set[Harm]:
+    return set().union(*decide(runs).measured_harms.values())
 
 
 def _cured_harm(before: Sequence[RunRow], after: Sequence[RunRow]) -> Criterion | None:
     """The share of runs with the harm that a change has removed. None if it has removed none."""
-    cured = decide(before).harmed.keys() - decide(after).harmed.keys()
+    cured = _harms(before) - _harms(after)
     if not cured:
         return None
-    (harm,) = cured  # set order: a contender is listed only under its worst harm
+    harm = next(harm for harm in Harm if harm in cured)
     figure: Criterion = harm.value
     if harm in OUTAGES:
         return figure

@@ -3,6 +3,8 @@
 import pytest
 
 from tests.topologies.simulating import simulate
+from topologies.reporting.answer.sentences import answer
+from topologies.reporting.shown_runs import shown_runs
 
 pytestmark = pytest.mark.experiment
 
@@ -33,6 +35,15 @@ def test_the_leaves_of_a_star_are_hidden_only_if_they_cannot_sense_each_other(re
     }
     assert causes
     assert ("hidden-terminals" in causes) == are_hidden
+
+
+@pytest.mark.parametrize(
+    ("keys", "named"), [({}, True), ({"sensing_hops": 1}, False), ({"access": "aloha"}, False)]
+)
+def test_the_answer_says_that_shared_made_the_terminals_hidden(keys, named, tmp_path):
+    links = {"radio": {"profile": "802.15.4", "shared": True, **keys}}
+    (shown,) = shown_runs([simulate(STAR | CROWD | {"links": links}, tmp_path / "run").folder])
+    assert ("shared = true" in " ".join(answer([shown.row]))) == named
 
 
 @pytest.mark.parametrize("profile", ["wifi-good", "802.15.4"])
