@@ -10,6 +10,7 @@ from math import inf, isclose, isinf
 
 import msgspec
 
+from underlay.data.formulas import escape_formula
 from underlay.power.energy import YEAR_S
 
 SUSTAINED_S = 100 * YEAR_S
@@ -210,10 +211,16 @@ def csv_text(rows: Sequence[Mapping[str, object]], line_end: str = "\r\n") -> st
 
     >>> csv_text([{"a": 1}, {"b": 2, "a": None}]).split()
     ['a,b', '1,', ',2']
+
+    Text that a spreadsheet would run as a formula is escaped, but a negative number is not.
+
+    >>> csv_text([{"@name": "=1+1", "margin_db": -3}]).split()
+    ["'@name,margin_db", "'=1+1,-3"]
     """
     text = io.StringIO()
     columns = dict.fromkeys(column for row in rows for column in row)
-    writer = csv.DictWriter(text, columns, lineterminator=line_end)
-    writer.writeheader()
-    writer.writerows(rows)
+    writer = csv.writer(text, lineterminator=line_end)
+    writer.writerow(map(escape_formula, columns))
+    for row in rows:
+        writer.writerow(escape_formula(row.get(column)) for column in columns)
     return text.getvalue()

@@ -23,10 +23,9 @@ from gateway.mapreduce.facts import Facts
 from gateway.mapreduce.inputs.units import UnitReport
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import unpack_value
+from underlay.data.formulas import escape_formula
 from underlay.data.times import zone_of
 
-FORMULA = re.compile("[\t\r]|\\s*[-=+@\uff0d\uff1d\uff0b\uff20]")
-"""Spreadsheets may trim leading blanks, and East Asian versions accept the full-width signs."""
 _NEEDS_QUOTES = re.compile(r'[",\r\n]')
 _SPECIAL = re.compile(r'^\W|[",\r\n]')
 """Matches text that may need quoting or escaping. Other text is written unchanged."""
@@ -277,8 +276,8 @@ def _cell(value: Any) -> Any:
         return ""
     if isinstance(value, datetime):
         return iso_time(value)
-    if isinstance(value, str) and FORMULA.match(value):
-        return f"'{value}"
+    if isinstance(value, str):
+        return escape_formula(value)
     if isinstance(value, list | dict | bool):
         return msgspec.json.encode(value).decode()
     return value.hex() if isinstance(value, bytes) else value

@@ -11,8 +11,8 @@ from collections.abc import Mapping
 import msgspec
 
 from gateway.mapreduce.output.parquet import literal
-from gateway.mapreduce.output.results import FORMULA
 from gateway.mapreduce.sql.result_times import TIME_TYPES
+from underlay.data.formulas import FORMULA
 
 _FORMULA = "^(?:" + FORMULA.pattern.replace(r"\s", r"[\t-\r\x1c-\x1f\x85\pZ]") + ")"
 """DuckDB's class of blanks has only five characters, so Python's is spelled out."""
