@@ -14,8 +14,8 @@ from topologies.reporting.answer.contenders import Criterion, RunRow
 from topologies.running.runner import quiet
 from topologies.spec_source import source_of
 from topologies.studies.tuning.candidates import Planner, candidates
-from topologies.studies.tuning.choosing import choose
-from topologies.studies.tuning.configurations import CONFIGURATIONS, CONFIGURATIONS_MAX
+from topologies.studies.tuning.choosing import Choice, choose
+from topologies.studies.tuning.configurations import CONFIGURATIONS, CONFIGURATIONS_MAX, Configuration
 from topologies.studies.tuning.judging import improvement
 from topologies.studies.tuning.wording import headline
 
@@ -289,3 +289,13 @@ def test_the_table_has_the_figure_that_chose_or_confirmed_a_change(tmp_path, mon
     reason = Criterion("the reason", lambda row: 1, str)
     monkeypatch.setattr(f"topologies.studies.tuning.{stage}.improvement", lambda *_: reason)
     assert "\nthe reason " in compare(tmp_path, YARD, "-a star --tune --seeds 2", "out")
+
+
+def test_a_partly_replaced_configuration_is_named_by_what_remains():
+    wide = Configuration("a wide window", {"gossip.window_parts": 32})
+    quick = Configuration("quick repairs", {"gossip.announce_interval_s": 1, "gossip.graft_timeout_s": 0.5})
+    rare = Configuration("rare announcements", {"gossip.announce_interval_s": 10})
+    choice = Choice((wide, quick)).adding(rare)
+    labels = [kept.label for kept in choice.configurations]
+    assert labels == ["a wide window", "graft_timeout_s = 0.5", "rare announcements"]
+    assert choice.settings == wide.options | quick.options | rare.options

@@ -37,8 +37,16 @@ class Choice(NamedTuple):
         return {key: value for kept in self.configurations for key, value in kept.options.items()}
 
     def adding(self, new: Configuration) -> Choice:
-        """Add a configuration, and drop those of which it replaces every key."""
-        remaining = [kept for kept in self.configurations if kept.options.keys() - new.options.keys()]
+        """Add a configuration. Earlier ones keep only the keys that it does not replace."""
+        remaining = []
+        for kept in self.configurations:
+            options = {key: value for key, value in kept.options.items() if key not in new.options}
+            if options == kept.options:
+                remaining.append(kept)
+            elif options:
+                # Its label is no longer true: rare announcements undo "quick repairs".
+                label = ", ".join(f"{key.rpartition('.')[2]} = {value}" for key, value in options.items())
+                remaining.append(kept._replace(label=label, options=options))
         return Choice((*remaining, new), self.reasons)
 
 
