@@ -175,7 +175,16 @@ def _unmeasured_faults(spec: Spec, faults: Sequence[Span]) -> tuple[str, ...]:
         if is_measured:
             measured.add(span.key)
     omitted = {key: at_s for key, at_s in starts_s.items() if key not in measured}
-    return tuple(key if at_s is None else f"{key} at {run_time(at_s)}" for key, at_s in omitted.items())
+    phrases = []
+    for key, at_s in omitted.items():
+        if at_s is None:
+            phrases.append(key)
+        elif stop_s <= at_s < spec.duration_s:
+            # A fault in the cool-down can still hit earlier observations, and those are measured.
+            phrases.append(f"data generated after {key} at {run_time(at_s)}")
+        else:
+            phrases.append(f"{key} at {run_time(at_s)}")
+    return tuple(phrases)
 
 
 def _placed_sensors(

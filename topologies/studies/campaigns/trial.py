@@ -41,7 +41,7 @@ TIMEOUT_S = 600.0
 FIGURES = {
     "scheduled": "on-time rate",
     "delivery": "on-time rate of generated data",
-    "survivability": "delivered among survivors",
+    "survivability": "on time among survivors",
     "reachable": "reachable",
     "availability": "availability",
     "storage_availability": "storage availability",

@@ -169,7 +169,7 @@ def worst_rows(campaign: CampaignFolder) -> list[Row]:
         {
             "replay": f"worst-{rank}.toml",
             "run": _run(campaign, outcome),
-            "delivered": percent(outcome.figures[figure]) if figure in outcome.figures else "–",
+            "on time": percent(outcome.figures[figure]) if figure in outcome.figures else "–",
             "verdict": outcome.state,
             "why": outcome.sentence,
         }
