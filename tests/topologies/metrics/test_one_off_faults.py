@@ -6,6 +6,7 @@ import pytest
 
 import birdhouse
 from topologies.figures import Cost
+from topologies.reporting.html.batteries import batteries
 
 pytestmark = pytest.mark.experiment
 
@@ -109,3 +110,17 @@ def test_a_battery_that_ran_empty_is_not_sustained(run):
     assert drained.sustained == 0
     assert 2 * 3600 < drained.lifetime_s < 3 * 3600
     assert drained.mb_per_month == pytest.approx(full.mb_per_month, rel=0.02)
+
+
+@pytest.mark.parametrize(("period_s", "remark"), [(30, "(rough: from only 20.0 s)"), (10, "")])
+def test_monthly_data_from_less_than_a_period_is_called_rough(period_s, remark, tmp_path):
+    spec = {
+        "duration_s": 30,
+        "warmup_s": 5,
+        "deadline_s": 5,
+        "network": {"shape": "star", "birdhouses": 1},
+        "sensor": [{"kind": "photograph", "period_s": period_s}],
+    }
+    result = birdhouse.run(spec, "star", fabric="simulation", out=tmp_path, report=False)
+    row = batteries({"star": [result.summary]}, {"star": result.folder}).devices["star"]["cam1"]
+    assert row["data a month"].endswith(f"B {remark}".strip())

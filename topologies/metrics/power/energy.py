@@ -68,6 +68,8 @@ class NodeEnergy(msgspec.Struct, frozen=True):
     """The board's sleep current at the battery, if the device sleeps and the spec does not state it."""
     battery_is_stated: bool | None = None
     """Whether the spec gives the battery's capacity. None in a run of release 0.4 or earlier."""
+    short_sample_s: float | None = None
+    """The undisturbed time behind the projected figures, if that is less than the longest period."""
 
 
 class EnergyShare(msgspec.Struct, frozen=True):
@@ -202,6 +204,7 @@ def _node_energy(trace: TraceData, device: DeviceInfo, usage: Usage | None) -> N
     node = replace(
         node,
         parts_w={part: _rounded((day_w[part] + night_w[part]) / 2) for part in day_w},
+        short_sample_s=usage.short_sample_s,
         one_off_j=round(usage.one_off_j, 6),
         mean_w=_rounded(load.mean_w),
         mean_ma=_rounded(1e3 * load.mean_w / meter.power.board.volts),
