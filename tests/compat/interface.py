@@ -26,6 +26,8 @@ from birdhouse.cli.app import app
 INPUTS = Path(__file__).with_name("inputs")
 RELEASED = Path(__file__).with_name("released")
 REQUIRES = " requires "
+CURRENT_RELEASE = "birdhouse.Spec defaults defaults to "
+"""This default is no promise. It names the current release, as in a spec file."""
 MODULES = {
     "topologies": ("", ".metrics", ".kv_service"),
     "gateway": (".mapreduce",),
@@ -98,7 +100,9 @@ def released(part):
     corrected = {fact.partition(": ")[0]: fact for fact in corrections}
     files = RELEASED.rglob(f"{part}.txt")
     facts = [fact for file in files for fact in file.read_text(encoding="utf-8").splitlines()]
-    return [corrected.get(fact.partition(": ")[0], fact) for fact in facts]
+    return [
+        corrected.get(fact.partition(": ")[0], fact) for fact in facts if not fact.startswith(CURRENT_RELEASE)
+    ]
 
 
 def python_names():

@@ -21,7 +21,7 @@ import msgspec
 from redis.cluster import RedisCluster
 
 import birdhouse as api
-from tests.compat import small_records
+from tests.compat import paused_store, small_records
 from tests.compat.interface import INPUTS, PARTS, RELEASED, birdhouse, keys, released
 from tests.compat.packed_service import record_packed_service
 from tests.compat.service import record_cluster
@@ -31,7 +31,7 @@ from tests.processes import reset_signals
 from tests.topologies.running.live_system import await_, up
 
 STORES = ("primary-backup", "paxos", "sharded")
-STUDIES = ("campaign", "interrupted", "lifetime", "walk", "meadow", "sleepers")
+STUDIES = ("campaign", "interrupted", "lifetime", "walk", "meadow", "sleepers", "tuning")
 VALUES = {b"key:\xff%d" % n: b"\0value" * n for n in range(40)} | {b"large": bytes(range(256)) * 400}
 INCREMENTS = 1200
 """Enough for a checkpoint and some log entries after it."""
@@ -52,11 +52,13 @@ def main(release):
         if name != "python_names":  # closed since 0.1.0
             write_facts(target, name, part())
     (target / small_records.FILE).write_text(small_records.small_records())
+    (target / paused_store.FILE).write_text(paused_store.paused_store())
     with tempfile.TemporaryDirectory() as scratch, chdir(shutil.copytree(INPUTS, Path(scratch, "inputs"))):
         for kind in STORES:
             record_store(Path(kind), target)
         record_studies()
         record_protocol()
+        record_tuning()
         birdhouse("question", "propagation", "--copy")
         shutil.copy("propagation.toml", target)
         record_kept(Path("kept").absolute())
@@ -120,6 +122,11 @@ def record_protocol():
     birdhouse("compare", "meadow.toml", "--fabric", "simulation", "--out", "meadow")
     for run in (Path("meadow/polled"), Path("meadow/star")):
         (run / "why.json").write_text(birdhouse("why", run, "--json"))
+
+
+def record_tuning():
+    options = ("--fabric", "simulation", "--tune", "--workers", 1)
+    birdhouse("compare", "flaky.toml", *options, "--out", "tuning", codes=(0, 3))
 
 
 def make_paths_relative(folder):

@@ -22,6 +22,7 @@ pytestmark = [pytest.mark.emulation, pytest.mark.patient]
         pytest.param("9b1b428f", "live-sharded.toml", marks=pytest.mark.slow),
         pytest.param("ff4af002", "live-sharded.toml", marks=pytest.mark.slow),
         pytest.param("655defdc", "live-sharded.toml", marks=pytest.mark.slow),
+        pytest.param("bbeac72e", "live-sharded.toml", marks=pytest.mark.slow),
     ],
 )
 def test_observations_keys_numbers_and_the_clock_go_on(stored, release, spec, tmp_path):

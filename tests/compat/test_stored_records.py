@@ -1,6 +1,7 @@
-"""The records and small files of release 0.5.0 keep their meaning."""
+"""The records and small files of releases 0.5.0 and 0.6.0 keep their meaning."""
 
 import json
+from functools import partial
 
 import pytest
 
@@ -10,13 +11,17 @@ from gateway.storage.retention import limit_record
 from kv.features import Level
 from kv.integrity import dispute, provenance, quarantine, start_report
 from kv.integrity.tenure import Tenure
+from kv.machine import KeyValueMachine
+from kv.state.records import Records
+from tests.compat import paused_store
 from tests.compat.interface import RELEASED
 from tests.compat.small_records import BASELINE, FILE, GENERATION, LIMITS, MARK, UNIX_S, VIEW, context_of
 from topologies.running.stored_observations import stored_observations
 
 
-def test_gap_limit_and_integrity_records_are_read():
-    recorded = json.loads((RELEASED / "655defdc" / FILE).read_text())
+@pytest.mark.parametrize("release", ["655defdc", "bbeac72e"])
+def test_gap_limit_and_integrity_records_are_read(release):
+    recorded = json.loads((RELEASED / release / FILE).read_text())
     values = {key.encode(): bytes.fromhex(value) for key, value in recorded.items()}
     assert values[b"gap"] == GAP_PAYLOAD
     assert limit_record.decode(values[limit_record.KEY]) == LIMITS
@@ -28,11 +33,28 @@ def test_gap_limit_and_integrity_records_are_read():
     assert Tenure(ctx, replica=None).last_view == VIEW
 
 
+def test_a_key_that_was_set_aside_returns_when_the_date_is_corrected():
+    records = Records()
+    for key, value in json.loads((RELEASED / "bbeac72e" / paused_store.FILE).read_text()).items():
+        records.put(bytes.fromhex(key), bytes.fromhex(value))
+    machine = KeyValueMachine()
+    machine.open(records)
+    execute = partial(paused_store.execute, machine, time_s=paused_store.START_S + paused_store.PAUSE_S)
+    assert (execute("GET lease"), execute("GET later")) == (None, b"1")
+    execute(f"@LEAD {paused_store.PAUSE_S * 1000}")
+    while machine.is_refunding:
+        execute("@tick")
+    assert (execute("GET lease"), execute("TTL lease")) == (b"held", paused_store.LIFE_S)
+
+
 @pytest.mark.integration
-def test_a_stamp_of_version_3_gives_its_feature_level(stored):
-    stamps = stored("655defdc/packed").rglob(STAMP)
-    (stamp,) = (file for file in stamps if json.loads(file.read_text())["version"] == 3)
-    assert read_levels(stamp.parent).in_use == Level.ANNOUNCED
+@pytest.mark.parametrize(
+    ("release", "version", "level"), [("655defdc", 3, Level.ANNOUNCED), ("bbeac72e", 4, Level.STEADY_TIME)]
+)
+def test_a_stamp_gives_its_feature_level(stored, release, version, level):
+    stamps = stored(f"{release}/packed").rglob(STAMP)
+    (stamp,) = (file for file in stamps if json.loads(file.read_text())["version"] == version)
+    assert read_levels(stamp.parent).in_use == level
 
 
 @pytest.mark.integration

@@ -22,6 +22,7 @@ pytestmark = [*map(pytest.mark.needs, ("curl", "redis-cli", "mosquitto")), pytes
         pytest.param("9b1b428f/cluster", marks=pytest.mark.slow),
         pytest.param("ff4af002/cluster", marks=pytest.mark.slow),
         pytest.param("655defdc/cluster", marks=pytest.mark.slow),
+        pytest.param("bbeac72e/cluster", marks=pytest.mark.slow),
     ],
 )
 def test_a_folder_is_served_whole_and_takes_readings(stored, name):

@@ -66,7 +66,7 @@ def test_a_lifetime_study_reads_as_it_did(stored, release):
 def test_a_run_gives_its_stored_summary(stored, release, read):
     folder = stored(f"{release}/walk")
     then = json.loads((folder / "summary.json").read_text())
-    revisions = {"ba9c77e": 2, "f252d00": 6, "9b1b428f": 10, "ff4af002": 13, "655defdc": 14}
+    revisions = {"ba9c77e": 2, "f252d00": 6, "9b1b428f": 10, "ff4af002": 13, "655defdc": 14, "bbeac72e": 15}
     assert then.pop("revision") == revisions[release]
     assert changed(then, plain(read(folder))) == []
 
@@ -89,7 +89,7 @@ def test_a_report_is_written(stored, release, name, word, tmp_path):
     assert word in (tmp_path / "page.html").read_text(encoding="utf-8")
 
 
-@pytest.mark.parametrize("release", ["9b1b428f", "ff4af002", "655defdc"])
+@pytest.mark.parametrize("release", ["9b1b428f", "ff4af002", "655defdc", "bbeac72e"])
 def test_a_run_with_sleeping_devices_reads_as_it_did(stored, release):
     folder = stored(f"{release}/sleepers")
     summary = json.loads((folder / "summary.json").read_text())
@@ -98,6 +98,15 @@ def test_a_run_with_sleeping_devices_reads_as_it_did(stored, release):
     then, now = json.loads((folder / "why.json").read_text()), json.loads(birdhouse("why", folder, "--json"))
     assert broken(keys("", then), keys("", now)) == []
     birdhouse("report", folder)
+
+
+def test_a_tuned_comparison_keeps_its_settings_and_runs(stored):
+    folder = stored("bbeac72e/tuning")
+    comparison = api.load(folder)
+    assert changed(json.loads((folder / "tuning.json").read_bytes()), plain(comparison.tuning)) == []
+    assert len(comparison.tuned.table()) == 6
+    birdhouse("report", folder)
+    assert "the broker on the sink" in (folder / "report.html").read_text(encoding="utf-8")
 
 
 def cases(folder):
