@@ -242,9 +242,8 @@ def test_a_short_run_shows_a_small_overload_of_the_store(kind, rate_kbps, overlo
     assert bool(result.verdict.overload) == overloaded
 
 
-@pytest.mark.parametrize("duration_s", [60, 900])
-@pytest.mark.parametrize(("rate_kbps", "overloaded"), [(2.9, True), (3.6, True), (4.7, False)])
-def test_a_standing_queue_is_an_overload_at_any_duration(rate_kbps, overloaded, duration_s, tmp_path):
+@pytest.mark.parametrize(("rate_kbps", "overloaded"), [(2.5, True), (3.6, False)])
+def test_a_queue_that_has_stopped_growing_is_no_overload(rate_kbps, overloaded, tmp_path):
     """The readings need 4.5 kbit/s in packets of their own, and 2.9 once TCP merges those that wait."""
     cable = {"profile": "ethernet-100m"}
     result = run(
@@ -252,10 +251,26 @@ def test_a_standing_queue_is_an_overload_at_any_duration(rate_kbps, overloaded, 
         network={"shape": "star", "birdhouses": 2, "relays": 0},
         links={"radio": cable, "backhaul": cable | {"rate_kbps": rate_kbps}},
         sensor=[READINGS | {"period_s": 1}],
-        duration_s=duration_s,
+        duration_s=900,
     )
     assert bool(result.verdict.overload) == overloaded
-    assert (result.summary.row["latency_p50_s"] > 2) == overloaded
+    assert result.summary.row["latency_p50_s"] > 2
+
+
+@pytest.mark.parametrize(("period_s", "overloaded"), [(2.0, False), (1.4, True)])
+def test_queues_under_collisions_are_an_overload_only_if_they_grow(period_s, overloaded, tmp_path):
+    """In a window of 200 s, the first backlog stays near 6 s, and the second grows to 34 s."""
+    result = run(
+        tmp_path,
+        architectures=["gossip"],
+        network={"shape": "grid", "birdhouses": 5, "relays": 0},
+        links={"radio": {"profile": "802.15.4", "rate_kbps": 40, "shared": True}},
+        sensor=[READINGS | {"period_s": period_s}],
+        duration_s=55,
+        deadline_s=10,
+    )
+    assert result.summary.row["latency_p50_s"] > period_s
+    assert bool(result.verdict.overload) == overloaded
 
 
 @pytest.mark.parametrize(("rate_kbps", "unmeasured"), [(3.5, True), (40, False)])
@@ -273,7 +288,7 @@ def test_a_window_that_ends_during_a_recovery_says_so(outage_s, rate_kbps, unmea
 
 
 @pytest.mark.parametrize(("period_s", "overloaded"), [(7, True), (15, False)])
-def test_a_long_run_shows_a_standing_queue_under_collisions(period_s, overloaded, tmp_path):
+def test_a_long_run_shows_a_growing_queue_under_collisions(period_s, overloaded, tmp_path):
     result = run(
         tmp_path,
         network={"shape": "star", "birdhouses": 4},

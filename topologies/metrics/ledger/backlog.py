@@ -6,20 +6,18 @@ short run on time. Any of four signs reveals the overload:
 1. *Excess work.* A link, channel or processor was busy with the observations for longer than their sensors
    take to produce them. If two photographs of a camera with a period of 30 s occupy a link for 66 s, the load
    is 110 %. One photograph is enough to show this, and a burst or a late start does not change the sum.
-   A standing queue counts too. TCP merges waiting messages, which can stop the growth, but only for as long
-   as the link stays full.
 2. *Rising latency.* The median latency rises from each quarter of the window to the next, and the queue is
    never empty in the second half. This needs more observations, but finds any bottleneck, such as a
    protocol's window or a slow store. An outage, a sleeper's batch or a TCP timeout has the opposite sign:
    all that waited arrives together, so the later observations have the lower latency. Sensors with
    random gaps cause a rise whenever they fire more often than usual, so that part is deducted (`bunching`).
 3. *Growing queues under collisions.* Senders that collide back off, so their channel is not fully busy, and
-   their latencies are erratic. Here the sign is that the queued data grows in the last two quarters,
-   or that most of their data is queued.
+   their latencies are erratic. Here the sign is that the queued data grows in the last two quarters.
 4. *Excess demand.* The sensors produce more than a link can carry at the end of the window (`demand`). This
    needs no time to show, so it finds a small overload in a short window, and one that a late fault begins.
 
 A duty cycle's budget delays nothing until it is used up. `Resources.overspending` covers that case.
+`bench/validation_overload.py` checks these signs against longer runs.
 """
 
 from __future__ import annotations
@@ -29,7 +27,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
 from functools import cached_property, partial
 from itertools import pairwise, product, zip_longest
-from math import inf, isclose
+from math import inf
 from statistics import median_low
 from typing import NamedTuple
 
@@ -54,13 +52,10 @@ GROWTH_RATIO_MIN = 0.02
 """A backlog grows if it gains this many seconds per second, as under a load of 102 %."""
 GROWTH_S_MIN = 1.0
 """It must also gain this much in all. Usage is recorded only once a second."""
-QUEUED_RATIO_MIN = 0.1
-"""Under collisions, this share of the window's data must be queued in its last quarter.
-
-`GROWTH_RATIO_MIN` is enough if most of the data comes from sensors that have a queue then.
-"""
+ERRATIC_GROWTH_S_MIN = 2.0
+"""The same under collisions, where steady queues fluctuate too. Fitted to the longer runs."""
 _OVERHEADS_BYTES = (0, 1500)
-_COLLISIONS = ("channel", "collisions", "busy-channel", "hidden-terminals")
+_CONTENTION = ("channel", "collisions", "busy-channel", "hidden-terminals", "paced")
 _PARTS = 4
 _STEP_RATIO_MIN = 0.125
 """Each step must have this share of the rise in latency so far. A jump followed by noise does not."""
@@ -255,12 +250,6 @@ class Backlogs:
             if hosts.intersection(resource.devices) and resources.follows_sensors(resource)
         ]
 
-    def _ends_busy(self, resource: Resource) -> bool:
-        """Whether a resource was never idle in the second half of the window."""
-        stop_s = self._manifest.stop_s
-        last_s = (stop_s - self._manifest.warmup_s) / 2
-        return isclose(self._accounts.resources.busy_s(resource, [(stop_s - last_s, stop_s)]), last_s)
-
     def _excess_of(self, resource: Resource, periods: list[Period], span_s: float) -> Iterator[Backlog]:
         """A backlog if a resource was busy in these periods for clearly longer than `span_s`."""
         manifest = self._manifest
@@ -268,9 +257,7 @@ class Backlogs:
         busy_s = resources.busy_s(resource, periods)
         # However long a run is, it can show no more excess than fits into its cool-down.
         margin_s = min(GROWTH_RATIO_MIN * span_s, (manifest.duration_s - manifest.stop_s) / 2)
-        if not span_s or busy_s - span_s < GROWTH_S_MIN:
-            return
-        if busy_s - span_s >= margin_s or self._ends_busy(resource):
+        if span_s and busy_s - span_s >= max(GROWTH_S_MIN, margin_s):
             limits = {resource: resources.at_limit[resource]}
             claim = self._journeys.obstacles.limit(limits, 0.0, manifest.duration_s)
             if claim:
@@ -447,35 +434,18 @@ class Backlogs:
         if len({made[wait.row].source for wait in at_end}) < 2:
             return
         part_s = (stop_s - start_s) / _PARTS
-        means_bytes = []
-        for part in pairwise(start_s + n * part_s for n in range(_PARTS + 1)):
+        bytes_per_s = sum(observation.size_bytes for observation in made) / (stop_s - start_s)
+        backlogs_s = []
+        # Even a steady queue fills in the first quarter, so that is left out.
+        for part in pairwise(start_s + n * part_s for n in range(1, _PARTS + 1)):
             byte_seconds = sum(made[wait.row].size_bytes * wait.within_s(*part) for wait in queued)
-            means_bytes.append(byte_seconds / part_s)
-        # Nothing can queue in a sensor's first period, so the first quarter need not differ from the second.
-        is_growing = all(after > before for before, after in pairwise(means_bytes[1:]))
-        total_bytes = sum(observation.size_bytes for observation in made)
-        queued_ratio = (means_bytes[-1] - means_bytes[0]) / total_bytes
-        behind = {
-            (made[wait.row].source, made[wait.row].kind) for wait in queued if wait.end_s > stop_s - part_s
-        }
-        behind_bytes = sum(size_bytes for _, source, kind, size_bytes in made if (source, kind) in behind)
-        ratio_min = GROWTH_RATIO_MIN if behind_bytes > total_bytes / 2 else QUEUED_RATIO_MIN
-        if not (is_growing and queued_ratio >= ratio_min) and not self._mostly_queued(queued):
-            return
-        finding = self._cause(_sample(at_end), column)
-        if finding.cause in _COLLISIONS:
-            yield Backlog(finding, start_s, stop_s, max(0.0, queued_ratio) * (stop_s - start_s))
-
-    def _mostly_queued(self, queued: Sequence[Wait]) -> bool:
-        """Whether most data of the window's second half was queued, after all faults had passed."""
-        middle_s = (self._manifest.warmup_s + self._manifest.stop_s) / 2
-        if any(_recovered_s(outage) > middle_s for outage in self._accounts.outage_index.all.outages):
-            return False
-        sizes_bytes = {
-            row: made.size_bytes for row, made in enumerate(self._pairs.made) if made.t_s >= middle_s
-        }
-        rows = [wait.row for wait in queued if wait.end_s - wait.start_s >= GROWTH_S_MIN]
-        return sum(sizes_bytes.get(row, 0) for row in rows) > sum(sizes_bytes.values()) / 2
+            backlogs_s.append(byte_seconds / part_s / bytes_per_s)
+        growth_s = backlogs_s[-1] - backlogs_s[0]
+        growth_s_min = max(ERRATIC_GROWTH_S_MIN, GROWTH_RATIO_MIN * 2 * part_s)
+        if growth_s >= growth_s_min and backlogs_s == sorted(backlogs_s):
+            finding = self._cause(_sample(at_end), column)
+            if finding.cause in _CONTENTION:
+                yield Backlog(finding, start_s, stop_s, growth_s)
 
     def _queued(self, column: int) -> Iterator[Wait]:
         """The times for which observations were still under way although their sensor's next one was due."""
