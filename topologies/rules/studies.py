@@ -3,7 +3,7 @@
 from underlay.diagnostics import Rule
 
 RUNS_EXCLUDED = Rule("runs-excluded", "warning", "A campaign's means exclude some runs, which can bias them.")
-OLD_RUNS = Rule("old-campaign-runs", "warning", "Runs of an earlier release define availability differently.")
+OLD_RUNS = Rule("old-campaign-runs", "warning", "A campaign has runs of an earlier release.")
 POOR_PREDICTIONS = Rule("poor-predictions", "warning", "The lifetime model mispredicts many sampled states.")
 FAULTS_IGNORED = Rule("faults-ignored", "warning", "A lifetime study does not use the spec's faults.")
 LINK_DRIFT = Rule("link-drift", "warning", "Delivery differs between the halves of a calibrated log.")

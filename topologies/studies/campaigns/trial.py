@@ -94,6 +94,8 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     too_short_for_traffic: bool = False
     private_links: bool = False
     lost_sources: str = ""
+    revision: int = 0
+    """The summary revision of the release that made the run. Releases up to 0.6.0 did not record it."""
 
     @property
     def invalid(self) -> bool:
@@ -203,6 +205,7 @@ def _finished(trial: Trial, summary: Summary) -> Outcome:
         promises_kept=verdict.promises_kept and verdict.state != "not judged",
         figures={name: float(value) for name, value in figures.items() if value is not None},
         row=summary.row,
+        revision=summary.revision,
     )
 
 

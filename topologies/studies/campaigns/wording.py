@@ -97,11 +97,13 @@ def exclusions(campaign: CampaignFolder) -> Iterator[Diagnostic]:
         if counts[state]:
             yield rules.RUNS_EXCLUDED(f"the means exclude {counted(counts[state], 'run')} {reason}")
     old_runs = 0
+    revisions = set()
     runs_without_figure = Counter[str]()
     for outcome in campaign.outcomes():
         if outcome.predates_ledger:
             old_runs += 1
         if outcome.row and not outcome.invalid:
+            revisions.add(outcome.revision)
             runs_without_figure.update(name for name in shown if name not in outcome.figures)
     for name, runs in runs_without_figure.items():
         yield rules.RUNS_EXCLUDED(f"a mean excludes {counted(runs, 'run')} without a value", subjects=[name])
@@ -109,6 +111,9 @@ def exclusions(campaign: CampaignFolder) -> Iterator[Diagnostic]:
         message = f"{counted(old_runs, 'run')} of an earlier release defined availability differently"
         hint = "The mean availability excludes them." if campaign.has_ledger else ""
         yield rules.OLD_RUNS(message, hint)
+    elif len(revisions) > 1:
+        hint = "The changelog lists the results that differ. A new campaign uses one release throughout."
+        yield rules.OLD_RUNS("the means include runs of an earlier release", hint)
 
 
 def notes(campaign: CampaignFolder) -> Iterator[str]:

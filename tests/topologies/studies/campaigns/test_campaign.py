@@ -92,6 +92,11 @@ def edited(result, edit):
     return topologies.Campaign(result.folder)
 
 
+def test_a_campaign_that_two_releases_made_is_reported():
+    result = edited(campaign(CALM), lambda run: run.pop("revision"))
+    assert [diagnostic.code for diagnostic in result.diagnostics] == ["old-campaign-runs"]
+
+
 @pytest.mark.parametrize(
     ("edit", "code", "text"),
     [
