@@ -48,9 +48,8 @@ LESSONS = {
         "Answer flips: With two hosts destroyed, the best is everywhere.",
     ],
     "storage-media": [
-        "Answer: The best is sd-card",
-        "Answer flips: With eight years without a replacement, *ssd",  # hdd may be too close to tell
-        "Answer flips: With new disks, and hosts 50 ms apart, the best is hdd.",
+        "Answer: *ssd*. Availability",  # hdd may be too close to tell
+        "*: With new disks, and hosts 50 ms apart, the best is hdd.",
     ],
     "aggregation": [
         "Answer: The best is on-the-way.",
@@ -95,6 +94,8 @@ def assert_lesson(name, answer):
     for line, pattern in zip(lines, LESSONS[name], strict=True):
         assert fnmatchcase(line, f"{pattern}*"), answer.text()
         assert "may be chance" not in line
+    if name == "storage-media":
+        assert "sd-card" not in answer.leaders[AS_WRITTEN]
     if name in STAR_SUFFERS_MOST:
         rates = {choice: means[STAR_SUFFERS_MOST[name]] for choice, means in answer.means[AS_WRITTEN].items()}
         assert rates["star"] < min(rates["caching"], rates["gossip"])

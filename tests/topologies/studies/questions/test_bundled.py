@@ -112,7 +112,7 @@ def storage_media(means):
     """Two or three cards of three die within eight years. A write waits for one commit."""
     dead = 1 - exp(-8 / 10)
     stopped = comb(3, 2) * dead**2 * (1 - dead) + dead**3
-    available = column(means, "client_availability", "eight years without a replacement")
+    available = column(means, "client_availability")
     assert available["sd-card"] == approx(1 - stopped, abs=2 * (0.25 / 24) ** 0.5)
     write_s = column(means, "client_write_p50_s")
     assert write_s["hdd"] - write_s["ssd"] == approx(0.0083 - 0.0016, abs=0.0002)
