@@ -212,7 +212,8 @@ def test_a_run_with_an_unmeasured_sensor_is_not_safe(kind, words, tmp_path):
 
 def test_the_answer_names_faults_outside_the_window(tmp_path):
     faults = [HUB_CRASH | {"at_s": at_s, "for_s": 1} for at_s in (1, 30, 90)]
-    assert "Not measured: fault[0] at 1 s, fault[2] at 90 s." in answer_text(run(tmp_path, fault=faults))
+    text = answer_text(run(tmp_path, fault=faults))
+    assert "Not measured: fault[0] at 1 s, data generated after fault[2] at 90 s." in text
 
 
 @pytest.mark.parametrize(("flow_kbps", "overloaded"), [(28, True), (16, False)])

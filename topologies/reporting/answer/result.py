@@ -93,7 +93,7 @@ def _losers(won: Winner, headline: Headline) -> Iterator[tuple[str, str]]:
         if rank.name in named and not headline.rate.differs([rank.mean, best_rate]):
             continue
         lost_on = won.lost_on.get(rank.name, headline.rate)
-        if lost_on not in (headline.rate, by.ONGOING):
+        if lost_on is not headline.rate and rank.mean >= best_rate - by.SHARE_TIE:
             yield rank.name, f"{percent(rank.mean)} (behind in {lost_on.noun})"
             continue
         cause = _cause_in_parentheses([rank.contender], headline)
