@@ -52,8 +52,6 @@ GROWTH_RATIO_MIN = 0.02
 """A backlog grows if it gains this many seconds per second, as under a load of 102 %."""
 GROWTH_S_MIN = 1.0
 """It must also gain this much in all. Usage is recorded only once a second."""
-ERRATIC_GROWTH_S_MIN = 2.0
-"""The same under collisions, where steady queues fluctuate too. Fitted to the longer runs."""
 _OVERHEADS_BYTES = (0, 1500)
 _CONTENTION = ("channel", "collisions", "busy-channel", "hidden-terminals", "paced")
 _PARTS = 4
@@ -441,7 +439,7 @@ class Backlogs:
             byte_seconds = sum(made[wait.row].size_bytes * wait.within_s(*part) for wait in queued)
             backlogs_s.append(byte_seconds / part_s / bytes_per_s)
         growth_s = backlogs_s[-1] - backlogs_s[0]
-        growth_s_min = max(ERRATIC_GROWTH_S_MIN, GROWTH_RATIO_MIN * 2 * part_s)
+        growth_s_min = max(GROWTH_S_MIN, GROWTH_RATIO_MIN * 2 * part_s)
         if growth_s >= growth_s_min and backlogs_s == sorted(backlogs_s):
             finding = self._cause(_sample(at_end), column)
             if finding.cause in _CONTENTION:
