@@ -79,6 +79,13 @@ class Mechanism(NamedTuple):
         )
 
     @property
+    def lacks_a_server(self) -> bool:
+        """Whether primary/backup could not answer even with working routes."""
+        return (
+            self.name in ("no-backup", "no-view", "no-takeover", "no-new-backup") and self.service == "down"
+        )
+
+    @property
     def brief(self) -> str:
         _, template = _WORDING[self.name]
         return template.format(service=self.service)

@@ -69,7 +69,9 @@ class Replication:
             if running:
                 groups = [group] if group in trace.groups else self._serving(t_s)
                 for name in groups:
-                    finding = self._awaited_routes(name, running, t_s) or self._blocked(name, running, t_s)
+                    finding = self._blocked(name, running, t_s)
+                    if not (finding and finding.mechanism and finding.mechanism.lacks_a_server):
+                        finding = self._awaited_routes(name, running, t_s) or finding
                     if finding:
                         yield DelayClaim(to_s - from_s, finding)
             else:
