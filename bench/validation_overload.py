@@ -31,7 +31,7 @@ def specs() -> Iterator[tuple[str, dict[str, Any]]]:
     radio = {"profile": "802.15.4"}
     slow = radio | {"rate_kbps": 40}
     cable = {"profile": "ideal", "rate_kbps": 50, "delay_ms": 10, "shared": False}
-    networks = {
+    networks: dict[str, tuple[str, int, dict[str, Any], dict[str, Any], tuple[float, ...]]] = {
         "link": ("star", 1, cable, picture, (2.0, 1.75, 1.55)),
         "chain": ("line", 3, cable, picture, (6.0, 5.2, 4.6)),
         "lossy": ("line", 2, cable | {"loss_ratio": 0.05}, picture, (6.0, 4.5, 3.5)),

@@ -119,6 +119,9 @@ def facts_of(summary: Summary, schedule: RunSchedule | None = None) -> Facts:
         broken_brief=violations[0].brief if violations else "",
         loss_reason=losses[0].text if losses else "",
         stall_reason=ledger.stall_reason,
+        stalls_awaited_routes=ledger.stalls_awaited_routes,
+        stalls_were_partial=ledger.stalls_were_partial,
+        election_timeout_s=schedule.election_timeout_s if schedule else None,
         empty_at_s=min(empty_times_s, default=None),
         battery_life_s=summary.energy.lifetime_s if is_about_batteries([summary]) else None,
         battery_is_assumed=not any(

@@ -315,11 +315,12 @@ class StorageSettings(Table, frozen=True, kw_only=True):
     """
     election_timeout_s: Annotated[float, msgspec.Meta(ge=0.01, le=3600)] | None = None
     """The timeout after which a leader or primary is replaced. Clients' timeouts grow with it.
-    Default: five round trips between the hosts, and at least 0.5. Rare readings lengthen it.
+    Default: five round trips between the hosts, and at least 0.5.
+    Rare readings lengthen it in runs of over 3 hours, or if no fault can hit the store.
     """
     takeover_s: Annotated[float, msgspec.Meta(ge=0.01, le=3600)] | None = None
     """The timeout after which another gateway takes over. Default: two round trips, and at least 2.
-    Rare readings lengthen it."""
+    Rare readings lengthen it in the same runs as `election_timeout_s`."""
 
     def __post_init__(self) -> None:
         if self.kind == "none":  # results and saved data use one spelling

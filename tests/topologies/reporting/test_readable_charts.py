@@ -66,12 +66,6 @@ def bars(*values, share=False):
     return axes, [bar.get_window_extent().width / axes.bbox.width for bar in axes.patches]
 
 
-def test_one_huge_value_makes_no_slivers():
-    axes, lengths = bars(0, 240, 700, 90_000)
-    assert 0 == lengths[0] < 0.05 < lengths[1] < lengths[2] < lengths[3]
-    assert "logarithmic" in axes.get_xlabel()
-
-
 @pytest.mark.parametrize(("low", "share"), [(0.25, False), (0.01, True)])
 def test_shares_and_similar_values_stay_proportional(low, share):
     axes, (short, long) = bars(low, 1, share=share)

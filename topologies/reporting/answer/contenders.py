@@ -77,6 +77,9 @@ class Facts(NamedTuple):
     devices_hit: tuple[str, ...] = ()
     possible_victims: tuple[str, ...] = ()
     """All devices, or under `--kill` those that it may crash."""
+    election_timeout_s: float | None = None
+    stalls_awaited_routes: bool = False
+    stalls_were_partial: bool = False
 
 
 class RunRow(NamedTuple):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from kv.paxos.settings import Settings
 from topologies.reporting.answer import contenders as by
 from topologies.reporting.answer.clients import only_clients
 from topologies.reporting.answer.contenders import RunRow
@@ -58,6 +59,14 @@ def _downtime(runs: Sequence[RunRow]) -> str:
     if not any(times_s):
         return "had no downtime in the measurement window"
     text = f"was unavailable for {span(times_s, by.STORAGE_DOWN)}"
+    stalled = [run.facts for run, time_s in zip(runs, times_s, strict=True) if time_s]
+    if all(facts.stalls_were_partial for facts in stalled):
+        text = f"was partly unavailable for {span(times_s, by.STORAGE_DOWN)} while its other groups served"
+    if any(facts.stalls_awaited_routes for facts in stalled):
+        text += ", including route repair (route_convergence_s)"
+    timeouts_s = [facts.election_timeout_s for facts in stalled if facts.election_timeout_s]
+    if max(timeouts_s, default=0.0) > Settings().election_timeout_s:
+        text += f", with a timeout of {span(timeouts_s, by.STORAGE_DOWN)} (storage.election_timeout_s)"
     if only_clients(runs) and not any(run.facts.clients_stalled_s for run in runs):
         text += ", which stalled no client"  # so the clients' availability is 100 %
     return text

@@ -89,12 +89,6 @@ class Ranking(NamedTuple):
     def all_fail(self) -> bool:
         return bool(self.steps) and self.steps[-1].all_fail
 
-    @property
-    def decisive(self) -> Criterion | None:
-        """The last figure in which the choices differed. If they tie in all, the last that was tried."""
-        steps = [step for step in self.steps if step.rival] or self.steps
-        return steps[-1].figure if steps else None
-
     def is_best(self, choice: str) -> bool | None:
         """Whether the choice beats all others. None if the runs leave that open."""
         if choice in self.leaders and not self.is_settled:
