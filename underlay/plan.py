@@ -55,6 +55,8 @@ class NodePlan(msgspec.Struct, frozen=True):
     """Keys whose latest writes the node may lose in a crash. Its messages need not wait for them."""
     runs_user_code: bool = False
     """Its computing is part of the experiment, so an emulation does not count it as host delay."""
+    neighbours: frozenset[str] = frozenset()
+    """Devices one hop away. While there is no route to one of them, this node's packets take that hop."""
 
 
 class BindingHost(Protocol):

@@ -44,6 +44,8 @@ class Packet(Carrier):
     a: object
     b: Any
     """With `data`: the message, or the stream that sent the segment `a`."""
+    on_link: bool = False
+    """Whether its sender uses the direct hop if it has no route (`NodePlan.neighbours`)."""
     copies: Copies | None = None
     """Set once several LoRaWAN gateways have received it."""
 
@@ -81,25 +83,39 @@ class Machine:
         self._next: dict[Machine, tuple[Hop, Machine] | None] = {}
 
     def send_packet(
-        self, target: Machine, size_bytes: int, data: bool, call: Call, a: object, b: object
+        self,
+        target: Machine,
+        size_bytes: int,
+        data: bool,
+        call: Call,
+        a: object,
+        b: object,
+        on_link: bool = False,
     ) -> bool:
         """Send a packet that fits the interface's MTU; return False if there is no route."""
-        return self.relay(Packet(target, size_bytes, data, call, a, b), TTL)
+        return self.relay(Packet(target, size_bytes, data, call, a, b, on_link), TTL)
 
     def send_datagram(
-        self, target: Machine, size_bytes: int, data: bool, call: Call, a: object, b: object
+        self,
+        target: Machine,
+        size_bytes: int,
+        data: bool,
+        call: Call,
+        a: object,
+        b: object,
+        on_link: bool = False,
     ) -> bool:
         """Send a datagram of any size, in IP fragments where it exceeds the MTU (RFC 791 §2.3).
 
         The datagram arrives with its last fragment, or not at all.
         """
         if size_bytes <= INTERFACE_MTU_BYTES:
-            return self.relay(Packet(target, size_bytes, data, call, a, b), TTL)
+            return self.relay(Packet(target, size_bytes, data, call, a, b, on_link), TTL)
         sizes = fragment_sizes(size_bytes)
         reassembly = _Reassembly(len(sizes), call, a, b)
         all_routed = True
         for index, fragment_bytes in enumerate(sizes):
-            if not self.send_packet(target, fragment_bytes, data, reassembly.arrived, index, b):
+            if not self.send_packet(target, fragment_bytes, data, reassembly.arrived, index, b, on_link):
                 all_routed = False
         return all_routed
 
@@ -118,8 +134,11 @@ class Machine:
             return True
         step = self.next_step(packet.machine)
         if step is None:
-            self._ip_layer.drops.at_device(self.name, "no-route", packet)
-            return False
+            is_at_sender = ttl == TTL
+            if not (packet.on_link and is_at_sender):
+                self._ip_layer.drops.at_device(self.name, "no-route", packet)
+                return False
+            step = self._ip_layer.direct_step(self.name, packet.machine.name)
         hop, neighbour = step
         ends = self._ends.get(hop)
         if ends is not None and self._ip_layer.drop_if_asleep(hop, ends, packet, None):
@@ -216,6 +235,10 @@ class IpLayer:
             neighbour = self._planned.next_hop(source, target)  # A sleeper does not learn that it is cut off.
         if neighbour is None:
             return None
+        return self.direct_step(source, neighbour)
+
+    def direct_step(self, source: str, neighbour: str) -> tuple[Hop, Machine]:
+        """The best hop to a neighbour, whether it works or not."""
         hops = self.media.between(source, neighbour)
         best_hop = min(hops, key=lambda hop: hop_weight(hop.spec))
         return best_hop, self.machines[neighbour]

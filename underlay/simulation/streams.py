@@ -76,12 +76,19 @@ class Listeners:
         self.events = events
         self.machines = machines
         self.by_address: dict[Address, Streams] = {}
+        self.neighbours: dict[Address, frozenset[str]] = {}
+        """Each node's `NodePlan.neighbours`."""
+
+    def is_on_link(self, node: Address, device: str) -> bool:
+        """Whether the node reaches the device without a route."""
+        return device in self.neighbours.get(node, ())
 
     def on_syn(self, client: Stream, _: object) -> None:
         """A SYN arrived at the device of `client.peer`."""
         streams = self.by_address.get(client.peer)
         if streams is None:
-            client.there.send_packet(client.here, RESET_BYTES, False, client.on_rst, None, None)
+            on_link = self.is_on_link(client.peer, client.here.name)
+            client.there.send_packet(client.here, RESET_BYTES, False, client.on_rst, None, None, on_link)
         else:
             streams.accept(client)
 
@@ -192,6 +199,7 @@ class Stream:
 
     __slots__ = (
         "_delivered",
+        "_on_link",
         "_opened_s",
         "accepted",
         "events",
@@ -218,6 +226,7 @@ class Stream:
         self.peer = peer
         self.here = listeners.machines[device_of(owner.address)]
         self.there = listeners.machines[device_of(peer)]
+        self._on_link = listeners.is_on_link(owner.address, self.there.name)
         self.state = state
         self.accepted = state == ACCEPTING
         self.replaced = False
@@ -269,7 +278,9 @@ class Stream:
             self.send_syn_ack()
         else:
             on_syn = self.owner.listeners.on_syn
-            has_route = self.here.send_packet(self.there, HANDSHAKE_BYTES, False, on_syn, self, None)
+            has_route = self.here.send_packet(
+                self.there, HANDSHAKE_BYTES, False, on_syn, self, None, self._on_link
+            )
             if not has_route:
                 self.events.soon(self.on_rst)  # The attempt fails at once.
                 return
@@ -279,7 +290,9 @@ class Stream:
 
     def send_syn_ack(self) -> None:
         assert self.remote is not None, "only an accepted stream answers"
-        self.here.send_packet(self.there, HANDSHAKE_BYTES, False, self.remote.on_syn_ack, None, None)
+        self.here.send_packet(
+            self.there, HANDSHAKE_BYTES, False, self.remote.on_syn_ack, None, None, self._on_link
+        )
 
     def on_syn_ack(self, _: object, __: object) -> None:
         if self.state == CLOSED:
@@ -305,7 +318,9 @@ class Stream:
         if sacks:
             size_bytes += _SACK_OPTION_BYTES + _SACK_RANGE_BYTES * len(sacks)
         segment = Segment(seq, end, ack, sacks, self.events.now, self.receiver.echo_s)
-        return self.here.send_packet(self.there, size_bytes, data, remote.on_segment, segment, self)
+        return self.here.send_packet(
+            self.there, size_bytes, data, remote.on_segment, segment, self, self._on_link
+        )
 
     def messages_in(self, segment: Segment) -> list[Message]:
         """The undelivered messages that overlap a segment which this end has sent."""
@@ -391,4 +406,6 @@ class Stream:
 
     def send_rst(self) -> None:
         if self.remote is not None:
-            self.here.send_packet(self.there, RESET_BYTES, False, self.remote.on_rst, None, None)
+            self.here.send_packet(
+                self.there, RESET_BYTES, False, self.remote.on_rst, None, None, self._on_link
+            )

@@ -82,7 +82,10 @@ class Transports:
         else:
             receive = partial(self._reject, device) if target is None else target.receive
             hops = self._ip_layer.hops_to(here.name, there.name)
-            transport = RoutedTransport(self, peer, here, there, receive, hops)
+            on_link = source.host.listeners.is_on_link(source.address, device)
+            if on_link and not hops:
+                hops = 1
+            transport = RoutedTransport(self, peer, here, there, receive, hops, on_link)
         if self._wrap is None:
             return transport
         return self._wrap(transport, source.address, peer)
@@ -255,7 +258,7 @@ class OneHopTransport:
 
 @dataclass(slots=True)
 class RoutedTransport:
-    """Sends over several hops or a contended channel."""
+    """Sends over several hops, over a contended channel, or without a route."""
 
     _transports: Transports
     _peer: Address
@@ -263,6 +266,7 @@ class RoutedTransport:
     _there: Machine
     _receive: Receive
     _hops: int
+    _on_link: bool = False
 
     def send(self, sender: Incarnation, message: Message) -> None:
         _, size_bytes, data, streamed = self._transports.measure(sender, message)
@@ -271,7 +275,9 @@ class RoutedTransport:
             sender.streams.send(self._peer, message, size_bytes, data)
             return
         packet_bytes = size_bytes + UDP_IP_BYTES
-        self._here.send_datagram(self._there, packet_bytes, data, self._receive, sender.address, message)
+        self._here.send_datagram(
+            self._there, packet_bytes, data, self._receive, sender.address, message, self._on_link
+        )
 
 
 def _fast_path_hop(here: Machine, there: Machine) -> Hop | None:

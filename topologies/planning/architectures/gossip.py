@@ -71,12 +71,14 @@ def deploy(experiment: Experiment) -> Deployment:
     """Place a gossip node on every device."""
     assert isinstance(experiment.options, GossipOptions)
     overlay = _Overlay(experiment, experiment.options)
+    direct = direct_neighbours(experiment)
     devices = {}
     for device in overlay.neighbours:
         if device in overlay.uplinks:
             node = experiment.sleeping_node(device, partial(GossipSleeper, overlay.sleeper_config(device)))
         else:
             node = experiment.node(partial(Plumtree, overlay.peer_config(device)))
+        node = replace(node, neighbours=direct[device])
         devices[device] = DevicePlan(nodes=(node, *overlay.viewers_nodes(device)))
     return Deployment(devices, partial(carries_payload, port=PORTS[experiment.architecture]))
 
@@ -362,6 +364,19 @@ def peers_of(experiment: Experiment) -> tuple[dict[str, tuple[str, ...]], dict[s
                 heard[a].add(b)
                 heard[b].add(a)
     return neighbours, {device: frozenset(peers) for device, peers in heard.items()}
+
+
+def direct_neighbours(experiment: Experiment) -> dict[str, frozenset[str]]:
+    """The devices that each device reaches without a route.
+
+    Roaming stations are left out, because they may use only the access point that routes lead through.
+    """
+    cells = cells_of(experiment.spec, experiment.topology)
+    stations = {station for station, _ in cells.coverages} if cells else set()
+    return {
+        device: frozenset() if device in stations else frozenset(peers) - stations
+        for device, peers in experiment.topology.network.neighbours().items()
+    }
 
 
 def reach_of(

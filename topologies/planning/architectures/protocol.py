@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from edge.sleeping.dissemination import SleepingDissemination
 from topologies.planning.architectures import Deployment
-from topologies.planning.architectures.gossip import peers_of
+from topologies.planning.architectures.gossip import direct_neighbours, peers_of
 from topologies.planning.experiment import PORTS, Experiment
 from topologies.protocols.guard import GuardedNode
 from topologies.protocols.loading import load
@@ -33,6 +33,7 @@ def deploy(experiment: Experiment) -> Deployment:
         in_range = experiment.topology.network.neighbours()
         neighbours |= {name: in_range[name] for name in experiment.sleep}
     quiet = BROADCAST_STORM.code in experiment.spec.ignore
+    direct = direct_neighbours(experiment)
     devices = {}
     for name in roles:
         peers = tuple(neighbour for neighbour in neighbours[name] if neighbour in roles)
@@ -43,7 +44,7 @@ def deploy(experiment: Experiment) -> Deployment:
             node = experiment.sleeping_node(name, sleeping, linger_round_trips=_LINGER_ROUND_TRIPS)
         else:
             node = experiment.node(make)
-        devices[name] = DevicePlan(nodes=(replace(node, runs_user_code=True),))
+        devices[name] = DevicePlan(nodes=(replace(node, runs_user_code=True, neighbours=direct[name]),))
     datagrams = _payload_tags(source, "datagram")
     streamed = _payload_tags(source, "stream")
     frame_class = partial(carries_payload, port=PORTS[PROTOCOL], datagrams=datagrams, streamed=streamed)
