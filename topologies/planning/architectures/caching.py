@@ -74,7 +74,8 @@ class _Planner:
         self._options = options
         topology = experiment.topology
         caches = _caches(experiment, options)
-        self._caches = caches
+        # A sink keeps what it collects for its own viewers, but is no parent in the trees.
+        self._caches = caches.union(sink for sink in topology.sinks if sink in experiment.requests)
         router = Router(topology.network)
         trees = CacheTrees(router, caches, _side_routes(topology, options.fallbacks), options.fallbacks)
         self._legs = Legs(experiment, options, router, caches)
