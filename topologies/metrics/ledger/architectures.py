@@ -93,6 +93,11 @@ class Architecture:
         self.options = trace.schedule.options
         self._sinks = tuple(sorted(trace.manifest.sinks))
 
+    @cached_property
+    def hop_by_hop(self) -> bool:
+        """Whether the protocol sends only to neighbours, which it reaches without a route."""
+        return False
+
     def targets(self, receiver: str) -> tuple[str, ...]:
         """The devices at which an arrival counts for this subscriber: all gateways for the sink."""
         if receiver == self.trace.manifest.sink:
@@ -424,6 +429,10 @@ class Gossip(Architecture):
             sum(observation.size_bytes for observation in trace.counted.made.values())
         )
 
+    @cached_property
+    def hop_by_hop(self) -> bool:
+        return True
+
     def claims(self, wait: Wait) -> Iterator[DelayClaim]:
         if wait.case.size_bytes > self._part_bytes:
             yield from self._window_claims(wait)
@@ -475,6 +484,12 @@ class Gossip(Architecture):
 
 class Protocol(Architecture):
     """A user's protocol. Its rules are unknown, but the trace says which devices had an observation."""
+
+    @cached_property
+    def hop_by_hop(self) -> bool:
+        tracks = self.trace.sightings.tracks.values()
+        transfers = {(came.sender, device) for track in tracks for device, came in track.came.items()}
+        return bool(transfers) and all(hop in self.routes.reachability.media for hop in transfers)
 
     def legs(self, case: Case) -> tuple[Leg, ...]:
         path = self._path(case)

@@ -41,10 +41,11 @@ class Blockage(NamedTuple):
 class Blockages:
     """Works out how much of a wait the outages on a route account for."""
 
-    def __init__(self, trace: TraceData, routes: Routes, patience_s: float) -> None:
-        """`patience_s` is the longest that the architecture's timers take to notice a repair."""
+    def __init__(self, trace: TraceData, routes: Routes, patience_s: float, hop_by_hop: bool = False) -> None:
+        """`patience_s` and `hop_by_hop` are those of the `Architecture`."""
         self._trace = trace
         self._routes = routes
+        self._hop_by_hop = hop_by_hop
         self._lag_s = 0.0 if routes.convergence_s == inf else routes.convergence_s
         self.aftermath_s = patience_s + self._lag_s
         self._can_avoid = cache(self._find_can_avoid)
@@ -182,9 +183,18 @@ class Blockages:
         finding = by_fault(*dict.fromkeys((outage, *others)))
         lasted_s = outage.until(inf) - outage.start_s
         if outage.kind in ("crash", *CUTS) and 0 < self._lag_s < lasted_s < inf:
-            # After the repair, the routes need that much time to return.
-            return finding.with_keys("route_convergence_s")
+            return self._with_route_repair(finding, route)
         return finding
+
+    def _with_route_repair(self, finding: Finding, route: Route) -> Finding:
+        """Add the key of route repair if the protocol needs routes to return after an outage.
+
+        Neighbours reach each other without a route, unless one of them roams.
+        """
+        stations = self._routes.outage_index.stations
+        if self._hop_by_hop and not any(device in stations for device in route.hosts):
+            return finding
+        return finding.with_keys("route_convergence_s")
 
     def _out_of_range(self, outage: Outage, route: Route, t_s: float) -> Finding:
         """The finding for a hop that was out of range.
@@ -206,8 +216,8 @@ class Blockages:
         position_key = "device.track" if mover else "device.position_m"
         keys = (*signal_keys(self._routes, medium), position_key)
         finding = self.unheard(mover or route.legs[0].start.device, keys)
-        if outage.until(inf) < t_s:  # The device was back in range, but its routes had not returned yet.
-            return finding.with_keys("route_convergence_s")
+        if outage.until(inf) < t_s:  # The device was back in range.
+            return self._with_route_repair(finding, route)
         return finding
 
     def unheard(self, device: str, keys: tuple[str, ...] = ()) -> Finding:

@@ -44,7 +44,7 @@ class Journeys:
         self.deadline_s = trace.manifest.deadline_s
         self.architecture = architecture_of(trace, routes)
         self.targets = self.architecture.targets
-        self.obstacles = Obstacles(trace, routes, self.architecture.patience_s)
+        self.obstacles = Obstacles(trace, routes, self.architecture.patience_s, self.architecture.hop_by_hop)
         self._previous: dict[tuple[str, str], tuple[Case, Finding, float]] = {}
         """For each flow: its last pair, that pair's cause, and until when later pairs can inherit it."""
 

@@ -36,11 +36,11 @@ _SLOWING = {"processor": "slow-device", "disk": "slow-disk"}
 class Obstacles:
     """Works out how much of a wait the outages, resources and losses on a route account for."""
 
-    def __init__(self, trace: TraceData, routes: Routes, patience_s: float) -> None:
-        """`patience_s` is the longest that the architecture's timers take to notice a repair."""
+    def __init__(self, trace: TraceData, routes: Routes, patience_s: float, hop_by_hop: bool = False) -> None:
+        """`patience_s` and `hop_by_hop` are those of the `Architecture`."""
         self._trace = trace
         self._routes = routes
-        self.blockages = Blockages(trace, routes, patience_s)
+        self.blockages = Blockages(trace, routes, patience_s, hop_by_hop)
         self.frame_loss = FrameLoss(trace, routes)
         self.aftermath_s = self.blockages.aftermath_s
         self._loss_around = cache(self._find_loss_around)
