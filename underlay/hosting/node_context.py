@@ -188,6 +188,8 @@ class NodeContext:
         device, _, name = peer.partition("/")
         copies = 1
         hops = device_loop.hops.get(device, 0)
+        if not hops and device in self.plan.neighbours:
+            hops = 1
         if device_loop.recorder is not None:
             device_loop.recorder.sent(self.plan.name, peer, message, data)
         if message.transport == "stream":

@@ -1,6 +1,6 @@
 """A minimal rtnetlink client that configures links, addresses, routes and neighbours in batches.
 
-Source: RFC 3549, rtnetlink(7), and `linux/{netlink,rtnetlink,if_link,neighbour}.h`.
+Source: RFC 3549, rtnetlink(7), and `linux/{netlink,rtnetlink,if_link,neighbour,fib_rules}.h`.
 """
 
 from __future__ import annotations
@@ -229,6 +229,7 @@ def set_route(
     source: str | None = None,
     congestion_control: str | None = None,
     rto_min_s: float | None = None,
+    table: int | None = None,
 ) -> Request:
     """Add or replace the route to `destination` through interface `index`.
 
@@ -238,6 +239,7 @@ def set_route(
         source: preferred source address.
         congestion_control: algorithm for the TCP connections that use this route.
         rto_min_s: their least retransmission timeout. The kernel heeds it only if it is locked.
+        table: a routing table other than the main one.
     """
     network, prefix_length = _network(destination)
     onlink = via is not None and index is not None
@@ -261,6 +263,8 @@ def set_route(
         body += _u32(_RTA_OIF, index)
     if source is not None:
         body += _ipv4(_RTA_PREFSRC, source)
+    if table is not None:
+        body += _u32(_RTA_TABLE, table)
     metrics = b""
     if congestion_control:
         metrics += _text(_RTAX_CC_ALGO, congestion_control)
@@ -281,6 +285,18 @@ def delete_route(destination: str) -> Request:
     if prefix_length:
         body += _ipv4(_RTA_DST, network)
     return Request(_RTM_DELROUTE, 0, body, f"delete route {destination}", (errno.ESRCH,))
+
+
+def add_fallback_rules(port: int, table: int) -> list[Request]:
+    """Make the host's own packets from or to `port` use `table` if the main table has no route."""
+    # A rule's header has the layout of a route's, with the action in place of the type.
+    rule = _RTMSG.pack(socket.AF_INET, 0, 0, 0, 0, 0, 0, _FR_ACT_TO_TBL, 0)
+    rule += _u32(_FRA_PRIORITY, _AFTER_MAIN_TABLE) + _u32(_FRA_TABLE, table) + _text(_FRA_IIFNAME, "lo")
+    ports = _PORT_RANGE.pack(port, port)
+    return [
+        Request(_RTM_NEWRULE, _NLM_F_CREATE, rule + attribute(end, ports), f"add a rule for port {port}")
+        for end in (_FRA_SPORT_RANGE, _FRA_DPORT_RANGE)
+    ]
 
 
 def set_neighbour(index: int, address: str, mac: str) -> Request:
@@ -458,6 +474,7 @@ _NDMSG = struct.Struct("=BxxxiHBB")  # ndmsg: family, index, state, flags, type
 _ATTRIBUTE = struct.Struct("=HH")  # nlattr: length, type
 _U32_ATTRIBUTE = struct.Struct("=HHI")
 _COUNTERS = struct.Struct("=8Q")  # the head of rtnl_link_stats64
+_PORT_RANGE = struct.Struct("=HH")  # fib_rule_port_range: first, last
 _INT = struct.Struct("=i")
 _UINT = struct.Struct("=I")
 _RECEIVE_BYTES = 1 << 17
@@ -471,7 +488,7 @@ _NLA_F_NESTED, _NLMSGERR_ATTR_MSG = 0x8000, 1
 _RTM_NEWLINK, _RTM_DELLINK, _RTM_GETLINK, _RTM_SETLINK = 16, 17, 18, 19
 _RTM_NEWADDR, _RTM_DELADDR, _RTM_GETADDR = 20, 21, 22
 _RTM_NEWROUTE, _RTM_DELROUTE = 24, 25
-_RTM_NEWNEIGH = 28
+_RTM_NEWNEIGH, _RTM_NEWRULE = 28, 32
 
 _IFF_UP = 1
 _IFLA_ADDRESS, _IFLA_IFNAME, _IFLA_MTU, _IFLA_MASTER, _IFLA_TXQLEN = 1, 3, 4, 10, 13
@@ -481,8 +498,11 @@ _IFLA_INFO_KIND, _IFLA_INFO_DATA, _VETH_INFO_PEER, _IFLA_INET_CONF = 1, 2, 1, 1
 _IFLA_BR_FORWARD_DELAY, _IFLA_BR_STP_STATE, _IFLA_BR_MCAST_SNOOPING = 1, 5, 23
 _IFLA_INET6_ADDR_GEN_MODE, _IN6_ADDR_GEN_MODE_NONE = 8, 1
 _IFA_ADDRESS, _IFA_LOCAL, _IFA_BROADCAST = 1, 2, 4
-_RTA_DST, _RTA_OIF, _RTA_GATEWAY, _RTA_PREFSRC, _RTA_METRICS = 1, 4, 5, 7, 8
+_RTA_DST, _RTA_OIF, _RTA_GATEWAY, _RTA_PREFSRC, _RTA_METRICS, _RTA_TABLE = 1, 4, 5, 7, 8, 15
 _RTAX_LOCK, _RTAX_RTO_MIN, _RTAX_CC_ALGO = 1, 13, 16
 _RT_TABLE_MAIN, _RTPROT_STATIC, _RTN_UNICAST, _RTNH_F_ONLINK = 254, 4, 1, 4
 _RT_SCOPE_UNIVERSE, _RT_SCOPE_LINK, _RT_SCOPE_NOWHERE = 0, 253, 255
 _NDA_DST, _NDA_LLADDR, _NUD_PERMANENT = 1, 2, 0x80
+_FRA_IIFNAME, _FRA_PRIORITY, _FRA_TABLE, _FRA_SPORT_RANGE, _FRA_DPORT_RANGE = 3, 6, 15, 23, 24
+_FR_ACT_TO_TBL = 1
+_AFTER_MAIN_TABLE = 32768  # The built-in rules have priorities up to 32767.

@@ -21,6 +21,7 @@ from underlay.kernel.rtnetlink import (
     LOOPBACK,
     Request,
     add_address,
+    add_fallback_rules,
     delete_route,
     set_link,
     set_neighbour,
@@ -28,6 +29,7 @@ from underlay.kernel.rtnetlink import (
 )
 from underlay.network import Network
 from underlay.paths.routes import Routes, hop_weight
+from underlay.plan import DevicePlan
 
 CONGESTION_CONTROL = "cubic"
 """The algorithm that the simulation models. Set per route, because the host may restrict the sysctl."""
@@ -77,8 +79,28 @@ def configure_unnumbered(
         host.addresses = addresses
         host.routes = {}
         host.multicast_routes = []
+        host.neighbour_routes = []
         host.params["ip"] = None  # Keeps Mininet from assigning an address of its own.
         host.namespace.submit(*requests, *_neighbours(host), *_changes(host, routes.get(name, ())))
+
+
+def add_neighbour_routes(network: upstream.Mininet, devices: Mapping[str, DevicePlan], media: Media) -> None:
+    """Let each node reach its `NodePlan.neighbours` while the main table has no route to them.
+
+    The node gets a routing table of its own, which has the number of its port. Other traffic never uses it.
+    """
+    for name, device in devices.items():
+        host = network[name]
+        for node in device.nodes:
+            if not node.neighbours:
+                continue
+            next_hops = {peer: peer for peer in sorted(node.neighbours)}
+            routes = [
+                _route(host, host.addresses[peer], peer, interface, table=node.port)
+                for peer, _, interface in route_table(network, {name: next_hops}, media)[name]
+            ]
+            host.neighbour_routes += routes
+            host.namespace.submit(*routes, *add_fallback_rules(node.port, table=node.port))
 
 
 def silence_routers(network: upstream.Mininet) -> None:
@@ -106,7 +128,9 @@ def restore(host: Any) -> None:
     """Reinstall neighbours and routes, which the kernel deletes when an interface goes down."""
     lost_routes = host.routes
     host.routes = {}  # so that `_set_routes` sends them all
-    host.namespace.submit(*_neighbours(host), *_set_routes(host, lost_routes), *host.multicast_routes)
+    host.namespace.submit(
+        *_neighbours(host), *_set_routes(host, lost_routes), *host.multicast_routes, *host.neighbour_routes
+    )
 
 
 def best_media(graph: Network) -> Media:
@@ -168,28 +192,30 @@ def _changes(host: Any, table: Sequence[tuple[str, str, str]]) -> list[Request]:
 
 def _set_routes(host: Any, wanted: dict[str, tuple[str, str]]) -> list[Request]:
     """Record the `wanted` routes, and return the netlink requests for those that the host lacks."""
-    source_address = host.addresses[host.name]
-    requests = []
-    for destination, hop in wanted.items():
-        if host.routes.get(destination) != hop:
-            next_device, interface_name = hop
-            via = host.addresses[next_device]
-            interface = host.namespace.index(interface_name)
-            # A direct neighbour needs no gateway.
-            gateway = None if via == destination else via
-            requests.append(
-                set_route(
-                    destination,
-                    index=interface,
-                    via=gateway,
-                    source=source_address,
-                    congestion_control=CONGESTION_CONTROL,
-                    rto_min_s=tcp_timers.rto_min_s(),
-                )
-            )
+    requests = [
+        _route(host, destination, *hop)
+        for destination, hop in wanted.items()
+        if host.routes.get(destination) != hop
+    ]
     host.routes = wanted
+    return requests
+
+
+def _route(
+    host: Any, destination: str, next_device: str, interface: str, table: int | None = None
+) -> Request:
+    via = host.addresses[next_device]
+    request = set_route(
+        destination,
+        index=host.namespace.index(interface),
+        via=None if via == destination else via,  # A direct neighbour needs no gateway.
+        source=host.addresses[host.name],
+        congestion_control=CONGESTION_CONTROL,
+        rto_min_s=tcp_timers.rto_min_s(),
+        table=table,
+    )
     # Mininet's `link` command may have taken an interface down. `restore` installs its routes later.
-    return [request._replace(ignored_errors=(errno.ENETDOWN,)) for request in requests]
+    return request._replace(ignored_errors=(errno.ENETDOWN,))
 
 
 def _neighbours(host: Any) -> list[Request]:

@@ -28,6 +28,7 @@ from underlay.emulation.ether.lag import beyond_repair, summarize
 from underlay.emulation.mininet import tcp_timers, upstream
 from underlay.emulation.mininet.net import Network
 from underlay.emulation.mininet.unnumbered import (
+    add_neighbour_routes,
     best_media,
     configure_unnumbered,
     route_table,
@@ -172,9 +173,11 @@ class Supervisor:
         self._hops = hop_counts(routes)
         network = build_network(graph, self._options.emulator.link_class)
         try:
-            table = route_table(network, routes, best_media(graph))
+            media = best_media(graph)
+            table = route_table(network, routes, media)
             patient = TcpTuning(graph, self._plan.tcp).patient_handshakes
             configure_unnumbered(network, self._addresses, table, graph.leaves, patient_handshakes=patient)
+            add_neighbour_routes(network, self._plan.devices, media)
             if self._plan.duration_s < inf:
                 silence_routers(network)
             assembly = Assembly(self._plan, self._layout, self._journal, self._addresses, lambda: self._hops)
