@@ -18,6 +18,7 @@ from topologies.studies.robustness.judging import effect, outcome
 
 FADE, REPAIR, SHARED = "links.radio.fade_s", "route_convergence_s", "links.radio.shared"
 SENSING = "links.radio.sensing_hops"
+DUTY = "links.radio.duty_cycle_period_s"
 LOSS = "profile_loss"
 YARD = {
     "duration_s": 24,
@@ -89,6 +90,23 @@ def test_the_assumed_attempt_loss_is_varied_where_frames_are_sent_once(architect
     )
     cases = assumptions.get("loss without retries", [])
     assert [case.overrides["links.radio.attempt_loss_ratio"] for case in cases] == ratios
+
+
+@pytest.mark.parametrize(
+    ("variants", "periods_s"),
+    [
+        pytest.param([{}], [3600], id="LoRa has pauses"),
+        pytest.param([{SHARED: False}], [3600], id="private links"),
+        pytest.param([{"links.radio": {"profile": "802.15.4", "duty_cycle_ratio": 0.1}}], [0], id="a budget"),
+        pytest.param([{"links.radio.duty_cycle_ratio": 1}], [], id="no duty cycle"),
+        pytest.param([{}, {DUTY: 0}], [], id="one variant sets the default"),
+        pytest.param([{"duty_cycle_pauses": True}], [], id="the user asks for pauses"),
+    ],
+)
+def test_the_other_duty_cycle_rule_is_tried(variants, periods_s):
+    source = source_of(YARD | {"links": {"radio": {"profile": "lora-sf7"}}})
+    cases = dict(open_assumptions(source, variants)).get("duty-cycle rule", [])
+    assert [case.overrides for case in cases] == [{DUTY: period_s} for period_s in periods_s]
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ the user did not set its key.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import msgspec
@@ -24,6 +24,7 @@ from topologies.spec.tables.route_repair import DEFAULT_REPAIR_S, repair_s
 from topologies.spec.variants import options_of
 from topologies.spec_source import SpecSource
 from underlay.faults import Crash, LinkDown, OneWayCut, Partition
+from underlay.links.duty_cycle import PERIOD_S
 from underlay.links.link import LinkSpec
 from underlay.network import Network
 from underlay.paths.transmissions import measured_changes
@@ -39,6 +40,11 @@ _PATH_LOSS_DB = 10
 """How far measured signals scatter around a model (docs/design/validation.md)."""
 _UNICAST_ONLY = ("star", "caching", "unconfirmed")
 _REPAIR_KEY = "route_convergence_s"
+_DUTY_KEY = "duty_cycle_period_s"
+_DUTY_RULES = (
+    (int(PERIOD_S), "an hourly duty-cycle budget", "ERC Recommendation 70-03"),
+    (0, "a duty-cycle pause after each frame", ASSUMED),
+)
 _STACK_KEYS = ("deaf_backoff", "sends_all_fragments")
 _SENSING_KEY = "sensing_hops"
 _SENSING_HOPS = {
@@ -93,6 +99,7 @@ def open_assumptions(
         fades = _fade_cases(specs, user_keys)
         losses = _loss_cases(specs)
         repairs = _repair_cases(specs, user_keys, crashes=crashes)
+        duty_rules = _duty_rule_cases(specs, user_keys)
     sharing = _sharing_cases(specs, user_keys)
     assumptions = [
         Assumption("frame loss", losses),
@@ -101,6 +108,7 @@ def open_assumptions(
         Assumption("fade length", fades),
         Assumption("route repair time", repairs),
         Assumption("channel sharing", sharing),
+        Assumption("duty-cycle rule", duty_rules),
         Assumption("sensing range", _sensing_cases(specs)),
         Assumption("radio stack", _stack_cases(specs)),
         Assumption("CoAP's timers", _coap_cases(specs, architectures)),
@@ -114,6 +122,16 @@ def _fade_cases(variants: Sequence[_Variant], user_keys: set[str]) -> list[Alter
         overrides = {key: fade_s for variant in variants for key in variant.fade_keys(fade_s, user_keys)}
         if overrides:
             cases.append(Alternative(label, overrides))
+    return cases
+
+
+def _duty_rule_cases(variants: Sequence[_Variant], user_keys: set[str]) -> list[Alternative]:
+    """A budget allows the bursts that handshakes need. Pauses do not, although the airtime is the same."""
+    cases = []
+    for period_s, label, basis in _DUTY_RULES:
+        overrides = {key: period_s for variant in variants for key in variant.duty_keys(period_s, user_keys)}
+        if overrides:
+            cases.append(Alternative(label, overrides, basis))
     return cases
 
 
@@ -250,6 +268,8 @@ class _Variant:
         for name, table in self._tables.items():
             if table.given().keys() & {"fade_s", "burst_frames"}:
                 yield f"{name}.fade_s"
+            if _DUTY_KEY in table.given() or self._spec.duty_cycle_pauses:
+                yield f"{name}.{_DUTY_KEY}"
         for kind, link_class in self._classes.items():
             if link_class.shared is not None:
                 yield f"links.{kind}.shared"
@@ -279,7 +299,13 @@ class _Variant:
     def fade_keys(self, fade_s: float, user_keys: set[str]) -> Iterator[str]:
         """The keys at which this fade length would change a lossy hop."""
         for key in (f"{name}.fade_s" for name in self._tables):
-            if key not in user_keys and self._changes_loss(key, fade_s):
+            if key not in user_keys and self._changes(_lossy, key, fade_s):
+                yield key
+
+    def duty_keys(self, period_s: float, user_keys: set[str]) -> Iterator[str]:
+        """The keys at which this period would change a hop that has a duty cycle."""
+        for key in (f"{name}.{_DUTY_KEY}" for name in self._tables):
+            if key not in user_keys and self._changes(_duty_limited, key, period_s):
                 yield key
 
     def lossy_profiles(self) -> Iterator[str]:
@@ -290,15 +316,16 @@ class _Variant:
         used -= {channel.profile for channel in network.channels if channel.common}
         for name in sorted(used - {"custom", *self.profile_loss}):
             # Try a loss of 1 for the profile. If no hop changes, none uses the profile's assumed loss.
-            if link_profile(name).loss_ratio and self._changes_loss(_LOSS_KEY, self.profile_loss | {name: 1}):
+            losses = self.profile_loss | {name: 1}
+            if link_profile(name).loss_ratio and self._changes(_lossy, _LOSS_KEY, losses):
                 yield name
 
-    def _changes_loss(self, key: str, value: object) -> bool:
-        before = _lossy(self._topology.network)
+    def _changes(self, hops_of: Callable[[Network], list[LinkSpec]], key: str, value: object) -> bool:
+        before = hops_of(self._topology.network)
         if not before:
             return False
         changed = self._source.read([*self._overrides.items(), (key, value)])
-        return _lossy(build_topology(changed, self._source.file.parent).network) != before
+        return hops_of(build_topology(changed, self._source.file.parent).network) != before
 
     def sharing_keys(self) -> Iterator[str]:
         """The classes whose radios could share a channel. Links with their own values would stay private."""
@@ -382,7 +409,15 @@ def _has_key(tables: Mapping[str, Any], key: str) -> bool:
 
 
 def _lossy(network: Network) -> list[LinkSpec]:
+    return [hop for hop in _hops(network) if 0 < hop.loss_ratio < 1]
+
+
+def _duty_limited(network: Network) -> list[LinkSpec]:
+    return [hop for hop in _hops(network) if hop.duty_cycle_ratio < 1]
+
+
+def _hops(network: Network) -> list[LinkSpec]:
     specs = [link_spec for link in network.links for link_spec in (link.forward, link.backward)]
     for channel in network.channels:
         specs += [channel.spec, *(link_spec for _, _, link_spec in channel.pair_specs)]
-    return [link_spec for link_spec in specs if 0 < link_spec.loss_ratio < 1]
+    return specs
