@@ -58,7 +58,6 @@ def job_cells(job: JobResult) -> list[str]:
     if job.state != "done":
         empty_cells = [""] * (len(HEADINGS) - 1)
         return [job.state, *empty_cells]
-    saved = job.saved
     in_network = job.on_the_way
     return [
         str(job.records),
@@ -67,11 +66,17 @@ def job_cells(job: JobResult) -> list[str]:
         size(job.read_far_bytes),
         size(job.shuffled_bytes),
         size(job.result_bytes),
-        "–" if saved is None else f"{saved:.1f}×",
+        _saving(job.saved),
         f"{job.local_maps} of {job.maps} local",
         seconds(job.seconds),
         "" if in_network is None else f"{size(in_network.hop_bytes)} of {size(in_network.raw_hop_bytes)}",
     ]
+
+
+def _saving(factor: float | None) -> str:
+    if factor is None:
+        return "–"
+    return f"{factor:.1f}×" if round(factor, 1) > 1 else "none"
 
 
 def _section(name: str, runs: list[tuple[str, JobResult]]) -> JobSection:
@@ -96,7 +101,7 @@ def _describe(runs: list[tuple[str, JobResult]]) -> str:
     results = [job.on_the_way for _, job in runs if job.on_the_way is not None]
     if results:
         text += _describe_in_network(runs, results)
-    return f"{text} “Saved” is the size of the records divided by the bytes sent between hosts."
+    return f"{text} “Saved” is the size of the records divided by the bytes sent between hosts, if above 1."
 
 
 def _describe_in_network(runs: list[tuple[str, JobResult]], results: list[InNetworkResult]) -> str:
