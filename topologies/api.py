@@ -137,7 +137,7 @@ def compare(
         workers: simulations to run at once. The default is one per core.
         robust: also simulate other values of the assumptions that the spec leaves open, and store in
             `Comparison.robustness` whether the winner changes. A single seed becomes five in the simulation.
-        tune: also simulate each architecture with its best settings. `Comparison.tuning` has the result, and
+        tune: also try up to eight changes to each architecture. `Comparison.tuning` has the result, and
             `Comparison.tuned` its runs. A single seed becomes three.
         figure: the column of `summary.csv` that a sweep's curves show. The default is the key figures.
         plot: an SVG, PNG or PDF file for the chart of a sweep.

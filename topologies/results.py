@@ -177,7 +177,7 @@ class Comparison(Displayed):
 
     @property
     def tuning(self) -> Tuning | None:
-        """Each architecture's best settings, and their effect. None unless it was compared with `tune`."""
+        """The settings that tuning chose, and their effect. None unless it was compared with `tune`."""
         return read_tuning(self.folder)
 
     @property

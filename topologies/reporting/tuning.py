@@ -22,7 +22,15 @@ from underlay.errors import InputError
 FILE = "tuning.json"
 FOLDER = "tuned"
 """The subfolder with the comparison of the tuned architectures."""
+LIMIT = "Settings that were not tried may do better."
 Figures = dict[str, dict[str, tuple[str, str]]]
+
+
+class FailedChange(msgspec.Struct, frozen=True):
+    """A change that was refused, or with which a run crashed."""
+
+    change: str
+    problem: str
 
 
 class TunedArchitecture(msgspec.Struct, frozen=True):
@@ -39,21 +47,28 @@ class TunedArchitecture(msgspec.Struct, frozen=True):
     """Costs and weaker guarantees that the figures may not show."""
     confirmed: bool
     """Whether the settings also beat the defaults on the reported seeds."""
+    tried: int | None = None
+    """The number of changes that were tried, including the `failures`. Release 0.6.0 did not store it."""
+    failures: tuple[FailedChange, ...] = ()
 
     @property
     def description(self) -> str:
-        if not self.settings:
-            return f"{self.name}: unchanged."
-        text = f"{self.name}: {', '.join(self.changes)}."
+        text = self.name
+        if self.tried is not None:
+            noun = "change" if self.tried == 1 else "changes"
+            text += f" ({self.tried} {noun} tried)"
+        text += f": {', '.join(self.changes) or 'unchanged'}."
         if self.prices:
             text += f" Price: {'; '.join(self.prices)}."
-        if not self.confirmed:
+        if self.settings and not self.confirmed:
             text += " The fresh seeds do not confirm a gain."
+        for failure in self.failures:
+            text += f" Could not run with {failure.change}: {failure.problem.rstrip('.')}."
         return text
 
 
 class Tuning(msgspec.Struct, frozen=True):
-    """A comparison of the architectures with their best settings."""
+    """A comparison of the architectures with the settings that `--tune` chose."""
 
     headline: str
     seeds: tuple[int, ...]
@@ -94,6 +109,7 @@ class Tuning(msgspec.Struct, frozen=True):
 
     def view(self) -> View:
         notes = [tuned.description for tuned in self.architectures]
+        notes.append(LIMIT)
         notes += map(" ".join, self.repeats())
         return View(self.title, [self.headline], headings=self.headings, rows=list(self.rows()), notes=notes)
 
@@ -120,6 +136,10 @@ def tuning_of(runs: Sequence[ShownRun]) -> Tuning | None:
 
 def is_worth_tuning(runs: Sequence[ShownRun]) -> bool:
     """Whether these runs are a plain comparison, in which an architecture clearly delivers less."""
+    folder = runs[0].folder.resolve().parent
+    is_tuned = folder.name == FOLDER and (folder.parent / FILE).exists()
+    if is_tuned or (folder / FILE).exists():
+        return False
     rows = [run.row for run in runs]
     if swept_keys(rows) or any(row.killed for row in rows) or not runs[0].manifest.has_sensors:
         return False

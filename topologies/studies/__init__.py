@@ -5,5 +5,5 @@
 - `questions` runs each choice and case of a `[question]` table, and states the answer.
 - `fixes` repeats a failed run with candidate fixes.
 - `robustness` repeats a comparison with other assumptions.
-- `tuning` repeats a comparison with the best settings of each architecture.
+- `tuning` tries other settings for each architecture, and repeats a comparison with those that helped.
 """

@@ -150,8 +150,9 @@ def compare(
         bool,
         typer.Option(
             "--tune",
-            help="Compare each architecture at its best: try up to 8 changes to the options that you did not "
-            "set. Simulates 2 seeds to choose and 3 to report, unless --seeds is 2 or more.",
+            help="For each architecture, try up to 8 changes to the options that you did not "
+            "set, and keep those that help. Simulates 2 seeds to choose and 3 to report, "
+            "unless --seeds is 2 or more.",
             rich_help_panel=STUDIES,
         ),
     ] = False,

@@ -9,6 +9,7 @@ from birdhouse.cli.experiments.outcome import print_comparison, print_lines
 from birdhouse.cli.tables import console
 from topologies.notebook_view import location_note
 from topologies.reporting.terminal.screen import WIDTH, wrapped
+from topologies.reporting.tuning import LIMIT
 from topologies.results import Comparison
 
 
@@ -25,6 +26,7 @@ def print_tuning(comparison: Comparison, *, show_all: bool) -> None:
     console().print(table, "", width=WIDTH)
     for architecture in tuning.architectures:
         print_lines(wrapped(architecture.description))
+    print_lines(wrapped(LIMIT))
     for instruction, arguments in tuning.repeats():
         print_lines([Text(), Text(instruction), Text(f"  {arguments}")])
     if not show_all:

@@ -13,6 +13,7 @@ from topologies.bundled import examples_folder
 from topologies.reporting.answer.contenders import Criterion, RunRow
 from topologies.running.runner import quiet
 from topologies.spec_source import source_of
+from topologies.studies.fixes.trials import simulated
 from topologies.studies.tuning.candidates import Planner, candidates
 from topologies.studies.tuning.choosing import Choice, choose
 from topologies.studies.tuning.configurations import CONFIGURATIONS, CONFIGURATIONS_MAX, Configuration
@@ -31,6 +32,7 @@ YARD = {
     "fault": [{"kind": "crash", "device": "hub", "at_s": 3, "for_s": 10}],
 }
 WATCHED = YARD | {"viewer": [{"devices": "relay1"}]}
+HINT = "Other settings may change this ranking."
 
 
 def runs(*rates, name="star", traffic=100, **figures):
@@ -62,7 +64,7 @@ def traces(comparison, prefix=""):
 
 @pytest.fixture
 def only_placement(monkeypatch):
-    monkeypatch.setitem(CONFIGURATIONS, "star", CONFIGURATIONS["star"][:2])
+    monkeypatch.setitem(CONFIGURATIONS, "star", CONFIGURATIONS["star"][:1])
 
 
 @pytest.mark.parametrize(
@@ -110,7 +112,7 @@ def test_the_headline_is_one_sentence(rates, text):
 def test_the_headline_names_poorly_served_viewers_and_a_futile_search():
     rows = [*runs(1, 1, 1, viewer_fresh_ratio=0.6), *runs(1, 1, 1, name="gossip", viewer_fresh_ratio=1)]
     assert headline(rows, helped=False) == (
-        "No change helped: both deliver 100 % on time; "
+        "Tuning found no gain: both deliver 100 % on time; "
         "viewers get 100 % fresh answers, but only 60 % with star."
     )
 
@@ -193,6 +195,7 @@ def test_the_printed_arguments_repeat_the_tuned_runs(tmp_path):
     assert text.startswith("Tuned, ")
     assert star.settings["star.broker"] == "sink"
     assert star.confirmed
+    assert "star (6 changes tried): " in text
     assert (comparison.tuning.seeds, comparison.tuning.choosing_seeds) == ((7, 8, 9), (10, 11))
 
     (arguments,) = (line for line in text.splitlines() if "--set" in line)
@@ -202,6 +205,7 @@ def test_the_printed_arguments_repeat_the_tuned_runs(tmp_path):
     page = birdhouse.report(comparison, tmp_path / "report.html").read_text()
     assert ">Tuned, " in page
     assert star.description in page
+    assert f"birdhouse report {comparison.tuned.folder}<" in page
     assert star.description in comparison._view().notes
 
 
@@ -244,7 +248,11 @@ def test_a_users_protocol_is_tuned_and_may_fail_with_a_value(tmp_path):
     file = tmp_path / "mine.py"
     file.write_text(source)
     spec = YARD | {"fault": []}
-    assert choose(planner_of(spec, file), quiet, 1)["mine"].settings == {"mine.hops_max": 4}
+    choice = choose(planner_of(spec, file), quiet, 1)["mine"]
+    assert choice.settings == {"mine.hops_max": 4}
+    (failure,) = choice.failures
+    assert failure.change == "works = False"
+    assert "AssertionError" in failure.problem
     assert choose(planner_of(spec, file, {"mine.hops_max": 1}), quiet, 1)["mine"].settings == {}
 
 
@@ -252,12 +260,13 @@ def test_a_users_protocol_is_tuned_and_may_fail_with_a_value(tmp_path):
 def test_only_a_clear_loser_brings_the_hint(tmp_path):
     assert "--tune" in compare(tmp_path, YARD, "--fabric simulation", "crash")
     assert "--tune" not in compare(tmp_path, YARD | {"fault": []}, "--fabric simulation", "healthy")
+    assert HINT in birdhouse.report(tmp_path / "crash", tmp_path / "crash.html").read_text()
+    assert HINT not in birdhouse.report(tmp_path / "healthy", tmp_path / "healthy.html").read_text()
 
 
 @pytest.mark.parametrize(
     ("name", "label", "addition"),
     [
-        ("star", "the broker on a relay", {"network": YARD["network"]}),
         ("star", "viewers stay subscribed", {"viewer": [{"devices": "sink"}]}),
         ("star", "queues on disk", {"fault": YARD["fault"]}),
         ("star", "queues on disk", {"random_fault": [{"devices": "birdhouses", "mtbf_s": 1e6}]}),
@@ -273,13 +282,26 @@ def test_a_configuration_is_tried_only_where_it_can_matter(name, label, addition
 
 
 @pytest.mark.experiment
-@pytest.mark.usefixtures("only_placement")
-def test_the_broker_moves_to_the_viewers_relay_and_that_is_printed_at_once():
-    cut = {"kind": "partition", "groups": [["sink"]], "at_s": 3}
-    spec = YARD | {"viewer": [{"devices": "relay1", "count": 20}], "fault": [*YARD["fault"], cut]}
+def test_the_tuned_star_survives_another_victim_and_is_printed_at_once():
     lines = []
-    assert choose(planner_of(spec, "star"), lines.append, 1)["star"].settings == {"star.broker": "relay1"}
-    assert """best so far for star: --set 'star.broker="relay1"'""" in lines
+    settings = choose(planner_of(WATCHED, "star"), lines.append, 1)["star"].settings
+    assert """best so far for star: --set 'star.broker="sink"'""" in lines
+    for victim in ("hub", "relay1"):
+        (case,) = planner_of(WATCHED, "star").cases(settings | {"fault.0.device": victim})
+        _, summary = simulated(case.experiment, ())
+        assert summary.row["scheduled_ratio"] == 1
+
+
+@pytest.mark.experiment
+def test_the_report_names_a_refused_change_and_links_to_the_tuned_runs(tmp_path, monkeypatch):
+    monkeypatch.setitem(CONFIGURATIONS, "star", (Configuration("QoS 7", {"qos": 7}),))
+    monkeypatch.setitem(CONFIGURATIONS, "gossip", CONFIGURATIONS["gossip"][:1])
+    birdhouse.compare(YARD, tune=True, seeds=2, workers=1, report=True, out=tmp_path / "out")
+    page = (tmp_path / "out/report.html").read_text()
+    assert "star (1 change tried): unchanged. Could not run with QoS 7: " in page
+    assert "gossip (0 changes tried): unchanged.<" in page
+    assert 'href="tuned/report.html"' in page
+    assert HINT not in page + (tmp_path / "out/tuned/report.html").read_text()
 
 
 @pytest.mark.experiment

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterable, Sequence
 from itertools import groupby
+from os.path import relpath
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -34,7 +36,7 @@ from topologies.reporting.robustness import robustness_of
 from topologies.reporting.rows import Line, left_out, lines
 from topologies.reporting.shown_runs import ShownRun
 from topologies.reporting.sweep import Sweep
-from topologies.reporting.tuning import tuning_of
+from topologies.reporting.tuning import FOLDER, LIMIT, is_worth_tuning, tuning_of
 from topologies.reporting.verdicts import CHECK_TITLES, tally, unmet_expectations, worst_runs, worst_state
 from underlay.diagnostics import Diagnostic
 from underlay.support.garbage_collection import rare_collections
@@ -68,7 +70,7 @@ def render(
             values = sweep_table(shown, folder)
         else:
             template = "report"
-            values = _setup(shown) | _results(shown, palette) | _verification(shown)
+            values = _setup(shown) | _results(shown, palette) | _verification(shown) | _tuning(shown, folder)
     return render_page(
         f"reporting/html/{template}.html.j2",
         everything[0].run.name,
@@ -78,7 +80,6 @@ def render(
         answer=without_sensors.answer_to(shown),
         diagnostics=diagnostics_of(shown, warnings),
         robustness=robustness_of(shown),
-        tuning=tuning_of(shown),
         everything=everything,
         by_architecture=architectures(everything),
         tally=tally,
@@ -105,6 +106,18 @@ def _sensorless_results(everything: Sequence[Summary], palette: Palette) -> Valu
         "store": store_section(counted(everything), palette),
         "parts": _by_section(without_sensors.lines(everything)),
         "counted": without_sensors.counted_time(everything[0]),
+    }
+
+
+def _tuning(shown: Sequence[ShownRun], page_folder: Path) -> Values:
+    tuned = shown[0].folder.parent / FOLDER
+    page = tuned / "report.html"
+    return {
+        "tuning": tuning_of(shown),
+        "tuning_limit": LIMIT,
+        "tuned_link": Path(relpath(page, page_folder)).as_posix() if page.exists() else "",
+        "tuned_command": shlex.join(["birdhouse", "report", str(tuned)]),
+        "worth_tuning": is_worth_tuning(shown),
     }
 
 

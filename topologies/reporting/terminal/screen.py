@@ -164,7 +164,7 @@ def footer(runs: Sequence[ShownRun], folder: Path, *, folded: bool) -> list[Text
     worst = min(runs, key=lambda run: (run.row.invalid, run.row.row.get("scheduled_ratio") or 0.0))
     lines = ["more figures: --details"] if folded else []
     if folded and is_worth_tuning(runs):
-        lines[0] += "; each at its best: --tune"
+        lines[0] += "; other settings: --tune"
     lines.append(f"reasons: birdhouse why {shlex.quote(str(worst.folder))}")
     one_line = "; ".join(lines)
     if only_traffic([run.summary for run in runs]):

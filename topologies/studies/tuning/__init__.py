@@ -1,4 +1,4 @@
-"""`compare --tune`: how do the architectures compare if each has its best settings?
+"""`compare --tune`: how do the architectures compare after trying a few other settings for each?
 
 - What would each architecture's advocate try? `configurations`. When can it matter? `needs`
 - Which of that may be changed in this spec, and by which keys? `candidates`

@@ -6,10 +6,8 @@ from collections.abc import Mapping
 from itertools import chain, zip_longest
 from typing import Any, NamedTuple
 
-from topologies.planning.brokers import brokers_of
 from topologies.planning.experiment import Experiment
 from topologies.running.comparison import Case, plan_comparison
-from topologies.spec.architectures.star import StarOptions
 from topologies.spec.model import Spec
 from topologies.spec.options import VARIANTS
 from topologies.spec.reader import parse_toml, put, to_toml
@@ -19,7 +17,6 @@ from topologies.studies.fixes.changes import written
 from topologies.studies.tuning.configurations import (
     CONFIGURATIONS,
     CONFIGURATIONS_MAX,
-    STANDBY_RELAY,
     Configuration,
     Deadlines,
 )
@@ -64,17 +61,10 @@ def candidates(planner: Planner, experiment: Experiment) -> list[Configuration]:
         for name, value in configuration.options.items():
             if isinstance(value, Deadlines):
                 value = value.seconds(experiment.spec.deadline_s)
-            elif value is STANDBY_RELAY:
-                value = _standby_relay(experiment)
             if name not in fixed:
                 settings[f"{table}.{name}"] = value
         configurations.append(configuration._replace(options=settings))
     return configurations[:CONFIGURATIONS_MAX]
-
-
-def _standby_relay(experiment: Experiment) -> str:
-    _, standby = brokers_of(StarOptions(standby=True), experiment.topology, experiment.spec.release_defaults)
-    return standby
 
 
 def _relies_on_broker_device(spec: Spec) -> bool:

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 from topologies.reporting.answer.contenders import Criterion, RunRow
 from topologies.reporting.shown_runs import facts_of
+from topologies.reporting.tuning import FailedChange
 from topologies.running.comparison import Case
 from topologies.running.parallel import prompt_workers, worker_count
 from topologies.running.progress import OnStep, Progress, Step, watched
@@ -31,6 +32,9 @@ class Choice(NamedTuple):
     configurations: tuple[Configuration, ...] = ()
     reasons: tuple[Criterion, ...] = ()
     """The figures that decided for them, or for those that they replaced."""
+    tried: int = 0
+    """The number of configurations that were tried, including those that failed."""
+    failures: tuple[FailedChange, ...] = ()
 
     @property
     def settings(self) -> dict[str, Any]:
@@ -47,7 +51,7 @@ class Choice(NamedTuple):
                 # Its label is no longer true: rare announcements undo "quick repairs".
                 label = ", ".join(f"{key.rpartition('.')[2]} = {value}" for key, value in options.items())
                 remaining.append(kept._replace(label=label, options=options))
-        return Choice((*remaining, new), self.reasons)
+        return self._replace(configurations=(*remaining, new))
 
 
 def choose(planner: Planner, say: OnMessage, workers: int | None) -> dict[str, Choice]:
@@ -57,7 +61,7 @@ def choose(planner: Planner, say: OnMessage, workers: int | None) -> dict[str, C
         if case.kills == planner.kill:
             defaults.setdefault(case.experiment.name, []).append(case)
     to_try = {name: candidates(planner, cases[0].with_victims()) for name, cases in defaults.items()}
-    chosen = dict.fromkeys(defaults, Choice())
+    chosen = {name: Choice(tried=len(to_try[name])) for name in defaults}
     tunable = {name: cases for name, cases in defaults.items() if to_try[name]}
     if not tunable:
         return chosen
@@ -74,12 +78,17 @@ def choose(planner: Planner, say: OnMessage, workers: int | None) -> dict[str, C
             labels = "; ".join(f"{name}: {configuration.label}" for name, configuration in added.items())
             say(f"[{step + 1}/{steps}] {labels}")
             trials = {name: chosen[name].adding(configuration) for name, configuration in added.items()}
-            cases = {name: _trial_cases(planner, name, trial) for name, trial in trials.items()}
+            cases, problems = _plan_trials(planner, trials)
             results = list(pool.map(partial(_attempt, on_step), _all_cases(cases)))
+            for case, result in zip(_all_cases(cases), results, strict=True):
+                if isinstance(result, str):
+                    problems.setdefault(case.experiment.name, result)
             for name, trial in trials.items():
-                rows = [row for row in results if row and row.name == name]
-                if len(rows) < planner.seeds:
+                if name in problems:
+                    failure = FailedChange(added[name].label, problems[name])
+                    chosen[name] = chosen[name]._replace(failures=(*trial.failures, failure))
                     continue
+                rows = [row for row in results if isinstance(row, RunRow) and row.name == name]
                 reason = improvement(best[name], rows)
                 if reason:
                     chosen[name] = trial._replace(reasons=(*trial.reasons, reason))
@@ -93,21 +102,30 @@ def _all_cases(cases: Mapping[str, Sequence[Case]]) -> Iterator[Case]:
         yield from of_architecture
 
 
-def _trial_cases(planner: Planner, name: str, trial: Choice) -> list[Case]:
-    """The runs of a trial. Empty if it does not fit the spec."""
-    try:
-        return [case for case in planner.cases_of(name, trial.settings) if case.kills == planner.kill]
-    except InputError:
-        return []
+def _plan_trials(
+    planner: Planner, trials: Mapping[str, Choice]
+) -> tuple[dict[str, list[Case]], dict[str, str]]:
+    """By architecture: the runs of the trials that fit the spec, and the problems of the others."""
+    cases = {}
+    problems = {}
+    for name, trial in trials.items():
+        try:
+            planned = planner.cases_of(name, trial.settings)
+        except InputError as error:
+            problems[name] = error.problem
+        else:
+            cases[name] = [case for case in planned if case.kills == planner.kill]
+    return cases, problems
 
 
-def _attempt(on_step: OnStep, case: Case) -> RunRow | None:
-    """None if the options do not fit the network, or a user's protocol fails with them."""
+def _attempt(on_step: OnStep, case: Case) -> RunRow | str:
+    """The result, or the problem if the options do not fit the network or the protocol fails with them."""
     try:
         return _simulate(on_step, case)
-    except (InputError, RunFailed):
+    except (InputError, RunFailed) as error:
         on_step(Step(case.label(many_seeds=True), case.experiment.name, share=None))
-        return None
+        problem = error.problem if isinstance(error, InputError) else str(error)
+        return problem.partition("\n")[0]
 
 
 def _simulate(on_step: OnStep, case: Case) -> RunRow:

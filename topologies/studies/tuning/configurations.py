@@ -14,8 +14,6 @@ from topologies.planning.experiment import Experiment
 from topologies.studies.tuning import needs
 
 CONFIGURATIONS_MAX = 8
-STANDBY_RELAY = object()
-"""Stands for the name of the relay that a standby broker would get."""
 _TIMER_S_MAX = 65_535
 """MQTT's longest keep-alive."""
 
@@ -43,15 +41,11 @@ class Deadlines(NamedTuple):
         return ceil(time_s) if self.whole else time_s
 
 
+# The broker moves only to the sink, which every delivery needs anyway. On any other device it would escape
+# the spec's faults, and still be a single point of failure.
 _STAR = (
     Configuration(
         "the broker on the sink", {"broker": "sink"}, "the broker is out of reach when the sink is"
-    ),
-    Configuration(
-        "the broker on a relay",
-        {"broker": STANDBY_RELAY},
-        "the broker fails with that relay",
-        need=needs.relay,
     ),
     Configuration(
         "viewers stay subscribed",

@@ -11,10 +11,6 @@ from topologies.spec.architectures.gossip import GossipOptions
 _RESTARTING_FAULTS = {"crash", "restart", "empty-battery", "stop-service", "fail-disk"}
 
 
-def relay(experiment: Experiment) -> bool:
-    return any(name != experiment.topology.hub for name in experiment.topology.relays)
-
-
 def viewers(experiment: Experiment) -> bool:
     return bool(experiment.spec.viewer)
 

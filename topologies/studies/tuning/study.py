@@ -15,7 +15,7 @@ from topologies.reporting.answer.contenders import RunRow
 from topologies.reporting.shown_runs import ShownRun, shown_runs
 from topologies.reporting.tuning import FILE, FOLDER, TunedArchitecture, Tuning
 from topologies.results import Comparison
-from topologies.running.comparison import Case, run_comparison
+from topologies.running.comparison import Case, run_comparison, write_reports
 from topologies.running.grid import Settings
 from topologies.running.runner import OnMessage
 from topologies.spec.architectures.program import PROGRAM
@@ -77,6 +77,9 @@ class TuningStudy:
         tuning = Context().run(self._tune, comparison, say, workers)
         with writing(comparison.folder / FILE):
             write_whole(comparison.folder / FILE, msgspec.json.encode(tuning).decode())
+        if self._report:
+            # After the file, which tells the report that these runs are already tuned.
+            write_reports(Comparison(comparison.folder / FOLDER))
 
     def _tune(self, comparison: Comparison, say: OnMessage, workers: int | None) -> Tuning:
         before = _shown(comparison)
@@ -93,7 +96,7 @@ class TuningStudy:
                 out=comparison.folder / FOLDER,
                 command=before[0].manifest.command,
                 say=say,
-                report=self._report,
+                report=False,
                 repeat_late=False,
                 workers=workers,
                 announce=False,
@@ -138,6 +141,8 @@ def _result(name: str, choice: Choice, *, confirmed: bool) -> TunedArchitecture:
         changes=tuple(kept.label for kept in choice.configurations),
         prices=tuple(kept.price for kept in choice.configurations if kept.price),
         confirmed=confirmed,
+        tried=choice.tried,
+        failures=choice.failures,
     )
 
 

@@ -33,7 +33,7 @@ def headline(rows: Sequence[RunRow], *, helped: bool = True) -> str:
         empty_battery(result),
         _difference(result),
     ]
-    opening = "Tuned," if helped else "No change helped:"
+    opening = "Tuned," if helped else "Tuning found no gain:"
     clauses = [", ".join(_rates(result)), _viewers(result), next(filter(None, remarks), "")]
     return f"{opening} {'; '.join(filter(None, clauses))}."
 
