@@ -59,6 +59,14 @@ def test_a_healthy_network_answers_every_request(architecture, keys, tmp_path):
     assert summary.viewers.fresh_ratio == summary.delivery.ratio == 1
 
 
+def test_a_sink_serves_its_viewers_the_pictures_that_it_has_collected(tmp_path):
+    sensor = [{"kind": "photograph", "payload_bytes": 40_000, "period_s": 10}]
+    alone = run(tmp_path / "alone", "caching", sensor=sensor, viewer=[])
+    viewed = run(tmp_path / "viewed", "caching", sensor=sensor, viewer=[{"devices": "sink", "count": 20}])
+    assert viewed.viewers.fresh_ratio == 1
+    assert viewed.traffic.payload_bytes == pytest.approx(alone.traffic.payload_bytes, rel=0.1)
+
+
 def test_requests_at_a_crashed_device_count_and_are_the_same_for_all(tmp_path):
     fault = [{"kind": "crash", "device": "hub", "at_s": 15, "for_s": 10}]
     requests = run(tmp_path / "healthy", "star").viewers.requests

@@ -408,8 +408,11 @@ def test_a_crash_after_the_deadline_is_not_the_reason():
 def test_the_time_of_recovery_is_counted_and_the_way_is_told():
     result = run(fault=[CRASH | {"device": "hub"}], route_convergence_s=2)
     (reason,) = result.summary.ledger.reasons
-    assert reason.after_repair == 2 * 3  # seconds and birdhouses
+    assert reason.after_repair == 0  # A flood needs no routes.
     assert "arrived at cam1 from cam2" in str(result.why("cam3:2"))
+    routed = changed("self.on_message(ctx, ctx.device, Flood(", "ctx.send('sink', Flood(")
+    (reason,) = run(routed, fault=[CRASH | {"device": "hub"}], route_convergence_s=2).summary.ledger.reasons
+    assert reason.after_repair == 2 * 3  # seconds and birdhouses
 
 
 def test_a_discard_names_the_fault_that_caused_it():
