@@ -5,6 +5,7 @@ present that. No question has code of its own: those in `bundled/` are ordinary 
 Start with `asking`, which calls these steps in order.
 
 - What does `--spec` keep of the question? `own_network`. What does a case change? `changed_keys`
+- How does `architecture` teach from several specs? `lessons`
 - Which devices fail in which run? `victims`
 - Where do the lines "Why" and "Caution" come from? `reasons`, `cautions`
 - And the other lines and warnings? `options`, `details`, `deployment`, `assumed_loss`, `diagnostics`

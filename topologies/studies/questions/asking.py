@@ -26,7 +26,16 @@ from topologies.running.interrupts import keeping, report_hint
 from topologies.running.runner import OnMessage, quiet, warnings_to
 from topologies.spec.tables.question import Kind
 from topologies.spec_source import AnySpec
-from topologies.studies.questions import assumed_loss, deployment, details, file_of, options, reasons, wording
+from topologies.studies.questions import (
+    assumed_loss,
+    deployment,
+    details,
+    file_of,
+    lessons,
+    options,
+    reasons,
+    wording,
+)
 from topologies.studies.questions.cautions import broken, cautions
 from topologies.studies.questions.diagnostics import after_runs, before_runs
 from topologies.studies.questions.findings import criteria, deciding, rankings, reported_mean, tally
@@ -42,6 +51,8 @@ MAP = "map.svg"
 _HEADING_LETTERS = 14
 _DETAILS = ("Also", "Confidence", "More reasons", "Power", "Keys", "Cases", "Not run")
 """The headings that the short answer leaves out."""
+_LESSON_HEADINGS = ("Broken", "Confidence", "Background")
+"""The lines that are kept of a lesson's own answer. Its overloads are intended, and need no caution."""
 
 
 class Answer(msgspec.Struct, frozen=True):
@@ -53,7 +64,7 @@ class Answer(msgspec.Struct, frozen=True):
     """Headings with their sentences. The first is the answer. The details are included."""
     table: list[list[str]]
     means: dict[str, dict[str, dict[str, float | None]]]
-    """By case, choice and figure."""
+    """By case or lesson, choice and figure."""
     leaders: dict[str, list[str]]
     """By case: the choices that are not significantly worse, or for which every answer is yes."""
     folder: str
@@ -126,26 +137,35 @@ def question(
         cases: the further cases to run. Default: all but the optional ones, and none on Mininet.
         robust: also try other plausible values of the settings that Birdhouse assumes.
 
-    Other arguments and errors are as in `compare`.
+    `architecture` runs its lessons instead of its cases, unless `spec`, `settings`, `cases`, `robust` or
+    `fabric` is given. Other arguments and errors are as in `compare`.
     """
     if fabric != "simulation":
         seeds = seeds or 1
         cases = cases or ()
+    lesson_names: Sequence[str] = ()
+    is_unchanged = spec is None and cases is None and not settings and not robust
+    if is_unchanged and isinstance(name, str) and name in lessons.LESSONS:
+        lesson_names = lessons.LESSONS[name]
+        cases = ()
+    seeds = whole(seeds, "seeds")
     plan = plan_question(
         file_of(name),
         spec,
         single(settings),
-        seeds=whole(seeds, "seeds"),
+        seeds=seeds,
         cases=cases,
         robust=robust,
         fabric=fabric,
     )
+    lesson_plans = {lesson: lessons.plan_lesson(lesson, seeds) for lesson in lesson_names}
+    plans = [plan, *lesson_plans.values()]
     if fabric != "simulation":
         say(f"{len(plan.runs)} runs, {sum(run.spec.duration_s for run in plan.runs):g} s in total")
     with warnings_to(say) as collector:
         collector.add(before_runs(plan))
         comparison = run_comparison(
-            plan.runs,
+            [run for planned in plans for run in planned.runs],
             fabric=fabric,
             out=out,
             command=command,
@@ -165,15 +185,27 @@ def question(
             return f"{kept} are kept; {report_hint(comparison.folder)}"
 
         with keeping(keep, say):
-            collector.add(after_runs(plan, comparison))
+            own_runs, *parts = lessons.split(comparison, plans)
+            collector.add(after_runs(plan, own_runs))
     with keeping(keep, say):
-        return _write_answer(plan, comparison, collector.diagnostics)
+        taught = [
+            lessons.Lesson(lesson, planned, _contenders(planned, part)[AS_WRITTEN], part)
+            for (lesson, planned), part in zip(lesson_plans.items(), parts, strict=True)
+        ]
+        return _write_answer(plan, own_runs, collector.diagnostics, taught)
 
 
-def _write_answer(plan: QuestionPlan, comparison: Comparison, diagnostics: tuple[Diagnostic, ...]) -> Answer:
+def _write_answer(
+    plan: QuestionPlan,
+    comparison: Comparison,
+    diagnostics: tuple[Diagnostic, ...],
+    taught: Sequence[lessons.Lesson],
+) -> Answer:
     contenders = _contenders(plan, comparison)
     sites = deployment.sites(plan, comparison)
     answer = msgspec.structs.replace(_answer(plan, contenders, comparison, sites), diagnostics=diagnostics)
+    for lesson in taught:
+        answer = _with_lesson(answer, lesson)
     with writing(comparison.folder):
         warnings = "".join(
             f"\n{diagnostic.labelled()}\n"
@@ -181,9 +213,25 @@ def _write_answer(plan: QuestionPlan, comparison: Comparison, diagnostics: tuple
             if diagnostic.severity == "warning"
         )
         write_whole(comparison.folder / TEXT, f"{answer.text(details=True)}\n{warnings}")
-        _draw(plan, contenders, comparison, sites)
+        _draw(plan, contenders, comparison, sites, taught)
     hand_over(comparison.folder)
     return answer
+
+
+def _with_lesson(answer: Answer, lesson: lessons.Lesson) -> Answer:
+    """Append a lesson to the text, the tables and the figures."""
+    alone = _answer(lesson.plan, {AS_WRITTEN: lesson.choices}, lesson.comparison, {})
+    kept = [(heading, text) for heading, text in alone.lines if heading in _LESSON_HEADINGS]
+    width = len(answer.table[0])
+    rows = [row + [""] * (width - len(row)) for row in lessons.rows(lesson)]
+    return msgspec.structs.replace(
+        answer,
+        lines=[*answer.lines, (lesson.name, lessons.result(lesson)), *kept],
+        table=answer.table + rows,
+        short_table=answer.short_table + rows,
+        means=answer.means | {lesson.name: alone.means[AS_WRITTEN]},
+        leaders=answer.leaders | {lesson.name: alone.leaders[AS_WRITTEN]},
+    )
 
 
 def _contenders(plan: QuestionPlan, comparison: Comparison) -> dict[str, list[Contender]]:
@@ -269,9 +317,8 @@ def _closing_lines(
     yield from deployment.lines(plan, comparison, sites)
     if plan.is_changed and plan.changes:  # the cases' names were chosen for the unchanged spec
         yield "Cases", "\n".join(f"With {case}: {text}." for case, text in plan.changes.items())
-    not_run = [case for case in settings.optional_cases if case not in cases]
-    if not_run:
-        yield "Not run", "\n".join(f'--case "{case}"' for case in not_run)
+    if plan.not_run:
+        yield "Not run", "\n".join(f'--case "{case}"' for case in plan.not_run)
     if settings.background:
         yield "Background", settings.background
     notes = " ".join(_notes(plan, cases, comparison))
@@ -310,7 +357,11 @@ def _unpropagated(plan: QuestionPlan, comparison: Comparison) -> Iterator[str]:
 
 
 def _draw(
-    plan: QuestionPlan, cases: wording.Cases, comparison: Comparison, sites: Mapping[str, Site]
+    plan: QuestionPlan,
+    cases: wording.Cases,
+    comparison: Comparison,
+    sites: Mapping[str, Site],
+    taught: Sequence[lessons.Lesson],
 ) -> None:
     from topologies.studies.questions import picture  # imports matplotlib
 
@@ -322,7 +373,7 @@ def _draw(
             curve = _throughput([comparison.runs[n] for n in indexes])
             if curve:
                 curves[choice] = curve
-    picture.draw_answer(plan, cases, curves, comparison.folder / PICTURE)
+    picture.draw_answer(plan, cases, curves, comparison.folder / PICTURE, taught)
 
 
 def _throughput(runs: Sequence[Run]) -> tuple[list[float], list[float]] | None:

@@ -20,7 +20,8 @@ from topologies.reporting.charts.overlaps import alternate_colours
 from topologies.reporting.charts.palette import GRID, MUTED, SERIES_COLOURS
 from topologies.reporting.charts.site_map import KEY, draw_site
 from topologies.reporting.site import Site
-from topologies.studies.questions.findings import is_over_budget, is_overloaded
+from topologies.studies.questions.findings import deciding, is_over_budget, is_overloaded
+from topologies.studies.questions.lessons import Lesson
 from topologies.studies.questions.options import in_words
 from topologies.studies.questions.plan import AS_WRITTEN, QuestionPlan
 from topologies.studies.questions.wording import Cases, Panel, claims, wrapped
@@ -43,7 +44,13 @@ Curve = tuple[Sequence[float], Sequence[float]]
 """The middles of equal windows, and their values."""
 
 
-def draw_answer(plan: QuestionPlan, cases: Cases, curves: Mapping[str, Curve], target: Path) -> None:
+def draw_answer(
+    plan: QuestionPlan,
+    cases: Cases,
+    curves: Mapping[str, Curve],
+    target: Path,
+    lessons: Sequence[Lesson] = (),
+) -> None:
     """A narrow column with each case's answer above its bars. `curves` are the first case's throughput."""
     claims_by_case = claims(plan.settings, cases)
     panels = [panel for case in cases for claim in claims_by_case[case] for panel in claim.panels]
@@ -71,6 +78,14 @@ def draw_answer(plan: QuestionPlan, cases: Cases, curves: Mapping[str, Curve], t
                 column.add_curves(curves)
             for phrase in in_words(plan, case):
                 column.write(phrase, colour=MUTED)
+        for lesson in lessons:
+            column.add_rule()
+            column.set_choices([choice.name for choice in lesson.choices])
+            column.write(lesson.plan.settings.asks, bold=True)
+            column.write(lesson.plan.about, colour=MUTED)
+            for figure in deciding(lesson.plan.settings):
+                panel = Panel(figure, lesson.choices)
+                column.add_bars(panel, [panel])
         _save(column.finish(), target)
 
 
@@ -102,13 +117,17 @@ class _Column:
     """Stacks text and panels downwards from y = 0. Heights are in lines of text."""
 
     def __init__(self, choices: Sequence[str]) -> None:
-        self._colours = dict(zip(choices, cycle(SERIES_COLOURS)))
-        self._labels = {name: wrap(name, _PHONE_LETTERS // 3) or [""] for name in choices}
+        self.set_choices(choices)
         # The page starts with one line at its final size, so that a panel has its final size when drawn.
         self._drawing = Figure(figsize=(_PHONE_INCHES, _LINE_INCHES))
         self._page = self._drawing.add_axes((0, 0, 1, 1), xlim=(0, 1), ylim=(-1, 0))
         self._page.set_axis_off()
         self._lines = 0.5
+
+    def set_choices(self, choices: Sequence[str]) -> None:
+        """Assign the colours and labels of the following panels."""
+        self._colours = dict(zip(choices, cycle(SERIES_COLOURS)))
+        self._labels = {name: wrap(name, _PHONE_LETTERS // 3) or [""] for name in choices}
 
     def add_rule(self) -> None:
         self._page.axhline(-self._lines - 0.4, _MARGIN, 1 - _MARGIN, color=GRID, linewidth=0.8)

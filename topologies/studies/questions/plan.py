@@ -61,6 +61,8 @@ class QuestionPlan:
     """The devices that fail in each of `runs`."""
     assumed: list[str] | None = None
     """The cases that `robust` added. None without that option."""
+    not_run: list[str] = field(default_factory=list)
+    """The named cases that were not selected."""
 
 
 def plan_question(
@@ -114,6 +116,7 @@ def plan_question(
     _add_chosen_cases(plan, specs, chosen, base, seeds, file=file)
     if robust:
         _add_assumptions(plan, specs, base, seeds)
+    plan.not_run = [case for case in question.case if case not in (*chosen, *plan.cells)]
     return plan
 
 

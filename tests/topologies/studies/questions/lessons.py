@@ -56,6 +56,7 @@ LESSONS = {
         "Answer flips: With one reading in each 5 s, the best is MapReduce.",
         "Answer flips: *in each window of the job, the best is raw.",
     ],
+    "architecture": ["Answer: It is a draw between star, caching and gossip."],
     "roaming": ["Answer: Yes.", "Answer flips: With a radio that needs 6 s to be steered, the answer is no."],
 }
 """How each concluding line of the answer starts, as a shell pattern."""
@@ -86,7 +87,7 @@ def assert_tuned_architectures_are_close(answer):
 
 
 def assert_lesson(name, answer):
-    if name == "architecture":
+    if name == "architecture" and "small readings" in answer.means:  # its cases ran, not its lessons
         assert_tuned_architectures_are_close(answer)
         return
     lines = [f"{heading}: {text}" for heading, text in answer.lines if heading in HEADINGS]

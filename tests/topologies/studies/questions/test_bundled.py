@@ -7,11 +7,12 @@ import pytest
 from pytest import approx  # noqa: PT013
 
 import birdhouse
+from tests.topologies.studies.questions.architecture_lessons import assert_holds
 from tests.topologies.studies.questions.lessons import assert_lesson
 from tools.make_course import PAGE, picture_of, with_answer
-from tools.tune_question import FILE, chosen_settings
-from topologies.studies.questions import bundled, options
-from topologies.studies.questions.plan import AS_WRITTEN, plan_question
+from topologies.studies.questions import bundled
+from topologies.studies.questions.lessons import LESSONS
+from topologies.studies.questions.plan import AS_WRITTEN
 
 pytestmark = pytest.mark.integration
 
@@ -132,17 +133,12 @@ def roaming(means):
 
 
 def architecture(means):
-    """A camera makes 16 kbit/s. Tuned, each of the five others gets that at most once, however many look."""
-    few = column(means, "source_load_kbps")
-    many = column(means, "source_load_kbps", "30 viewers each")
-    copied_to_all = column(means, "source_load_kbps", "the uplink down")["gossip"]
-    assert copied_to_all > 5 * 16
-    for choice in few:
-        assert 16 < few[choice] < many[choice] < copied_to_all
-    assert set(column(means, "scheduled_ratio", "the uplink down").values()) == {0}
-    # The latest picture is on average half a period old.
-    ages_s = column(means, "viewer_age_mean_s", "30 viewers each")
-    assert list(ages_s.values()) == approx([5 / 2] * 3, abs=0.3)
+    """A camera makes 8 kbit/s. Without a cache, it also sends that to each of 30 viewers."""
+    load = column(means, "source_load_kbps", "many-viewers")
+    assert 8 < load["star"] < 10
+    assert load["uncached"] / load["caching"] == approx(31, rel=0.2)
+    for lesson in LESSONS["architecture"]:
+        assert_holds(lesson, AS_WRITTEN, means[lesson])
 
 
 def texts(picture):
@@ -171,20 +167,11 @@ def check_answer(name, tmp_path):
     answer, page = birdhouse.question(name, out=tmp_path / name, workers=1), PAGE.read_text(encoding="utf-8")
     assert with_answer(page, name, answer) == page, f"python -m tools.make_course {name}"
     assert texts(answer.picture) == texts(picture_of(name))
-    words_max = 185 if name == "architecture" else 150  # it also names the tuned settings of six cases
+    words_max = 410 if name == "architecture" else 150  # it also has six lessons
     assert len(answer.text(with_table=False).split()) <= words_max  # with the question and its description
     assert "<img" in answer._repr_html_()
     assert_lesson(name, answer)
     globals()[name.replace("-", "_")](answer.means)
-
-
-@pytest.mark.timeout(1200)
-@pytest.mark.sweep(0, cost=1_000_000)
-def test_the_architectures_have_the_settings_that_tuning_chooses(seed):
-    """This runs once in `make soak`."""
-    plan = plan_question(FILE, seeds=1)
-    for case in plan.cells:
-        assert options.as_settings(plan, case) == chosen_settings(case), "python -m tools.tune_question"
 
 
 def test_a_cascade_counts_machines_that_come_back(tmp_path):
