@@ -32,6 +32,12 @@ class Lesson(NamedTuple):
     choices: Sequence[Contender]
     comparison: Comparison
 
+    @property
+    def title(self) -> str:
+        """What the lesson teaches, which is the first sentence of its background."""
+        first, _, _ = self.plan.settings.background.partition(". ")
+        return first.removesuffix(".") + "."
+
 
 def lesson_file(name: str) -> Path:
     return examples_folder() / "lessons" / f"{name}.toml"

@@ -81,7 +81,8 @@ def draw_answer(
         for lesson in lessons:
             column.add_rule()
             column.set_choices([choice.name for choice in lesson.choices])
-            column.write(lesson.plan.settings.asks, bold=True)
+            column.write(lesson.plan.settings.asks)
+            column.write(lesson.title, bold=True)
             column.write(lesson.plan.about, colour=MUTED)
             for figure in deciding(lesson.plan.settings):
                 panel = Panel(figure, lesson.choices)
