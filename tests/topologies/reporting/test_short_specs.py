@@ -50,7 +50,7 @@ def test_an_assumed_battery_gives_no_warning(tmp_path):
 
 def test_a_late_permanent_failure_is_named_beside_a_good_rate(tmp_path):
     run = run_of(tmp_path, "wifi-good", 60, fault=[{"at_s": "2h", "kind": "crash", "device": "hub"}])
-    assert first_line(run).startswith("After faults began at 2 h, the on-time rate was 0")
+    assert first_line(run).startswith("After the fault at 2 h, the on-time rate was 0")
     assert "hub" in first_line(run)
     assert "cam1" not in first_line(run)
     assert lost_sources(run.summary) == "the hub was down from 2 h on"
@@ -63,7 +63,7 @@ def test_a_late_outage_of_9_minutes_an_hour_leaves_85_percent(tmp_path, keys):
     run = run_of(tmp_path, "wifi-good", 60, fault=[fault], route_convergence_s=0, **keys)
     assert run.summary.ongoing.ratio == 51 / 60
     assert run.summary.verdict.sentence.startswith("Only ")
-    assert first_line(run).startswith("After faults began at 1 d, the on-time rate was 85 %. Overall")
+    assert first_line(run).startswith("After the fault at 1 d, the on-time rate was 85 %. Overall")
     assert "Not measured" not in first_line(run)
 
 

@@ -53,7 +53,7 @@ def ongoing_rate(headline: Headline) -> str:
         return ""
     runs = runs_of(field)
     starts = {run_time(run.row["ongoing_since_s"], 0) for run in runs if run.row.get("ongoing_scheduled")}
-    since = f"after faults began at {min(starts)}" if len(starts) == 1 else "after faults began"
+    since = f"after the fault at {min(starts)}" if len(starts) == 1 else "after faults began"
     ranks = ranked(field, by.ONGOING)
     amount = means(field, by.ONGOING)
     if by.ONGOING.differs([rank.mean for rank in ranks]):
