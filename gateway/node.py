@@ -64,7 +64,7 @@ from gateway.messages import (
     Told,
 )
 from gateway.observations.times import gateway_time
-from gateway.observations.validation import Limits
+from gateway.observations.validation import EVENT_S_MAX, Limits
 from gateway.queries import QueryHandler
 from gateway.storage.deletion.messages import DeletionRequest
 from gateway.storage.import_records.catalogue import CatalogueRequest
@@ -183,8 +183,12 @@ class Gateway(Node):
             whole=self._config.keep_dead_letters,
         )
         self._changes = ConditionChanges(self._client, self._table.alerts, self._report_change)
+        limits = self._config.limits
+        if self._config.follow_store:
+            # A service cannot tell whether a device's clock is ahead or its own is behind, even in 1970.
+            limits = msgspec.structs.replace(limits, future_s_max=EVENT_S_MAX)
         self._admitter = Admitter(
-            self._config.limits,
+            limits,
             self._table,
             self._writers,
             self._counters,
@@ -194,7 +198,6 @@ class Gateway(Node):
             self._on_abandoned,
             acknowledge_stored=self._config.acknowledge_stored,
             audited=self._config.read_back_at_s is not None,
-            may_be_behind=lambda ctx: self._config.follow_store and self._clock.may_be_behind(ctx),
         )
 
         self._queries = QueryHandler(

@@ -191,11 +191,29 @@ def test_a_wrong_clock_does_not_shorten_retention(case):
     assert 60 <= START_S + expired["t"] - service.sent_s <= 72
 
 
-@pytest.mark.parametrize(
-    ("error_s", "ahead_s", "rejected"), [(-DAYS_3, 0, 0), (-START_S, 0, 0), (0, DAYS_3, 1)]
-)
-def test_a_clock_that_has_gone_back_rejects_no_reading_as_future(error_s, ahead_s, rejected):
-    service = Service()
+@pytest.mark.parametrize("error_s", [-DAYS_3, -START_S], ids=["its last date", "1970"])
+def test_a_service_with_a_stale_clock_stores_correctly_dated_readings(error_s):
+    service = Service(-DAYS_3)
     service.set_clocks(error_s)
-    service.send(1, t_gen=service.true_s + ahead_s)
-    assert [record["event"] for record in service.world.records()].count("dead-lettered") == rejected
+    service.send(1, t_gen=service.true_s)
+    service.set_clocks()
+    service.assert_shows(1)
+    service.run(60.0)
+    service.world.apply(Crash("a"))
+    assert service.latest() == [1]
+
+
+def test_a_reading_that_is_years_ahead_gives_way_to_a_current_one_and_expires_on_time():
+    service = Service(retention=Retention(keep_days=60 / 86_400))
+    service.send(1, t_gen=service.true_s + 1000 * DAYS_3)
+    service.assert_shows(1)
+    service.send(2)
+    service.assert_shows(2)
+    service.run(80.0)
+    assert service.latest() == []
+
+
+def test_a_time_of_generation_in_milliseconds_is_a_dead_letter():
+    service = Service()
+    service.send(1, t_event=service.true_s, t_gen=1000 * service.true_s)
+    assert [record["event"] for record in service.world.records()].count("dead-lettered") == 1

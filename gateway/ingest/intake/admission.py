@@ -7,7 +7,6 @@ recorded with the reason (`dead_letters`).
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from math import inf
 
 import msgspec
 
@@ -46,7 +45,6 @@ class Admitter:
     Args:
         on_abandoned: takes the destination, an entry that `drop-oldest` has removed, and the reason.
         audited: trace what enters the store's spool, and what a rate limit applies to.
-        may_be_behind: whether the gateway's own clock is in doubt, so that no date counts as the future.
     """
 
     def __init__(
@@ -62,7 +60,6 @@ class Admitter:
         *,
         acknowledge_stored: bool,
         audited: bool,
-        may_be_behind: Callable[[Context], bool],
     ) -> None:
         self._limits = limits
         self._table = table
@@ -74,7 +71,6 @@ class Admitter:
         self._on_abandoned = on_abandoned
         self._acknowledge_stored = acknowledge_stored
         self._audited = audited
-        self._may_be_behind = may_be_behind
         self._duplicates = Duplicates()
 
     def admit(
@@ -98,8 +94,6 @@ class Admitter:
         now = ctx.now
         made_s = on_gateway_clock(observation.t_gen, now, ctx.unix_now)
         problem = self._validate(observation, len(data), made_s, now, hops)
-        if problem and now < made_s < inf and self._may_be_behind(ctx):
-            problem = self._validate(observation, len(data), now, now, hops)
         if problem:
             return self._reject(ctx, endpoint, observation, problem)
 

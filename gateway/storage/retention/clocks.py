@@ -8,7 +8,11 @@ one too, because a wrong year at a start looks just like a long pause. A jump is
 running time, unless the opposite jump cancels it. Meanwhile a gateway has two times, with and without the
 jump. It sweeps by the earlier one, and dates what it stores by the later one.
 
-Those dates may still turn out too early. A Raspberry Pi that was off for the winter starts with a date in
+A jump back to long before the earlier time corrects nothing, so it cancels nothing. A board without a clock
+battery makes such a jump at every boot. If that cancelled the nights in doubt, NTP would bring them back as a
+new jump, and a board that never runs for a whole day would never count them.
+
+Dates of storing may still be too early. A Raspberry Pi that was off for the winter starts with a date in
 autumn, stores its broker's backlog, and then learns the time. That backlog would be months old. So when the
 dates change (a *step*), the gateway records those that it used before. Observations with these dates expire
 later by the size of the step. A step is *open* until the gateway restarts: further steps are added to it.
@@ -25,9 +29,14 @@ from msgspec.structs import replace
 
 from gateway.messages import ClockState, ClockStep
 from gateway.observations.times import SKEW_S_MAX, UNIX_S_MIN
-from kv.log_clock import DOUBT_S, GAP_S_MAX, RECORD_S
 from underlay.node import Context, Timer
 
+GAP_S_MAX = 3600.0
+"""The longest time that a gateway believes to have passed without having measured it."""
+DOUBT_S = 86_400.0
+"""The running time after which it believes a longer one."""
+RECORD_S = 600.0
+"""How often a gateway records its time, so that idleness does not look like a long gap."""
 RECORD_TIME: Timer = "record-time"
 STEPS_MAX = 500
 _DOUBT_RECORD_S = 60.0
@@ -59,7 +68,7 @@ class ClockHistory:
     def __init__(self, say: Callable[[str], None] = lambda news: None) -> None:
         self._say = say
         self._jumps: list[_Jump] = []
-        """Those in doubt, oldest first. They all have the same direction."""
+        """Those in doubt, oldest first. Jumps forward come before jumps back."""
         self._closed_steps: list[ClockStep] = []
         self._open_steps: list[ClockStep] = []
         self._first_date_s = 0.0
@@ -123,7 +132,7 @@ class ClockHistory:
         self._update(ctx)
         # The clock may have been set again within this handler.
         unix_s = min(ctx.unix_now, ctx.now + self._unix_offset_s + SKEW_S_MAX)
-        return ClockState(ctx.device, unix_s, self._steps(), doubt_s=max(0.0, self._doubt_s))
+        return ClockState(ctx.device, unix_s, self._steps_to_present(), doubt_s=max(0.0, self._doubt_s))
 
     def on_clocks(self, ctx: Context, clocks: Sequence[ClockState]) -> None:
         """Note the gateways' clocks. The others cannot allow for this one's error while it is down."""
@@ -134,12 +143,7 @@ class ClockHistory:
     def date_s(self, ctx: Context) -> float:
         """The time of storing for a write that begins now."""
         self._update(ctx)
-        return max(ctx.unix_now, ctx.unix_now - self._doubt_s, ctx.now + self._median_offset_s)
-
-    def may_be_behind(self, ctx: Context) -> bool:
-        """Whether the clock was never set, or has gone back too recently to be believed."""
-        self._update(ctx)
-        return ctx.unix_now < UNIX_S_MIN or self._doubt_s < 0
+        return max(ctx.unix_now + self._behind_s, ctx.now + self._median_offset_s)
 
     @property
     def _doubt_s(self) -> float:
@@ -148,8 +152,15 @@ class ClockHistory:
         return total_s if abs(total_s) > GAP_S_MAX else 0.0
 
     @property
+    def _behind_s(self) -> float:
+        """How far the clock is behind if the jumps back that are in doubt were wrong."""
+        if self._doubt_s >= 0:
+            return 0.0
+        return -sum(jump.size_s for jump in self._jumps if jump.size_s < 0)
+
+    @property
     def _later_offset_s(self) -> float:
-        return max(self._unix_offset_s, self._unix_offset_s - self._doubt_s)
+        return self._unix_offset_s + self._behind_s
 
     def _update(self, ctx: Context) -> None:
         jumps_before = list(self._jumps)
@@ -171,11 +182,20 @@ class ClockHistory:
         if abs(size_s) <= SKEW_S_MAX:
             return
         self._unix_offset_s += size_s
-        # A jump cancels those in the opposite direction, newest first. The rest is a new jump.
-        while self._jumps and self._jumps[-1].size_s * size_s < 0:
+        self._add_jump(size_s, until_s=ctx.now + DOUBT_S)
+
+    def _add_jump(self, size_s: float, until_s: float) -> None:
+        """Cancel jumps in the opposite direction, newest first. The rest is a new jump."""
+        is_far_back = size_s + sum(jump.size_s for jump in self._jumps) < -GAP_S_MAX
+        while self._jumps and self._jumps[-1].size_s < 0 and (size_s > 0 or not is_far_back):
             size_s += self._jumps.pop().size_s
+        while self._jumps and size_s < 0 and not is_far_back:
+            cancelled = self._jumps.pop()
+            size_s += cancelled.size_s
+            if size_s > 0:  # What remains of a jump forward is not new.
+                until_s = cancelled.until_s
         if abs(size_s) > SKEW_S_MAX:
-            self._jumps.append(_Jump(size_s, until_s=ctx.now + DOUBT_S))
+            self._jumps.append(_Jump(size_s, until_s))
 
     def _add_step(self, ctx: Context, step_s: float) -> None:
         old_date_s = ctx.now + self._date_offset_s
@@ -195,6 +215,21 @@ class ClockHistory:
 
     def _steps(self) -> tuple[ClockStep, ...]:
         return (*self._closed_steps, *self._open_steps)[-STEPS_MAX:]
+
+    def _steps_to_present(self) -> tuple[ClockStep, ...]:
+        """The steps, with later jumps in doubt added. Otherwise a wrong year would age their dates."""
+        steps = list(self._steps())
+        if self._doubt_s <= 0:
+            return tuple(steps)
+        offset_s = self._unix_offset_s
+        for jump in reversed(self._jumps):
+            offset_s -= jump.size_s
+            # A step that leads beyond the middle of the skipped dates includes this jump already.
+            middle_s = jump.until_s - DOUBT_S + offset_s + jump.size_s / 2
+            for index, step in enumerate(self._steps()):
+                if step.last_s + step.step_s < middle_s:
+                    steps[index] = replace(step, step_s=steps[index].step_s + jump.size_s)
+        return tuple(steps)
 
     def _save(self, ctx: Context) -> None:
         record = _Record(

@@ -64,6 +64,38 @@ def test_wrong_clocks_of_less_than_a_day_delete_nothing_early_and_leave_no_delay
         assert board.is_due(board.store() - 10, keep_s=10)
 
 
+BOOT_DATES = {
+    "1970": lambda stopped_s, on_s: 30,
+    "a fixed date": lambda stopped_s, on_s: START_S - YEAR_S,
+    "the date of installation": lambda stopped_s, on_s: START_S,
+    "its last date": lambda stopped_s, on_s: stopped_s,
+    "a date saved hourly": lambda stopped_s, on_s: stopped_s - HOUR_S / 2,
+    "the date of its last boot": lambda stopped_s, on_s: stopped_s - on_s,
+}
+
+
+@pytest.mark.parametrize("hours", [12, 2, 20])
+@pytest.mark.parametrize("boot_dates", [*zip(BOOT_DATES), tuple(BOOT_DATES)], ids=", ".join)
+def test_daily_boots_without_a_battery_delay_expiry_by_about_a_day_of_running(boot_dates, hours):
+    """Several boards are a cluster. On one day, the time server is a year ahead."""
+    boards = {name: Board() for name in boot_dates}
+    on_s, keep_s, stored = hours * HOUR_S, 7 * DAY_S, []
+    late_s = (24 / hours + 2) * DAY_S
+    for day in range(1, 60):
+        for name, board in boards.items():
+            boot_s = BOOT_DATES[name](board.true_s, on_s)
+            board.true_s = START_S + day * DAY_S
+            board.set_clock(boot_s - board.true_s, restart=True)
+            stored.append((board.store(), board.true_s))
+            board.run(100)
+            board.set_clock(YEAR_S if day == 30 else 0, restart=False)
+            stored.append((board.store(), board.true_s))
+            board.run(on_s - 100)
+        due_s = cutoff_s([board.history.state(board.ctx) for board in boards.values()], keep_s)
+        assert due_s > board.true_s - keep_s - late_s
+        assert all(board.true_s - true_s >= keep_s for stored_s, true_s in stored if stored_s <= due_s)
+
+
 def test_months_without_power_count_after_a_day_of_running_time_in_short_runs():
     board = Board()
     stored_s = board.store()
@@ -105,6 +137,19 @@ def test_what_was_stored_after_a_first_start_in_1970_keeps_its_age(restart):
     board.set_clock(0, restart)
     board.run(2 * DAY_S)
     assert [board.is_due(stored_s, 49 * HOUR_S + more_s) for more_s in (0, 1)] == [True, False]
+
+
+@pytest.mark.parametrize("restart", [False, True])
+@pytest.mark.parametrize("after_s", [HOUR_S, 2 * DAY_S])
+def test_a_wrong_year_does_not_age_what_an_earlier_run_stored_with_a_stale_clock(after_s, restart):
+    board = Board(error_s=-100 * DAY_S)
+    stored_s = board.store()
+    board.set_clock(0, restart=False)
+    board.run(after_s)
+    board.pause(0)
+    board.set_clock(YEAR_S, restart)
+    board.run(23 * HOUR_S)
+    assert [board.is_due(stored_s, after_s + 23 * HOUR_S + more_s) for more_s in (0, 1)] == [True, False]
 
 
 def test_the_first_start_after_an_upgrade_doubts_the_gap_since_the_last_arrival():
