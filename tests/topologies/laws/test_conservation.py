@@ -123,7 +123,7 @@ class Mine(Dissemination):
         ("ctx.store.put(*[message.observation.encode()] * 2)", [HUB_CRASH], ("hub", "stored", True)),
         ("ctx.discard(message.observation, 'bored')", [], ("hub", "discarded", True)),
         ("KEPT.append(message.observation.id)", [], ("hub", "not-sent-on", False)),
-        ("pass", [CUT], ("cam1", "no-route", True)),
+        ("pass", [CUT], ("cam1", "cut", True)),
     ],
 )
 def test_a_users_protocol_need_not_declare_what_it_holds(line, faults, expected, tmp_path):
