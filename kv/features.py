@@ -35,6 +35,8 @@ class Level(IntEnum):
     """Hosts announce their level and refuse older hosts. Their jobs know gap records."""
     STEADY_TIME = 4
     """Release 0.6.0: log time is independent of the date (`kv.log_clock`), and jobs have other results."""
+    FINAL_EXPIRY = 5
+    """An expired key does not return when the clocks are set back."""
 
 
 NEWEST = max(Level)
@@ -43,10 +45,11 @@ _RELEASES = {
     Level.BLOCKS: "0.4.0",
     Level.ANNOUNCED: "0.5.0",
     Level.STEADY_TIME: "0.6.0",
+    Level.FINAL_EXPIRY: "0.7.0",
 }
 _COMMAND_LEVELS = dict.fromkeys(
     (b"BH.CHANGES", b"BH.COMPACT", b"BH.EXPIRING", b"BH.LISTSERIES", b"BH.SIZES"), Level.BLOCKS
-) | {b"@LEAD": Level.STEADY_TIME}
+) | {b"@LEAD": Level.STEADY_TIME, b"@FINAL": Level.FINAL_EXPIRY}
 
 
 class Levels(msgspec.Struct, frozen=True):

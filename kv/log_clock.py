@@ -1,16 +1,14 @@
 """The time that a leader writes into log entries. Keys expire by this *log time*.
 
-Log time cannot go back, so a service must not take it from the time of day: one entry with a wrong year would
-expire every key, and then nothing for a year. Its leader continues from the last entry on the monotonic clock
-instead (docs/data/cluster.md, "Clocks").
+Log time cannot go back, so a service must not take it from one host's time of day. Its leader continues from
+the last entry on the monotonic clock, and polls the members' clocks (docs/data/cluster.md, "Clocks").
 
-Nobody has measured the gap between that entry and the election. So a new leader asks the members for their
-time of day before it accepts writes. The gap counts as far as a majority confirms it. If it is long, the
-machine can undo its effect for a while (`kv.machine.dates`).
+If a majority is ahead of the group's date, that time has passed, and log time jumps. If a majority is behind,
+only the *lead* grows, by which log time is ahead of the date. The lead is replicated, and converts the dates
+in commands such as EXPIREAT, and in backups. So a key with 60 s left still has them after a step back.
 
-Any other difference only changes the *lead*, by which log time is ahead of the date. The lead is replicated,
-and converts the dates in commands such as EXPIREAT, and in backups. For example, a key has 60 s left when the
-clocks are set back by a year. The lead grows by a year, and the key still has 60 s left.
+A step forward that undoes a step back shrinks the lead again. For example, a board is off for a day, and
+boots with a date of six years ago. NTP then adds six years and a day, and the keys age by that day.
 """
 
 from __future__ import annotations
@@ -26,9 +24,7 @@ from underlay.messages import Message
 from underlay.node import Address, Context, Timer
 
 GAP_S_MAX = 3600.0
-"""The longest time that a service believes to have passed without having measured it."""
-DOUBT_S = 86_400.0
-"""The running time after which it believes a longer one."""
+"""A longer gap is a *pause*. A wrong date may have caused it, so sessions do not count it."""
 RECORD_S = 600.0
 """How often an idle service records its time, so that idleness does not look like a long gap."""
 TOLERANCE_S = 0.5
@@ -36,6 +32,8 @@ TOLERANCE_S = 0.5
 POLL_S = 30.0
 POLL: Timer = ("server", "clock")
 _ANSWER_S = 1.0
+_UNDOING_RATIO = 0.9
+"""A step forward undoes a step back if it has this share of its size: the first date may have been ahead."""
 
 
 class AskTime(Message, frozen=True, array_like=True, tag=140):
@@ -74,7 +72,7 @@ class Host(Protocol):
         """Propose internal commands."""
 
     def on_clock_ready(self, ctx: Context) -> None:
-        """Log time has begun to run in this term."""
+        """Log time has begun to run in this term, or may have jumped."""
 
 
 class LogClock:
@@ -85,11 +83,11 @@ class LogClock:
         self._offset_s: float | None = None
         """Log time minus monotonic time. None until the gap before this term is decided."""
         self._lead_ms = 0
-        """The machine's lead, once all proposals have executed."""
-        self._corrections = 0
-        """The changes of the lead that are proposed, but not yet executed."""
+        """The lead, once all proposals have executed. A controller's machine does not store it."""
+        self._is_ordering = False
+        """Whether a command of this clock is proposed, but not yet executed."""
         self._is_guarded = False
-        """Whether the machine is known to watch for long gaps."""
+        """Whether this term has proposed a `_guard`."""
         self._asked_s: float | None = None
         """When the running poll began."""
         self._own_offset_s = 0.0
@@ -110,16 +108,15 @@ class LogClock:
 
     @property
     def is_ready(self) -> bool:
-        """Whether deadlines may be set. Until then, log time stands still and may yet skip the gap."""
-        return self._offset_s is not None or not self.is_steady
+        """Whether deadlines may be set. Until then, log time may be about to jump."""
+        return (self._offset_s is not None and not self._was_set) or not self.is_steady
 
     def is_current(self, ctx: Context) -> bool:
         """Whether the machine has carried out every correction that this host has seen."""
         if not self.is_steady:
             return True
         self.check(ctx)
-        is_correcting = self._was_set or self._corrections or self._server.machine.is_refunding
-        return self.is_ready and not is_correcting
+        return self.is_ready and not self._is_ordering
 
     def time_s(self, ctx: Context) -> float:
         """The present log time."""
@@ -176,55 +173,84 @@ class LogClock:
 
     def _conclude(self, ctx: Context) -> None:
         server = self._server
-        if self._offset_s is None and self._must_guard(ctx):
-            server.order(ctx, (b"@LEAD", b"%d" % server.machine.lead_ms), then=self._on_guarded)
+        if self._is_ordering:  # The machine's steps back may be out of date.
+            ctx.set_timer(POLL, _ANSWER_S)
             return
+        error_s = self._date_error_s(ctx)
+        is_new_log = self._offset_s is None and not server.replication.log_time_s
+        if is_new_log:  # It starts at the date, because a restored backup has dates as deadlines.
+            self._resume(ctx, passed_s=error_s or ctx.unix_now, back_s=0.0)
+            return
+        if self._offset_s is not None and abs(error_s) <= TOLERANCE_S:
+            error_s = 0.0
+        date_s = self.time_s(ctx) - self._lead_ms / 1000
+        passed_s = _passed_s(date_s, error_s, server.machine.steps_back_ms)
+        back_s = passed_s - error_s
+        guard = self._guard(needs_dates=passed_s > GAP_S_MAX or abs(back_s) > TOLERANCE_S)
+        if guard:
+            self._is_guarded = True
+            ctx.set_timer(POLL, _ANSWER_S)
+            self._order(ctx, guard)
+        else:
+            self._resume(ctx, passed_s, back_s)
+
+    def _guard(self, *, needs_dates: bool) -> Command | None:
+        """The command that must execute before the time changes. The machine notes pauses only after one."""
+        machine = self._server.machine
+        is_due = needs_dates and not self._is_guarded
+        if self._server.features.level >= Level.FINAL_EXPIRY:
+            return (b"@FINAL",) if is_due or machine.may_refund else None
+        return (b"@LEAD", b"%d" % machine.lead_ms) if is_due else None
+
+    def _resume(self, ctx: Context, passed_s: float, back_s: float) -> None:
+        """End the poll: advance log time by `passed_s`, and set the date back by `back_s`."""
+        server = self._server
+        was_ready = self.is_ready
+        self._offset_s = self.time_s(ctx) + passed_s - ctx.now
         self._asked_s = None
         self._was_set = False
         ctx.set_timer(POLL, POLL_S)
-        if self._offset_s is None:
-            self._start(ctx)
+        # The first entry with the new time must have the new lead, or a successor could count a step twice.
+        if abs(back_s) > TOLERANCE_S:
+            self._lead_ms += round(back_s * 1000)
+            self._order(ctx, (b"@LEAD", b"%d" % self._lead_ms))
+        if passed_s or not was_ready:
             server.on_clock_ready(ctx)
-        error_s = self._date_error_s(ctx)
-        if abs(error_s) > TOLERANCE_S:
-            self._lead_ms -= round(error_s * 1000)
-            self._corrections += 1
-            server.order(ctx, (b"@LEAD", b"%d" % self._lead_ms), then=self._on_corrected)
         idle_s = self.time_s(ctx) - server.replication.log_time_s
         if idle_s > RECORD_S and server.machine.wakes_at_s is not None:
             server.order(ctx, (b"@tick",))
 
-    def _on_corrected(self, ctx: Context, outcomes: Sequence[Outcome]) -> None:
-        self._corrections -= 1
+    def _order(self, ctx: Context, command: Command) -> None:
+        self._is_ordering = True
+        self._server.order(ctx, command, then=self._on_executed)
 
-    def _must_guard(self, ctx: Context) -> bool:
-        """The machine watches for long gaps from its first `@LEAD` on, so one must precede such a gap."""
-        may_expire = self._server.machine.wakes_at_s is not None
-        return may_expire and not self._is_guarded and self._date_error_s(ctx) > GAP_S_MAX
-
-    def _on_guarded(self, ctx: Context, outcomes: Sequence[Outcome]) -> None:
-        if not self._is_guarded:
-            self._is_guarded = True
-            self._conclude(ctx)
-
-    def _start(self, ctx: Context) -> None:
-        logged_s = self._server.replication.log_time_s
-        self._offset_s = logged_s - ctx.now
-        gap_s = self._date_error_s(ctx)
-        # If the clock was far behind, a long gap may be its correction, and no pause.
-        may_be_correction = min(gap_s, self._server.machine.set_back_ms / 1000) > GAP_S_MAX
-        date_s = logged_s - self._lead_ms / 1000
-        was_unset = date_s < UNIX_S_MIN <= date_s + gap_s
-        if not logged_s:  # A new log starts at the date, because a restored backup has dates as deadlines.
-            self._offset_s += gap_s or ctx.unix_now
-        elif gap_s > 0 and not may_be_correction and not was_unset:
-            self._offset_s += gap_s
+    def _on_executed(self, ctx: Context, outcomes: Sequence[Outcome]) -> None:
+        self._is_ordering = False
+        if self._asked_s is not None:
+            self._conclude_if_clear(ctx)
 
     def _date_error_s(self, ctx: Context) -> float:
         """How far a majority's clocks are ahead of the group's date."""
         date_offset_s = self.time_s(ctx) - self._lead_ms / 1000 - ctx.now
         differences_s = [offset_s - date_offset_s for offset_s in self._offsets_s.values()]
         return _confirmed_s(differences_s, len(self._server.members()))
+
+
+def _passed_s(date_s: float, step_s: float, steps_back_ms: Sequence[int]) -> float:
+    """How much of a step from `date_s` is time that has passed. The rest corrects a clock that was behind.
+
+    >>> [_passed_s(2e9, step_s, [100_000]) for step_s in (-5.0, 30.0, 95.0, 130.0)]
+    [0.0, 30.0, 0.0, 30.0]
+    """
+    new_date_s = date_s + step_s
+    for back_ms in reversed(steps_back_ms):
+        was_unset = date_s < UNIX_S_MIN <= new_date_s
+        if not was_unset and new_date_s - date_s < _UNDOING_RATIO * back_ms / 1000:
+            break
+        date_s += back_ms / 1000
+    if date_s < UNIX_S_MIN <= new_date_s:  # This is the first true date that the group sees.
+        return 0.0
+    return max(0.0, new_date_s - date_s)
 
 
 def _confirmed_s(differences_s: Sequence[float], member_count: int) -> float:

@@ -257,7 +257,7 @@ class Server(Node):
         return self.clock.time_s(ctx)
 
     def on_clock_ready(self, ctx: Context) -> None:
-        """Plan the next tick again. Before an upgrade was complete, it was planned by the time of day."""
+        """Plan the next tick again, because log time may have jumped."""
         self._tick_at_s = None
         self._tick_if_due(ctx)
 

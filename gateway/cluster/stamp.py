@@ -33,7 +33,7 @@ class _StampFile(msgspec.Struct, frozen=True):
     later version than its own, so an older one does not start there.
     """
 
-    version: Literal[1, 2, 3, 4] = 1
+    version: Literal[1, 2, 3, 4, 5] = 1
     stamp: Stamp | None = None
     levels: Levels | None = None
     """Since version 3."""
@@ -51,7 +51,7 @@ def write_data_stamp(
 ) -> None:
     """Stamp the folder in which these hosts keep their data."""
     stamp = _stamp_of(cluster, hosts)
-    _write(data, _StampFile(version=4, stamp=stamp, levels=levels, inherited_limits=inherited_limits))
+    _write(data, _StampFile(version=5, stamp=stamp, levels=levels, inherited_limits=inherited_limits))
 
 
 def read_inherited_limits(data: Path) -> str | None:

@@ -42,7 +42,7 @@ PICTURE_WINDOW_S = 86_400
 EQUAL_WINDOW_S = 7 * 86_400
 """How long equal events are counted. After such a pause, another equal event counts as a retry."""
 _CLAIM_AGE_S_MAX = 2 * RETRY_WINDOW_S
-"""A key outlives a long pause of the store (`kv.log_clock`), so a claim also ends by its date.
+"""A key may outlive a long pause of the store (`kv.log_clock`), so a claim also ends by its date.
 
 The margin allows for gateways whose clocks differ. Beyond it, a second copy is better than a lost event.
 """

@@ -6,7 +6,7 @@ Start at `machine`. It looks a command up in `commands`, and runs it on a `slot`
 - What do they share? `values`, `floats`, `patterns`, `attachments`, and `draft` for atomic writes
 - How is the state stored? `records`, `indexes`, and `history` for older versions
 - Why is a repeated write safe? `sessions`
-- How is the expiry that a wrong date has caused undone? `dates`
+- How does log time relate to the date? `dates`, and `refunds` for the logs of release 0.6.0
 - When does a write skip reading the old value? `overwrites`
 - How does a long command survive a checkpoint? `progress`
 - What must be the same on all replicas? `contents`

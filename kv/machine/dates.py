@@ -1,56 +1,19 @@
-"""Relates a service's log time to dates, and undoes the expiry that a wrong date has caused.
+"""The replicated state that relates a service's log time to dates and to running time (`kv.log_clock`).
 
-Keys expire during a long *pause* between two log entries. But the pause may be only a wrong year at a start
-(`kv.log_clock`). So for `DOUBT_S` of running time, the keys from before it are *set aside* when they expire.
-Clients cannot see them. If the clock is set back meanwhile, that time is *refunded*: each key from before the
-pause gets a later deadline, and one that was set aside returns unless it has been written again.
-
-A slot that moves meanwhile takes along what is set aside, and its `Doubt`. Its keys keep their revisions,
-which say nothing about the receiver's own pause. So the receiver notes for the slot which of them have aged.
-Once the source has frozen the slot, only the receiver refunds. If its date is earlier than the slot's when a
-key arrives, that key gets the difference at once. So the two groups may be corrected at any time.
-
-Ticks do this work in batches. Nothing here happens before the first `@LEAD`, so older logs replay unchanged.
+It does not exist before the first `@LEAD` or `@FINAL`, so older logs replay unchanged.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from heapq import merge
-from itertools import islice
 from typing import Protocol
 
 import msgspec
 from msgspec.structs import replace
 
-from kv.log_clock import DOUBT_S, GAP_S_MAX
-from kv.machine.indexes import References
-from kv.machine.records import (
-    AGED,
-    ASIDE,
-    DATES,
-    DEADLINE,
-    INCOMING,
-    LEAVING,
-    Reference,
-    Value,
-    Version,
-    decode_version,
-    encode,
-)
-from kv.state.records import Record, Records
-from underlay.store import prefix_end
+from kv.machine.records import DATES, DEADLINE
+from kv.state.records import Records
 
-BATCH_MAX = 50
-_DOUBT_MS = int(DOUBT_S * 1000)
-_REFUND_MS_MIN = 60_000
-"""A smaller correction is not worth rewriting the keys."""
-
-# The parts of a record's key, under both `DEADLINE` and `ASIDE`.
-_TIME = slice(1, 9)
-_SLOT = slice(9, 11)
-_KEY = slice(11, None)
-_AFTER_ALL_SLOTS = b"\xff"
+STEPS_MAX = 16
 
 
 class Refund(msgspec.Struct, frozen=True):
@@ -62,14 +25,18 @@ class Refund(msgspec.Struct, frozen=True):
 
 
 class Dates(msgspec.Struct, frozen=True):
-    """The replicated state."""
+    """The record `DATES`."""
 
     lead_ms: int = 0
     """How far log time is ahead of Unix time."""
-    set_back_ms: int = 0
-    """How far the date was set back, and not forward again."""
     paused_ms: int = 0
-    """The sum of all pauses. Log time minus this is running time."""
+    """The sum of the long gaps between log entries. Log time minus this is running time."""
+    steps_back_ms: tuple[int, ...] = ()
+    is_final: bool = False
+    """Whether `@FINAL` has executed. The remaining fields belong to `kv.machine.refunds`."""
+
+    set_back_ms: int = 0
+    """The sum of the steps back."""
     refundable_ms: int = 0
     doubt_until_ms: int = 0
     """In running time."""
@@ -81,31 +48,19 @@ class Dates(msgspec.Struct, frozen=True):
     generation: int = 0
     """Rises whenever `revision` is set for all slots, which outdates the records under `AGED`."""
 
-
-class Doubt(msgspec.Struct, frozen=True, array_like=True):
-    """What a moving slot takes along of its group's `Dates`."""
-
-    revision: int
-    refundable_ms: int
-    remaining_ms: int
-    lead_ms: int
+    @property
+    def open_steps_ms(self) -> tuple[int, ...]:
+        """The steps by which the date was set back and not forward again, oldest first."""
+        if self.is_final:
+            return self.steps_back_ms
+        return (self.set_back_ms,) if self.set_back_ms else ()
 
 
-class Keyspace(Protocol):
+class Dated(Protocol):
     """What this module needs from `kv.machine.keyspace`."""
 
     dates: Dates | None
-    now_ms: int
-    revision: int
     records: Records
-    references: References
-    drops: Callable[[int], bool]
-
-    def present(self, slot: int, key: bytes) -> Version | None:
-        """A key's newest version, if the key exists."""
-
-    def put(self, number: int, key: bytes, value: Value | None, expires_ms: int = 0) -> None:
-        """Write a key in slot `number`."""
 
 
 def load(records: Records) -> Dates | None:
@@ -113,253 +68,34 @@ def load(records: Records) -> Dates | None:
     return None if data is None else msgspec.msgpack.decode(data, type=Dates)
 
 
-def set_lead(space: Keyspace, lead_ms: int) -> None:
-    while space.dates and space.dates.refund:  # Two corrections rarely follow so closely.
-        _continue_refund(space, space.dates, space.dates.refund)
-    dates = space.dates or Dates()
-    back_ms = lead_ms - dates.lead_ms
-    dates = replace(dates, lead_ms=lead_ms, set_back_ms=max(0, dates.set_back_ms + back_ms))
-    refund_ms = min(back_ms, dates.refundable_ms)
-    if _is_in_doubt(space, dates) and refund_ms >= _REFUND_MS_MIN:
-        refund = Refund(refund_ms, dates.revision)
-        dates = replace(dates, refund=refund, refundable_ms=dates.refundable_ms - refund_ms)
-    _save(space, dates)
-
-
-def before_advance(space: Keyspace, dates: Dates, gap_ms: int) -> None:
-    """Note a pause if log time is about to advance that far."""
-    if gap_ms <= GAP_S_MAX * 1000:
-        return
-    earlier_ms = dates.refundable_ms if _is_in_doubt(space, dates) else 0
-    paused = replace(
-        dates,
-        paused_ms=dates.paused_ms + gap_ms,
-        refundable_ms=earlier_ms + gap_ms,
-        doubt_until_ms=_running_ms(space, dates) + _DOUBT_MS,
-        revision=space.revision,
-        generation=dates.generation + 1,
-    )
-    _save(space, paused)
-
-
-def on_deletion(space: Keyspace, name: bytes) -> None:
-    """A key is deleted, so a value of it that was set aside must not return."""
-    for group in _aside_groups(space):
-        data = space.records.get(group + name)
-        if data is not None:
-            _discard(space, group + name, data)
-
-
-def after_expiry(space: Keyspace, name: bytes, version: Version) -> None:
-    """Set a key aside if it may have expired early. `name` is its slot and key."""
-    dates = space.dates
-    if dates is None or not _is_in_doubt(space, dates):
-        return
-    if version.revision > _aged_revision(space, int.from_bytes(name[:2]), dates.revision):
-        return
-    record = ASIDE + dates.doubt_until_ms.to_bytes(8) + name
-    space.records.put(record, encode(version))
-    if type(version.value) is Reference:
-        space.references.count(version.value, 1)
-    if dates.discard_at_ms is None:
-        _save(space, replace(dates, discard_at_ms=dates.doubt_until_ms))
-
-
-def scan_aside(space: Keyspace, start: bytes, end: bytes) -> Iterator[Record]:
-    """The name and version of the keys that are set aside, from the name `start` to before `end`."""
-
-    def scan(group: bytes) -> Iterator[Record]:
-        for record, data in space.records.scan(group + start, group + end):
-            yield record.removeprefix(group), data
-
-    return iter(merge(*map(scan, _aside_groups(space))))
-
-
-def returnable(space: Keyspace) -> Iterator[tuple[int, bytes, Version]]:
-    """The slot, key and version of each key that a refund could bring back."""
-    for name, data in scan_aside(space, b"", _AFTER_ALL_SLOTS):
-        slot, key = int.from_bytes(name[:2]), name[2:]
-        if space.present(slot, key) is None:
-            yield slot, key, decode_version(data)
-
-
-def on_release(space: Keyspace, slot: int) -> None:
-    """Freeze a leaving slot's doubt with its keys."""
-    _put_doubt(space, LEAVING, slot, doubt_of(space, slot))
-
-
-def on_drop(space: Keyspace, slot: int) -> None:
-    for prefix in (INCOMING, LEAVING):
-        _put_doubt(space, prefix, slot, None)
-
-
-def doubt_of(space: Keyspace, slot: int) -> Doubt | None:
-    if frozen := _get_doubt(space, LEAVING, slot):
-        return frozen
-    dates = space.dates
-    if dates is None or not _is_in_doubt(space, dates):
-        return None
-    remaining_ms = dates.doubt_until_ms - _running_ms(space, dates)
-    return Doubt(
-        _aged_revision(space, slot, dates.revision), dates.refundable_ms, remaining_ms, dates.lead_ms
-    )
-
-
-def on_arrival(space: Keyspace, slot: int, doubt: Doubt | None) -> None:
-    """Note which keys of an arriving slot have aged by a pause. Without a doubt, none has."""
-    dates = space.dates or Dates()
-    if doubt and doubt.lead_ms - dates.lead_ms >= _REFUND_MS_MIN:
-        doubt = None  # The source has had its correction, and this group's must not count again.
-    _put_doubt(space, INCOMING, slot, doubt)
-    if not _is_in_doubt(space, dates):
-        if doubt is None:
-            return
-        dates = replace(dates, refundable_ms=0, revision=0, generation=dates.generation + 1)
-    if doubt:
-        until_ms = max(dates.doubt_until_ms, _running_ms(space, dates) + doubt.remaining_ms)
-        refundable_ms = max(dates.refundable_ms, doubt.refundable_ms - _owed_ms(dates, doubt))
-        _save(space, replace(dates, doubt_until_ms=until_ms, refundable_ms=refundable_ms))
-    aged = (dates.generation, doubt.revision if doubt else 0)
-    space.records.put(AGED + slot.to_bytes(2), msgspec.msgpack.encode(aged))
-
-
-def with_refund(space: Keyspace, slot: int, version: Version) -> Version:
-    """An arriving version, with the time by which this group's date is earlier than the slot's."""
-    if space.dates is None or not version.expires_ms:
-        return version
-    doubt = _get_doubt(space, INCOMING, slot)
-    if doubt is None or version.revision > doubt.revision:
-        return version
-    return replace(version, expires_ms=version.expires_ms + _owed_ms(space.dates, doubt))
-
-
-def next_tick_s(space: Keyspace) -> float | None:
-    """The log time at which `on_tick` has work."""
-    dates = space.dates
-    if dates and dates.refund:
-        return space.now_ms / 1000
-    if dates and dates.discard_at_ms is not None:
-        return (dates.discard_at_ms + dates.paused_ms) / 1000
-    return None
-
-
-def on_tick(space: Keyspace) -> None:
-    dates = space.dates
-    if dates and dates.refund:
-        _continue_refund(space, dates, dates.refund)
-    elif dates and dates.discard_at_ms is not None:
-        discard_at_ms = None
-        for record, data in _first_aside(space):
-            discard_at_ms = int.from_bytes(record[_TIME])
-            if discard_at_ms > _running_ms(space, dates):
-                break
-            _discard(space, record, data)
-        _save(space, replace(dates, discard_at_ms=discard_at_ms))
-
-
-def discard_all(space: Keyspace) -> None:
-    """Discard what is set aside, in one long step."""
-    while batch := _first_aside(space):
-        for record, data in batch:
-            _discard(space, record, data)
-
-
-def _continue_refund(space: Keyspace, dates: Dates, refund: Refund) -> None:
-    records = space.records.scan(refund.next_record, prefix_end(refund.next_record[:1]))
-    own = ((record, data) for record, data in records if _is_own(space, int.from_bytes(record[_SLOT])))
-    batch = list(islice(own, BATCH_MAX))
-    for record, data in batch:
-        _refund_key(space, refund, record, data)
-    if batch:
-        last_record, _ = batch[-1]
-        dates = replace(dates, refund=replace(refund, next_record=last_record + b"\0"))
-    elif refund.next_record.startswith(DEADLINE):
-        dates = replace(dates, refund=replace(refund, next_record=ASIDE))
-    else:  # The keys have new revisions now, and a further correction must find them again.
-        dates = replace(dates, refund=None, revision=space.revision, generation=dates.generation + 1)
-    _save(space, dates)
-
-
-def _refund_key(space: Keyspace, refund: Refund, record: bytes, data: bytes) -> None:
-    slot = int.from_bytes(record[_SLOT])
-    key = record[_KEY]
-    present = space.present(slot, key)
-    is_aside = record.startswith(ASIDE)
-    version = decode_version(data) if is_aside else present
-    if version is None or version.revision > _aged_revision(space, slot, refund.revision):
-        return
-    expires_ms = version.expires_ms + refund.size_ms
-    if not is_aside:
-        space.put(slot, key, version.value, expires_ms)
-    elif expires_ms <= space.now_ms:
-        space.records.put(record, encode(replace(version, expires_ms=expires_ms)))
-    else:
-        if present is None:
-            space.put(slot, key, version.value, expires_ms)
-        _discard(space, record, data)
-
-
-def _discard(space: Keyspace, record: bytes, data: bytes) -> None:
-    space.records.delete(record)
-    value = decode_version(data).value
-    if type(value) is Reference:
-        space.references.count(value, -1)
-
-
-def _is_own(space: Keyspace, slot: int) -> bool:
-    # The remains of dropped slots may differ between replicas, so they must not count towards a batch.
-    return not space.drops(slot) and _get_doubt(space, LEAVING, slot) is None
-
-
-def _owed_ms(dates: Dates, doubt: Doubt) -> int:
-    owed_ms = min(dates.lead_ms - doubt.lead_ms, doubt.refundable_ms)
-    return owed_ms if owed_ms >= _REFUND_MS_MIN else 0
-
-
-def _get_doubt(space: Keyspace, prefix: bytes, slot: int) -> Doubt | None:
-    data = space.records.get(prefix + slot.to_bytes(2)) if space.dates else None
-    return None if data is None else msgspec.msgpack.decode(data, type=Doubt)
-
-
-def _put_doubt(space: Keyspace, prefix: bytes, slot: int, doubt: Doubt | None) -> None:
-    if doubt:
-        space.records.put(prefix + slot.to_bytes(2), msgspec.msgpack.encode(doubt))
-    elif _get_doubt(space, prefix, slot):
-        space.records.delete(prefix + slot.to_bytes(2))
-
-
-def _aged_revision(space: Keyspace, slot: int, of_group: int) -> int:
-    """The revision up to which a slot's keys may have aged by a pause."""
-    data = space.records.get(AGED + slot.to_bytes(2))
-    if data is None or space.dates is None:
-        return of_group
-    generation, revision = msgspec.msgpack.decode(data, type=tuple[int, int])
-    return revision if generation == space.dates.generation else of_group
-
-
-def _aside_groups(space: Keyspace) -> Iterator[bytes]:
-    """The prefixes under `ASIDE`. Records are grouped by the end of their doubt, so there are only a few."""
-    if space.dates is None or space.dates.discard_at_ms is None:
-        return
-    first_record = ASIDE
-    while found := next(iter(space.records.scan(first_record, prefix_end(ASIDE))), None):
-        group = ASIDE + found[0][_TIME]
-        yield group
-        first_record = group + _AFTER_ALL_SLOTS
-
-
-def _first_aside(space: Keyspace) -> list[Record]:
-    return list(islice(space.records.scan(ASIDE, prefix_end(ASIDE)), BATCH_MAX))
-
-
-def _running_ms(space: Keyspace, dates: Dates) -> int:
-    return space.now_ms - dates.paused_ms
-
-
-def _is_in_doubt(space: Keyspace, dates: Dates) -> bool:
-    return _running_ms(space, dates) < dates.doubt_until_ms
-
-
-def _save(space: Keyspace, dates: Dates) -> None:
+def save(space: Dated, dates: Dates) -> None:
     space.dates = dates
     space.records.put(DATES, msgspec.msgpack.encode(dates))
+
+
+def set_lead(space: Dated, lead_ms: int) -> None:
+    dates = space.dates or Dates()
+    steps_ms = _after_step(dates.steps_back_ms, back_ms=lead_ms - dates.lead_ms)
+    save(space, replace(dates, lead_ms=lead_ms, steps_back_ms=steps_ms))
+
+
+def add_pause(space: Dated, gap_ms: int) -> None:
+    dates = space.dates or Dates()
+    save(space, replace(dates, paused_ms=dates.paused_ms + gap_ms))
+
+
+def _after_step(earlier_ms: tuple[int, ...], back_ms: int) -> tuple[int, ...]:
+    """Add a step back. A step forward is negative, and cancels the latest ones.
+
+    >>> _after_step((50,), 7), _after_step((50, 7), -10), _after_step((50, 7), -99)
+    ((50, 7), (47,), ())
+    """
+    steps_ms = list(earlier_ms)
+    while back_ms < 0 and steps_ms:
+        back_ms += steps_ms.pop()
+    if back_ms > 0:
+        steps_ms.append(back_ms)
+    if len(steps_ms) > STEPS_MAX:  # Merge the two smallest neighbours.
+        sum_ms, first = min((steps_ms[place] + steps_ms[place + 1], place) for place in range(STEPS_MAX))
+        steps_ms[first : first + 2] = [sum_ms]
+    return tuple(steps_ms)

@@ -9,7 +9,7 @@ Other handlers may run at that point (`kv.steps`).
 
 from __future__ import annotations
 
-from kv.machine import dates
+from kv.machine import dates, refunds
 from kv.machine.commands import Refused, command, integer
 from kv.machine.slot import Slot
 from kv.machine.strings import expire
@@ -168,7 +168,16 @@ def expire_(slot: Slot, command: Command) -> Outcome:
 @command("@LEAD", 2, writes=True, keys=(0, 0, 0))
 def set_lead(slot: Slot, command: Command) -> Outcome:
     """`@LEAD milliseconds` says how far log time is ahead of Unix time."""
-    dates.set_lead(slot.space, integer(command[1]))
+    lead_ms = integer(command[1])
+    refunds.before_lead(slot.space, lead_ms)
+    dates.set_lead(slot.space, lead_ms)
+    return OK
+
+
+@command("@FINAL", 1, writes=True, keys=(0, 0, 0))
+def make_expiry_final(slot: Slot, command: Command) -> Outcome:
+    """From `@FINAL` on, an expired key returns only by a write."""
+    refunds.stop(slot.space)
     return OK
 
 

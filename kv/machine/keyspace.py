@@ -15,7 +15,8 @@ import sys
 from collections.abc import Callable, Iterator, Sequence
 from heapq import merge
 
-from kv.machine import dates
+from kv.log_clock import GAP_S_MAX
+from kv.machine import dates, refunds
 from kv.machine import records as layout
 from kv.machine.history import OlderVersions
 from kv.machine.indexes import NEVER_MS, CompactionQueue, Deadlines, References, SlotTable
@@ -305,8 +306,10 @@ class Keyspace:
         """Start an operation: advance the log time. Return whether `expire` must follow."""
         now_ms = int(time_s * 1000 + 0.5)
         if now_ms > self.now_ms:
-            if self.dates:
-                dates.before_advance(self, self.dates, now_ms - self.now_ms)
+            gap_ms = now_ms - self.now_ms
+            if self.dates and gap_ms > GAP_S_MAX * 1000:
+                refunds.before_pause(self, self.dates, gap_ms)
+                dates.add_pause(self, gap_ms)
             self.now_ms = now_ms
         return self.now_ms >= self._deadlines.due_ms or self.running_ms >= self.sessions.deadlines.due_ms
 
@@ -369,7 +372,7 @@ class Keyspace:
             overwrites.cancel(record, revision)
         self._replace(number, record, waiting or self.records.get(record), value, expires_ms)
         if value is None and self.dates:
-            dates.on_deletion(self, number.to_bytes(2) + key)
+            refunds.on_deletion(self, number.to_bytes(2) + key)
 
     def _is_plain(self, record: bytes) -> bool:
         data = self.records.get(record)
@@ -450,7 +453,7 @@ class Keyspace:
     def skip_to(self, revision: int) -> None:
         """Continue at a later revision and drop all history, in one long step."""
         self.revision = revision
-        dates.discard_all(self)
+        refunds.discard_all(self)
         self.discard_history(sys.maxsize)
 
     def discard_history(self, count: int) -> bool:
@@ -524,7 +527,7 @@ class Keyspace:
             self._deadlines.remove(version.expires_ms, name)
         else:
             self.put(number, key, None)
-            dates.after_expiry(self, name, version)
+            refunds.after_expiry(self, name, version)
         if type(version.value) is bytes:
             return len(key) + len(version.value)
         return len(key)

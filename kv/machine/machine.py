@@ -12,10 +12,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from copy import copy
-from itertools import chain
 
 from kv.limits import KEY_BYTES_MAX
-from kv.machine import contents, dates, moving
+from kv.machine import contents, moving, refunds
 from kv.machine.commands import COMMANDS, CommandSpec, Refused, malformed, slot_of_keys, stop_if_internal
 from kv.machine.indexes import References
 from kv.machine.keyspace import HISTORY, Keyspace, ServedRanges
@@ -62,12 +61,12 @@ class KeyValueMachine(StepwiseMachine):
         return self._space.lead_ms
 
     @property
-    def is_refunding(self) -> bool:
-        return bool(self._space.dates and self._space.dates.refund)
+    def may_refund(self) -> bool:
+        return self._space.dates is not None and not self._space.dates.is_final
 
     @property
-    def set_back_ms(self) -> int:
-        return self._space.dates.set_back_ms if self._space.dates else 0
+    def steps_back_ms(self) -> tuple[int, ...]:
+        return self._space.dates.open_steps_ms if self._space.dates else ()
 
     @property
     def references(self) -> References:
@@ -123,7 +122,7 @@ class KeyValueMachine(StepwiseMachine):
                 return OK
         spec = COMMANDS.get(command[0]) if command else None
         if command == TICK:
-            dates.on_tick(space)
+            refunds.on_tick(space)
             space.tidy()
             outcome = OK
         elif spec is None or not spec.writes:
@@ -218,19 +217,16 @@ class KeyValueMachine(StepwiseMachine):
 
     @property
     def wakes_at_s(self) -> float | None:
-        due = (self._space.expires_next_s, self._space.tidies_next_s, dates.next_tick_s(self._space))
+        due = (self._space.expires_next_s, self._space.tidies_next_s, refunds.next_tick_s(self._space))
         return min((at_s for at_s in due if at_s is not None), default=None)
 
     def export(self) -> Iterator[tuple[int, bytes, Value, int]]:
-        """Slot, key, value and deadline in Unix ms of all keys as of this call, by slot. It reads lazily.
-
-        The keys that are set aside follow. Their deadlines have passed, unless the date is wrong.
-        """
+        """Slot, key, value and deadline in Unix ms of all keys as of this call, by slot. It reads lazily."""
         assert self._visible is not None, "a leader has no interrupted operation"
         frozen = _frozen(self._visible)
         return (
             (number, key, version.value, frozen.date_ms(version.expires_ms))
-            for number, key, version in chain(frozen.walk(0, b"", SLOTS - 1), dates.returnable(frozen))
+            for number, key, version in frozen.walk(0, b"", SLOTS - 1)
             if version.value is not None
         )
 
@@ -265,7 +261,7 @@ class KeyValueMachine(StepwiseMachine):
     def release(self, slot: int) -> None:
         """Note that a leaving slot is no longer served."""
         if self._space.used.values[slot]:
-            dates.on_release(self._space, slot)
+            refunds.on_release(self._space, slot)
 
     def slot_records(self, slot: int, after: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
         """A slot's records above `after`. The iterator is valid only until the next operation."""

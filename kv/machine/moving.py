@@ -4,11 +4,11 @@ Records travel without the indexes, under these keys:
 
 | record | key |
 |---|---|
-| doubt, after a long pause (`kv.machine.dates`) | `s` slot `d` |
+| doubt, only from release 0.6.0 (`kv.machine.refunds`) | `s` slot `d` |
 | newest version or tombstone | `s` slot `k` key |
 | older version | `s` slot `o` key revision |
 | session, in log time | `s` slot `s` session |
-| key that is set aside | `s` slot `z` key |
+| key that is set aside, likewise | `s` slot `z` key |
 
 Layout 1 stored the same keys. Upgrading a store is therefore like installing its own records.
 """
@@ -22,7 +22,7 @@ from heapq import merge
 import msgspec
 from msgspec.structs import replace
 
-from kv.machine import dates
+from kv.machine import refunds
 from kv.machine.keyspace import Keyspace
 from kv.machine.records import (
     NEWEST,
@@ -65,7 +65,8 @@ def slot_records(
 ) -> Iterator[Record]:
     """A slot's records above `after`, in key order. The iterator is valid until the next operation.
 
-    Without `packed`, it omits the doubt, and older versions that are deleted only with their page or key.
+    Without `packed`, it omits older versions that are deleted only with their page or key, and adds the keys
+    that are set aside.
     """
     if not space.used.values[number]:
         return
@@ -78,8 +79,6 @@ def slot_records(
         for key, data in space.records.scan(start, end):
             yield key, _shifted_session(data, space.now_ms - space.running_ms)
 
-    if packed and not after and (doubt := dates.doubt_of(space, number)):
-        yield NEWEST + slot + _DOUBT, msgspec.msgpack.encode(doubt)
     scan_newest = space.scan_with_tombstones if space.deletions.values[number] else space.scan_present
     scan_older = scan_all_older if packed else space.records.scan
     after_prefix = after[:_PREFIX_BYTES]
@@ -87,11 +86,11 @@ def slot_records(
         (_NEWEST, newest_key(number, b""), scan_newest),
         (_OLDER, OLDER + slot, scan_older),
         (_SESSION, SESSION + slot, scan_sessions),
-        (_ASIDE, slot, partial(dates.scan_aside, space)),
+        (_ASIDE, slot, partial(refunds.scan_aside, space)),
     ):
         prefix = NEWEST + slot + kind
         # Skip the kinds that lie before `after`, and continue just above it within its own kind.
-        if prefix < after_prefix:
+        if prefix < after_prefix or (packed and kind == _ASIDE):
             continue
         start = stored_prefix
         if prefix == after_prefix:
@@ -116,7 +115,7 @@ def shifted(records: Iterable[Record], shift_ms: int) -> Iterator[Record]:
     """A moving slot's records, for a group whose log time is `shift_ms` ahead of the source's."""
     for key, data in records:
         if key[_KIND] == _DOUBT:
-            doubt = msgspec.msgpack.decode(data, type=dates.Doubt)
+            doubt = msgspec.msgpack.decode(data, type=refunds.Doubt)
             yield key, msgspec.msgpack.encode(replace(doubt, lead_ms=doubt.lead_ms + shift_ms))
         elif key[_KIND] == _SESSION:
             yield key, _shifted_session(data, shift_ms)
@@ -134,8 +133,10 @@ def install(space: Keyspace, records: Iterable[Record], revision: int, oldest: i
     space.arrived = max(space.arrived, revision)
     space.flushed = max(space.flushed, oldest)
     for key, value in records:
+        if space.dates and space.dates.is_final and key[_KIND] == _ASIDE:
+            continue
         if space.dates and key[_KIND] in (_NEWEST, _ASIDE):
-            value = encode(dates.with_refund(space, int.from_bytes(key[_SLOT]), decode_version(value)))
+            value = encode(refunds.with_refund(space, int.from_bytes(key[_SLOT]), decode_version(value)))
         if key[_KIND] == _NEWEST:
             space.records.put(key, value)
         _adopt(space, key, value)
@@ -160,7 +161,7 @@ def drop(space: Keyspace, number: int, records_max: int) -> int:
             space.sessions.put(name, None)
             continue
         if kind == _ASIDE:
-            dates.on_deletion(space, name)
+            refunds.on_deletion(space, name)
             continue
         version = decode_version(value)
         if kind == _NEWEST:
@@ -175,7 +176,7 @@ def drop(space: Keyspace, number: int, records_max: int) -> int:
             space.references.count(version.value, -1)
     if count < records_max:
         space.used.set(number, 0)
-        dates.on_drop(space, number)
+        refunds.on_drop(space, number)
         space.dropped_through = (number, b"")
     else:
         last_key, _ = records[-1]
@@ -204,18 +205,18 @@ def _adopt(space: Keyspace, key: bytes, value: bytes) -> None:
     name = key[_SLOT] + key[_SUFFIX]
     if not space.used.values[number]:
         space.used.set(number, 1)
-        dates.on_arrival(space, number, doubt=None)
+        refunds.on_arrival(space, number, doubt=None)
     if kind == _DOUBT:
-        dates.on_arrival(space, number, msgspec.msgpack.decode(value, type=dates.Doubt))
+        refunds.on_arrival(space, number, msgspec.msgpack.decode(value, type=refunds.Doubt))
         return
     if kind == _SESSION:
         space.sessions.put(name, decode_session(_shifted_session(value, space.running_ms - space.now_ms)))
         return
     version = decode_version(value)
     if kind == _ASIDE:
-        dates.on_deletion(space, name)  # The key may have expired in both groups while its slot was moving.
+        refunds.on_deletion(space, name)  # The key may have expired in both groups while its slot was moving.
         if not version.is_live(space.now_ms):
-            dates.after_expiry(space, name, version)
+            refunds.after_expiry(space, name, version)
         elif space.present(number, key[_SUFFIX]) is None:
             space.put(number, key[_SUFFIX], version.value, version.expires_ms)
             space.end()

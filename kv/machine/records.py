@@ -2,9 +2,9 @@
 
 | record | key | value |
 |---|---|---|
-| last revision that a pause aged, in a slot that has arrived | `A` slot | `kv.machine.dates` |
+| last revision that a pause aged, in a slot that has arrived | `A` slot | `kv.machine.refunds` |
 | dates, once the lead was set | `D` | `kv.machine.dates` |
-| doubt that a slot came with, and leaves with | `I` slot, `L` slot | `kv.machine.dates` |
+| doubt that a slot came with, and leaves with | `I` slot, `L` slot | `kv.machine.refunds` |
 | an interrupted operation | `P`, `P` page | `kv.machine.progress` |
 | references of sessions | `R` digest | count |
 | session | `S` slot session | `Session` |
@@ -21,7 +21,7 @@
 | last deletions | `w` page | revisions of 256 slots |
 | key deadline | `x` time slot key | empty |
 | newest versions that wait | `y` page | `kv.machine.overwrites` |
-| expired key that is set aside | `z` time slot key | `Version` |
+| expired key that release 0.6.0 has set aside | `z` time slot key | `Version` |
 
 Slots take 2 bytes; revisions, sessions and times 8, all big-endian. Values are MessagePack. The header starts
 with the layout number, and versions and sessions with their format number. A flush deletes all from `p` on.

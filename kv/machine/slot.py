@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kv.machine import dates
+from kv.machine import refunds
 from kv.machine.keyspace import Keyspace
 from kv.machine.progress import Write
 from kv.machine.records import Value, Version
@@ -53,5 +53,5 @@ class Slot:
         return True
 
     def forget(self, key: bytes) -> None:
-        """Keep an expired key from returning when a wrong date is corrected."""
-        dates.on_deletion(self.space, self.number.to_bytes(2) + key)
+        """Discard what release 0.6.0 would have set aside of an expired key."""
+        refunds.on_deletion(self.space, self.number.to_bytes(2) + key)

@@ -144,12 +144,12 @@ class ShardMachine(StepwiseMachine):
         return self.inner.lead_ms
 
     @property
-    def is_refunding(self) -> bool:
-        return self.inner.is_refunding
+    def may_refund(self) -> bool:
+        return self.inner.may_refund
 
     @property
-    def set_back_ms(self) -> int:
-        return self.inner.set_back_ms
+    def steps_back_ms(self) -> tuple[int, ...]:
+        return self.inner.steps_back_ms
 
     @property
     def references(self) -> Referenced:

@@ -92,14 +92,14 @@ class Machine(Protocol):
         return 0
 
     @property
-    def is_refunding(self) -> bool:
-        """Whether ticks are still giving keys the time back that a wrong date has taken."""
+    def may_refund(self) -> bool:
+        """Whether it keeps dates as release 0.6.0 did, and so needs `@FINAL`."""
         return False
 
     @property
-    def set_back_ms(self) -> int:
-        """How far the date was set back, and not forward again."""
-        return 0
+    def steps_back_ms(self) -> tuple[int, ...]:
+        """The steps by which the date was set back and not forward again, oldest first."""
+        return ()
 
     @property
     def references(self) -> Referenced:

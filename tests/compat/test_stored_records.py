@@ -16,6 +16,7 @@ from kv.state.records import Records
 from tests.compat import paused_store
 from tests.compat.interface import RELEASED
 from tests.compat.small_records import BASELINE, FILE, GENERATION, LIMITS, MARK, UNIX_S, VIEW, context_of
+from tests.compat.wrong_dates import digest_of_replays
 from topologies.running.stored_observations import stored_observations
 
 
@@ -33,7 +34,31 @@ def test_gap_limit_and_integrity_records_are_read(release):
     assert Tenure(ctx, replica=None).last_view == VIEW
 
 
-def test_a_key_that_was_set_aside_returns_when_the_date_is_corrected():
+def test_logs_with_wrong_dates_replay_as_in_0_6_0():
+    assert digest_of_replays() == "0f91f827dc66d475"  # computed by that release
+
+
+@pytest.mark.parametrize(("first", "lives_s"), [("@FINAL", [-2, 10_000]), ("@tick", [100, 20_000])])
+def test_a_slot_from_0_6_0_gets_its_pause_back_only_before_the_upgrade(first, lives_s):
+    """That release sent these records for keys of 100 s and 20,000 s, after a pause of 10,000 s."""
+    sent = {
+        "733c8764": "9402ce00989680ce05265c0000",
+        "733c876b61": "01940300c001",
+        "733c876b7b617d62": "019402ce013130e8c4013100",
+        "733c876f610000000000000001": "019401ce00018a88c4013100",
+        "733c877a61": "019401ce00018a88c4013100",
+    }
+    machine = KeyValueMachine()
+    execute = partial(paused_store.execute, machine, time_s=10_001)
+    execute(first)
+    machine.install([(bytes.fromhex(key), bytes.fromhex(value)) for key, value in sent.items()], revision=3)
+    for command in ["@LEAD 10000000"] + ["@tick"] * 5:
+        execute(command)
+    assert [execute("TTL a"), execute("TTL {a}b")] == lives_s
+
+
+@pytest.mark.parametrize("is_upgraded", [True, False])
+def test_a_key_that_was_set_aside_returns_only_before_the_upgrade(is_upgraded):
     records = Records()
     for key, value in json.loads((RELEASED / "bbeac72e" / paused_store.FILE).read_text()).items():
         records.put(bytes.fromhex(key), bytes.fromhex(value))
@@ -41,10 +66,15 @@ def test_a_key_that_was_set_aside_returns_when_the_date_is_corrected():
     machine.open(records)
     execute = partial(paused_store.execute, machine, time_s=paused_store.START_S + paused_store.PAUSE_S)
     assert (execute("GET lease"), execute("GET later")) == (None, b"1")
+    if is_upgraded:
+        execute("@FINAL")
     execute(f"@LEAD {paused_store.PAUSE_S * 1000}")
-    while machine.is_refunding:
+    for _ in range(5):
         execute("@tick")
-    assert (execute("GET lease"), execute("TTL lease")) == (b"held", paused_store.LIFE_S)
+    assert execute("TTL lease") == (-2 if is_upgraded else paused_store.LIFE_S)
+    for hour in range(26):
+        execute("@tick", time_s=paused_store.START_S + paused_store.PAUSE_S + hour * 3600)
+    assert not list(records.scan(b"z"))
 
 
 @pytest.mark.integration

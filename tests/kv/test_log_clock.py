@@ -1,15 +1,15 @@
-"""A service's keys keep their time to live under wrong clocks."""
+"""A service's keys expire by the majority's clocks, and stay gone."""
 
-from itertools import permutations
+from itertools import pairwise, permutations
 from random import Random
 
 import pytest
 
 from kv.features import Features, Level
-from kv.log_clock import DOUBT_S, POLL_S, RECORD_S
+from kv.log_clock import POLL_S, RECORD_S
 from kv.machine import KeyValueMachine, Reference
-from kv.machine.dates import BATCH_MAX
-from kv.messages import Submit
+from kv.machine.refunds import BATCH_MAX
+from kv.messages import NotHere, Submit
 from kv.operations import Operation
 from kv.server import Server
 from kv.sharding.machine import SlotState
@@ -20,8 +20,9 @@ from tests.kv.sharding.service import Service, keys_in
 from tests.kv.simulated_tier import HOSTS, ask, running
 from underlay.faults import Crash, Restart, SkewClock
 
-YEAR_S = 365 * 86_400
-START_S = 10 * YEAR_S
+DAY_S = 86_400
+YEAR_S = 365 * DAY_S
+START_S = 55 * YEAR_S
 LIFE_S = 100_000
 JOIN = (b"BH.JOIN", b"g2", b"s3/g2", b"s4/g2")
 GROUPS = {"g1": ["s1", "s2"], "g2": ["s3", "s4"]}
@@ -36,12 +37,12 @@ def as_service(monkeypatch):
 class Store:
     """A group with the key `long`, which lives for `LIFE_S`."""
 
-    def __init__(self, kind, host_count):
+    def __init__(self, kind, host_count, error_s=0):
         self.hosts = HOSTS[:host_count]
         made = tier(kind, self.hosts, replicas=host_count)
         (self.replicas,) = made.groups.values()
         self.world = running(made)
-        self.set_clocks(self.hosts, 0, restart=True)
+        self.set_clocks(self.hosts, error_s, restart=True)
         self.deadline_s = self.world.now + LIFE_S
         self.do("SET long 1 EX", LIFE_S)
 
@@ -66,13 +67,19 @@ class Store:
             self.run(wait_s)
 
     def do(self, *words):
-        """It takes a second."""
+        """It takes a second, or two if the leader first has to poll the clocks."""
         command = tuple(" ".join(map(str, words)).encode().split())
-        (outcome,) = ask(self.world, self.leader, Submit(1, (Operation(command),))).outcomes
+        submit = Submit(1, (Operation(command),))
+        answer = ask(self.world, self.leader, submit)
+        if isinstance(answer, NotHere):
+            answer = ask(self.world, self.leader, submit)
+        (outcome,) = answer.outcomes
         return outcome.failure or outcome.value
 
     def lateness_s(self):
-        return round(self.world.now + self.do("TTL long") - self.deadline_s)
+        left_s = self.do("TTL long")
+        asked_s = self.world.now - 1
+        return round(asked_s + left_s - self.deadline_s)
 
     def assert_locks_expire(self):
         assert [self.do("SET lock 1 NX PX 1500"), self.do("GET lock"), self.do("GET lock")] == [
@@ -82,6 +89,7 @@ class Store:
         ]
 
     def assert_dates_are_right(self):
+        self.do("GET dated")  # The leader notices a clock that was set.
         date_s = round(START_S + self.world.now) + 100
         self.do("SET dated 1 EXAT", date_s)
         assert (self.do("TTL dated"), self.do("EXPIRETIME dated")) == (99, date_s)
@@ -92,18 +100,19 @@ class Store:
 
 @pytest.mark.parametrize("shape", SHAPES, ids=str)
 @pytest.mark.sweep(3)
-def test_no_key_is_lost_and_expiry_never_stops(shape, seed):
+def test_no_key_returns_and_expiry_never_stops(shape, seed):
     rng, store = Random(seed), Store(*shape)
+    values = []
     for _ in range(6):
         hosts = rng.sample(store.hosts, rng.randint(1, len(store.hosts)))
         store.set_clocks(hosts, rng.choice([-YEAR_S, 0, YEAR_S]), restart=rng.random() < 0.5)
+        store.run(POLL_S + 1)
         store.assert_locks_expire()
-        assert (
-            store.do("GET long") or store.world.node(store.leader).replication.log_time_s > START_S + YEAR_S
-        )
+        values.append(store.do("GET long"))
     store.set_clocks(store.hosts, 0, restart=False)
     store.run(POLL_S + 1)
-    assert 0 <= store.lateness_s() <= 6 * 15
+    values.append(store.do("GET long"))
+    assert (None, b"1") not in pairwise(values)
     store.assert_dates_are_right()
     machines = [store.world.node(member).machine for member in store.world.node(store.leader).members()]
     assert len({tuple(filter(None, machine.contents())) for machine in machines}) == 1
@@ -130,8 +139,8 @@ def test_a_real_pause_counts(shape, pause_s):
 
 
 def test_a_leader_that_has_not_learned_the_level_does_not_count_an_earlier_jump(monkeypatch):
-    store = Store("paxos", 1)
-    store.set_clocks(store.hosts, YEAR_S, restart=False)
+    store = Store("paxos", 1, error_s=-START_S)
+    store.set_clocks(store.hosts, 0, restart=False)
     store.run(POLL_S)
     monkeypatch.setattr(Features, "level", Level.FIRST)
     assert store.do("TTL long") > 0
@@ -145,37 +154,86 @@ def test_idle_time_counts_even_if_the_next_start_has_a_wrong_clock():
 
 
 @pytest.mark.parametrize("shape", SHAPES, ids=str)
-@pytest.mark.parametrize("error_s", [-YEAR_S, LIFE_S // 2, YEAR_S])
-@pytest.mark.parametrize("restart", [False, True])
-def test_a_correction_undoes_a_wrong_start(shape, error_s, restart):
+def test_time_off_counts_when_ntp_steps_forward_from_the_last_date(shape):
     store = Store(*shape)
-    store.set_clocks(store.hosts, error_s, restart=True)
-    store.do("SET meanwhile 1 EX 100")
-    store.set_clocks(store.hosts, 0, restart)
-    assert 80 < store.do("TTL meanwhile") < 100
-    assert 0 <= store.lateness_s() <= 30
+    store.do("SET hour 1 EX 3600")
+    store.restart(store.hosts)
+    store.set_clocks(store.hosts, 3 * DAY_S, restart=False)
+    store.do("SET new 1 EX 60")
+    assert [store.do("GET hour"), store.do("GET new")] == [None, b"1"]
 
 
-def test_the_first_true_date_after_an_unset_clock_is_no_pause():
-    store = Store("paxos", 1)  # Its clock shows a year before 2001.
-    store.set_clocks(store.hosts, 47 * YEAR_S, restart=True)
-    assert 0 <= store.lateness_s() <= 15
+@pytest.mark.parametrize("shape", SHAPES, ids=str)
+@pytest.mark.parametrize("error_s", [-6 * YEAR_S, -START_S], ids=["a fixed date", "1970"])
+@pytest.mark.parametrize("restart", [False, True])
+def test_daily_boots_with_an_old_date_age_a_key_by_the_true_time(shape, error_s, restart):
+    store = Store(*shape)
+    store.do("SET month 1 EX", 30 * DAY_S)
+    for day in (1, 2):
+        store.set_clocks(store.hosts, error_s, restart=True)
+        store.set_clocks(store.hosts, day * DAY_S, restart)
+        assert round(store.do("TTL month") / 3600) == (30 - day) * 24
 
 
 @pytest.mark.parametrize(
-    "replies", [{"SET long 2 NX": "OK", "DEL long": 1}, {"DEL long": 0}, {"GETDEL long": None}]
+    "errors_s",
+    [
+        pytest.param([], id="no further error"),
+        pytest.param([-2 * YEAR_S], id="an old date"),
+        pytest.param([-START_S, -20 * YEAR_S], id="1970 and then an old date"),
+        pytest.param([-2 * YEAR_S - boot * DAY_S for boot in range(20)], id="many boots without NTP"),
+    ],
 )
-def test_a_key_that_was_deleted_under_a_wrong_clock_does_not_return(replies):
+def test_time_off_still_counts_after_a_wrong_year_was_corrected(errors_s):
+    store = Store("paxos", 1, error_s=YEAR_S)
+    store.set_clocks(store.hosts, 0, restart=False)
+    store.do("SET month 1 EX", 30 * DAY_S)
+    for error_s in (*errors_s, 10 * DAY_S):
+        store.set_clocks(store.hosts, error_s, restart=True)
+    assert round(store.do("TTL month") / 3600) == 20 * 24
+
+
+@pytest.mark.parametrize("shape", SHAPES, ids=str)
+@pytest.mark.parametrize("restart", [False, True])
+def test_what_a_wrong_year_has_expired_stays_gone(shape, restart):
+    store = Store(*shape)
+    store.do("SET reading 1")
+    for error_s in (YEAR_S, -START_S, 0):
+        store.set_clocks(store.hosts, error_s, restart)
+        store.assert_locks_expire()
+        assert [store.do("GET long"), store.do("GET reading")] == [None, b"1"]
+    store.assert_dates_are_right()
+
+
+def test_a_retry_is_recognised_after_a_step_forward():
     store = Store("paxos", 1)
-    store.do("SET other 1 EX", LIFE_S)
-    store.set_clocks(store.hosts, YEAR_S, restart=True)
-    assert {command: store.do(command) for command in replies} == replies
+    increment = Submit(1, (Operation((b"INCR", b"a"), session=7, sequence=1),))
+    for error_s in (0, YEAR_S):
+        store.set_clocks(store.hosts, error_s, restart=False)
+        store.run(POLL_S)
+        assert ask(store.world, store.leader, increment).outcomes[0].value == 1
+
+
+def test_the_first_true_date_after_an_unset_clock_is_no_pause():
+    store = Store("paxos", 1, error_s=-START_S)
     store.set_clocks(store.hosts, 0, restart=True)
-    assert [store.do("GET long"), store.do("GET other")] == [None, b"1"]
+    assert 0 <= store.lateness_s() <= 15
 
 
-@pytest.mark.parametrize("running_s", [DOUBT_S - 1, DOUBT_S])
-def test_keys_that_a_pause_has_expired_are_kept_for_a_day(running_s):
+@pytest.mark.parametrize(("level", "value"), [(Level.FINAL_EXPIRY, None), (Level.STEADY_TIME, b"1")])
+def test_expiry_is_final_once_no_host_has_release_0_6_0(monkeypatch, level, value):
+    monkeypatch.setattr(Features, "level", Level.STEADY_TIME)
+    store = Store("paxos", 3)
+    store.set_clocks(store.hosts, YEAR_S, restart=True)
+    assert store.do("GET long") is None
+    monkeypatch.setattr(Features, "level", level)
+    store.set_clocks(store.hosts, 0, restart=False)
+    store.run(POLL_S)
+    assert store.do("GET long") == value
+
+
+@pytest.mark.parametrize("running_s", [DAY_S - 1, DAY_S])
+def test_a_log_of_0_6_0_keeps_expired_keys_for_a_day(running_s):
     machine = KeyValueMachine()
     large = Reference(bytes(32), 10**6)
     keys = [b"%d" % number for number in range(3 * BATCH_MAX)]
@@ -197,7 +255,7 @@ def test_keys_that_a_pause_has_expired_are_kept_for_a_day(running_s):
     do(YEAR_S + running_s, b"@LEAD", b"%d" % (YEAR_S * 1000))
     while machine.execute(Operation((b"@COMPACT",)), 0).value:
         pass
-    is_undone = running_s < DOUBT_S
+    is_undone = running_s < DAY_S
     assert machine.query((b"DBSIZE",)).value == (len(keys) if is_undone else 1)
     assert (large.digest in machine.references) == is_undone
     assert machine.query((b"GET", keys[0])).value == b"new"
@@ -236,21 +294,9 @@ def test_a_key_keeps_its_time_to_live_in_a_group_with_another_log_time(ahead):
         assert round(service.world.now + left_ms / 1000 - deadline_s) == 0
 
 
-def test_a_backup_under_a_wrong_year_has_each_key_once_with_its_true_date():
-    store = Store("paxos", 1)
-    store.do("SET rewritten old EX", LIFE_S)
-    store.set_clocks(store.hosts, YEAR_S, restart=True)
-    assert [store.do("GET long"), store.do("SET rewritten new NX")] == [None, "OK"]
-    exported = store.world.node(store.leader).machine.export()
-    assert sorted((key, value, date_ms // 1000) for _, key, value, date_ms in exported) == [
-        (b"long", b"1", int(START_S + store.deadline_s)),
-        (b"rewritten", b"new", 0),
-    ]
-
-
 def paused(machine):
     """The machine after a start with a wrong year."""
-    machine.execute(Operation((b"@LEAD", b"0")), 1)
+    machine.execute(Operation((b"@FINAL",)), 1)
     machine.execute(Operation((b"@tick",)), YEAR_S)
     return machine
 
@@ -285,22 +331,6 @@ def test_a_session_lasts_a_day_of_running_time(moves):
     assert [machine.execute(increment, YEAR_S + step * 3500).value for step in range(26)] == [1] * 25 + [2]
 
 
-@pytest.mark.parametrize("moves", MOVES, ids=str)
-def test_a_correction_reaches_the_keys_of_a_slot_that_has_moved(moves):
-    machine = KeyValueMachine()
-    lives_s = {b"{a}expired": LIFE_S, b"{a}aged": 2 * YEAR_S, b"{a}expires later": YEAR_S + 5}
-    for key, life_s in lives_s.items():
-        machine.execute(Operation((b"SET", key, b"1", b"EX", b"%d" % life_s)), 1)
-    paused(machine).execute(Operation((b"SET", b"{a}new", b"1", b"EX", b"100")), YEAR_S)
-    lives_s[b"{a}new"] = 100
-    for revision in moves:
-        machine = moved(machine, slot_of(b"a"), revision)
-    machine.execute(Operation((b"@LEAD", b"%d" % (YEAR_S * 1000))), YEAR_S + 10)
-    while machine.wakes_at_s <= YEAR_S + 10:
-        machine.execute(Operation((b"@tick",)), YEAR_S + 10)
-    assert {key: machine.query((b"TTL", key)).value + 10 for key in lives_s} == lives_s
-
-
 class AheadService(Service):
     """Two groups that have started a year ahead. g1 has keys from before and after that, and g2 may join."""
 
@@ -318,6 +348,7 @@ class AheadService(Service):
         for group in GROUPS:
             self.set_clocks(group, YEAR_S, restart=True)
         self.run(5)
+        self._deadlines_s = {key: deadline_s - YEAR_S for key, deadline_s in self._deadlines_s.items()}
         self._write(3600)
 
     def set_clocks(self, group, error_s, restart=False):
@@ -337,7 +368,10 @@ class AheadService(Service):
         assert self.leader("g2").shards.state(self.moving_slot) is SlotState.OWNED
         for key, deadline_s in self._deadlines_s.items():
             (left_s,) = self.do((b"TTL", key))
-            assert round((self.world.now + left_s - deadline_s) / 60) == 0, key
+            if deadline_s < 0:
+                assert left_s == -2, key
+            else:
+                assert round((self.world.now + left_s - deadline_s) / 60) == 0, key
 
 
 @pytest.mark.parametrize("steps", list(permutations(["join", *GROUPS])), ids="-".join)

@@ -22,8 +22,10 @@ from gateway.service.ports import chosen_ports
 from kv import service
 from kv.features import NEWEST
 from kv.service.checking import check
+from kv.service.connection import use
 from tests.gateway.service.administration import admin_token, birdhouse
 from tests.gateway.service.model.clients import Client
+from tests.gateway.service.model.wrong_clock import set_error, with_clock
 from tests.gateway.service.packing import blocks_in, eager_birdhouse
 from tests.gateway.service.served import Served
 from tests.ports import free_port
@@ -31,11 +33,12 @@ from tests.waiting import PATIENCE_S, until
 
 pytestmark = [pytest.mark.integration, pytest.mark.linux]
 
-COMMITS = {"0.3.0": "9b1b428f", "0.4.0": "ff4af002", "0.5.0": "655defdc"}
+COMMITS = {"0.3.0": "9b1b428f", "0.4.0": "ff4af002", "0.5.0": "655defdc", "0.6.0": "bbeac72e"}
 PACKAGES = ("birdhouse", "edge", "gateway", "kv", "topologies", "underlay")
 REPOSITORY = Path(__file__).parents[3]
 HOSTS = "abc"
 POLL_S = 0.2
+DAY_S = 86_400
 
 
 def released_birdhouse(release, folder):
@@ -127,6 +130,16 @@ class Farm:
             has_failed.set()
             sensor.join()
 
+    def execute(self, text):
+        command = tuple(text.encode().split())
+        outcome = use(store_of(self.admin), lambda client: client.store.do(command), PATIENCE_S).outcome
+        assert not outcome.failure
+        return outcome.value
+
+    def assert_replicas_are_equal(self):
+        until(lambda: all(group.passed for group in check(store_of(self.admin))), POLL_S)
+        assert not any(replica.damage_count for replica in self.replicas())  # none had to be rebuilt
+
     def status(self):
         return birdhouse("kv", "status", "--dir", self.admin)
 
@@ -192,7 +205,7 @@ def check_that_an_old_host_is_refused(farm, release):
     assert farm.values_at("a") == farm.acknowledged
 
 
-@pytest.mark.parametrize("release", COMMITS)
+@pytest.mark.parametrize("release", ["0.3.0", "0.4.0", "0.5.0"])
 def test_hosts_are_upgraded_one_at_a_time(tmp_path, release):
     farm = Farm(tmp_path, release)
     with ExitStack() as stack:
@@ -217,6 +230,44 @@ def test_hosts_are_upgraded_one_at_a_time(tmp_path, release):
             until(lambda host=host: read_levels(farm.folder / host / "data").in_use == NEWEST)
         assert farm.count_by_sql() == len(farm.acknowledged)
         assert "upgrade" not in farm.status()
-        until(lambda: all(group.passed for group in check(store_of(farm.admin))), POLL_S)
-        assert not any(replica.damage_count for replica in farm.replicas())  # none had to be rebuilt
+        farm.assert_replicas_are_equal()
         check_that_an_old_host_is_refused(farm, release)
+
+
+def test_0_6_0_is_upgraded_while_the_clocks_step(tmp_path):
+    farm = Farm(tmp_path, "0.6.0")
+    clock = tmp_path / "clock"
+    shift = f"import os, time; time.time = lambda real=time.time: real() + int(os.readlink({str(clock)!r})); "
+    farm.old = (*farm.old[:-1], shift + farm.old[-1])
+    farm.new = with_clock(clock, farm.new)
+
+    def start_all(error_s):
+        set_error(clock, error_s)
+        for machine in [farm.start(host, farm.old) for host in HOSTS]:
+            machine.until("ready; ")
+
+    with closing(farm):
+        start_all(0)
+        for key, days in (("day", 1), ("week", 7), ("month", 30)):
+            farm.execute(f"SET {key} 1 EX {days * DAY_S}")
+        farm.close()
+        start_all(10 * DAY_S)
+        with farm.sending():
+            until(lambda: farm.execute("GET week") is None, POLL_S)
+            farm.upgrade("a")
+            set_error(clock, 5 * DAY_S)
+            until(lambda: farm.execute("GET week"), POLL_S)  # All replicas still do as 0.6.0 does.
+            assert farm.execute("INCR week") == 2
+            farm.upgrade("b")
+            farm.assert_replicas_are_equal()
+            farm.upgrade("c")
+            for host in HOSTS:
+                until(lambda host=host: read_levels(farm.folder / host / "data").in_use == NEWEST)
+            set_error(clock, 0)
+            farm.execute("SET lock 1 PX 500")
+            until(lambda: farm.execute("GET lock") is None, POLL_S)
+        assert [farm.execute(f"GET {key}") for key in ("day", "week", "month")] == [None, b"2", b"1"]
+        for host in HOSTS:
+            assert farm.values_at(host) == farm.acknowledged
+        farm.assert_replicas_are_equal()
+        check_that_an_old_host_is_refused(farm, "0.6.0")

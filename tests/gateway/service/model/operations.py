@@ -228,18 +228,23 @@ def kill_all_machines_and_retry(driver: Driver) -> None:
 
 @operation
 def set_clocks_wrong_and_correct_them(driver: Driver) -> None:
-    """Ahead and behind. One error begins at a restart, and the other ends at one."""
+    """Ahead and behind. One error begins at a restart, and the other ends at one. No key returns."""
     cluster, rng = driver.cluster, driver.rng
     limits = driver.model.settings.keep_bytes_by_kind
     cluster.start_all()
     driver.configure(keep_days=1, keep_bytes_by_kind=limits | {"tide": TIDE_BYTES})
-    cluster.execute(b"SET", b"lasting", b"1", b"EX", b"%d" % DAY_S)
-    errors_s = rng.sample([730 * DAY_S, -BEHIND_S], 2)
+    ahead_s = 730 * DAY_S
+    errors_s = rng.sample([ahead_s, -BEHIND_S], 2)
     victims = rng.sample([cluster.hosts, [rng.choice(cluster.hosts)]], 2)
     for error_s, hosts, at_restart in zip(errors_s, victims, (True, False), strict=True):
+        # It has the lock's slot, so its group has seen the clocks when the lock has expired.
+        cluster.execute(b"SET", b"{lock}day", b"1", b"EX", b"%d" % DAY_S)
+        majority_is_ahead = error_s == ahead_s and len(hosts) > len(cluster.hosts) / 2
+        expected = None if majority_is_ahead else b"1"
         _set_clocks(driver, hosts, error_s, restart=at_restart)
+        until(lambda expected=expected: cluster.execute(b"GET", b"{lock}day") == expected, 0.2)
         _set_clocks(driver, hosts, 0, restart=not at_restart)
-    until(lambda: cluster.execute(b"GET", b"lasting") == b"1", 0.2)
+        assert cluster.execute(b"GET", b"{lock}day") == expected
     driver.configure(keep_days=None, keep_bytes_by_kind=limits)
 
 
