@@ -10,6 +10,7 @@ from gateway.messages import Fetch, TimeRange
 from gateway.node import GatewayConfig
 from gateway.storage.import_records.readings import Import, ImportCounts, Imported
 from gateway.storage.retention.limits import Retention
+from tests.gateway.interleaving import PHOTOGRAPH, overtakings
 from tests.gateway.scene import Scene, ToGateway
 
 
@@ -67,3 +68,16 @@ def test_retention_covers_imported_readings():
     assert stored(scene)
     scene.run(15.0)
     assert not stored(scene)
+
+
+def test_a_chunk_is_uploaded_again_if_a_clock_step_expires_it():
+    def start_import(gateways):
+        return gateways.import_("", [Imported(PHOTOGRAPH)])
+
+    def expire_uploads(gateways):
+        for key in gateways.tier.items(b"upload:*"):
+            gateways.tier.do(b"DEL", key)
+        return gateways
+
+    for gateways in overtakings(lambda gateways: gateways, start_import, expire_uploads):
+        gateways.assert_holds(PHOTOGRAPH)
