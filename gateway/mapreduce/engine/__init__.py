@@ -13,6 +13,6 @@ docs/algorithms/mapreduce.md explains the algorithm.
 - What happens to a result? `publisher`, which uses the modules of the next three questions.
 - What if a replica of the input has wrong data? `replica_watch`.
 - How are the status and the result read? `queries` and `chunks`.
-- When are results deleted? `query_copies` for those of SQL, and `leftovers` for what failures leave.
+- When are results deleted? `kept_results`; `query_copies` for SQL, and `leftovers` for what failures leave.
 - What if there is no storage tier? `sink_store`.
 """

@@ -231,6 +231,7 @@ class Coordinator(Node):
         if loaded.problem:
             self._end(ctx, job, "failed", loaded.problem)
             return
+        self._publisher.on_submitted(ctx)
         if loaded.splits:
             job.plan(loaded.splits, ctx.now)
         else:

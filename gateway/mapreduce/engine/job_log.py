@@ -30,6 +30,8 @@ class JobStore:
         logs = [msgspec.msgpack.decode(data, type=JobLog) for _, data in ctx.store.scan(_PREFIX, _PREFIX_END)]
         for log in sorted(logs, key=lambda log: (log.submitted_s, log.id)):
             job = self._jobs[log.id] = JobRun(log)
+            if ctx.store.get(_discarded_key(log.id)) is not None:
+                job.is_discarded = True
             for _, data in ctx.store.scan(*_maps_range(log.id)):
                 job.restore_map(msgspec.msgpack.decode(data, type=MapDone))
 
@@ -64,22 +66,34 @@ class JobStore:
         attempt = done.attempt
         ctx.store.put(f"map:{attempt.job}:{attempt.task:06d}".encode(), msgspec.msgpack.encode(done))
 
+    def discard_result(self, ctx: Context, job: JobRun) -> None:
+        """Record that a job's result is no longer kept."""
+        job.is_discarded = True
+        ctx.store.put(_discarded_key(job.id), b"")
+
     def close(self, ctx: Context, job: JobRun) -> list[JobRun]:
         """Record the end of a job. Returns the old jobs that were evicted."""
         self.save(ctx, job)
         for key, _ in list(ctx.store.scan(*_maps_range(job.id))):
             ctx.store.delete(key)
-        ended_jobs = [other for other in self if not other.runs]
+        ended_jobs = [other for other in self if not other.runs and other is not job]
+        ended_jobs.append(job)  # a long job may have been submitted before all the others
         excess = max(0, len(ended_jobs) - FINISHED_JOBS_MAX)
         evicted_jobs = ended_jobs[:excess]
         for old_job in evicted_jobs:
             del self._jobs[old_job.id]
             ctx.store.delete(_key(old_job.id))
+            if old_job.is_discarded:
+                ctx.store.delete(_discarded_key(old_job.id))
         return evicted_jobs
 
 
 def _key(job: str) -> bytes:
     return _PREFIX + job.encode()
+
+
+def _discarded_key(job: str) -> bytes:
+    return f"discarded:{job}".encode()
 
 
 def _maps_range(job: str) -> tuple[bytes, bytes]:

@@ -123,7 +123,7 @@ class JobRun:
         self.backups = 0
         self.review = MapReview()
         self.is_discarded = is_query(log.source) and not self.runs
-        """Whether a query's result is gone. A restart discards it."""
+        """Whether the result is gone. A restart discards that of a query."""
         if log.splits:
             self.plan(log.splits, log.submitted_s)
 

@@ -4,6 +4,7 @@ In the paper, a job's output is simply left in the file system. Here it lives in
 the readings. This module has what follows from that, so that `coordinator` only schedules tasks:
 
 - A result is published only if the replicas of its input did not differ (`replica_watch`).
+- Older results make room for newer ones (`kept_results`).
 - The copy of the readings that an SQL query makes has a lease (`query_copies`).
 - Chunks that failures leave behind are deleted (`leftovers`).
 """
@@ -15,6 +16,7 @@ from collections.abc import Callable, Iterable
 from gateway.mapreduce.engine.chunks import ResultStore
 from gateway.mapreduce.engine.job_log import JobStore
 from gateway.mapreduce.engine.job_state import JobRun
+from gateway.mapreduce.engine.kept_results import KeptResults
 from gateway.mapreduce.engine.leftovers import SWEEP, LeftoverSweeper
 from gateway.mapreduce.engine.messages import AskJobs, AskOne, AskPlan, AskRows, JobsTold, NotThere
 from gateway.mapreduce.engine.queries import QueryHandler
@@ -49,11 +51,13 @@ class Publisher:
         self._repeats_read_back = repeats_read_back
         self._jobs = jobs
         self._results = ResultStore(client)
-        self._queries = QueryHandler(jobs, workers, self._results, client)
+        self._kept = KeptResults(jobs, self._discard)
+        self._queries = QueryHandler(jobs, workers, self._results, self._kept, client)
         self._leftovers = None if client is None else LeftoverSweeper(client, jobs)
         self._replicas = ReplicaWatch(end)
 
     def on_start(self, ctx: Context, *, inherits_store: bool) -> None:
+        self._kept.on_start(ctx)
         has_clients_jobs = any(not job.log.trace for job in self._jobs)
         if self._leftovers and (has_clients_jobs or inherits_store):
             self._leftovers.request(ctx, delay_s=0.0)
@@ -83,6 +87,8 @@ class Publisher:
                 self._replicas.on_timer(ctx, job_id)
             case ("lease", str(job_id)):
                 self.release(ctx, job_id)
+            case ("awaited", str(job_id)):
+                self._kept.on_timer(ctx, job_id)
             case ("read-back", str(job_id), int(failures)):
                 self._read_back(ctx, job_id, failures)
             case _ if timer == SWEEP and self._leftovers:
@@ -90,6 +96,9 @@ class Publisher:
             case _:
                 return False
         return True
+
+    def on_submitted(self, ctx: Context) -> None:
+        self._kept.on_submitted(ctx)
 
     def on_running(self, ctx: Context, job: JobRun) -> None:
         """Call when a job has its splits."""
@@ -107,10 +116,11 @@ class Publisher:
         self._read_back(ctx, job.id)
 
     def clean_up(self, ctx: Context, job: JobRun, forgotten: Iterable[JobRun]) -> None:
-        """Delete what a job that has ended does not need, and the results of the jobs that left the log."""
+        """Delete what a job that has ended does not need, and the results that are no longer kept."""
         self._results.remove_uncommitted(ctx, job)
         for old_job in forgotten:
             self._results.remove(ctx, old_job)
+        self._kept.on_ended(ctx, job)
         self._renew_lease(ctx, job.id)
         self._sweep_after(ctx, job)
 
@@ -130,6 +140,11 @@ class Publisher:
         job.is_discarded = True
         ctx.cancel_timer(("lease", job_id))
         self._results.remove(ctx, job, then)
+        self._sweep_after(ctx, job)
+
+    def _discard(self, ctx: Context, job: JobRun) -> None:
+        self._jobs.discard_result(ctx, job)
+        self._results.remove(ctx, job)
         self._sweep_after(ctx, job)
 
     def _read_back(self, ctx: Context, job_id: str, failures: int = 0) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from gateway.mapreduce.engine.chunks import ResultStore
 from gateway.mapreduce.engine.job_log import JobStore
+from gateway.mapreduce.engine.kept_results import KeptResults
 from gateway.mapreduce.engine.messages import (
     AskJobs,
     AskOne,
@@ -15,6 +16,7 @@ from gateway.mapreduce.engine.messages import (
     RowsTold,
     SplitPlan,
 )
+from gateway.mapreduce.engine.query_copies import is_query
 from gateway.mapreduce.engine.range_planning import plan_ranges
 from gateway.mapreduce.engine.workers import WorkerRegistry
 from gateway.mapreduce.inputs.splits import StoreSplit
@@ -24,17 +26,24 @@ from underlay.node import Address, Context
 _COUNT_FOR_S = 5.0
 """A plan must be ready before its HTTP request times out."""
 _DISCARDED = "the readings that an SQL query has read are not kept; run the query again"
+_DISPLACED = "the result was removed to make room for newer ones; run the job again"
 
 
 class QueryHandler:
     """Answers queries from the coordinator's state. `client` is None without a storage tier."""
 
     def __init__(
-        self, jobs: JobStore, workers: WorkerRegistry, results: ResultStore, client: Client[Context] | None
+        self,
+        jobs: JobStore,
+        workers: WorkerRegistry,
+        results: ResultStore,
+        kept: KeptResults,
+        client: Client[Context] | None,
     ) -> None:
         self._jobs = jobs
         self._workers = workers
         self._results = results
+        self._kept = kept
         self._client = client
 
     def on_query(self, ctx: Context, sender: Address, ask: AskJobs | AskOne | AskPlan | AskRows) -> None:
@@ -63,7 +72,8 @@ class QueryHandler:
             ctx.send(sender, RowsTold(ask.number, b"", "no such rows: the job is not known", unknown=True))
             return
         if job.is_discarded:
-            ctx.send(sender, RowsTold(ask.number, b"", _DISCARDED))
+            reason = _DISCARDED if is_query(job.source) else _DISPLACED
+            ctx.send(sender, RowsTold(ask.number, b"", reason))
             return
         done = job.commits.get(ask.part) if job.log.state == "done" else None
         if done is not None and done.chunks == 0:  # an empty partition is not an error
@@ -75,6 +85,8 @@ class QueryHandler:
 
         def on_chunk(ctx: Context, data: bytes | None, problem: str) -> None:
             ctx.send(sender, RowsTold(ask.number, data or b"", problem))
+            if data is not None:
+                self._kept.on_chunk_sent(ctx, job, ask)
 
         self._results.read(ctx, done, ask.chunk, on_chunk)
 
