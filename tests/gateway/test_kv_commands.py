@@ -6,6 +6,7 @@ import pytest
 
 from birdhouse import kv
 from edge.observation import Observation, ObservationId
+from gateway.mapreduce.engine.messages import result_key
 from gateway.storage.large_observations import Manifest
 from gateway.storage.series.codec import encode_blocks
 from kv import service
@@ -84,6 +85,11 @@ def test_a_damaged_block_is_named_and_can_be_deleted(folder, entries):
         kv.get(folder, min(entries))
     assert kv.delete(folder, block_key) == 1
     assert kv.scan(folder, b"obs:") == list(entries)[10:]
+
+
+def test_a_backup_of_a_plain_store_has_even_keys_that_look_like_job_results(folder, tmp_path):
+    kv.put(folder, result_key("j0000000a", 0, 1, 0), b"mine")
+    assert kv.backup(folder, tmp_path / "backup").keys == 1
 
 
 def test_a_merge_adds_only_the_missing_readings_to_a_block_that_has_changed(folder, entries, tmp_path):

@@ -333,10 +333,10 @@ def backup(
     ] = 30.0,
 ) -> None:
     """Write a consistent snapshot of a running store to a file."""
-    from kv import service
+    from gateway.service import kv_commands
 
     with owned_by_caller(file):
-        new_backup = service.backup(_where(folder, at), file, deadline_s=deadline_s, say=log)
+        new_backup = kv_commands.backup(_where(folder, at), file, deadline_s=deadline_s, say=log)
         print(f"{file}: {_contents(new_backup)}")
 
 

@@ -10,6 +10,7 @@ Each command of `birdhouse kv` is one function here. They treat a packed reading
 16384
 """
 
+from gateway.service.kv_commands.backups import backup
 from gateway.service.kv_commands.keys import delete, get, range_, scan
 from gateway.service.kv_commands.online_restore import restore_online
 from kv.service import (
@@ -22,7 +23,6 @@ from kv.service import (
     StoreFailed,
     StoreStatus,
     Where,
-    backup,
     join,
     leave,
     move,

@@ -40,7 +40,12 @@ _decode_items = msgspec.msgpack.Decoder(list[Item]).decode
 
 
 def backup(
-    where: Where, path: Path, *, deadline_s: float = DEADLINE_S, say: Callable[[str], None] | None = None
+    where: Where,
+    path: Path,
+    *,
+    deadline_s: float = DEADLINE_S,
+    say: Callable[[str], None] | None = None,
+    omits: Callable[[bytes], bool] = lambda _: False,
 ) -> Backup:
     """Write all keys of a running store to a file, which appears when it is complete.
 
@@ -49,7 +54,7 @@ def backup(
     The file has every write acknowledged before one instant during the call, and none sent after it. A backup
     that lacks a leader or loses a host starts again, for `deadline_s` after it first failed. Time spent
     copying does not count. `say` is told when the waiting begins, and when a file is kept.
-    Raises InputError or RunFailed.
+    Keys for which `omits` is true are left out. Raises InputError or RunFailed.
     """
     try:
         _check_target(path)
@@ -60,7 +65,7 @@ def backup(
         raise InputError(f"cannot be written: {error.strerror}", file=path) from error
     try:
         with file:
-            written = asyncio.run(_Attempts(where, file).run(deadline_s, say))
+            written = asyncio.run(_Attempts(where, file, omits).run(deadline_s, say))
         kept = put_in_place(partial, written.header, path)
     except OSError as error:
         raise RunFailed(f"{path}: cannot be written: {error.strerror}") from error
@@ -107,9 +112,10 @@ def _check_target(path: Path) -> None:
 class _Attempts:
     """The attempts at one backup. Each takes new snapshots and writes the whole file."""
 
-    def __init__(self, where: Where, file: BinaryIO) -> None:
+    def __init__(self, where: Where, file: BinaryIO, omits: Callable[[bytes], bool]) -> None:
         self._where = where
         self._file = file
+        self._omits = omits
         self._copying_s = 0.0
         """The time that all attempts have spent receiving pages."""
         self._abandoned: defaultdict[Address, list[bytes]] = defaultdict(list)
@@ -198,7 +204,7 @@ class _Attempts:
                         [
                             (key, value, expires_ms)
                             for slot, key, value, expires_ms in items
-                            if source[slot] == leader
+                            if source[slot] == leader and not self._omits(key)
                         ]
                     )
                     received.clear()
