@@ -224,7 +224,7 @@ def _csv_cells(column: Sequence[Any]) -> Iterable[str]:
         return _csv_cells([text or "" for text in column])
     if types == {str}:
         special_texts = filter(_SPECIAL.search, dict.fromkeys(column))
-        escaped = {text: _quoted(_cell(text)) for text in special_texts}
+        escaped = {text: _quoted(csv_cell(text)) for text in special_texts}
         if not escaped:
             return column
         return map(escaped.get, column, column)  # `escaped.get(text, text)` for each cell, but faster
@@ -235,7 +235,7 @@ def _csv_cells(column: Sequence[Any]) -> Iterable[str]:
         if not may_need_exponent and text.count("null") == column.count(None):
             return text.strip("[]").replace("null", "").split(",")
         return ("" if number is None else repr(number) for number in column)
-    return (_quoted(str(_cell(value))) for value in column)
+    return (_quoted(str(csv_cell(value))) for value in column)
 
 
 def _quoted(text: str) -> str:
@@ -271,7 +271,8 @@ def _plain(cell: Any) -> Any:
     return list(cell) if isinstance(cell, tuple) else cell
 
 
-def _cell(value: Any) -> Any:
+def csv_cell(value: Any) -> Any:
+    """A value as a cell of CSV, before quoting."""
     if value is None:
         return ""
     if isinstance(value, datetime):

@@ -26,7 +26,10 @@ from gateway.ingest.http.views import state
 from gateway.ingest.http.views.charts import read_chart
 from gateway.ingest.http.views.pictures import list_pictures, stored_kinds
 from gateway.ingest.http.views.thumbnails import Thumbnails
+from gateway.mapreduce.data.records import Record
 from gateway.mapreduce.inputs.intervals import MARK, ends_intervals
+from gateway.mapreduce.inputs.payload_units import stated_unit
+from gateway.mapreduce.output.results import csv_cell
 from gateway.messages import (
     ConfirmLatest,
     DeadLetters,
@@ -110,6 +113,7 @@ def add_reads(app: FastAPI, node: NodeClient) -> None:
         limit: Annotated[int, Query(ge=1, le=1000)] = 100,
         after: str = "",
         format: str = "json",  # noqa: A002 - the parameter's name in the address
+        values: Annotated[bool, Query(description="Add the columns `value` and `unit` to CSV.")] = False,
     ) -> Response:
         """List observations by `t_event`: one page (json), or the whole range as a stream (ndjson, csv)."""
         wanted = _time_range(device, kind, since, until, limit, after)
@@ -122,12 +126,14 @@ def add_reads(app: FastAPI, node: NodeClient) -> None:
                     "next": following,
                 }
             )
-        if format not in _EXPORTS:
+        if format not in ("ndjson", "csv"):
             raise Problem(422, "format must be json, ndjson or csv", where="format")
         first = await node.ask(msgspec.structs.replace(wanted, limit=PAGE_MAX))
-        write, media_type = _EXPORTS[format]
         marks = [MARK] if await _ends_intervals(node, device, kind) else []
-        return StreamingResponse(write(_pages_of(node, wanted, first), marks), media_type=media_type)
+        pages = _pages_of(node, wanted, first)
+        if format == "ndjson":
+            return StreamingResponse(_ndjson(pages, marks), media_type="application/x-ndjson")
+        return StreamingResponse(_csv(pages, marks, with_values=values), media_type="text/csv; charset=utf-8")
 
     @app.get("/api/v1/devices/{device}/{kind}/chart")
     async def chart(
@@ -361,8 +367,12 @@ async def _ndjson(pages: AsyncIterator[Page], marks: Sequence[str] = ()) -> Asyn
         )
 
 
-async def _csv(pages: AsyncIterator[Page], marks: Sequence[str] = ()) -> AsyncIterator[bytes]:
-    columns = ("device", "sequence", "kind", "t_event", "t_gen", "payload", *marks)
+async def _csv(
+    pages: AsyncIterator[Page], marks: Sequence[str] = (), *, with_values: bool = False
+) -> AsyncIterator[bytes]:
+    columns = ["device", "sequence", "kind", "t_event", "t_gen", "payload", *marks]
+    if with_values:
+        columns += ["value", "unit"]
     marked = ["true"] * len(marks)
     yield (",".join(columns) + "\r\n").encode()
     async for page in pages:
@@ -370,8 +380,9 @@ async def _csv(pages: AsyncIterator[Page], marks: Sequence[str] = ()) -> AsyncIt
         rows = csv.writer(text)
         for observation in page.observations:
             *plain, payload = to_document(observation).values()
-            rows.writerow([*plain, to_cell(payload), *marked])
+            cells = [*plain, to_cell(payload), *marked]
+            if with_values:
+                record = Record.of(observation)
+                cells += [csv_cell(record.value), csv_cell(stated_unit(record))]
+            rows.writerow(cells)
         yield text.getvalue().encode()
-
-
-_EXPORTS = {"ndjson": (_ndjson, "application/x-ndjson"), "csv": (_csv, "text/csv; charset=utf-8")}
