@@ -20,14 +20,20 @@ from functools import partial
 from itertools import chain
 
 from edge.mqtt.messages import CLIENT, REFUSED, Acknowledge, Ping
-from gateway.ingest.mqtt.intake import Contents, Intake, Stamp
+from gateway.ingest.mqtt.intake import MESSAGE_OVERHEAD_BYTES, Contents, Intake, Stamp
 from gateway.observations.validation import UNNUMBERED_MIN
 from underlay.node import Context
 
 _ACCEPTED = 0
 """MQTT's reason code for success."""
 _READINGS_MAX = 2000
-"""Bounds the record's size. It applies to the readings being stored, and to the acknowledged ones."""
+"""How many readings are being stored at once. With the acknowledged ones, the record holds twice as many."""
+_ARRIVED_BYTES_MAX = 32_000_000
+"""Up to this backlog, messages wait for room in the record.
+
+A little above it the client pauses its reads, so the answer to a ping would never come. The oldest
+acknowledged stamps are then dropped without that answer.
+"""
 _INHERITED_MAX = 3 * _READINGS_MAX
 _NUMBERS = 500
 """The count of sequence numbers that successive terms use in rotation.
@@ -55,7 +61,10 @@ class Deliveries:
         newest_stamps = list(inherited.items())[-_INHERITED_MAX:]
         self._inherited = dict(newest_stamps)
         self._received = 0
-        self._arrived: deque[tuple[int, Contents]] = deque()
+        self._arrived: deque[tuple[int, Contents, int]] = deque()
+        """The token, contents and size in bytes of each message that has no stamp yet."""
+        self._arrived_bytes = 0
+        self._redelivering = True
         self._recording: list[tuple[_Delivery, Contents]] = []
         self._unacknowledged: deque[_Delivery] = deque()
         self._unacknowledged_readings = 0
@@ -67,19 +76,28 @@ class Deliveries:
 
     @property
     def has_unrecorded(self) -> bool:
-        return bool(self._arrived) and self._unacknowledged_readings < _READINGS_MAX
+        if not self._arrived or self._unacknowledged_readings >= _READINGS_MAX:
+            return False
+        return not self._is_record_full or self._arrived_bytes > _ARRIVED_BYTES_MAX
 
-    def add(self, token: int, contents: Contents, *, duplicate: bool) -> None:
+    @property
+    def _is_record_full(self) -> bool:
+        return self._acknowledged_readings + self._unacknowledged_readings >= 2 * _READINGS_MAX
+
+    def add(self, token: int, contents: Contents, size_bytes: int, *, duplicate: bool) -> None:
         if contents.observations:
             self._received += 1
         contents = contents._replace(number=UNNUMBERED_MIN + self.term % _NUMBERS)
         if duplicate:
             contents = contents.redelivered(self._inherited.get(_packet_id(token)))
-        self._arrived.append((token, contents))
+        size_bytes += MESSAGE_OVERHEAD_BYTES
+        self._arrived.append((token, contents, size_bytes))
+        self._arrived_bytes += size_bytes
         # The broker sends redeliveries first. After them, only waiting messages need inherited stamps.
         redeliveries_ended = not duplicate or self._received > _INHERITED_MAX
-        if self._inherited and redeliveries_ended:
-            waiting = (_packet_id(token) for token, _ in self._arrived)
+        if self._redelivering and redeliveries_ended:
+            self._redelivering = False
+            waiting = (_packet_id(token) for token, _, _ in self._arrived)
             self._inherited = {
                 packet_id: self._inherited[packet_id] for packet_id in waiting if packet_id in self._inherited
             }
@@ -87,7 +105,10 @@ class Deliveries:
     def to_record(self) -> dict[int, Stamp]:
         """The stamps to write. Call `on_recorded` when they are stored."""
         while self.has_unrecorded:
-            token, contents = self._arrived.popleft()
+            while self._is_record_full:
+                self._forget_oldest()
+            token, contents, size_bytes = self._arrived.popleft()
+            self._arrived_bytes -= size_bytes
             reason_code = REFUSED if contents.truncated else _ACCEPTED
             delivery = _Delivery(token, contents.stamp(), reason_code)
             self._inherited.pop(_packet_id(token), None)
@@ -124,9 +145,6 @@ class Deliveries:
             self._acknowledged.append(first)
             self._unacknowledged_readings -= len(first.stamp.times_s)
             self._acknowledged_readings += len(first.stamp.times_s)
-        # The answer to a ping can wait behind a long backlog.
-        while self._acknowledged_readings > _READINGS_MAX:
-            self._forget_oldest()
         self._ping(ctx)
 
     def _forget_oldest(self) -> None:

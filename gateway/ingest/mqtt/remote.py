@@ -50,6 +50,11 @@ _LEFT_OVER_BYTES_MAX = 16_000_000
 
 Each connection adds to that backlog.
 """
+_RECEIVE_MAXIMUM = 65_535
+"""The most that MQTT allows, because a broker drops what fits neither this window nor its own queue.
+
+The client bounds its memory by pausing its reads (`edge.mqtt.remote`).
+"""
 _DEFAULT_LIMITS = Limits()
 _NO_STORE = "waiting for the store"
 
@@ -76,7 +81,7 @@ class RemoteIngest(Node):
             keepalive_s=15,
             session_expiry_s=NEVER_EXPIRES,
             timeout_s=5.0,
-            receive_maximum=200,
+            receive_maximum=_RECEIVE_MAXIMUM,
         )
         self._log = log
         self._limits = limits
@@ -221,7 +226,8 @@ class RemoteIngest(Node):
                 ctx.send(CLIENT, Acknowledge(self._broker, token))
 
         if message.qos and token is not None:
-            deliveries.add(token, contents, duplicate=message.duplicate)
+            size_bytes = len(message.topic) + len(message.payload)
+            deliveries.add(token, contents, size_bytes, duplicate=message.duplicate)
         else:  # It is never redelivered, so it needs no stamp.
             self._intake.submit(ctx, contents, make_room)
 

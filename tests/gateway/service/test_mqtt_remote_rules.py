@@ -16,6 +16,7 @@ from edge.mqtt.messages import (
     Subscribe,
     Subscribed,
 )
+from edge.mqtt.paho_binding import UNACKNOWLEDGED_BYTES_MAX
 from edge.sink import BrokerState, Kept, Unreadable
 from gateway.ingest.mqtt import deliveries as mqtt_deliveries
 from gateway.ingest.mqtt.claim import POLL_S, SILENT_POLLS, SessionRecord
@@ -108,13 +109,24 @@ def test_a_stamp_stays_until_a_ping_behind_its_acknowledgement_is_answered():
     assert (reader.stamped(), reader.take(Ping)) == ([4], [])
 
 
-def test_a_bounded_record_delays_messages_and_forgets_only_acknowledged_stamps(monkeypatch):
+def test_a_bounded_record_delays_messages_until_the_broker_has_seen_acknowledgements(monkeypatch):
     monkeypatch.setattr(mqtt_deliveries, "_READINGS_MAX", 2)
     reader = Reader().connect()
     assert reader.keep(*reader.receive(*map(message, range(1, 6)))) == [1, 2]
     assert reader.keep(*reader.receive()) == [3, 4]
-    reader.receive(Pinged("hub"))
-    assert reader.stamped() == [3, 4, 5]
+    assert (reader.receive(), reader.stamped()) == ([], [1, 2, 3, 4])
+    assert len(reader.receive(Pinged("hub"))) == 1
+    assert reader.stamped() == [2, 3, 4, 5]
+
+
+def test_a_backlog_that_pauses_the_client_does_not_wait_for_a_ping(monkeypatch):
+    monkeypatch.setattr(mqtt_deliveries, "_READINGS_MAX", 1)
+    reader = Reader().connect()
+    for token in (1, 2):
+        reader.keep(*reader.receive(message(token)))
+    assert reader.receive(message(3)) == []
+    assert len(reader.receive(message(4, bytes(UNACKNOWLEDGED_BYTES_MAX)))) == 1
+    assert reader.stamped() == [2, 3]
 
 
 @pytest.mark.parametrize(
