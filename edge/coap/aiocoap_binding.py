@@ -250,7 +250,8 @@ class AiocoapBinding:
     def _refusal(self, request: Any) -> Any:
         """Return the error response for an unsupported request, or None."""
         path = request.opt.uri_path
-        is_allowed_post = request.code == aiocoap.POST and self._server.takes_posts(path)
+        # Many boards send their readings with PUT, so it counts as POST.
+        is_allowed_post = request.code in (aiocoap.POST, aiocoap.PUT) and self._server.takes_posts(path)
         critical = {int(option.number) for option in request.opt.option_list() if option.number.is_critical()}
         # A server that does not filter its links ignores the query (RFC 6690 §4.1).
         has_unsupported_query = request.opt.uri_query and tuple(path) != DISCOVERY

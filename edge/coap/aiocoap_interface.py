@@ -4,6 +4,10 @@ It also replaces aiocoap's request deduplication (RFC 7252 §4.5) with a bounded
 aiocoap holds several objects and a timer per request for 247 s (EXCHANGE_LIFETIME). At 1000 requests a
 second, these dominate memory and cause garbage collection pauses of 100 to 200 ms every few seconds. A
 request repeated after early eviction is processed again, which is safe because the sink deduplicates.
+
+The RFC recognises a repeat by its message id alone, but many boards begin with the same id after each
+restart. A known id with other bytes therefore means that the client has restarted. None of its earlier
+requests counts from then on: the last block of a new upload may well equal that of the previous one.
 """
 
 from __future__ import annotations
@@ -19,7 +23,8 @@ from aiocoap.transports.simplesocketserver import MessageInterfaceSimpleServer
 
 from edge.coap.model import EMPTY_ACK_DELAY_S
 from edge.coap.packets import BLOCK_BYTES
-from edge.coap.server import ResponseCache
+from edge.coap.server import RESPONSES_MAX, ResponseCache
+from underlay.support.bounded import BoundedMap
 
 EXTERNAL_ACK_DELAY_S = 25.0
 """How long the acknowledgement of an outside client's GET waits for the response. libcoap 4.3.1 (Debian 12)
@@ -63,6 +68,10 @@ class Interface(MessageInterfaceSimpleServer):
         self._unacknowledged: dict[Any, dict[int, tuple[str, int]]] = {}
         """By address and message id: node and token of each unacknowledged request."""
         self._cache = ResponseCache[bytes]()
+        self._hashes = BoundedMap[str, int](RESPONSES_MAX)
+        """The hash of each recent request's datagram."""
+        self._restarts = BoundedMap[tuple[str, int], int](RESPONSES_MAX)
+        """How often each client has restarted, by host and port."""
 
     def address_of(self, ip: str, port: int) -> Any:
         """Return aiocoap's remote object for an address."""
@@ -98,7 +107,7 @@ class Interface(MessageInterfaceSimpleServer):
             }
         data = message.encode()
         if message.mtype in (_ACK_TYPE, _RESET_TYPE):
-            self._cache.answered(_exchange(message), data)
+            self._cache.answered(self._exchange(message), data)
         self._send_datagram(message, data)
         if message.code.is_response():
             message.request = None  # free the request body while the response awaits its ACK
@@ -129,6 +138,7 @@ class Interface(MessageInterfaceSimpleServer):
             self.on_malformed(address.address[0], str(error) or type(error).__name__)
             return
         if message.code.is_request():
+            self._detect_restart(message, datagram)
             if self._is_repeated(message):
                 return
             message.transport_tuning.EMPTY_ACK_DELAY = self._empty_ack_delay_s(message)
@@ -146,9 +156,23 @@ class Interface(MessageInterfaceSimpleServer):
             return EXTERNAL_ACK_DELAY_S
         return EMPTY_ACK_DELAY_S
 
+    def _detect_restart(self, request: Any, datagram: bytes) -> None:
+        """Count a restart of the client if it has used this message id for other bytes."""
+        new_hash = hash(datagram)
+        if self._hashes.get(self._exchange(request), new_hash) != new_hash:
+            client = request.remote.address[:2]
+            self._restarts.put(client, self._restarts.get(client, 0) + 1)
+        self._hashes.put(self._exchange(request), new_hash)
+
+    def _exchange(self, message: Any) -> str:
+        """The key of a request. It is a string, which the garbage collector does not track."""
+        host, port = message.remote.address[:2]
+        restarts = self._restarts.get((host, port), 0)
+        return f"{host} {port} {restarts} {message.mid}"
+
     def _is_repeated(self, request: Any) -> bool:
         """Return whether the request is a duplicate. A confirmable one gets the cached response again."""
-        exchange = _exchange(request)
+        exchange = self._exchange(request)
         if not self._cache.is_repeated(exchange, self._mman.loop.time()):
             return False
         answer = self._cache.responses[exchange]
@@ -161,9 +185,3 @@ def disable_deduplication(manager: Any) -> None:
     """Turn off deduplication in aiocoap's message manager, because `Interface` does it."""
     manager._deduplicate_message = lambda message: False
     manager._store_response_for_duplicates = lambda message: None
-
-
-def _exchange(message: Any) -> str:
-    """The key of a request. It is a string, which the garbage collector does not track."""
-    host, port = message.remote.address[:2]
-    return f"{host} {port} {message.mid}"

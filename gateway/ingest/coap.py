@@ -1,4 +1,4 @@
-"""CoAP ingest: a POST to `/observations` or `/topics/<topic>` is answered once its contents are durable.
+"""CoAP ingest: a POST or PUT to `/observations` or `/topics/<topic>` is answered once it is durable.
 
 The device's endpoint (`edge.coap`) handles sockets, retransmission and blocks, and passes these paths to
 the node here. Ingest therefore shares a port with other resources and works on both fabrics.
@@ -45,6 +45,7 @@ from edge.coap.messages import (
 from edge.coap.model import ModelEndpoint
 from edge.observation import Observation
 from edge.sink import Unreadable
+from gateway.ingest import cbor
 from gateway.messages import NODE, Decision, Judged, Offered, Refused
 from gateway.observations.formats import decoder
 from gateway.observations.formats.documents import Malformed
@@ -160,7 +161,10 @@ class CoapIngest(Node):
         else:
             decode = partial(device_decoder.by_media_type, _MEDIA_TYPES[asked.content_format])
         try:
-            observations: list[Observation] = decode(asked.payload, ctx.now, ctx.unix_now)
+            body = asked.payload
+            if asked.content_format == cbor.CONTENT_FORMAT:
+                body = cbor.cbor_to_json(body)
+            observations: list[Observation] = decode(body, ctx.now, ctx.unix_now)
         except Malformed as error:
             ctx.send(address(ctx.device, NODE), Unreadable("coap", asked.client, str(error), asked.payload))
             return _text_response(BAD_REQUEST, str(error))
@@ -183,7 +187,7 @@ class CoapIngest(Node):
         if not has_topic and asked.path != (RESOURCE,):
             return Representation(NOT_FOUND)
         if asked.method != "POST":
-            return Representation(METHOD_NOT_ALLOWED)
+            return _text_response(METHOD_NOT_ALLOWED, "use POST or PUT")
         if has_topic:
             topic = "/".join(asked.path[1:])
             problem = self._decoder_of(None).topic_problem(topic)

@@ -30,11 +30,12 @@ class Client:
         sock.setblocking(False)
         sock.connect((loopback.addresses["hub"], loopback.port))
 
-    def post(self, kind: int, mid: int, path: bytes = b"desk") -> None:
+    def post(self, kind: int, mid: int, path: bytes = b"desk", payload: bytes = b"") -> None:
         """To `desk`, or a path of two segments."""
         first, _, second = path.partition(b"/")
         options = b"\xb4" + first + (bytes([len(second)]) + second if second else b"")
-        self._sock.send(bytes([kind, 2]) + mid.to_bytes(2, "big") + options)
+        body = b"\xff" + payload if payload else b""
+        self._sock.send(bytes([kind, 2]) + mid.to_bytes(2, "big") + options + body)
 
     async def hear(self) -> bytes:
         """The next datagram."""
@@ -65,6 +66,24 @@ def test_a_repeated_request_gets_the_same_datagram_and_the_node_is_not_asked_aga
             assert await client.hear() == first
             client.post(CON, 8)
             assert (await client.hear())[-1:] == b"2"
+
+    asyncio.run(scenario())
+
+
+@pytest.mark.parametrize(
+    ("requests", "handled"),
+    [
+        pytest.param([(1, b"a"), (1, b"b"), (1, b"b")], b"122", id="the new request can be repeated"),
+        pytest.param([(1, b"a"), (1, b"b"), (1, b"a")], b"123", id="an earlier value returns"),
+        pytest.param([(1, b"a"), (2, b"z"), (1, b"b"), (2, b"z")], b"1234", id="later ids are new too"),
+    ],
+)
+def test_a_known_id_with_other_bytes_is_a_restart(tmp_path, requests, handled):
+    async def scenario() -> None:
+        async with asking(tmp_path) as (_, client):
+            for (mid, payload), count in zip(requests, handled, strict=True):
+                client.post(CON, mid, payload=payload)
+                assert (await client.hear())[-1] == count
 
     asyncio.run(scenario())
 

@@ -12,6 +12,7 @@ from fastapi import FastAPI, Request, Response
 
 from edge.observation import Observation
 from gateway.delivery.spool import OVER_SHARE
+from gateway.ingest import cbor
 from gateway.ingest.http.auth import confine
 from gateway.ingest.http.body_reader import BodyReader
 from gateway.ingest.http.clients.node_client import NodeClient, NodeUnavailable
@@ -42,9 +43,7 @@ def add_ingest(
     async def offer(request: Request) -> Response:
         """Submit one observation, a batch or a SenML pack. Returns 200 once all are durable."""
         with _logging_refusals(node, _client_of(request)):
-            content_type, _, _ = request.headers.get("content-type", JSON).partition(";")
-            media_type = content_type.strip().lower()
-            media_type = _ALIASES.get(media_type, media_type)
+            media_type = _media_type_of(request)
             if media_type not in MEDIA_TYPES:
                 raise Problem(415, f"{media_type} is not supported: use one of {', '.join(MEDIA_TYPES)}")
             decoder = decoder_of(request.state.principal.device)
@@ -60,6 +59,8 @@ def add_ingest(
         parameters = dict(request.query_params)
 
         def decode(body: bytes, now: float, unix_now: float) -> list[Observation]:
+            if _media_type_of(request) == cbor.MEDIA_TYPE:
+                body = cbor.cbor_to_json(body)
             time = parameters.get(CAPTURED_AT)
             if time:
                 return decoder.captured_at(time, topic, body, now, unix_now)
@@ -105,6 +106,12 @@ def _logging_refusals(node: NodeClient, sender: str) -> Iterator[None]:
     except (Problem, NodeUnavailable) as error:
         node.refused(sender, str(error))
         raise
+
+
+def _media_type_of(request: Request) -> str:
+    content_type, _, _ = request.headers.get("content-type", JSON).partition(";")
+    media_type = content_type.strip().lower()
+    return _ALIASES.get(media_type, media_type)
 
 
 def _client_of(request: Request) -> str:
