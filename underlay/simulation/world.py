@@ -211,8 +211,8 @@ class World:
             host.routing = self._routing
             host.holdings = self._holdings
             self.hosts[name] = host
-            for node in device_plan.nodes:
-                listeners.neighbours[f"{name}/{node.name}"] = node.neighbours
+            for node_plan in device_plan.nodes:
+                listeners.neighbours[f"{name}/{node_plan.name}"] = node_plan.neighbours
             models = {
                 program.name: program.model for program in device_plan.programs if program.model is not None
             }
