@@ -101,6 +101,7 @@ class DiskSpace:
         self._count_keys = count_keys
         self._discard_history = discard_history
         self.is_low = False
+        self._room_bytes = inf
         self._reclaim_at_s = -inf
         self._keys_at_request: float = inf
         """How many keys this leader had at the last `LowOnRoom`."""
@@ -157,13 +158,14 @@ class DiskSpace:
         if self.space is not Space.ENOUGH:
             status = msgspec.structs.replace(status, details=status.details | {"disk_full": True})
         elif self.is_low:
-            status = msgspec.structs.replace(status, details=status.details | {"disk_low": True})
+            low = {"disk_low": True, "room_bytes": int(self._room_bytes)}
+            status = msgspec.structs.replace(status, details=status.details | low)
         if self.space in (Space.SUSPENDED, Space.SHRINKING):
             status = msgspec.structs.replace(status, role="suspended", leader=self.leader)
         return status
 
     def _watch(self, ctx: Context) -> None:
-        room_bytes = ctx.room_bytes
+        room_bytes = self._room_bytes = ctx.room_bytes
         self.is_low = room_bytes < LOW_ROOM_BYTES
         if self.is_low and ctx.now >= self._reclaim_at_s:
             self._reclaim_at_s = ctx.now + RECLAIM_S

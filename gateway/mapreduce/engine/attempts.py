@@ -16,6 +16,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
+from math import inf
 
 from gateway.mapreduce.compute.scratch import NO_RECORD, Scratch, read_progress
 from gateway.mapreduce.compute.tasks import (
@@ -49,6 +50,7 @@ from gateway.mapreduce.inputs.splits import FileSplit, StoreSplit
 from gateway.mapreduce.model.job import JobSource
 from gateway.storage.reader import problem_of
 from kv.client import Client, Reply
+from kv.messages import Status
 from kv.operations import Command
 from underlay.node import Address, Context, Work, device_of
 
@@ -59,6 +61,10 @@ LANES = 4
 WRITE_DEADLINE_S = 30.0
 TEXT_MAX = 500
 """Errors from user code are truncated to this many characters, so that they fit in a message."""
+_ROOM_BYTES_MIN = 80 << 20
+"""A result must leave this much room in the store. A gateway on its disk refuses readings at 64 MiB."""
+_ROOM_CHECK_CHUNKS = (1 << 20) // CHUNK_BYTES
+"""A reducer asks about the store's disk after this many chunks. Small jobs thus work on a nearly full one."""
 _NO_STORE = "this worker has no storage tier configured"
 _UNKNOWN_HOPS = 1000
 """A device at an unknown distance counts as very far."""
@@ -283,6 +289,8 @@ class ReduceAttempt:
                 reason = f"the result cannot be stored: {problem_of(reply)}"
                 resources.ended(ctx, Failed(attempt, reason))
                 return
+            if (chunk + 1) % _ROOM_CHECK_CHUNKS == 0:
+                client.status(ctx, reply.replica, partial(self._on_status, reply.replica))
             self._to_write -= 1
             if self._to_write == 0:
                 resources.ended(ctx, self._done(ctx, reduced))
@@ -294,6 +302,13 @@ class ReduceAttempt:
         if self._source is not None and is_query(self._source):
             command += b"EX", b"%d" % EXPIRY_S
         client.call(ctx, command, on_written, deadline_s=WRITE_DEADLINE_S, waits_for_space=False)
+
+    def _on_status(self, replica: Address, ctx: Context, status: Status | None) -> None:
+        """Leave the rest of a nearly full disk to the readings."""
+        if self._to_write and status and status.details.get("room_bytes", inf) < _ROOM_BYTES_MIN:
+            disk = f"the disk of {device_of(replica)}"
+            reason = f"{disk} is too full for the result; select less data or free space"
+            self._resources.ended(ctx, Failed(self.id, reason, fatal=True))
 
     def _done(self, ctx: Context, reduced: Reduced) -> ReduceDone:
         return ReduceDone(

@@ -3,7 +3,7 @@
 import pytest
 
 from gateway.mapreduce import JobSource
-from gateway.mapreduce.engine import job_log, kept_results
+from gateway.mapreduce.engine import attempts, job_log, kept_results
 from gateway.mapreduce.engine.kept_results import AWAITED_S
 from gateway.mapreduce.engine.messages import AskRows, attempt_of_key
 from gateway.mapreduce.inputs.splits import Selection
@@ -55,6 +55,18 @@ def stored(scene):
 def test_which_results_are_kept(scene, sizes, kept):
     jobs = [fetch(scene, finish(scene, size)) for size in sizes]
     assert stored(scene) == {jobs[number] for number in kept}
+
+
+def test_a_large_result_fails_before_it_takes_the_room_of_readings(scene, monkeypatch):
+    monkeypatch.setattr(attempts, "_ROOM_CHECK_CHUNKS", 2)
+    for host in scene.hosts:
+        scene.world.hosts[host].disk.size_bytes = 80 << 20
+    source = SOURCE.format(row_bytes=20_000).replace("range(10)", "range(100)")
+    job = scene.submit(JobSource("sized", "sized.py", source))
+    assert "too full for the result" in scene.finished(job).problem
+    small = fetch(scene, finish(scene, SMALL))
+    scene.run(60.0)
+    assert stored(scene) == {small}
 
 
 def test_results_wait_for_their_clients_but_not_for_ever(scene):
