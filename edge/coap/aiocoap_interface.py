@@ -15,6 +15,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress
+from hashlib import blake2b
 from typing import Any
 
 import aiocoap
@@ -68,7 +69,7 @@ class Interface(MessageInterfaceSimpleServer):
         self._unacknowledged: dict[Any, dict[int, tuple[str, int]]] = {}
         """By address and message id: node and token of each unacknowledged request."""
         self._cache = ResponseCache[bytes]()
-        self._hashes = BoundedMap[str, int](RESPONSES_MAX)
+        self._hashes = BoundedMap[str, bytes](RESPONSES_MAX)
         """The hash of each recent request's datagram."""
         self._restarts = BoundedMap[tuple[str, int], int](RESPONSES_MAX)
         """How often each client has restarted, by host and port."""
@@ -158,7 +159,7 @@ class Interface(MessageInterfaceSimpleServer):
 
     def _detect_restart(self, request: Any, datagram: bytes) -> None:
         """Count a restart of the client if it has used this message id for other bytes."""
-        new_hash = hash(datagram)
+        new_hash = blake2b(datagram, digest_size=8).digest()
         if self._hashes.get(self._exchange(request), new_hash) != new_hash:
             client = request.remote.address[:2]
             self._restarts.put(client, self._restarts.get(client, 0) + 1)

@@ -9,7 +9,7 @@ import msgspec
 
 from edge.observation import Observation
 from gateway.imports.client.checking import InputFiles
-from gateway.ingest.http.endpoints.reads import _EXPORTS
+from gateway.ingest.http.endpoints.reads import _csv, _ndjson
 from gateway.mapreduce.api import job_sql
 from gateway.mapreduce.api.job_runs import Outcome
 from gateway.mapreduce.compute.scratch import DiskScratch
@@ -101,6 +101,7 @@ def exported(records, format_):
         yield SimpleNamespace(observations=[record for record in records if record.kind != REMAINDER_KIND])
 
     async def body():
-        return b"".join([piece async for piece in _EXPORTS[format_][0](pages())])
+        write = {"csv": _csv, "ndjson": _ndjson}[format_]
+        return b"".join([piece async for piece in write(pages())])
 
     return written(asyncio.run(body()).decode(), f"export.{format_}")
