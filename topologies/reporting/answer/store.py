@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from kv.paxos.settings import Settings
 from topologies.reporting.answer import contenders as by
 from topologies.reporting.answer.clients import only_clients
 from topologies.reporting.answer.contenders import RunRow
@@ -64,6 +63,8 @@ def _downtime(runs: Sequence[RunRow]) -> str:
         text = f"was partly unavailable for {span(times_s, by.STORAGE_DOWN)} while its other groups served"
     if any(facts.stalls_awaited_routes for facts in stalled):
         text += ", including route repair (route_convergence_s)"
+    from kv.paxos.settings import Settings  # imports all of Paxos
+
     timeouts_s = [facts.election_timeout_s for facts in stalled if facts.election_timeout_s]
     if max(timeouts_s, default=0.0) > Settings().election_timeout_s:
         text += f", with a timeout of {span(timeouts_s, by.STORAGE_DOWN)} (storage.election_timeout_s)"

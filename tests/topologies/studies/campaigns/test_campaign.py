@@ -226,7 +226,7 @@ def test_a_killed_script_resumes_from_its_folder():
     ended = CliRunner().invoke(app, "campaign out --workers 1 --no-report --json")
     assert json.loads(ended.stdout)["counts"]["runs"] == 12
     assert journal.read_bytes().startswith(before)
-    assert journal.read_bytes().count(b"}}\n") == 12
+    assert journal.read_bytes().count(b"}\n") == 12
     assert not Path("out/scratch").exists()
 
 
