@@ -6,7 +6,6 @@ import pytest
 
 import birdhouse
 from topologies.figures import Cost
-from topologies.reporting.html.batteries import batteries
 
 pytestmark = pytest.mark.experiment
 
@@ -112,15 +111,22 @@ def test_a_battery_that_ran_empty_is_not_sustained(run):
     assert drained.mb_per_month == pytest.approx(full.mb_per_month, rel=0.02)
 
 
-@pytest.mark.parametrize(("period_s", "remark"), [(30, "(rough: from only 20.0 s)"), (10, "")])
-def test_monthly_data_from_less_than_a_period_is_called_rough(period_s, remark, tmp_path):
-    spec = {
-        "duration_s": 30,
-        "warmup_s": 5,
-        "deadline_s": 5,
-        "network": {"shape": "star", "birdhouses": 1},
-        "sensor": [{"kind": "photograph", "period_s": period_s}],
-    }
-    result = birdhouse.run(spec, "star", fabric="simulation", out=tmp_path, report=False)
-    row = batteries({"star": [result.summary]}, {"star": result.folder}).devices["star"]["cam1"]
-    assert row["data a month"].endswith(f"B {remark}".strip())
+def test_monthly_data_needs_an_undisturbed_period(tmp_path):
+    def energy(duration_s, faults):
+        spec = {
+            "duration_s": duration_s,
+            "warmup_s": 5,
+            "deadline_s": 5,
+            "network": {"shape": "star", "birdhouses": 1},
+            "sensor": [{"kind": "photograph", "period_s": 30}],
+            "fault": faults,
+        }
+        out = tmp_path / f"{duration_s}-{len(faults)}"
+        return birdhouse.run(spec, "star", fabric="simulation", out=out, report=False).summary.energy
+
+    crash = {"kind": "crash", "device": "cam1", "at_s": 20, "for_s": 15}
+    short = energy(45, [crash])
+    assert short.by_device["cam1"].mean_w > 0
+    assert short.by_device["cam1"].mb_per_month is None
+    assert short.mb_per_month is None
+    assert energy(600, [crash]).mb_per_month == pytest.approx(energy(600, []).mb_per_month, rel=0.05)

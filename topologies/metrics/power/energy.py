@@ -68,8 +68,6 @@ class NodeEnergy(msgspec.Struct, frozen=True):
     """The board's sleep current at the battery, if the device sleeps and the spec does not state it."""
     battery_is_stated: bool | None = None
     """Whether the spec gives the battery's capacity. None in a run of release 0.4 or earlier."""
-    short_sample_s: float | None = None
-    """The undisturbed time behind the projected figures, if that is less than the longest period."""
 
 
 class EnergyShare(msgspec.Struct, frozen=True):
@@ -103,11 +101,9 @@ def energy_use(trace: TraceData) -> EnergyUse:
     """The energy of every device that has a radio or a battery."""
     manifest = trace.manifest
     projection = Projection(trace)
-    by_device = {
-        device.name: _node_energy(trace, device, projection.usage(device.name))
-        for device in manifest.devices
-        if device.name in trace.energy.meters
-    }
+    metered = [device for device in manifest.devices if device.name in trace.energy.meters]
+    usages = {device.name: projection.usage(device.name) for device in metered}
+    by_device = {device.name: _node_energy(trace, device, usages[device.name]) for device in metered}
     for applied in reversed(trace.faults):  # reversed, so that a battery's earliest drain is kept
         name = getattr(applied.fault, "device", "")
         if applied.table in trace.schedule.drain_tables and name in by_device:
@@ -115,13 +111,16 @@ def energy_use(trace: TraceData) -> EnergyUse:
     batteries = [node for node in by_device.values() if node.battery]
     birdhouses = [by_device[name] for name in manifest.birdhouses if name in by_device]
     silent = {(a, b) for a, b, periods in trace.schedule.contacts if not periods}
-    routed = [by_device[name] for name in routed_birdhouses(manifest, silent) if name in by_device]
+    routed = [name for name in routed_birdhouses(manifest, silent) if name in by_device]
+    mb_per_month = None
+    if all(usage.shows_traffic for usage in map(usages.get, routed) if usage):
+        mb_per_month = _mean([by_device[name] for name in routed], lambda node: node.mb_per_month)
     return EnergyUse(
         all=_share([node.total_j for node in by_device.values()]),
         battery=_share([node.total_j for node in batteries]),
         lifetime_s=_first_empty_s(batteries),
         by_device=by_device,
-        mb_per_month=_mean(routed, lambda node: node.mb_per_month),
+        mb_per_month=mb_per_month,
         awake_ratio=_mean(birdhouses, lambda node: node.awake_ratio),
         battery_mean_ma=_mean(batteries, lambda node: node.mean_ma),
         wakeups=sum(node.wakeups for node in by_device.values()),
@@ -204,7 +203,6 @@ def _node_energy(trace: TraceData, device: DeviceInfo, usage: Usage | None) -> N
     node = replace(
         node,
         parts_w={part: _rounded((day_w[part] + night_w[part]) / 2) for part in day_w},
-        short_sample_s=usage.short_sample_s,
         one_off_j=round(usage.one_off_j, 6),
         mean_w=_rounded(load.mean_w),
         mean_ma=_rounded(1e3 * load.mean_w / meter.power.board.volts),
@@ -212,7 +210,7 @@ def _node_energy(trace: TraceData, device: DeviceInfo, usage: Usage | None) -> N
     )
     if usage.window_needed_s:
         return node
-    if meter.radios:
+    if meter.radios and usage.shows_traffic:
         node = replace(node, mb_per_month=_rounded(_ip_bytes(trace, device, usage.mean) * MONTH_S / 1e6))
     return _with_life(node, load, device.battery_j, meter.power.shaded_panel_w, manifest.sun)
 

@@ -8,8 +8,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from topologies.checks.location import location_sentences
-from topologies.formats import SUSTAINED_S, battery_life, percent, run_time, watts
-from topologies.metrics.power.energy import NodeEnergy
+from topologies.formats import SUSTAINED_S, battery_life, percent, watts
 from topologies.metrics.summary import Summary
 from topologies.ratings import decibels
 from topologies.reporting.charts.site_map import KEY, site_svg
@@ -85,7 +84,7 @@ def _device_rows(run: Summary, site: Site | None) -> dict[str, dict[str, str]]:
             "mean power": _cell(watts, energy.mean_w),
             "from the panel": _cell(watts, energy.harvest_w or None),
             "awake": _cell(percent, energy.awake_ratio),
-            "data a month": _monthly_data(energy),
+            "data a month": _cell(lambda megabytes: size(megabytes * 1e6), energy.mb_per_month),
             "on-time rate": _cell(percent, on_time_rate),
         }
         if assumes_sleep:
@@ -95,15 +94,6 @@ def _device_rows(run: Summary, site: Site | None) -> dict[str, dict[str, str]]:
         label = site.label(name) if site else name
         rows[label] = cells
     return rows
-
-
-def _monthly_data(energy: NodeEnergy) -> str:
-    if energy.mb_per_month is None:
-        return "–"
-    text = size(energy.mb_per_month * 1e6)
-    if energy.short_sample_s is not None:
-        text += f" (rough: from only {run_time(energy.short_sample_s, 1)})"
-    return text
 
 
 def _cell(write: Callable[[float], str], value: float | None) -> str:

@@ -77,8 +77,8 @@ class Usage(NamedTuple):
     window_needed_s: float | None = None
     """Set with `shortfall`, if the run does not show the device's normal operation."""
     shortfall: Shortfall | None = None
-    short_sample_s: float | None = None
-    """The length of the normal operation that was measured, if that is less than the longest period."""
+    shows_traffic: bool = True
+    """False if one-offs leave less than the longest period, which is too little to project its bytes."""
 
     def mean(self, tally: Tally) -> float:
         """The mean of a tally over a year. The sun is up for half of it at any latitude."""
@@ -136,9 +136,8 @@ class Projection:
             usage = self._by_cause(device, normal.usable, one_offs)
         else:
             usage = _by_cycle(meter, normal, whole, one_offs)
-        sample_s = round(_length_s(normal.usable), 3)
-        if sample_s < cycle_s:
-            usage = usage._replace(short_sample_s=sample_s)
+        if one_offs and round(_length_s(normal.usable), 3) < cycle_s:
+            usage = usage._replace(shows_traffic=False)
         if needs_cycle and whole.cycle_s < cycle_s:
             return usage._replace(window_needed_s=cycle_s, shortfall="cycle")
         return self._checked_for_overload(device, usage, normal, cycle_s, needs_cycle=needs_cycle)
