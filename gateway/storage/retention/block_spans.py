@@ -46,6 +46,8 @@ class BlockSpan:
         """The block's storage keys. After a partial deletion, the rest may rarely need two blocks."""
         self._expired_s = -inf
         """Entries stored until then count as deleted, even if the block could not be rewritten."""
+        self._deleted_ranges: dict[bytes, bytes] = {}
+        """So do these ranges, from a first to a last key."""
 
     def read(self, slot: SlotAccess) -> Script[list[Row]]:
         """Its rows, in key order. Raises `Conflict` if they have changed since they were counted."""
@@ -57,8 +59,8 @@ class BlockSpan:
             return [Row(self.start, UNDATED, self.size_bytes)]
         return list(map(Row, block.entry_keys(), block.stored_s.tolist(), block.sizes_bytes().tolist()))
 
-    def delete(self, slot: SlotAccess, *, cutoff_s: float, last_key: bytes) -> Script[None]:
-        """Delete what was stored until `cutoff_s`, and the keys up to `last_key`."""
+    def delete(self, slot: SlotAccess, *, cutoff_s: float, first_key: bytes, last_key: bytes) -> Script[None]:
+        """Delete what was stored until `cutoff_s`, and the keys from `first_key` to `last_key`."""
         revision: int = yield (b"BH.REVISION", self.start), ROUTE_BY_KEY
         try:
             block = yield from self._read_block(slot)
@@ -66,7 +68,7 @@ class BlockSpan:
             self.size_bytes = 0
             self.earliest_stored_s = inf
             return
-        rest = block.take(block.stored_s > cutoff_s).between(after(last_key), self.end)
+        rest = _without(block.take(block.stored_s > cutoff_s), first_key, last_key)
         rest_bytes = int(rest.sizes_bytes().sum())
         deletion, *writes = replacement(self._keys, [rest])
         if writes:
@@ -82,6 +84,7 @@ class BlockSpan:
             slot.sweep.count_deleted(block.kind, len(block) - len(rest), self.size_bytes - rest_bytes)
         else:
             slot.sweep.unfinished_slots[slot.number] = None
+            self._deleted_ranges[first_key] = last_key
         self.size_bytes = rest_bytes
         self.earliest_stored_s = inf
         self._expired_s = max(self._expired_s, cutoff_s)
@@ -97,7 +100,16 @@ class BlockSpan:
         block = Block.merged(list(map(decode_block, self._keys, values)))
         stored_s = np.where(block.stored_s == UNDATED, ceil(slot.sweep.unix_s), block.stored_s)
         block = replace(block, stored_s=stored_s)
-        return block.take(stored_s > self._expired_s).between(self.start, self.end)
+        block = block.take(stored_s > self._expired_s).between(self.start, self.end)
+        for first_key, last_key in self._deleted_ranges.items():
+            block = _without(block, first_key, last_key)
+        return block
+
+
+def _without(block: Block, first_key: bytes, last_key: bytes) -> Block:
+    is_kept = np.ones(len(block), dtype=bool)
+    is_kept[len(block.between(b"", first_key)) : len(block.between(b"", after(last_key)))] = False
+    return block.take(is_kept)
 
 
 def block_spans(summaries: Iterable[BlockKey]) -> dict[bytes, list[BlockSpan]]:

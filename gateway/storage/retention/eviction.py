@@ -5,6 +5,11 @@ This does not depend on which older ones are already gone. So several gateways m
 choose the same observations. But a sweep could delete too much if it computed an excess that another sweep
 then removed. So a sweep stops as soon as it reads a span that has changed since it was counted.
 
+Readings that are dated far ahead would go last, so one sensor with a wrong year could displace all others.
+They cannot go first either: if our own clock is behind, they are the newest right readings. Times of storing
+come from that clock too, so they do not tell the cases apart. Such readings therefore get half of a limit, or
+all that the others leave unused, and lose their oldest beyond that.
+
 On full disks a block cannot be rewritten, so its chosen observations may have to stay. The newest chosen
 observation is then *spared* from deletion too. This keeps the limit exceeded, so that a later sweep chooses
 the same observations. A spared observation does not count against the limits that are applied next.
@@ -21,11 +26,12 @@ from collections import deque
 from collections.abc import Iterable
 from math import inf
 
+from gateway.observations.times import UNIX_S_MIN
 from gateway.storage.retention import clocks
 from gateway.storage.retention.census import Series
 from gateway.storage.retention.limits import Retention
 from gateway.storage.retention.pages import Row
-from gateway.storage.retention.slot_access import chunk_owners
+from gateway.storage.retention.slot_access import SlotAccess, chunk_owners
 from gateway.storage.retention.spans import SelfDeletingSpan, Span
 from gateway.storage.script import ROUTE_BY_KEY, Script
 
@@ -34,6 +40,8 @@ DELETED_KEYS = 500
 the watched keys, it stays below `kv.limits.ARGUMENTS_MAX`."""
 _BUFFERED_ROWS = 100_000
 """The number of rows that the cursors of all series may buffer together."""
+_AHEAD_S = 86_400
+"""A reading that is dated further ahead is *far ahead*. A wrong time zone stays below this."""
 
 
 def enforce(retention: Retention, all_series: list[Series]) -> Script[None]:
@@ -45,8 +53,8 @@ def enforce(retention: Retention, all_series: list[Series]) -> Script[None]:
     spared: dict[bytes, int] = {}
     for kind, limits in retention.kinds.items():
         of_kind = [series for series in readings if series.kind == kind]
-        spared |= yield from _shrink(of_kind, limits.keep_bytes, spared={})
-    spared = yield from _shrink(readings, retention.keep_bytes, spared)
+        spared |= yield from _shrink_readings(of_kind, limits.keep_bytes, spared={})
+    spared = yield from _shrink_readings(readings, retention.keep_bytes, spared)
     letters = [series for series in all_series if series.is_dead_letters]
     letter_bytes_max = retention.dead_letter_bytes(_counted_bytes(readings, spared))
     yield from _shrink(letters, letter_bytes_max, spared={})
@@ -60,6 +68,62 @@ def _expire(series: Series, cutoff_s: float) -> Script[None]:
     for span in series.spans:
         if span.earliest_stored_s <= cutoff_s:
             yield from _delete(series, span, cutoff_s=cutoff_s)
+
+
+def _shrink_readings(
+    selected: list[Series], keep_bytes: int | None, spared: dict[bytes, int]
+) -> Script[dict[bytes, int]]:
+    """Like `_shrink`, but first reduce the readings that are far ahead to their share."""
+    total_bytes = _counted_bytes(selected, spared)
+    if keep_bytes is None or total_bytes <= keep_bytes:
+        return spared
+    tails = [tail for series in selected for tail in _tails(series)]
+    if sum(tail.size_bytes for tail in tails) > keep_bytes // 2:  # an upper bound, which needs no reads
+        ahead = []
+        for tail in tails:
+            yield from tail.count()
+            ahead.append(tail.series._replace(spans=[tail]))
+        spared_ahead = {}
+        for key in list(spared):
+            if any(tail.start <= key < tail.end for tail in tails):
+                spared_ahead[key] = spared.pop(key)
+        other_bytes = total_bytes - _counted_bytes(ahead, spared_ahead)
+        share_bytes = max(keep_bytes // 2, keep_bytes - other_bytes)
+        spared |= yield from _shrink(ahead, share_bytes, spared_ahead)
+    return (yield from _shrink(selected, keep_bytes, spared))
+
+
+def _tails(series: Series) -> list[_Tail]:
+    """The parts of a series that may have readings that are far ahead."""
+    unix_s = series.slot.sweep.unix_s
+    if unix_s < UNIX_S_MIN:  # an unset clock, or a simulation
+        return []
+    start = series.prefix + b"%017.3f" % (unix_s + _AHEAD_S)
+    return [_Tail(series, span, start) for span in series.spans if span.end > start]
+
+
+class _Tail:
+    """The part of a span from a key on. It has the size of the whole span until it is counted."""
+
+    def __init__(self, series: Series, span: Span | SelfDeletingSpan, start: bytes) -> None:
+        self.series = series
+        self.start: bytes = max(start, span.start)
+        self.end: bytes = span.end
+        self.size_bytes: int = span.size_bytes
+        self.earliest_stored_s: float = span.earliest_stored_s
+        self._span = span
+
+    def count(self) -> Script[None]:
+        if self.start > self._span.start:
+            rows = yield from self.read(self.series.slot)
+            self.size_bytes = sum(row.size_bytes for row in rows)
+
+    def read(self, slot: SlotAccess) -> Script[list[Row]]:
+        rows = yield from self._span.read(slot)
+        return [row for row in rows if row.key >= self.start]
+
+    def delete(self, slot: SlotAccess, *, cutoff_s: float, first_key: bytes, last_key: bytes) -> Script[None]:
+        yield from _delete(self.series, self._span, first_key=max(first_key, self.start), last_key=last_key)
 
 
 def _shrink(
@@ -139,16 +203,21 @@ class _Cursor:
 
 
 def _delete(
-    series: Series, span: Span | SelfDeletingSpan, *, cutoff_s: float = -inf, last_key: bytes = b""
+    series: Series,
+    span: Span | SelfDeletingSpan,
+    *,
+    cutoff_s: float = -inf,
+    first_key: bytes = b"",
+    last_key: bytes = b"",
 ) -> Script[None]:
     """Delete observations of a span in key order, each in one command with its chunks."""
     slot = series.slot
     if not isinstance(span, Span):
-        yield from span.delete(slot, cutoff_s=cutoff_s, last_key=last_key)
+        yield from span.delete(slot, cutoff_s=cutoff_s, first_key=first_key, last_key=last_key)
         return
 
     def is_chosen(row: Row) -> bool:
-        return row.stored_s <= cutoff_s or row.key <= last_key
+        return row.stored_s <= cutoff_s or first_key <= row.key <= last_key
 
     while True:
         revision = yield (b"BH.REVISION", series.prefix), ROUTE_BY_KEY

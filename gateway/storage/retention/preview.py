@@ -115,6 +115,7 @@ class PreviewSpan:
     def __init__(self, series: Series, span: Span | SelfDeletingSpan) -> None:
         self.kind = series.kind
         self.start: bytes = span.start
+        self.end: bytes = span.end
         self.size_bytes: int = span.size_bytes
         self.earliest_stored_s: float = span.earliest_stored_s
         self.deleted = 0
@@ -125,7 +126,8 @@ class PreviewSpan:
         self._prefix = series.prefix
         self._span = span
         self._uses_event_times = False
-        self._last_key = b""
+        self._deleted_ranges: dict[bytes, bytes] = {}
+        """From a first to a last key."""
         self._stored_cutoff_s = -inf
         self._event_cutoff_s = -inf
         self._ignored_since_s = inf
@@ -155,11 +157,11 @@ class PreviewSpan:
         self.rows_read += len(rows)
         return [row for row in rows if not self._is_deleted(row)]
 
-    def delete(self, slot: SlotAccess, *, cutoff_s: float, last_key: bytes) -> Script[None]:
+    def delete(self, slot: SlotAccess, *, cutoff_s: float, first_key: bytes, last_key: bytes) -> Script[None]:
         if cutoff_s == -inf and not last_key:  # a real sweep would only date a block
             return
         rows = yield from self.read(slot)
-        self._last_key = max(self._last_key, last_key)
+        self._deleted_ranges[first_key] = max(self._deleted_ranges.get(first_key, b""), last_key)
         self._stored_cutoff_s = max(self._stored_cutoff_s, cutoff_s)
         is_due = [self._is_deleted(row) for row in rows]
         if self._uses_event_times:
@@ -172,7 +174,10 @@ class PreviewSpan:
         self.size_bytes -= deleted_bytes
 
     def _is_deleted(self, row: Row) -> bool:
-        if row.key <= self._last_key or not self._stored_cutoff_s < row.stored_s < self._ignored_since_s:
+        for first_key, last_key in self._deleted_ranges.items():
+            if first_key <= row.key <= last_key:
+                return True
+        if not self._stored_cutoff_s < row.stored_s < self._ignored_since_s:
             return True
         return self._event_cutoff_s > -inf and self._event_s(row.key) <= self._event_cutoff_s
 

@@ -57,12 +57,15 @@ class SelfDeletingSpan(Protocol):
     """A range that has no pages to update: a block (`block_spans`), or a span in a dry run (`preview`)."""
 
     start: bytes
+    end: bytes
     size_bytes: int
     earliest_stored_s: float
 
     def read(self, slot: SlotAccess) -> Script[list[Row]]: ...
 
-    def delete(self, slot: SlotAccess, *, cutoff_s: float, last_key: bytes) -> Script[None]: ...
+    def delete(
+        self, slot: SlotAccess, *, cutoff_s: float, first_key: bytes, last_key: bytes
+    ) -> Script[None]: ...
 
 
 def spans_of(pages: Iterable[Page], revision: int) -> list[Span]:

@@ -11,11 +11,15 @@ from gateway.observations.validation import PAYLOAD_LIMIT_MAX
 from gateway.storage.large_observations import Manifest
 from gateway.storage.retention import eviction
 from gateway.storage.retention.limits import KindLimits, Retention
+from gateway.storage.retention.preview import Preview
 from gateway.storage.retention.recording import Recorder
+from gateway.storage.retention.slot_access import Sweep
 from gateway.storage.series.editing import plan_deletion
 from gateway.storage.series.reader import SeriesReader
 from tests.gateway.storage.retention.model import DAY_S, items_of, observed, size, swept
 from tests.gateway.storage.retention.store import Store, unpacked
+
+NOW_S = 1_700_000_000
 
 
 def random_limits(rng):
@@ -93,6 +97,53 @@ def follow_model(seed, packers):
             else:
                 assert store.held() == {*own, *items_of(*model)}, (step, action, store.full)
     assert unpacked(store.backup()).items() >= items_of(*model).items()
+
+
+def daily(first_day, count, device="cam1"):
+    return [observed(NOW_S + (first_day + day) * DAY_S, device) for day in range(count)]
+
+
+@pytest.mark.parametrize("device", ["cam2", "cam1"], ids=["another sensor", "the same sensor"])
+@pytest.mark.parametrize("packed", [False, True])
+@pytest.mark.parametrize("full", [False, True])
+@pytest.mark.parametrize(("sent", "kept"), [((20, 20), (5, 5)), ((2, 20), (2, 8)), ((20, 2), (8, 2))])
+def test_a_wrong_year_displaces_at_most_half_of_a_limit(monkeypatch, device, packed, full, sent, kept):
+    right, wrong = daily(-30, sent[0]), daily(365, sent[1], device)
+    expected = right[-kept[0] :] + wrong[-kept[1] :]
+    retention = Retention(keep_bytes=size(expected))
+    store = Store(gateways=3)
+    store.add(*wrong)
+    store.add(*right)
+    if packed:
+        monkeypatch.setattr(f"{Store.__module__}.LATE_S", 2 * NOW_S)
+        store.pack()
+        assert store.do(b"KEYS", b"packed:*")
+    store.unix_now = NOW_S
+
+    def check_preview():
+        sweep = Sweep(NOW_S, store.rng, ())
+        preview = Preview((yield from store.censuses[0].take(sweep)), sweep, NOW_S)
+        (loss,) = yield from preview.losses(Retention(), retention, by_event_time=False)
+        assert loss.observations == sum(sent) - sum(kept)
+
+    list(store.commands_of(check_preview()))
+    for store.full in (full, False):
+        store.sweep(retention, crash_ratio=0.01)
+    assert store.held() == set(items_of(*expected))
+
+
+@pytest.mark.parametrize(("behind_days", "newest"), [(3, 10), (9, 5), (1000, 10), (19_000, 10)])
+def test_a_stale_clock_keeps_the_newest_readings(behind_days, newest):
+    store, readings = Store(), daily(0, 30)
+    retention = Retention(kinds={"temperature": KindLimits(keep_bytes=size(readings[:10]))})
+    store.unix_now = NOW_S + 10 * DAY_S
+    store.add(*readings[:10])
+    for day in range(10, 30):
+        store.unix_now = NOW_S + (day - behind_days) * DAY_S
+        store.add(readings[day])
+        store.sweep(retention)
+        assert len(store.held()) == 10
+        assert store.held() >= set(items_of(*readings[day + 1 - newest : day + 1]))
 
 
 def test_the_cost_of_a_sweep_does_not_follow_the_number_of_readings():
