@@ -64,9 +64,9 @@ EMPTY_BODY = "the body is empty: send a reading or a photograph"
 _EXIF_AGE_S_MAX = 30 * 86_400
 """An older EXIF time is assumed to come from a clock that has restarted at its factory date."""
 _AHEAD_S_MAX = Limits().future_s_max
-"""A picture's time is ignored if it is further ahead, because the picture would become a dead letter.
+"""A picture's time is ignored if it is further ahead, unless our own clock is unset.
 
-For example, a failed NTP request gives the year 2036.
+For example, a camera's failed NTP request gives the year 2036.
 """
 _TEXT_BYTES_MAX = 64
 _FAILED_NUMBERS = ("inf", "infinity", "ovf", "null")
@@ -154,7 +154,7 @@ class Decoder:
             unix_s = stated_time(time)
         except ValueError as error:
             raise Malformed(str(error), CAPTURED_AT) from None
-        if unix_s is None or unix_s > unix_now + _AHEAD_S_MAX:
+        if unix_s is None or UNIX_S_MIN <= unix_now < unix_s - _AHEAD_S_MAX:
             return self.by_topic(topic, body, now, unix_now)
         _, device, kind = topic.split("/")
         return self._observations([Reading(device, kind, body, unix_s=unix_s)], now, unix_now)

@@ -82,6 +82,10 @@ def test_a_stated_time_overrides_exif_unless_the_clock_was_never_set(stated, exp
     assert Decoder().captured_at(stated, TOPIC, AT_NOON, ARRIVAL, ARRIVAL)[0].t_event == expected
 
 
+def test_a_host_in_1970_believes_a_stated_time():
+    assert Decoder().captured_at("1704067200", TOPIC, AT_NOON, ARRIVAL, 50.0)[0].t_event == 1_704_067_200
+
+
 @pytest.mark.parametrize(
     ("stated", "body"),
     [
