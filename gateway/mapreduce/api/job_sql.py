@@ -33,7 +33,7 @@ from gateway.mapreduce.sql.level_check import about_levels
 from gateway.mapreduce.sql.readings import readings_of_export, readings_of_files
 from gateway.mapreduce.sql.series_warnings import relevant_warnings
 from gateway.mapreduce.sql.source import FILE_COLUMN, source_of_files
-from gateway.mapreduce.sql.stored_readings import spell_as_in_query
+from gateway.mapreduce.sql.stored_readings import fill_units, spell_as_in_query
 from gateway.mapreduce.sql.stored_source import views_of_store
 from gateway.mapreduce.sql.unit_check import may_convert, needed_conversions
 from gateway.mapreduce.sql.usage import QueryUsage, without_comments
@@ -134,6 +134,7 @@ def run_sql(
             loaded = replace(loaded, records=len(database.view("readings")))  # without the remainders
         if reads_store:
             spell_as_in_query(database, imported, usage)
+            fill_units(database, usage)
         if needs_readings and not needs_source and selection == Selection():
             diagnostics += _about_kind(database, usage)
         needed_units = needed_conversions(database, query, plan, loaded.facts.units, rule)

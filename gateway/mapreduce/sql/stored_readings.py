@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from gateway.mapreduce.inputs.payload_units import unit_in_name
 from gateway.mapreduce.inputs.stored.imported_kinds import imported_kinds, live_kinds
 from gateway.mapreduce.output.parquet import literal
 from gateway.mapreduce.sql.cell_table import is_present
@@ -37,6 +38,31 @@ def spell_as_in_query(database: Any, tables: Sequence[ImportedTable], usage: Que
             if spelling.name in usage.strings and stored not in usage.strings:
                 update = f"UPDATE exported SET device = {literal(spelling.name)}"
                 database.execute(f"{update} WHERE device = {literal(stored)}")
+
+
+def fill_units(database: Any, usage: QueryUsage) -> None:
+    """Where `unit` is NULL, give it the unit in the name of the value's field, such as `celsius`.
+
+    If no reading has a field `unit`, the column is added only for a query that would fail without it.
+    """
+    view = database.view("readings")
+    unit_type = dict(zip(view.columns, map(str, view.types), strict=True)).get("unit")
+    is_read = unit_type == "VARCHAR" and (usage.refers_to("unit") or usage.may_select_all())
+    is_missing = unit_type is None and usage.refers_to("unit") and usage.fails_to_bind(database)
+    if not is_read and not is_missing:
+        return
+    field = f"""CASE WHEN value IS NOT NULL AND kind != '{EVENT_KIND}' AND NOT json_exists(fields, '/value')
+        THEN json_keys(fields)[1] END"""
+    cases = []
+    for (name,) in database.sql(f"SELECT DISTINCT {field} FROM exported").fetchall():
+        if name and unit_in_name(name):
+            cases.append(f"WHEN {literal(name)} THEN {literal(unit_in_name(name))}")
+    if not cases:
+        return
+    unit = f"CASE ({field}) {' '.join(cases)} END"
+    columns = f"*, {unit} AS unit" if is_missing else f"* REPLACE (coalesce(unit, {unit}) AS unit)"
+    database.execute("ALTER VIEW readings RENAME TO readings_as_stored")
+    database.execute(f"CREATE VIEW readings AS SELECT {columns} FROM readings_as_stored")
 
 
 def _wants_kinds(usage: QueryUsage, table: ImportedTable) -> bool:

@@ -70,8 +70,15 @@ def test_csv_of_a_packed_import_agrees_with_sql(service, tmp_path):
     assert any(b"shed" in key for key in kv.scan(store_of(service.folder), b"packed:"))
     rows = values_and_units(service, "shed/power") + values_and_units(service, "shed/temperature")
     assert rows == [[f"{n}.5", "kW"] for n in range(200)] + [["-9.5", "°C"]] * 200
-    query = "select value from readings where device = 'shed' order by kind, t_event"
-    assert [value for value, _ in rows] == run(service, "job", "sql", query, "--format=csv").split()[1:]
+    query = "select value, unit from readings where device = 'shed' order by kind, t_event"
+    assert rows == list(csv.reader(run(service, "job", "sql", query, "--format=csv").splitlines()))[1:]
+
+
+def test_sql_has_a_unit_even_if_no_reading_has_that_field(service, tmp_path):
+    (tmp_path / "barn.csv").write_text("time,temperature (°F)\n2020-01-01T00:00Z,50\n", encoding="utf-8")
+    import_files(tmp_path / "barn.csv", service.folder)
+    output = run(service, "job", "sql", "select unit from readings", "--until=2021-01-01", "--format=csv")
+    assert output.split() == ["unit", "°C"]
 
 
 def test_a_backup_omits_job_results_but_not_similar_keys_of_a_user(service, tmp_path):
