@@ -10,6 +10,10 @@ ten more minutes. But on a nearly full disk the later writes never come, because
 the replica is short. A replica that is *low* on room therefore asks its leader to discard the history after
 deletions, and sweeps its objects quickly.
 
+A deletion even takes space at first, because it copies the value into the history. So on a low disk, the
+leader also discards the history right after each bulk deletion. That drops the copies from memory
+before a checkpoint writes them.
+
 A suspended replica does not see the deletions that would free its disk. Once its Paxos group has fewer keys
 than it had itself, it is *shrinking*: it follows the log again, in the engine's reserve, but takes no large
 objects.
@@ -49,8 +53,11 @@ RETRY_S = 60.0
 """After such a failed takeover, the delay before the replica tries to suspend itself again."""
 RECLAIM_S = 5.0
 """How often a replica that is low on room looks for deleted data."""
+BULK_DELETION_KEYS = 8
+"""A deletion of at least this many keys is a bulk deletion."""
 
 _CHECK: Timer = ("space", "check")
+_DISCARD: Timer = ("space", "discard")
 _DELETIONS = (b"DEL", b"UNLINK", b"DELEX", b"DELIFEQ", b"FLUSHDB", b"FLUSHALL")
 _BULK = (paxos.Chunk, primary_backup.Chunk, Keep)
 """Transfers that the length of the log does not bound."""
@@ -105,6 +112,8 @@ class DiskSpace:
         self._reclaim_at_s = -inf
         self._keys_at_request: float = inf
         """How many keys this leader had at the last `LowOnRoom`."""
+        self._saw_deletion = False
+        """Whether a client has sent a deletion since then. New keys can hide it from the count."""
         self._keys_at_shortage = 0
         self._reports: dict[Address, tuple[SpaceReport, float]] = {}
         self._since_s = 0.0
@@ -120,6 +129,10 @@ class DiskSpace:
         if type(message) is SpaceReport:
             self._on_report(ctx, sender, message)
             return True
+        if type(message) is Submit:
+            for operation in message.operations:
+                if operation.command and operation.command[0] in _DELETIONS:
+                    self._before_deletion(ctx, keys=len(operation.command) - 1)
         if not self.space:  # only `Space.ENOUGH` is false
             return False
         # Even during a shortage, local messages and clients' requests get through.
@@ -132,6 +145,10 @@ class DiskSpace:
     def on_timer(self, ctx: Context, timer: Timer) -> bool:
         """Return True if the replica must not handle the timer now."""
         self._watch(ctx)
+        if timer == _DISCARD:
+            if self._replication.leading and self.space is not Space.SUSPENDED:
+                self._discard_history(ctx)
+            return True
         if timer == _CHECK:
             self._check(ctx)
             return True
@@ -189,12 +206,18 @@ class DiskSpace:
         if report.space is Space.NEEDED and self._replication.leading:
             self._discard_history(ctx)
 
+    def _before_deletion(self, ctx: Context, keys: int) -> None:
+        self._saw_deletion = True
+        if self.is_low and keys >= BULK_DELETION_KEYS:
+            ctx.set_timer(_DISCARD, 0.0)  # By then, the deletion has its place in the log.
+
     def _on_low_on_room(self, ctx: Context) -> None:
         if self._replication.leading and self.space is not Space.SUSPENDED:
             keys = self._count_keys()
-            if keys < self._keys_at_request:
+            if self._saw_deletion or keys < self._keys_at_request:
                 self._discard_history(ctx)
             self._keys_at_request = keys
+            self._saw_deletion = False
 
     def _check(self, ctx: Context) -> None:
         """Update this replica's state and tell its peers. This repeats while space is short."""

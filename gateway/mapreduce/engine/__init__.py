@@ -14,5 +14,6 @@ docs/algorithms/mapreduce.md explains the algorithm.
 - What if a replica of the input has wrong data? `replica_watch`.
 - How are the status and the result read? `queries` and `chunks`.
 - When are results deleted? `kept_results`; `query_copies` for SQL, and `leftovers` for what failures leave.
+- What if a result does not fit on the disk? `room`.
 - What if there is no storage tier? `sink_store`.
 """

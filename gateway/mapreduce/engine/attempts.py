@@ -16,7 +16,6 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
-from math import inf
 
 from gateway.mapreduce.compute.scratch import NO_RECORD, Scratch, read_progress
 from gateway.mapreduce.compute.tasks import (
@@ -43,6 +42,7 @@ from gateway.mapreduce.engine.messages import (
     result_key,
 )
 from gateway.mapreduce.engine.query_copies import EXPIRY_S, is_query
+from gateway.mapreduce.engine.room import RoomGate, crowds_disk, too_full
 from gateway.mapreduce.engine.shuffle import Fetcher
 from gateway.mapreduce.engine.split_metadata import SplitMetadata
 from gateway.mapreduce.engine.split_reader import SplitReader
@@ -50,7 +50,6 @@ from gateway.mapreduce.inputs.splits import FileSplit, StoreSplit
 from gateway.mapreduce.model.job import JobSource
 from gateway.storage.reader import problem_of
 from kv.client import Client, Reply
-from kv.messages import Status
 from kv.operations import Command
 from underlay.node import Address, Context, Work, device_of
 
@@ -61,10 +60,8 @@ LANES = 4
 WRITE_DEADLINE_S = 30.0
 TEXT_MAX = 500
 """Errors from user code are truncated to this many characters, so that they fit in a message."""
-_ROOM_BYTES_MIN = 80 << 20
-"""A result must leave this much room in the store. A gateway on its disk refuses readings at 64 MiB."""
-_ROOM_CHECK_CHUNKS = (1 << 20) // CHUNK_BYTES
-"""A reducer asks about the store's disk after this many chunks. Small jobs thus work on a nearly full one."""
+_WATCH_S = 0.02
+"""How often the free space is measured while a reducer's process writes its rows."""
 _NO_STORE = "this worker has no storage tier configured"
 _UNKNOWN_HOPS = 1000
 """A device at an unknown distance counts as very far."""
@@ -219,6 +216,8 @@ class ReduceAttempt:
         self._reducing = False
         self._to_write = 0
         """Chunks of rows that the tier has not acknowledged."""
+        self._gate: RoomGate | None = None
+        """None until the rows are being stored."""
 
     def begin(self, ctx: Context, job: JobIs) -> None:
         self._source = job.source
@@ -248,11 +247,28 @@ class ReduceAttempt:
         elif resources.client is None:
             resources.ended(ctx, Failed(self.id, _NO_STORE))
         else:
+            ctx.cancel_timer(("room", self.id))
+            self._gate = RoomGate(resources.client, ("room", self.id), self._fail_job)
             for chunk in range(min(chunks, LANES)):
                 self._write(ctx, resources.client, reduced, chunk)
 
+    def check_room(self, ctx: Context) -> None:
+        """Check the disk that the rows are going to: first the worker's, then the store's."""
+        if self._gate is not None:
+            self._gate.ask(ctx)
+            return
+        file = self._resources.scratch.path(f"{self.id}.out.part")
+        if file is None:
+            return
+        if crowds_disk(file):
+            self._fail_job(ctx, too_full(ctx.device))
+        else:
+            ctx.set_timer(("room", self.id), _WATCH_S)
+
     def stop(self, ctx: Context) -> None:
         self.fetcher.stop(ctx)
+        if self._gate is not None:
+            self._gate.stop()
         self._to_write = 0
 
     @property
@@ -270,6 +286,7 @@ class ReduceAttempt:
         order = ReduceRequest(self._source, fetcher.runs, f"{self.id}.out", watermark.watermark_s)
         cost_s = fetcher.fetched_bytes / _RECORD_BYTES * self._resources.record_cost_s
         ctx.run(str(self.id), Work(partial(reduce_task, order, self._resources.scratch), (), cost_s, Reduced))
+        self.check_room(ctx)
 
     def _write(self, ctx: Context, client: Client[Context], reduced: Reduced, chunk: int) -> None:
         attempt, resources = self.id, self._resources
@@ -283,32 +300,28 @@ class ReduceAttempt:
                 # Another attempt would meet the same disk.
                 full, _, _ = reply.outcome.failure.removeprefix("NOSPACE ").partition(";")
                 reason = f"the result cannot be stored: {full}; delete data or free space"
-                resources.ended(ctx, Failed(attempt, reason, fatal=True))
+                self._fail_job(ctx, reason)
                 return
             if reply.outcome is None or reply.outcome.failure:
                 reason = f"the result cannot be stored: {problem_of(reply)}"
                 resources.ended(ctx, Failed(attempt, reason))
                 return
-            if (chunk + 1) % _ROOM_CHECK_CHUNKS == 0:
-                client.status(ctx, reply.replica, partial(self._on_status, reply.replica))
+            assert self._gate is not None
+            self._gate.on_written(ctx, reply.replica, len(data))
             self._to_write -= 1
             if self._to_write == 0:
                 resources.ended(ctx, self._done(ctx, reduced))
             # Each lane writes every `LANES`-th chunk, so continue with this lane's next one.
             elif (chunk + LANES) * CHUNK_BYTES < reduced.size_bytes:
-                self._write(ctx, client, reduced, chunk + LANES)
+                self._gate.when_open(ctx, lambda ctx: self._write(ctx, client, reduced, chunk + LANES))
 
         command: Command = b"SET", key, data
         if self._source is not None and is_query(self._source):
             command += b"EX", b"%d" % EXPIRY_S
         client.call(ctx, command, on_written, deadline_s=WRITE_DEADLINE_S, waits_for_space=False)
 
-    def _on_status(self, replica: Address, ctx: Context, status: Status | None) -> None:
-        """Leave the rest of a nearly full disk to the readings."""
-        if self._to_write and status and status.details.get("room_bytes", inf) < _ROOM_BYTES_MIN:
-            disk = f"the disk of {device_of(replica)}"
-            reason = f"{disk} is too full for the result; select less data or free space"
-            self._resources.ended(ctx, Failed(self.id, reason, fatal=True))
+    def _fail_job(self, ctx: Context, reason: str) -> None:
+        self._resources.ended(ctx, Failed(self.id, reason, fatal=True))
 
     def _done(self, ctx: Context, reduced: Reduced) -> ReduceDone:
         return ReduceDone(

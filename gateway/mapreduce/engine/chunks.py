@@ -19,8 +19,8 @@ from underlay.node import Context
 
 UNKNOWN_CHUNKS = 8
 """The number of chunks to delete for an attempt that did not report its count."""
-DELETED_CHUNKS_MAX = 500
-"""The most keys in one `DEL`."""
+DELETED_CHUNKS_MAX = 32
+"""The most keys in one `DEL`. Their values fit between two checkpoints (`kv.maintenance.disk_space`)."""
 
 OnChunk = Callable[[Context, bytes | None, str], None]
 """Called with the chunk, or with None and an error."""
@@ -82,19 +82,18 @@ class ResultStore:
         self._execute(ctx, commands, then)
 
     def _execute(self, ctx: Context, commands: list[Command], then: Callable[[Context], None]) -> None:
+        """Send one deletion at a time, so that a nearly full store can discard its history between them."""
         if self._client is None or not commands:
             then(ctx)
             return
-        unanswered = len(commands)
 
-        def on_reply(ctx: Context, _reply: Reply) -> None:
-            nonlocal unanswered
-            unanswered -= 1
-            if unanswered == 0:
+        def on_reply(ctx: Context, reply: Reply) -> None:
+            if reply.outcome is None:
                 then(ctx)
+            else:
+                self._execute(ctx, commands[1:], then)
 
-        for command in commands:
-            self._client.call(ctx, command, on_reply)
+        self._client.call(ctx, commands[0], on_reply)
 
 
 def _deletions(attempt: Attempt, chunks: int) -> list[Command]:

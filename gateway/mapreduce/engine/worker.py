@@ -145,6 +145,10 @@ class Worker(Node):
                     reduce.fetcher.on_timeout(ctx, number)
             case ("check", str(job)):
                 self._check(ctx, job)
+            case ("room", Attempt() as attempt):
+                writer = self._reduce_attempt(attempt)
+                if writer:
+                    writer.check_room(ctx)
             case ("deadline", Attempt() as attempt):
                 if attempt in self._attempts:
                     died_at = self._attempts[attempt].died_at

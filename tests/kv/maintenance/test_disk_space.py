@@ -64,6 +64,15 @@ def test_with_all_disks_full_only_reads_and_deletions_are_served(kind):
     assert group.do(b"SET", b"k", b"w") == OK
 
 
+def test_a_nearly_full_disk_discards_deleted_values_while_the_number_of_keys_grows():
+    group = Group("paxos")
+    group.resize(100 << 20, *group.replicas)
+    machine = group.world.node(group.leader).machine
+    ask(group.world, group.leader, submit(1, (b"SET", b"a", b"1"), (b"SET", b"b", b"2"), (b"DEL", b"k")))
+    group.world.run_until(group.world.now + 6.0)
+    assert machine._space.flushed == machine.revision
+
+
 def test_a_leader_with_room_refuses_writes_that_need_a_full_follower():
     group = Group("paxos")
     dead, full = group.followers

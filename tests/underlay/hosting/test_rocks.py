@@ -8,6 +8,7 @@ import traceback
 from contextlib import ExitStack, closing
 from itertools import count, islice
 from random import Random
+from unittest.mock import Mock
 
 import pytest
 
@@ -348,9 +349,8 @@ def test_the_reserve_file_is_kept_until_it_lets_a_compaction_finish(path, monkey
         for number in range(1, 5):
             disk.store("g1").delete(b"%d" % number)
         disk.commit()
-        until(lambda: disk.room_bytes > 0)
+        until(lambda: disk.room_bytes > 0 and disk._tables.size_bytes < 5_100_000)
         assert not file.exists()
-        assert disk._tables.size_bytes < 5_100_000
 
 
 def test_a_second_failed_compaction_on_a_full_disk_asks_for_a_restart(path, monkeypatch):
@@ -414,6 +414,30 @@ def test_the_reserve_for_compaction_grows_with_the_data_up_to_a_limit(
     monkeypatch.setattr(tables.Tables, "size_bytes", data_bytes)
     with opened(path) as disk:
         assert 0 < (4 << 30) - reserve_bytes - disk.room_bytes < 3 << 20
+
+
+def test_a_running_compaction_takes_neither_room_nor_the_free_space_of_a_gateway(path, monkeypatch):
+    store_and_delete(path, deleted=0)
+    monkeypatch.setattr(rocks, "MEASURED_S", 0.0)
+    monkeypatch.setattr(rocks.Deletions, "are_worth_compacting", lambda *_: False)
+
+    def free_bytes(_=None):
+        files = [*path.rglob("*.sst"), *path.glob(reserve.FILE_NAME)]
+        return (88 << 20) - sum(file.stat().st_blocks * 512 for file in files)
+
+    def compact_range(*_):
+        (path / "tables" / "999999.sst").write_bytes(Random(0).randbytes(10_000_000))
+        assert free_bytes() > 64 << 20
+        assert disk.room_bytes == before_bytes
+
+    monkeypatch.setattr(rocks, "free_bytes", free_bytes)
+    with opened(path) as disk:
+        before_bytes = disk.room_bytes
+        database = disk._tables._db = Mock(wraps=disk._tables._db)
+        database.compact_range.side_effect = compact_range
+        disk._compact(disk._tables)
+        database.compact_range.assert_called_once()
+        assert disk.room_bytes <= before_bytes - 10_000_000  # A file that stays does count.
 
 
 def test_a_disk_in_use_is_refused(path):

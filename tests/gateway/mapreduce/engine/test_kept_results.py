@@ -3,13 +3,16 @@
 import pytest
 
 from gateway.mapreduce import JobSource
-from gateway.mapreduce.engine import attempts, job_log, kept_results
+from gateway.mapreduce.engine import job_log, kept_results, room
 from gateway.mapreduce.engine.kept_results import AWAITED_S
 from gateway.mapreduce.engine.messages import AskRows, attempt_of_key
 from gateway.mapreduce.inputs.splits import Selection
 from gateway.mapreduce.sql.export import export_source
+from kv.limits import LOW_ROOM_BYTES
+from kv.state.records import Records
 from tests.gateway.mapreduce.scene import Scene, observations
 from underlay.faults import Crash, Restart
+from underlay.hosting.disks.rocks.reclaiming import SHORT_BYTES
 
 SMALL, LARGE = 1000, 10_000
 """Sizes of results in bytes. Two small ones fit, and no large one."""
@@ -57,12 +60,56 @@ def test_which_results_are_kept(scene, sizes, kept):
     assert stored(scene) == {jobs[number] for number in kept}
 
 
-def test_a_large_result_fails_before_it_takes_the_room_of_readings(scene, monkeypatch):
-    monkeypatch.setattr(attempts, "_ROOM_CHECK_CHUNKS", 2)
+def resize(scene, size_bytes):
     for host in scene.hosts:
-        scene.world.hosts[host].disk.size_bytes = 80 << 20
-    source = SOURCE.format(row_bytes=20_000).replace("range(10)", "range(100)")
+        scene.world.hosts[host].disk.size_bytes = size_bytes
+
+
+def submit_without_room(scene):
+    """Submit a job with a result of 6 MB, and run until it has paused."""
+    resize(scene, room.ROOM_BYTES_MIN)
+    source = SOURCE.format(row_bytes=20_000).replace("range(10)", "range(300)")
     job = scene.submit(JobSource("sized", "sized.py", source))
+    scene.run(20.0)
+    return job
+
+
+def test_a_large_result_waits_for_room(scene, monkeypatch):
+    monkeypatch.setattr(room, "UNCHECKED_BYTES", 50_000)
+    job = submit_without_room(scene)
+    chunks = scene.world.node("store1/g1").machine.query((b"KEYS", b"job:*")).value
+    assert 0 < len(chunks) < 60  # of about 245
+    resize(scene, 1 << 30)
+    assert scene.finished(job).state == "done"
+    assert len(list(scene.result(job).rows())) == 300
+
+
+def test_removing_a_result_does_not_copy_it_on_a_nearly_full_disk(scene, monkeypatch):
+    resize(scene, 150 << 20)
+    source = SOURCE.format(row_bytes=20_000).replace("range(10)", "range(300)")
+    job = scene.submit(JobSource("sized", "sized.py", source))
+    assert scene.finished(job).state == "done"
+    scene.run(AWAITED_S)
+    take_changes, written_bytes = Records.take_changes, []
+
+    def measured(records):
+        changes = take_changes(records)
+        written_bytes.extend(len(value) for value in changes.values() if value)
+        return changes
+
+    monkeypatch.setattr(Records, "take_changes", measured)
+    small = finish(scene, SMALL)
+    assert stored(scene) == {small}
+    assert 0 < sum(written_bytes) / len(scene.hosts) < 2_000_000  # of 6 MB
+
+
+def test_a_store_compacts_before_a_reducer_waits_for_that():
+    assert LOW_ROOM_BYTES > SHORT_BYTES > room.ROOM_BYTES_MIN
+
+
+def test_a_large_result_fails_before_it_takes_the_room_of_readings(scene, monkeypatch):
+    monkeypatch.setattr(room, "UNCHECKED_BYTES", 50_000)
+    job = submit_without_room(scene)
     assert "too full for the result" in scene.finished(job).problem
     small = fetch(scene, finish(scene, SMALL))
     scene.run(60.0)

@@ -28,7 +28,7 @@ from underlay.hosting.disks.log_file import ALLOCATED_BYTES, free_bytes
 from underlay.hosting.disks.rocks import folder
 from underlay.hosting.disks.rocks.garbage import Garbage
 from underlay.hosting.disks.rocks.journal import CommitJournal, create_segment, segments
-from underlay.hosting.disks.rocks.reclaiming import Deletions, compact_if_it_fits
+from underlay.hosting.disks.rocks.reclaiming import SHORT_BYTES, Deletions, compact_if_it_fits
 from underlay.hosting.disks.rocks.reserve import ReserveFile
 from underlay.hosting.disks.rocks.store import RocksStore, Writes, prefix_of
 from underlay.hosting.disks.rocks.tables import Tables
@@ -42,8 +42,6 @@ RANGES_MAX = 256
 """Deleted ranges between checkpoints. RocksDB sorts all that are in memory again after each new one."""
 COMPACTION_BYTES = 1 << 30
 """The most free space that is reserved for compaction: twice the usual input of the largest one."""
-SHORT_BYTES = 64 << 20
-"""A disk with less room is nearly full."""
 RECLAIM_S = 2.0
 """On a nearly full disk, deletions start a checkpoint and a compaction at most this often."""
 RETRY_FACTOR = 10
@@ -225,7 +223,11 @@ class RocksDisk:
             return
         spare_bytes = self._spare_bytes(journal)
         stored_bytes = tables.size_bytes + journal.segment_bytes + self._flushing_bytes
-        self._room_bytes = spare_bytes - min(stored_bytes, COMPACTION_BYTES)
+        reserved_bytes = min(stored_bytes, COMPACTION_BYTES)
+        if spare_bytes < 2 * COMPACTION_BYTES:  # With more, it is not worth listing the files.
+            # What a running compaction has written is already missing from the free space.
+            reserved_bytes = max(0, reserved_bytes - tables.unfinished_bytes)
+        self._room_bytes = spare_bytes - reserved_bytes
         self._measured_s = now_s
         disk_is_nearly_full = self._room_bytes < SHORT_BYTES
         tables.allow_own_compactions(not disk_is_nearly_full)

@@ -17,10 +17,16 @@ from math import inf
 from pathlib import Path
 
 from underlay.hosting.disks.rocks.gaps import Range
-from underlay.hosting.disks.rocks.reserve import ReserveFile
+from underlay.hosting.disks.rocks.reserve import HELD_BYTES_MAX, ReserveFile
 from underlay.hosting.disks.rocks.tables import Tables
 from underlay.kernel.system import folder_lock
 
+SHORT_BYTES = (64 << 20) + HELD_BYTES_MAX
+"""A disk with less room is nearly full.
+
+A gateway on the same disk needs 64 MiB of free space, also during a compaction. The room includes the reserve
+file, which is not free to the gateway.
+"""
 STEP_BYTES = 640 << 20
 """The usual input size of the largest compaction step, plus 25 %."""
 _PLENTY_BYTES = 16 * STEP_BYTES
@@ -76,7 +82,7 @@ def compact_if_it_fits(
         needed_bytes_max = min(tables.size_bytes, STEP_BYTES)
         fits = available_bytes > needed_bytes_max or tables.holds_less_than(available_bytes)
         if fits:
-            if free_bytes() <= needed_bytes_max:
+            if free_bytes() <= needed_bytes_max + SHORT_BYTES:
                 reserve.release()
             _compact(tables, free_bytes)
         return fits

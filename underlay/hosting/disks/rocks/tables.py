@@ -49,6 +49,9 @@ class Tables:
         self.on_damage: Callable[[Damaged], None] = lambda _: None
         self._cursors = WeakSet[Cursor]()
         self._compacts_itself = True
+        self._folder = folder
+        self._files_before_compaction: set[str] | None = None
+        """None unless `compact` is running."""
         self._gaps = Gaps(self._neighbours)
         self._buffer: Batch = {}
         """Writes that RocksDB has not received yet, by their full keys."""
@@ -73,6 +76,21 @@ class Tables:
     def size_bytes(self) -> int:
         """Size of the table files."""
         return int(self._db.property_int_value("rocksdb.live-sst-files-size"))
+
+    @property
+    def unfinished_bytes(self) -> int:
+        """The disk space of the tables that a running `compact` has written, but not yet put to use."""
+        before = self._files_before_compaction
+        if before is None:
+            return 0
+        new = set(os.listdir(self._folder)) - before
+        new -= {table["name"].lstrip("/") for table in self._db.live_files()}
+        size_bytes = 0
+        for name in sorted(new):
+            if name.endswith(".sst"):
+                with suppress(FileNotFoundError):
+                    size_bytes += (self._folder / name).stat().st_blocks * 512
+        return size_bytes
 
     @property
     def failures(self) -> int:
@@ -162,7 +180,11 @@ class Tables:
 
     def compact(self) -> None:
         """Free the space of deleted data now. RocksDB by itself waits for hundreds of megabytes."""
-        self._db.compact_range(None, None)
+        self._files_before_compaction = set(os.listdir(self._folder))
+        try:
+            self._db.compact_range(None, None)
+        finally:
+            self._files_before_compaction = None
 
     def allow_own_compactions(self, allowed: bool) -> None:
         """Turn automatic compactions on or off. RocksDB starts them without checking for free space."""
