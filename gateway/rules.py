@@ -32,4 +32,5 @@ UNITS_CONVERTED = Rule("units-converted", "note", "Stored readings are converted
 ROWS_UNUSED = Rule("rows-unused", "note", "Some rows have no value, or the job does not select them.")
 KEY_REPEATED = Rule("reducer-repeats-key", "note", "A reducer yields its key, which each row already has.")
 SLOW_READ = Rule("slow-read", "note", "A large file was read row by row, which is slower than by column.")
+UNPACKED_IMPORT = Rule("unpacked-import", "note", "A large import goes to a service without `--pack`.")
 SCHEMA_REMEMBERED = Rule("remembered-schema", "note", "Whether an import uses the schema of an earlier one.")
