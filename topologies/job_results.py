@@ -402,5 +402,5 @@ def _is_record_of(fields: dict[str, Any], source: JobSource) -> bool:
 
 def _rows_digest(result: Result) -> str:
     """Compute a digest that does not depend on the partitioning."""
-    pairs = merged([pairs_of(part) for part in result.parts])
+    pairs = merged([pairs_of(bytes(part)) for part in result.parts])
     return sha256(b"".join(frame(key, row) for key, row in pairs)).hexdigest()

@@ -9,7 +9,7 @@ type code and therefore sort by value.
 from __future__ import annotations
 
 import struct
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import cache, lru_cache
 from math import isfinite
 from typing import Any
@@ -87,7 +87,12 @@ def unpack(data: bytes) -> Key:
 
 
 def unpack_all(packed: Iterable[bytes]) -> list[Key]:
-    """Like `unpack` for each key. Faster for tuples that begin with text, whose rest tends to repeat."""
+    """Like `unpack` for each key, but faster."""
+    return list(map(caching_unpack(), packed))
+
+
+def caching_unpack() -> Callable[[bytes], Key]:
+    """Make an `unpack` that is faster for tuples that begin with text, whose rest tends to repeat."""
 
     def unpack_one(data: bytes) -> Any:
         head, _, rest = data.partition(b"\0")
@@ -97,7 +102,7 @@ def unpack_all(packed: Iterable[bytes]) -> list[Key]:
         return (head[2:].decode(), *unpack_cached(TUPLE_START + rest))
 
     unpack_cached = lru_cache(1 << 14)(unpack_one)
-    return list(map(unpack_one, packed))
+    return unpack_one
 
 
 def _pack(key: Key, out: bytearray) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
 from math import ceil, inf
 from pathlib import Path
@@ -26,6 +26,7 @@ from gateway.mapreduce.inputs.splits import SPLIT_BYTES, InputPlan, Inputs
 from gateway.mapreduce.inputs.units import Targets
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import JobSource
+from gateway.mapreduce.output.parts import PIECE_BYTES, keep_parts
 from gateway.mapreduce.output.results import Result
 from underlay.kernel.system import cores
 from underlay.kernel.temporary import temporary_folder
@@ -65,9 +66,16 @@ def run_local(
             reduce_orders.append(ReduceRequest(source, map_outputs, f"r{part}", watermark_s))
         shuffled_bytes = sum(sum(mapped.sizes) for mapped in maps)
         reduces = run_limited(reduce_task, reduce_orders, scratch, parallel=shuffled_bytes > SMALL_BYTES)
-        parts = [Path(folder, order.output).read_bytes() for order in reduce_orders]
+        parts = keep_parts(_taken(Path(folder, order.output)) for order in reduce_orders)
         findings = findings_in(Path(folder), splits, source)
     return msgspec.structs.replace(Result.of(job, parts, maps, reduces), findings=findings)
+
+
+def _taken(path: Path) -> Iterator[bytes]:
+    """Yield a file in pieces and then remove it, so that the disk need not hold the result twice."""
+    with path.open("rb") as file:
+        yield from iter(partial(file.read, PIECE_BYTES), b"")
+    path.unlink()
 
 
 def _split_bytes(source: JobSource, plan: InputPlan) -> int:

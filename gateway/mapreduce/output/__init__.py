@@ -1,6 +1,6 @@
 """The result of a job: rows, file formats and warnings.
 
-Start with `results`. `parquet` writes that format.
+Start with `results`. `parts` keeps a large one on disk, and `parquet` writes that format.
 
 - Why is a result empty or doubtful? `diagnosis`. Does a column exist? `unknown_names`.
 - Does the input mix series? `input_rules`. Which copies were left out? `copies`.

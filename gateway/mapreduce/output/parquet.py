@@ -12,6 +12,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from itertools import chain, repeat
+from operator import itemgetter
 from pathlib import Path
 from types import NoneType
 from typing import Any
@@ -41,19 +42,16 @@ def write_parquet(
 ) -> dict[str, str]:
     """Write the file atomically, with key-value `metadata`. Returns the column types. Raises JobFailed.
 
-    The rows of the `further` tables are appended, and must have the same types.
+    The rows of the `further` tables are appended, and must have the same columns.
     """
     if not table.rows:
         table = Table(tuple(dict.fromkeys((*table.columns, *declared))), (), table.keys)
     if not table.columns:  # Parquet needs one
         table = Table(columns=("value",), rows=(), keys=0)
     # DuckDB reads the columns as `c0`, `c1`, ... and then gives them their names.
-    types: dict[str, str] = {}
-    renamings: list[str] = []
-    for at, name in enumerate(table.columns):
-        column = f"c{at}"
-        types[column] = _column_type([row[at] for row in table.rows], declared.get(name, ""))
-        renamings.append(f"{column} AS {quoted(name or column)}")
+    columns = {f"c{at}": name for at, name in enumerate(table.columns)}
+    renamings = [f"{column} AS {quoted(name or column)}" for column, name in columns.items()]
+    seen = {column: _SeenValues() for column in columns}
     options = "FORMAT parquet"
     if metadata:
         entries = ", ".join(f"{literal(key)}: {literal(text)}" for key, text in metadata.items())
@@ -63,7 +61,12 @@ def write_parquet(
         try:
             with lines.open("wb") as file:
                 for batch in chain([table], further):
-                    file.writelines(_json_lines(list(types), batch.rows))
+                    file.writelines(_json_lines(list(columns), batch.rows))
+                    for at, values in enumerate(seen.values()):
+                        values.add(list(map(itemgetter(at), batch.rows)))
+            types = {
+                column: seen[column].sql_type(declared.get(name, "")) for column, name in columns.items()
+            }
             with replacing(path, durable=False) as partial, connect(_MEMORY_MB) as connection:
                 source = connection.read_json(str(lines), format="newline_delimited", columns=types)
                 source.project(", ".join(renamings)).create_view("result")
@@ -99,61 +102,78 @@ def _json_lines(names: list[str], rows: Sequence[Sequence[Any]]) -> Iterator[byt
         yield "".join(encode_with_nan(row) + "\n" for row in objects).encode()
 
 
-def _column_type(values: list[Any], declared: str) -> str:
-    inferred = _type_of(values)
-    if not declared or inferred == declared:
-        return inferred
-    return declared if _can_hold(declared, values, inferred) else inferred
+class _SeenValues:
+    """What decides the type of a column, or of the items or a field within it. It keeps no values."""
 
+    def __init__(self) -> None:
+        self._kinds: set[type] = set()
+        self._integer_min = 0
+        self._integer_max = 0
+        self._integers_fit_double = True
+        self._items: _SeenValues | None = None
+        self._fields: dict[Any, _SeenValues] = {}
 
-def _can_hold(declared: str, values: list[Any], inferred: str) -> bool:
-    """Whether the declared type can hold values for which another type was inferred."""
-    if all(value is None for value in values):
-        return True
-    if declared in ("DATE", "TIMESTAMP", "TIMESTAMPTZ"):
-        return inferred in ("VARCHAR", "TIMESTAMP")
-    # The added 0.0 or 2**63 forces the declared type, to test whether the values fit it too.
-    if declared == "DOUBLE":
-        return _type_of([0.0, *values]) == "DOUBLE"
-    if declared == "UBIGINT":
-        return _type_of([1 << 63, *values]) == "UBIGINT"
-    return False
+    def add(self, values: list[Any]) -> None:
+        kinds = set(map(type, values)) - {NoneType}
+        self._kinds |= kinds
+        if int in kinds:
+            self._add_integers([value for value in values if type(value) is int])
+        elif kinds and self._kinds <= {list, tuple}:
+            self._items = self._items or _SeenValues()
+            self._items.add([item for value in values if value for item in value])
+        elif self._kinds == {dict}:
+            self._add_dicts([value for value in values if value])
 
-
-def _type_of(values: Iterable[Any]) -> str:
-    """The DuckDB type that holds all of these values unchanged; JSON where no other does."""
-    present = [value for value in values if value is not None]
-    kinds = set(map(type, present))
-    if kinds <= {str, bytes}:
-        return "VARCHAR"
-    if kinds == {bool}:
-        return "BOOLEAN"
-    if kinds == {int} and max(present) < 1 << 63:
-        return "BIGINT"
-    if kinds == {int} and min(present) >= 0:
-        return "UBIGINT"
-    if kinds <= {int, float} and all(float(value) == value for value in present if type(value) is int):
-        return "DOUBLE"
-    if kinds == {datetime}:
-        return "TIMESTAMP"
-    if kinds <= {list, tuple}:
-        return f"{_type_of(item for value in present for item in value)}[]"
-    if kinds == {dict}:
-        return _type_of_dicts(present)
-    return "JSON"
-
-
-def _type_of_dicts(values: list[dict[Any, Any]]) -> str:
-    """A STRUCT if the keys can be its field names, which DuckDB compares without case. Otherwise JSON."""
-    names = dict.fromkeys(name for value in values for name in value)
-    usable = {name.lower() for name in names if name and isinstance(name, str)}
-    if not names or len(usable) < len(names) or len(names) > _FIELDS_MAX:
+    def sql_type(self, declared: str = "") -> str:
+        """The declared type if it holds all values unchanged, or else one that does."""
+        if declared and self._fits(declared):
+            return declared
+        for candidate in ("VARCHAR", "BOOLEAN", "BIGINT", "UBIGINT", "DOUBLE", "TIMESTAMP"):
+            if self._fits(candidate):
+                return candidate
+        if self._items and self._kinds <= {list, tuple}:
+            return f"{self._items.sql_type()}[]"
+        if self._kinds == {dict}:
+            return self._type_of_dicts()
         return "JSON"
-    fields: list[str] = []
-    for name in names:
-        field_type = _type_of(value.get(name) for value in values)
-        fields.append(f"{quoted(name)} {field_type}")
-    return f"STRUCT({', '.join(fields)})"
+
+    def _add_integers(self, integers: list[int]) -> None:
+        self._integer_min = min(self._integer_min, *integers)
+        self._integer_max = max(self._integer_max, *integers)
+        if list(map(float, integers)) != integers:
+            self._integers_fit_double = False
+
+    def _add_dicts(self, dicts: list[dict[Any, Any]]) -> None:
+        for name in dict.fromkeys(chain.from_iterable(dicts)):
+            if len(self._fields) > _FIELDS_MAX:  # the type is JSON, whatever follows
+                return
+            self._fields.setdefault(name, _SeenValues()).add([value.get(name) for value in dicts])
+
+    def _fits(self, sql_type: str) -> bool:
+        kinds = self._kinds
+        match sql_type:
+            case "VARCHAR":
+                return kinds <= {str, bytes}
+            case "BOOLEAN":
+                return kinds <= {bool}
+            case "BIGINT":
+                return kinds <= {int} and self._integer_max < 1 << 63
+            case "UBIGINT":
+                return kinds <= {int} and self._integer_min >= 0
+            case "DOUBLE":
+                return kinds <= {int, float} and self._integers_fit_double
+            case "DATE" | "TIMESTAMP" | "TIMESTAMPTZ":
+                return kinds <= {str, bytes} or kinds == {datetime}
+        return not kinds
+
+    def _type_of_dicts(self) -> str:
+        """A STRUCT if the keys can be its field names, which DuckDB compares without case. Otherwise JSON."""
+        names = self._fields.keys()
+        usable = {name.lower() for name in names if name and isinstance(name, str)}
+        if not names or len(usable) < len(names) or len(names) > _FIELDS_MAX:
+            return "JSON"
+        fields = (f"{quoted(name)} {values.sql_type()}" for name, values in self._fields.items())
+        return f"STRUCT({', '.join(fields)})"
 
 
 def _text(value: object) -> str:

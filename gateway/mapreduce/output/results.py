@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import UTC, datetime
-from functools import cache
+from functools import cached_property, lru_cache
 from hashlib import sha256
 from itertools import chain, islice, repeat
 from operator import itemgetter
 from types import NoneType
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -18,26 +18,31 @@ from gateway.mapreduce.compute.findings import Findings
 from gateway.mapreduce.compute.tasks import BadRecord, Mapped, Reduced
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.data.counters import sum_counters
-from gateway.mapreduce.data.sorted_runs import merged, pairs_of
+from gateway.mapreduce.data.sorted_runs import Pair
 from gateway.mapreduce.facts import Facts
 from gateway.mapreduce.inputs.units import UnitReport
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import unpack_value
+from gateway.mapreduce.output.parts import Part, in_key_order, pieces_in
 from underlay.data.formulas import escape_formula
 from underlay.data.times import zone_of
 
+BATCH_ROWS = 4096
+BATCH_BYTES = 4 << 20
+"""A batch of wide rows ends early, at about this packed size."""
+_CACHED_WINDOWS_MAX = 1 << 17
 _NEEDS_QUOTES = re.compile(r'[",\r\n]')
 _SPECIAL = re.compile(r'^\W|[",\r\n]')
 """Matches text that may need quoting or escaping. Other text is written unchanged."""
 
 
-class Result(msgspec.Struct, frozen=True):
+class Result(msgspec.Struct, frozen=True, dict=True):
     """One sorted run of packed keys and rows per partition. Executors and retries do not change them."""
 
     key_names: tuple[str, ...]
     window_s: float
     """If not 0, the key's last component is a window start in Unix seconds."""
-    parts: tuple[bytes, ...]
+    parts: tuple[Part, ...]
     records: int = 0
     bad_records: int = 0
     bad: tuple[BadRecord, ...] = ()
@@ -52,7 +57,7 @@ class Result(msgspec.Struct, frozen=True):
 
     @classmethod
     def of(
-        cls, job: Job, parts: Sequence[bytes], maps: Sequence[Mapped], reduces: Sequence[Reduced]
+        cls, job: Job, parts: Sequence[Part], maps: Sequence[Mapped], reduces: Sequence[Reduced]
     ) -> Result:
         """Assemble the result from completed tasks."""
         return cls(
@@ -90,12 +95,16 @@ class Result(msgspec.Struct, frozen=True):
     @property
     def data(self) -> bytes:
         """The concatenated partitions."""
-        return b"".join(self.parts)
+        return b"".join(map(bytes, self.parts))
 
-    @property
+    @cached_property
     def digest(self) -> str:
         """SHA-256 of `data`, in hex."""
-        return sha256(self.data).hexdigest()
+        digest = sha256()
+        for part in self.parts:
+            for piece in pieces_in(part):
+                digest.update(piece)
+        return digest.hexdigest()
 
     @property
     def is_packed(self) -> bool:
@@ -105,31 +114,37 @@ class Result(msgspec.Struct, frozen=True):
     @property
     def row_count(self) -> int:
         """The number of rows in all partitions."""
-        return sum(1 for part in self.parts for _ in pairs_of(part))
+        return self._shape.row_count
 
     def rows(self) -> Iterator[tuple[Any, Any]]:
         """Yield (key, row) from all partitions in key order."""
-        for key, value in merged([pairs_of(part) for part in self.parts]):
+        for key, value in in_key_order(self.parts):
             yield keys.unpack(key), unpack_value(value)
 
     def table(self) -> Table:
-        """Convert the rows to named columns."""
-        if not any(self.parts) and not self.key_names:
-            return Table(columns=tuple(self.column_types), rows=(), keys=0)
-        pairs = sorted(chain.from_iterable(map(pairs_of, self.parts)), key=itemgetter(0))
-        row_keys = keys.unpack_all([key for key, _ in pairs])
-        decode = msgspec.msgpack.Decoder().decode
-        rows = [decode(value) for _, value in pairs]
-        return _table(self.key_names, self.window_s, row_keys, rows, self.timezone)
+        """Convert all rows to named columns, in memory."""
+        return self.head(self.row_count)
 
     def batches(self) -> Iterator[Table]:
-        """Yield the rows of `table` as one or more tables, which have the same columns and types."""
-        yield self.table()
+        """Yield the rows in key order as one or more tables, which have the same columns."""
+        width = len(self.key_names)
+        if not any(self.parts):
+            yield Table(self.key_names or tuple(self.column_types), rows=(), keys=width)
+            return
+        names = self._shape.value_names
+        unpack_key = keys.caching_unpack()
+        format_start = _start_formatter(self.timezone) if self.window_s else None
+        for pairs in _batched(in_key_order(self.parts)):
+            # Building a table column by column is several times faster than cell by cell.
+            columns = _key_columns([unpack_key(key) for key, _ in pairs], width, format_start)
+            values, _ = _value_columns(pairs)
+            columns += [values.get(name) or [None] * len(pairs) for name in names]
+            yield Table((*self.key_names, *names), tuple(zip(*columns, strict=True)), width)
 
     def texts(self, form: str) -> Iterator[str]:
         """Format the rows as "csv" or "jsonl", in one or more pieces."""
-        table = self.table()
-        yield table.csv() if form == "csv" else table.json_lines()
+        for number, table in enumerate(self.batches()):
+            yield table.csv(header=number == 0) if form == "csv" else table.json_lines()
 
     def head(self, count: int) -> Table:
         """The first rows of `table`."""
@@ -137,6 +152,10 @@ class Result(msgspec.Struct, frozen=True):
         first = next(batches)
         rows = chain.from_iterable(table.rows for table in chain([first], batches))
         return Table(first.columns, tuple(islice(rows, min(count, self.row_count))), first.keys)
+
+    @cached_property
+    def _shape(self) -> _Shape:
+        return _shape_of(self.parts)
 
 
 class Table(msgspec.Struct, frozen=True):
@@ -163,27 +182,60 @@ class Table(msgspec.Struct, frozen=True):
         return msgspec.json.Encoder().encode_lines(objects).decode()
 
 
-def _table(
-    key_names: tuple[str, ...], window_s: float, row_keys: list[Any], rows: list[Any], timezone: str
-) -> Table:
-    """Build the table column by column, which is several times faster than cell by cell."""
-    width = len(key_names)
-    key_columns = _key_columns(row_keys, width, window_s, timezone)
-    value_columns = _value_columns(rows)
-    cells = tuple(zip(*key_columns, *value_columns.values(), strict=True))
-    return Table((*key_names, *value_columns), cells, width)
+class _Shape(NamedTuple):
+    row_count: int
+    value_names: tuple[str, ...]
+    """The columns after the key, in the order in which the rows first have them."""
 
 
-def _key_columns(row_keys: list[Any], width: int, window_s: float, timezone: str) -> list[list[Any]]:
-    """One column for each part of the keys. With windows, the last part is a window's start."""
-    if not row_keys:
-        return []
+def _shape_of(parts: Sequence[Part]) -> _Shape:
+    """Read all rows, because even the last one can add a column."""
+    row_count = 0
+    has_values: dict[str, bool] = {}
+    expanded: set[str] = set()
+    for pairs in _batched(in_key_order(parts)):
+        row_count += len(pairs)
+        columns, expanded_here = _value_columns(pairs)
+        expanded |= expanded_here
+        for name, column in columns.items():
+            has_values[name] = has_values.get(name) or _types(column) != {NoneType}
+    # None in place of a dict only leaves the dict's columns empty.
+    return _Shape(row_count, tuple(name for name in has_values if has_values[name] or name not in expanded))
+
+
+def _batched(pairs: Iterator[Pair]) -> Iterator[list[Pair]]:
+    batch: list[Pair] = []
+    size_bytes = 0
+    for pair in pairs:
+        batch.append(pair)
+        size_bytes += len(pair[1])
+        if len(batch) == BATCH_ROWS or size_bytes >= BATCH_BYTES:
+            yield batch
+            batch = []
+            size_bytes = 0
+    if batch:
+        yield batch
+
+
+def _start_formatter(timezone: str) -> Callable[[float], str]:
+    """Make a function that formats a window's start. It has a cache, because series share their windows."""
+
+    @lru_cache(_CACHED_WINDOWS_MAX)
+    def format_start(time_s: float) -> str:
+        return iso_time(datetime.fromtimestamp(time_s, UTC), timezone)
+
+    return format_start
+
+
+def _key_columns(
+    row_keys: list[Any], width: int, format_start: Callable[[float], str] | None
+) -> list[list[Any]]:
+    """One column for each part of the keys. With `format_start`, the last part is a window's start."""
     padding = [None] * (width - 1)
     # A key that does not have one part for each column goes whole into the first column.
     padded = [key if isinstance(key, tuple) and len(key) == width else (key, *padding) for key in row_keys]
     columns = [_column_at(padded, at) for at in range(len(padded[0]))]
-    if window_s and columns:
-        format_start = cache(lambda time_s: iso_time(datetime.fromtimestamp(time_s, UTC), timezone))
+    if format_start and columns:
         columns[-1] = list(map(format_start, columns[-1]))
     for at, column in enumerate(columns):
         if _types(column) & {bytes, tuple}:
@@ -191,18 +243,18 @@ def _key_columns(row_keys: list[Any], width: int, window_s: float, timezone: str
     return columns
 
 
-def _value_columns(rows: list[Any]) -> dict[str, list[Any]]:
-    """Turn dicts with string keys into columns, two levels deep (`numbers.missing`)."""
+def _value_columns(pairs: list[Pair]) -> tuple[dict[str, list[Any]], set[str]]:
+    """Turn dicts with string keys into columns, two levels deep (`numbers.missing`).
+
+    Also returns the names that were expanded in some row (`numbers`).
+    """
+    rows = list(map(msgspec.msgpack.Decoder().decode, map(itemgetter(1), pairs)))
     if _types(rows) == {dict} and all(rows):
         columns = _columns(rows)
         if _types(columns) == {str} and not any(dict in _types(column) for column in columns.values()):
-            return columns  # the rows are flat already
-    columns = _columns(list(map(_flat, rows)))
-    expanded = (name for row in filter(_is_record, rows) for name in row if _is_record(row[name]))
-    for name in dict.fromkeys(expanded):  # None in place of a dict only leaves the dict's columns empty
-        if _types(columns.get(name, ())) == {NoneType}:
-            del columns[name]
-    return columns
+            return columns, set()  # the rows are flat already
+    expanded = {name for row in filter(_is_record, rows) for name in row if _is_record(row[name])}
+    return _columns(list(map(_flat, rows))), expanded
 
 
 def _columns(rows: list[dict[str, Any]]) -> dict[str, list[Any]]:
