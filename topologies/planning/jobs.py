@@ -17,6 +17,7 @@ from gateway.mapreduce.in_network import PIECE_BYTES_MAX, RETRY, Combine, Combin
 from gateway.mapreduce.in_network import PORT as COMBINE_PORT
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.loading.job_loading import load
+from gateway.mapreduce.loading.job_modules import file_source, fitted
 from gateway.mapreduce.model.job import JobSource
 from topologies.network.topology import Topology
 from topologies.planning.timing.idle import idle_scale_of
@@ -84,9 +85,8 @@ def load_job(settings: JobSettings, key: str, folder: Path) -> JobSource:
     try:
         if settings.job.endswith(".py"):
             path = folder / settings.job
-            source = JobSource(
-                path.stem, path.name, path.read_text(encoding="utf-8-sig"), dict(settings.parameters)
-            )
+            # The size of its messages, and so the trace, must not depend on the folder's name.
+            source = fitted(file_source(path, dict(settings.parameters), names_folder=False))
         else:
             source = ready_made(settings.job, dict(settings.parameters))
         load(source)

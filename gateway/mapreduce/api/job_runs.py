@@ -22,6 +22,7 @@ from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.inputs.splits import InputPlan, Inputs
 from gateway.mapreduce.loading.job_input import expected_input
 from gateway.mapreduce.loading.job_loading import load
+from gateway.mapreduce.loading.job_modules import file_source, fitted
 from gateway.mapreduce.model.job import SOURCE_BYTES_MAX, Job, JobSource, Plain, has_file_options, with_table
 from gateway.mapreduce.output.diagnosis import diagnose, empty_fields, explaining_no_output, layouts_as_read
 from gateway.mapreduce.output.results import Result
@@ -79,7 +80,7 @@ def source_of(
                 job = job.in_zone(job, zone)
             source = object_source(job, settings)
         elif path.suffix == ".py" or path.is_file():
-            source = JobSource(path.stem, path.name, path.read_text(encoding="utf-8-sig"), settings)
+            source = file_source(path, settings)
         else:
             if times.table_zone(table.timezone) is not UTC and job in ready.WINDOWED:
                 settings.setdefault("timezone", table.timezone)  # local times should get local days
@@ -143,7 +144,7 @@ def run(
         if executor == "birdhouse":
             from gateway.mapreduce.executors.deployed import run_deployed
 
-            if source.file == OBJECT_FILE and len(msgspec.msgpack.encode(source)) > SOURCE_BYTES_MAX:
+            if source.file == OBJECT_FILE and len(msgspec.msgpack.encode(fitted(source))) > SOURCE_BYTES_MAX:
                 problem = f"a gateway takes at most {SOURCE_BYTES_MAX} bytes"
                 raise InputError(problem, key="job", hint="its functions refer to large variables")
             state, result = run_deployed(gateway(at), source, paths, on_progress)

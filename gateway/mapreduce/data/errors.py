@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import re
 import traceback
+from os.path import basename
 
 from gateway.mapreduce.data.line import Line
 from underlay.errors import BirdhouseError
 
 OBJECT_FILE = "<job>"
 """The file name of a job that was built in a script or a notebook."""
+MODULES_PREFIX = "birdhouse_modules_"
+"""Begins the name of the package that holds one job's own modules."""
 
 
 class JobFailed(BirdhouseError):
@@ -34,8 +38,14 @@ def describe_error(error: BaseException, file: str, where: str = "", record: str
         text = "the job's memory_mb is used up"
     elif isinstance(error, AttributeError) and isinstance(error.obj, Line):
         text += " (the file is read as text; if it is a table, name its columns with --columns)"
+    elif isinstance(error, ModuleNotFoundError):
+        text += (
+            " (install it on every worker, or put it beside the job and import it at the top; "
+            "a gateway takes such modules up to 40 KiB)"
+        )
+    text = re.sub(rf"{MODULES_PREFIX}\w+\.", "", text)
     place = f"{file}:{line}" if line else file
-    description = ": ".join(filter(None, (place, type(error).__name__, text)))
+    description = ": ".join(filter(None, (place, _place_in_module(error, file), type(error).__name__, text)))
     if where:
         description += f", in the {where}"
     if record:
@@ -53,6 +63,17 @@ def bad_records_problem(job: str, bad: int, bad_max: int, sample: str, *, no_out
     if bad and no_output:
         return f"job {job}: {sample} ({bad} records fail, and no other gives any output)"
     return ""
+
+
+def _place_in_module(error: BaseException, file: str) -> str:
+    """The innermost file and line among the job's own modules, or an empty string."""
+    if isinstance(error, SyntaxError) and error.filename and error.filename != file:
+        return f"{basename(error.filename)}:{error.lineno}"
+    place = ""
+    for frame, number in traceback.walk_tb(error.__traceback__):
+        if str(frame.f_globals.get("__name__")).startswith(MODULES_PREFIX):
+            place = f"{basename(frame.f_code.co_filename)}:{number}"
+    return place
 
 
 def _line_in_job(error: BaseException, file: str) -> int:

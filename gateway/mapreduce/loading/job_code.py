@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ast
-import sys
 import warnings
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
@@ -11,8 +10,7 @@ from importlib.util import decode_source, find_spec, resolve_name
 from pathlib import Path
 
 from gateway.mapreduce.inputs.log_lines import LOG_FUNCTIONS
-
-_OWN_PACKAGES = ("birdhouse", "edge", "gateway", "kv", "topologies", "underlay")
+from gateway.mapreduce.loading.job_modules import Module, attachment_of, is_installed, is_known
 
 
 def nodes_of(text: str, packages: frozenset[str]) -> list[ast.AST]:
@@ -22,6 +20,7 @@ def nodes_of(text: str, packages: frozenset[str]) -> list[ast.AST]:
     """
     nodes = _own_nodes(_without_logs(parse(text)))
     pending = list(_imported(nodes, nodes, package=""))
+    copies = attachment_of(text).modules
     seen: set[tuple[str, str]] = set()
     modules: dict[str, tuple[ast.Module, str]] = {}
     while pending:
@@ -30,7 +29,7 @@ def nodes_of(text: str, packages: frozenset[str]) -> list[ast.AST]:
             continue
         seen.add((module, name))
         if module not in modules:
-            modules[module] = _user_module(module, packages)
+            modules[module] = _user_module(module, packages, copies.get(module))
         tree, package = modules[module]
         definition = [
             node for statement in tree.body if _defines(statement, name) for node in ast.walk(statement)
@@ -60,9 +59,9 @@ def may_hide_lookups(text: str) -> bool:
     if any(word in code for word in words):
         return True
     for node in ast.walk(tree):
-        if isinstance(node, ast.Import) and not all(_is_known(alias.name) for alias in node.names):
+        if isinstance(node, ast.Import) and not all(is_known(alias.name) for alias in node.names):
             return True
-        if isinstance(node, ast.ImportFrom) and not _is_known(node.module or ""):
+        if isinstance(node, ast.ImportFrom) and not is_known(node.module or ""):
             return True
     return False
 
@@ -117,19 +116,15 @@ def _without_logs(tree: ast.Module) -> ast.Module:
     return tree
 
 
-def _is_known(module: str) -> bool:
-    package, _, _ = module.partition(".")
-    return package in _OWN_PACKAGES or package in sys.stdlib_module_names
-
-
-def _user_module(name: str, packages: frozenset[str]) -> tuple[ast.Module, str]:
+def _user_module(name: str, packages: frozenset[str], copy: Module | None) -> tuple[ast.Module, str]:
     """A module's tree and package. The tree is empty for an installed library, whose names would mislead."""
     with suppress(ImportError, AttributeError, ValueError, OSError, SyntaxError):
-        spec = None if _is_known(name) else find_spec(name)
+        if copy:
+            return _without_logs(parse(decode_source(copy.code))), copy.package
+        spec = None if is_known(name) else find_spec(name)
         if spec and spec.origin:
             path = Path(spec.origin)
-            is_local = {"site-packages", "dist-packages"}.isdisjoint(path.parts)
-            if path.suffix == ".py" and (is_local or name.partition(".")[0] in packages):
+            if path.suffix == ".py" and (not is_installed(path) or name.partition(".")[0] in packages):
                 return _without_logs(parse(decode_source(path.read_bytes()))), spec.parent or ""
     return parse(""), ""
 

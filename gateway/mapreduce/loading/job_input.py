@@ -20,6 +20,7 @@ from gateway.mapreduce.loading.job_loading import (
     strings_in,
     takes_parameter,
 )
+from gateway.mapreduce.loading.job_modules import own_size_bytes
 from gateway.mapreduce.loading.usage import find_usage, wanted_of
 from gateway.mapreduce.model.getters import Usage
 from gateway.mapreduce.model.job import (
@@ -78,7 +79,7 @@ def with_names(source: JobSource) -> JobSource:
         name for name in dict.fromkeys((*wanted.kinds, *wanted.columns, *wanted.words)) if name not in shown
     ]
     text = source.text + "".join(f"\n{name!r}\n" for name in hidden if len(name) <= NAME_LENGTH_MAX)
-    if len(text.encode(errors="replace")) > SOURCE_BYTES_MAX:
+    if own_size_bytes(text) > SOURCE_BYTES_MAX:
         return source
     return msgspec.structs.replace(source, text=text)
 

@@ -26,6 +26,8 @@ from gateway.mapreduce.inputs.stored.imported_kinds import ImportedNames
 from gateway.mapreduce.inputs.units import AS_WRITTEN, UNIT_RULE_PARAMETER
 from gateway.mapreduce.jobs import names as ready_made_names
 from gateway.mapreduce.jobs import ready_made
+from gateway.mapreduce.loading.job_imports import builtins_for
+from gateway.mapreduce.loading.job_modules import own_size_bytes
 from gateway.mapreduce.loading.printing import printing_to_stderr
 from gateway.mapreduce.loading.usage import find_usage, wanted_of
 from gateway.mapreduce.model.job import (
@@ -150,10 +152,11 @@ def module_name(source: JobSource) -> str:
 
 
 def _execute(source: JobSource) -> ModuleType:
-    if len(source.text.encode(errors="replace")) > SOURCE_BYTES_MAX:
+    if own_size_bytes(source.text) > SOURCE_BYTES_MAX:
         raise JobFailed(f"{source.file}: a job file may have at most {SOURCE_BYTES_MAX} bytes")
     module = ModuleType(module_name(source))
     module.__file__ = source.file
+    vars(module)["__builtins__"] = builtins_for(source)
     lines = source.text.splitlines(keepends=True)
     # This lets tracebacks show the job's lines, although the file may not exist here.
     linecache.cache[source.file] = (len(source.text), None, lines, source.file)
@@ -161,10 +164,7 @@ def _execute(source: JobSource) -> ModuleType:
     try:
         exec(compile(source.text, source.file, "exec", dont_inherit=True), module.__dict__)
     except Exception as error:
-        hint = ""
-        if isinstance(error, ModuleNotFoundError):
-            hint = " (is it installed on every worker?)"
-        raise JobFailed(f"job {source.name}: {describe_error(error, source.file)}{hint}") from error
+        raise JobFailed(f"job {source.name}: {describe_error(error, source.file)}") from error
     except SystemExit as error:
         raise JobFailed(f"job {source.name}: {source.file} calls exit() while it is loaded") from error
     return module

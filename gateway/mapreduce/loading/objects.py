@@ -11,11 +11,12 @@ import pickle
 import sys
 import zlib
 from base64 import b64decode, b64encode
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial
 from io import BytesIO
 from operator import attrgetter
+from pathlib import Path
 from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
@@ -24,6 +25,7 @@ import cloudpickle
 from gateway.mapreduce.data.errors import OBJECT_FILE
 from gateway.mapreduce.inputs.bounds import BOUNDS
 from gateway.mapreduce.inputs.log_lines import log_offsets
+from gateway.mapreduce.loading.job_modules import Attachment, attach, folder_on_path, modules_in
 from gateway.mapreduce.loading.usage import find_wanted
 from gateway.mapreduce.model import query
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, UNIT_PARAMETER, Job, JobSource, Plain
@@ -55,6 +57,10 @@ def object_source(given: Job, parameters: dict[str, Plain]) -> JobSource:
     # Never called. It shows `usage` the functions that are pickled by name, and that a pickle hides code.
     imports = [f"from {module} import {name}; {name}" for module, name in sorted(pickler.imports)]
     text += f"def pickled_by_name(): {'; '.join(imports) or 'pass'}\npickled_by_name\n"
+    attachment = _modules_beside_caller(pickler.modules)
+    if attachment.modules:
+        text += "from functools import partial\njob = partial(job, importer=__import__)\n"
+        text = attach(text, attachment)
     # The gateway looks these names up in its catalogue, and cannot read the pickle.
     wanted = find_wanted(given.does, given.source, text, ())
     text += "".join(f"{name!r}\n" for name in (*wanted.kinds, *wanted.columns))
@@ -62,10 +68,18 @@ def object_source(given: Job, parameters: dict[str, Plain]) -> JobSource:
     return JobSource("query", OBJECT_FILE, text, {**parameters, "pickled": pickled, "python": _PYTHON})
 
 
-def job(pickled: str, python: str) -> Any:
+def job(pickled: str, python: str, importer: Callable[..., ModuleType] = __import__) -> Any:
     if python != _PYTHON:  # another version's bytecode would crash the interpreter
         raise ValueError(f"the job was built with Python {python}, but this is {_PYTHON}; use a job file")
-    return _Unpickler(BytesIO(zlib.decompress(b64decode(pickled)))).load()
+    return _Unpickler(BytesIO(zlib.decompress(b64decode(pickled))), importer).load()
+
+
+def _modules_beside_caller(names: set[str]) -> Attachment:
+    """The modules that came from the script's folder, or from a notebook's working directory."""
+    script = getattr(sys.modules["__main__"], "__file__", None)
+    folder = Path(script).resolve().parent if script else Path.cwd()
+    local_names = [name for name in names - {"__main__"} if folder_on_path(name) == folder]
+    return Attachment(modules_in(folder, local_names), str(folder))
 
 
 class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
@@ -73,10 +87,14 @@ class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
         super().__init__(file)
         self.reads: set[str] = set()
         self.imports: set[tuple[str, str]] = set()
+        self.modules: set[str] = set()
 
     def persistent_id(self, value: Any) -> str | None:
         # Pickle calls this for every object, so it also serves to collect what the user's functions read.
+        if isinstance(value, ModuleType):
+            self.modules.add(value.__name__)
         if callable(value) and not str(getattr(value, "__module__", "")).startswith(_OWN_MODULES):
+            self.modules.add(str(getattr(value, "__module__", "")))
             if isinstance(value, FunctionType):
                 self.reads.update(_reads(value.__code__, value.__globals__))
                 self.imports.update(_imports(value))
@@ -87,8 +105,22 @@ class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
 
 
 class _Unpickler(pickle.Unpickler):
+    """Takes modules from `importer`, which prefers the job's own."""
+
+    def __init__(self, file: BytesIO, importer: Callable[..., ModuleType]) -> None:
+        super().__init__(file)
+        self._importer = importer
+
     def persistent_load(self, name: str) -> object:
         return _GETTERS[name]
+
+    def find_class(self, module: str, name: str) -> Any:
+        if module.startswith("cloudpickle") and name == "subimport":  # it restores a reference to a module
+            return self._module
+        return attrgetter(name)(self._module(module))
+
+    def _module(self, name: str) -> ModuleType:
+        return self._importer(name, fromlist=("__name__",))
 
 
 def _imports(function: FunctionType) -> Iterator[tuple[str, str]]:
