@@ -26,11 +26,16 @@ def with_network_copy(spec: Spec, spec_folder: Path, folder: Path) -> Spec:
     if not original.is_file() or original.suffix == ".py":
         return spec
     data = original.read_bytes()
-    digest = sha256(data).hexdigest()[:8]
-    extension = "".join(original.suffixes[-2:])  # such as ".csv.gz"
-    name = f"{_PREFIX}{digest}{extension}"
-    (folder / name).write_bytes(data)
+    name = copy_name(original, sha256(data).hexdigest())
+    if (folder / name).resolve() != original.resolve():  # a moved campaign may have only the copy
+        (folder / name).write_bytes(data)
     return replace(spec, network=replace(network, file=name))
+
+
+def copy_name(original: Path, digest: str) -> str:
+    """The name of the copy of a network file with this SHA-256."""
+    extension = "".join(original.suffixes[-2:])  # such as ".csv.gz"
+    return f"{_PREFIX}{digest[:8]}{extension}"
 
 
 def with_copy_found(spec: Spec, folder: Path) -> Spec:

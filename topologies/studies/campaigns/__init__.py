@@ -6,5 +6,5 @@ failing run, and `probing` runs them. `results` reads the folder and `samples` e
 `wording`, `charts` and `report` present them.
 
 `folder` streams the stored outcomes, `coverage` records what `--kill` could crash, and `time_limit`
-interrupts a run that takes too long.
+interrupts a run that takes too long. `moving` finds the files of a folder that has moved.
 """

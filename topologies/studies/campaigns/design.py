@@ -13,6 +13,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import cached_property
+from hashlib import sha256
+from os.path import exists
 from pathlib import Path
 from typing import Any, Literal
 
@@ -32,6 +34,7 @@ from topologies.spec.inputs import digests, located, with_files
 from topologies.spec.legacy.migration import with_old_defaults, with_old_loss_and_tcp, with_old_radios
 from topologies.spec.model import Spec
 from topologies.spec.reader import Override, errors_in_file, parse_spec, parse_toml
+from topologies.studies.campaigns.moving import present_place
 from topologies.studies.campaigns.trial import Trial
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
@@ -66,6 +69,14 @@ class Design(msgspec.Struct, frozen=True, kw_only=True):
     def swept(self) -> dict[str, tuple[Any, ...]]:
         return {key: values for key, values in self.settings if len(values) > 1}
 
+    def moved_to(self, other: Design) -> Design:
+        """This design with the file names of `other`, if its own folder is gone and the files are equal."""
+        file = Path(self.file)
+        has_moved = not exists(file.parent) and file.name == Path(other.file).name
+        if has_moved and list(self.inputs.values()) == list(other.inputs.values()):
+            return replace(self, file=other.file, inputs=other.inputs)
+        return self
+
 
 class NumberedGrid(Grid):
     """Numbers the runs of a design: all conditions with the first seed, then all with the second, and so on.
@@ -73,17 +84,22 @@ class NumberedGrid(Grid):
     With 6 conditions, run 13 is the second condition with the third seed. This order has two uses. An
     interrupted campaign has about as many runs of each condition. And more seeds only add runs at the end, so
     the numbers in the journal stay valid when a campaign is extended.
+
+    `folder` is where the design is stored. Files that have moved are looked for from there.
     """
 
-    def __init__(self, design: Design) -> None:
+    def __init__(self, design: Design, folder: Path | None = None) -> None:
         _check_kill(design)
         self.design = design
-        self._files: list[Path] = []
+        self._folder = folder
+        self._files: dict[Path, Path] = {}
+        """Where each file is now, by its name in the design."""
+        self._spec_file = self._place(Path(design.file), sha256(design.text.encode()).hexdigest())
         self.protocols: dict[tuple[str, str | None], ProtocolSource] = {}
         """The users' protocols as `check` read them, by name and file. Every run gets that text."""
         super().__init__(
             self._read,
-            Path(design.file),
+            self._spec_file,
             architectures=design.architectures,
             seed=design.seed,
             seeds=design.seeds,
@@ -130,6 +146,10 @@ class NumberedGrid(Grid):
 
         `here` says that the runs are made on this machine, which must then have their fabric.
         """
+        for original, path in self._files.items():
+            if str(original) in self.design.inputs and not exists(path):
+                hint = f"copy it unchanged into {self._folder}"
+                raise InputError("the campaign needs this file, which is gone", file=original, hint=hint)
         is_chosen = "defaults" in parse_toml(self.design.text) or "defaults" in dict(self.design.settings)
         if self.design.defaults != CURRENT and not is_chosen:
             message = "the campaign keeps the defaults of the release that began it"
@@ -149,7 +169,8 @@ class NumberedGrid(Grid):
     @cached_property
     def inputs(self) -> dict[str, str]:
         """The SHA-256 of each file that the spec names, as the file is now."""
-        return {str(path): digest for path, digest in digests(self._files).items()}
+        by_path = digests(self._files.values())
+        return {str(original): by_path[path] for original, path in self._files.items() if path in by_path}
 
     def _read(self, overrides: list[Override]) -> Spec:
         """The spec with absolute file names."""
@@ -165,13 +186,19 @@ class NumberedGrid(Grid):
             spec = with_old_radios(spec)
         protocols = {name: with_files(table, self._anchored) for name, table in spec.protocol.items()}
         spec = replace(with_files(spec, self._anchored), protocol=protocols)
-        return with_spec_dir(spec, Path(self.design.file).parent)
+        return with_spec_dir(spec, self._spec_file.parent)
 
     def _anchored(self, name: str) -> str:
         """An absolute name, so that a copy of the spec runs from any folder."""
         path = located(name, Path(self.design.file).parent)
-        self._files.append(path)
-        return str(path)
+        if path not in self._files:
+            self._files[path] = self._place(path, self.design.inputs.get(str(path)))
+        return str(self._files[path])
+
+    def _place(self, original: Path, digest: str | None) -> Path:
+        if self._folder is None or digest is None:
+            return original
+        return present_place(original, digest, self._folder)
 
 
 def _check_kill(design: Design) -> None:

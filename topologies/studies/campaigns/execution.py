@@ -106,7 +106,8 @@ def campaign(
         out = spec
     emulated = design.fabric == "mininet"
     count = _local_worker_count(workers, emulated=emulated)
-    grid = NumberedGrid(design)
+    out_folder = None if out is None else Path(out)
+    grid = NumberedGrid(design, out_folder)
     with warnings_to(say) as collector, ExitStack() as stack:
         collector.add(grid.check(here=not scheduler))
         design = grid.design = replace(design, inputs=grid.inputs)
@@ -114,13 +115,14 @@ def campaign(
             pool = stack.enter_context(dask_workers(scheduler, one_each=emulated))
         else:
             pool = stack.enter_context(local_workers(count))
-        out_folder = None if out is None else Path(out)
         folder = folder_for(design, grid.points[0].spec.name, out_folder)
         with locked(folder) as scratch, stack:  # the workers end before their files are removed
             extend(folder, grid)
             record_coverage(folder, grid)
             for source in grid.protocols.values():
                 source.keep_in(folder)
+            for point in grid.points:
+                with_network_copy(point.spec, Path(), folder)
             local_scratch = None if scheduler else scratch
             budget = None
             if emulated and not scheduler:  # On other machines, each run has a budget of its own.

@@ -76,7 +76,7 @@ class CampaignFolder:
 
     def __init__(self, folder: Path | str, timeout_s: float = 0.0) -> None:
         self.folder = Path(folder)
-        self.grid = NumberedGrid(read_design(self.folder))
+        self.grid = NumberedGrid(read_design(self.folder), self.folder)
         self._journal = Journal(self.folder / RUNS, Outcome)
         self._offsets = array("q", [_MISSING]) * len(self.grid)
         """For each run, the offset of its line in the journal."""

@@ -103,7 +103,7 @@ def folder_for(design: Design, name: str, out: Path | None) -> Path:
         for folder in sorted(DEFAULT_PARENT.glob(f"{name}-*[0-9]")):
             with suppress(InputError):
                 is_finished = (folder / SHRUNK).exists()
-                if not is_finished and read_design(folder) == design:
+                if not is_finished and read_design(folder).moved_to(design) == design:
                     return folder
     folder = new_folder(name, out)
     with atomic_folder(folder) as partial:
@@ -113,7 +113,7 @@ def folder_for(design: Design, name: str, out: Path | None) -> Path:
 
 def _check_same_design(design: Design, folder: Path) -> None:
     """Raise InputError if the folder's design differs in more than its number of seeds."""
-    stored = msgspec.structs.replace(read_design(folder), seeds=design.seeds)
+    stored = msgspec.structs.replace(read_design(folder).moved_to(design), seeds=design.seeds)
     changed_keys = [key for key in design.__struct_fields__ if getattr(design, key) != getattr(stored, key)]
     if not changed_keys:
         return
