@@ -46,7 +46,7 @@ def connect(memory_mb: int = 384) -> Iterator[DuckDBPyConnection]:
                 "enable_external_file_cache": False,
             }
         ) as database:
-            database.execute("SET enable_progress_bar = false")
+            database.execute("PRAGMA disable_progress_bar")  # SET fails in Jupyter without ipywidgets
             database.execute("SET parquet_metadata_cache = true")  # or each query parses the footer again
             try:
                 yield database

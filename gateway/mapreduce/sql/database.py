@@ -48,7 +48,7 @@ def open_database(timezone: str = "") -> Iterator[tuple[duckdb.DuckDBPyConnectio
         with duckdb.connect(config=config) as connection:
             try:
                 connection.execute(
-                    f"SET timezone = {literal(sql_zone(timezone))}; SET enable_progress_bar = false"
+                    f"SET timezone = {literal(sql_zone(timezone))}; PRAGMA disable_progress_bar"
                 )
                 yield connection, Path(folder)
             except duckdb.Error as error:
