@@ -18,7 +18,6 @@ AMBIGUOUS_NUMBER = Rule("ambiguous-number", "warning", "A cell such as `1,234` c
 OPTION_IGNORED = Rule("table-option-ignored", "warning", "A table option does not apply to this file.")
 DATA_SKIPPED = Rule("data-skipped", "warning", "A sheet, line or column that may hold data is not read.")
 MALFORMED_ROW = Rule("malformed-row", "warning", "A row is truncated, has a stray quote or lacks a name.")
-SINGLE_DEVICE = Rule("single-device", "warning", "All rows form one device, but a column may name several.")
 MIXED_SERIES = Rule("mixed-series", "warning", "One series seems to hold the readings of several sensors.")
 MIXED_UNITS = Rule("mixed-units", "warning", "Values that may differ in unit are used without conversion.")
 SIMILAR_NAMES = Rule("similar-names", "warning", "Two devices or kinds have almost the same name.")

@@ -117,9 +117,9 @@ class InputFiles:
         user_options = self._memory.options
         options = earlier.options_for(user_options) if earlier else user_options
         expected = expected_input(self._source)
-        expected = replace(
-            expected, options=options, wanted=replace(expected.wanted, time=True, needs_dates=True)
-        )
+        # An import stores every column, whatever the job that checks it reads.
+        wanted = replace(expected.wanted, time=True, needs_dates=True, unread=(), is_complete=False)
+        expected = replace(expected, options=options, wanted=wanted)
         if earlier and expected.missed_keys == "add-or-stop":
             expected = replace(expected, missed_keys="stop")
         if expected.missed_keys == "keep":  # a job that shows its devices would get their former names

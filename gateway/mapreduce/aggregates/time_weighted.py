@@ -227,6 +227,11 @@ class HeldValue:
         self.incidents: list[Incident] = []
         """What happened in the latest window."""
 
+    @property
+    def last_s(self) -> float:
+        """The time of the reading whose value holds now. Infinite if there is none."""
+        return self._latest.last_s if self._latest else inf
+
     def summarize(self, readings: SortedPoints) -> Any:
         """Reduce a window's readings to what `advance` needs, in a form that a row can hold."""
         return span_of(readings, self._hold_max_s)

@@ -228,6 +228,9 @@ def _plan_readings(paths: Sequence[Path], export: JobSource, usage: QueryUsage, 
         compared_kinds=usage.compared_with("kind"),
         keeps_units=rule == "keep",
     )
+    if not usage.may_select_all():
+        unread = tuple(role for role in ("sequence", "t_gen") if role not in usage.names)
+        wanted = replace(wanted, unread=unread)
     if "device" in usage.names:
         wanted = replace(wanted, devices=wanted.strings)
     elif not usage.may_select_all():

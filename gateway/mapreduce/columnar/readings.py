@@ -34,7 +34,7 @@ from gateway.mapreduce.inputs.splits import Selection, matcher
 from underlay.data.meaning import convert
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.parsing.cells import name_of, number_of, value_parser
-from underlay.data.tables.parsing.rows import sequence_of, units_of
+from underlay.data.tables.parsing.rows import converted_places, sequence_of, units_of
 
 VALUE = ""
 """Stands for `Record.value` among the names of fields."""
@@ -126,7 +126,7 @@ class Readings:
         layout, cells = self._layout, self._cells
         # These are positions of columns. A negative one means that the table has no such column.
         texts = [layout.device, *layout.tags, layout.kind]
-        if layout.units:
+        if layout.units or layout.column_units:
             texts.append(layout.unit)
         # Only the whole row tells whether an empty cell is a gap.
         loaded = dict.fromkeys([*fields, *layout.fields]) if layout.gaps else fields
@@ -172,20 +172,19 @@ class Readings:
     def _fields_of(self, column: Field | None, sources: dict[str, Field | None]) -> dict[str, Values]:
         layout = self._layout
         by_name: dict[str, Values] = {}
-        value_field = column or layout.value
+        places = converted_places(layout)
         for name, field in sources.items():
             if field:
                 values = self._values[field]
             else:
                 values = Values.of([None]).take(constant(0, self._size))
-            if layout.units and value_field:
-                if field == value_field:
-                    units, codes = self._units(column, value_field)
-                    values = self._converted(values, units, codes)
-                elif not column and field in layout.fields and field.at == layout.unit:
-                    # The values were converted, so the unit's field must show the new unit.
-                    units, codes = self._units(column, value_field)
-                    values = Values.of([target for _, target in units]).take(codes)
+            if field and (field.at in places or (layout.units and field == column)):
+                units, codes = self._units(column, field)
+                values = self._converted(values, units, codes)
+            elif field and field.at == layout.unit and places and layout.value:
+                # The values were converted, so the unit's field must show the new unit.
+                units, codes = self._units(column, layout.value)
+                values = Values.of([target for _, target in units]).take(codes)
             if name in self._wanted.numeric and values.texts.values:
                 self.usual &= ~self._selected | (values.texts.codes < 0)
             if self._wanted.gaps and field and name in self._wanted.numeric:

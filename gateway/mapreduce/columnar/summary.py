@@ -144,7 +144,7 @@ def _may_have_sentinel(summary: Summary) -> bool:
 def _is_supported(chunk: Chunk, wanted: Wanted) -> bool:
     """Whether the chunk can be summarized: each record must be one number that needs no conversion."""
     layouts = [stretch.table.layout for stretch in chunk.stretches]
-    if layouts[0].units or layouts[0].shape != "readings":
+    if layouts[0].units or layouts[0].column_units or layouts[0].shape != "readings":
         return False
     if any(layout.copies for layout in layouts):
         return False

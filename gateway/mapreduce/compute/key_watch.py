@@ -29,8 +29,7 @@ from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Collector, Grouping
 from gateway.mapreduce.model.outputs import hash_of, outputs_of
 from gateway.mapreduce.model.query import ATTRIBUTES, VALUE
-from underlay.data.meaning import unit_name
-from underlay.data.tables.checking.units import units_as_read
+from underlay.data.tables.checking.units import heading_unit, units_as_read
 from underlay.data.tables.columns.headings import heading_of
 from underlay.data.tables.layout import Layout
 
@@ -148,7 +147,7 @@ def column_units(layout: Layout, names: Sequence[str]) -> Iterator[tuple[str, st
     for field in fields:
         if field.name in names and field.unit:
             kind = heading_of(layout.names[field.at])[0]
-            yield field.name, kind, unit_name(field.unit)
+            yield field.name, kind, heading_unit(layout, field)
 
 
 def _reads_number(getter: object, record: Record, names: Sequence[str]) -> bool:

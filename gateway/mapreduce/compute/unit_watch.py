@@ -49,8 +49,8 @@ from gateway.mapreduce.model.job import Job, JobSource, unit_rule
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.operators import Collector, Column, Field, Functions, Grouping, Operator
 from gateway.mapreduce.model.query import ATTRIBUTES, TIMED, VALUE
-from underlay.data.meaning import names_a_unit, unit_name
-from underlay.data.tables.checking.units import units_as_read
+from underlay.data.meaning import names_a_unit
+from underlay.data.tables.checking.units import heading_unit, units_as_read
 from underlay.data.tables.layout import Layout
 
 _REPORT_BYTES_MAX = 768 * 1024
@@ -149,7 +149,9 @@ class UnitWatch:
         imported: tuple[str, ...] = ()
         if self._job.units != "keep":
             imported = tuple(filter(self._job.imported.is_converted, self._readings))
-        is_converted = bool(imported) or any(file.layout.units for file in files if file.layout)
+        is_converted = bool(imported) or any(
+            file.layout.units or file.layout.column_units for file in files if file.layout
+        )
         is_query = isinstance(self._job.does, DeclaresUsage)  # it sets `keep` for its own purposes
         uses = self._keys.report()
         return UnitReport(
@@ -198,7 +200,7 @@ class UnitWatch:
         is_converted = bool(layout.units) or layout.unit >= 0
         for field in (*layout.fields, *layout.named):
             if field.name in self._wanted.aggregated:
-                field_unit = "" if is_converted else unit_name(field.unit)
+                field_unit = "" if is_converted else heading_unit(layout, field)
                 self._field_units[field.name].add(field_unit)
         for _, kind, unit in column_units(layout, self._wanted.columns):
             self._column_units[kind].add(unit)

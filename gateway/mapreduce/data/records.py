@@ -101,7 +101,9 @@ class Record:
 
     def _column(self, heading: str) -> Any:
         if heading not in self.fields:
-            raise AttributeError(f"{type(self).__name__!r} object has no attribute {heading!r}")
+            raise AttributeError(
+                f"a record has no {heading!r}, because it is no line of text; use record.fields[COLUMN]"
+            )
         return self.fields[heading]
 
     # In `.key("file")`, these names mean an attribute of a line, but a column of a table.

@@ -19,7 +19,7 @@ from gateway.observations.formats.values import unit_field, unit_of
 from underlay.data import rules
 from underlay.data.meaning import base_unit, convert, key_of, unit_name
 from underlay.data.tables.columns.headings import heading_of, kind_and_unit
-from underlay.data.tables.columns.views import Wanted, column_called, columns_called, kinds_called
+from underlay.data.tables.columns.views import Wanted, columns_called, find_column, kinds_called
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import text_blocks
 from underlay.data.tables.parsing.cells import name_of
@@ -48,7 +48,7 @@ def with_aliases(path: Path, layout: Layout, wanted: Wanted) -> Layout:
     selected = (*wanted.kinds, *wanted.compared_kinds)
     aggregated = [name for name in wanted.aggregated if name != "value"]
     if not layout.has_payloads:
-        aggregated = [name for name in aggregated if not column_called(layout, name)]
+        aggregated = [name for name in aggregated if not find_column(layout, name)]
     names = [name for name in (*selected, *aggregated) if key_of(name) and not re.search(r"[*?]|\w%$", name)]
     if not names:
         return layout

@@ -131,7 +131,13 @@ def find_wanted(operator: Operator, selection: Selection, text: str, parameters:
     ]
     only_counts = all(isinstance(column.aggregate, _COUNTING) for column in aggregated)
     uses_readings = bool(attributes & {"kind", "value"}) or any(kind != "*" for kind in kinds)
+    is_complete = True
+    if user_functions(operator):
+        may_read_others = usage.computes_field_names or usage.lists_fields or "kind" in usage.attributes
+        is_complete = bool(columns or "value" in attributes) and not may_read_others
     return Wanted(
+        is_complete=is_complete,
+        unread=tuple(role for role in ("sequence", "t_gen") if role not in attributes | usage.strings),
         # As with a column that it names, the job must not see a cell once for each reading of the row.
         rows=usage.selects_computed_fields and not uses_readings,
         devices=tuple(device for device in devices if device != "*"),
@@ -215,7 +221,7 @@ def _usage_of_code(text: str, packages: frozenset[str]) -> Usage:
     optional: set[str] = set()
     field_uses = [node for node in nodes if isinstance(node, ast.Attribute) and node.attr == "fields"]
     records = {ast.dump(node.value) for node in field_uses}
-    reads_readings = False
+    reads_readings = lists_fields = False
     understood_field_uses = 0
     for node in nodes:
         match node:
@@ -237,6 +243,7 @@ def _usage_of_code(text: str, packages: frozenset[str]) -> Usage:
                 optional.add(name)
                 understood_field_uses += 1
             case ast.Attribute(value=ast.Attribute(attr="fields"), attr="items" | "keys" | "values"):
+                lists_fields = True
                 understood_field_uses += 1
             case ast.Constant(value=str(string)):
                 strings.add(string)
@@ -249,6 +256,7 @@ def _usage_of_code(text: str, packages: frozenset[str]) -> Usage:
         computes_field_names=len(field_uses) > understood_field_uses,
         selects_computed_fields=_selects_computed_fields(nodes),
         may_read_fields=may_hide_lookups(text),
+        lists_fields=lists_fields,
         reads_readings=reads_readings,
     )
 

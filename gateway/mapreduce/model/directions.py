@@ -1,8 +1,8 @@
 """Recognizes directions by their name or unit, because the mean of 340° and 20° is not 180°.
 
-A ready-made job that selects a direction by name gets `MeanDirection` (see `query.series`). Its other means
-and percentiles treat directions as plain numbers, with a warning. So does that mean if a map task finds
-that the unit is the radian.
+A ready-made job that selects a direction by name gets `MeanDirection` (see `query.series`). One that reads
+many kinds has summed them alike by the time it knows their names, so it can only leave a mean empty.
+Percentiles and radians are plain numbers, with a warning.
 """
 
 from __future__ import annotations
@@ -11,15 +11,17 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from shlex import quote
+from typing import Any
 from unicodedata import normalize
 
 from gateway import rules
+from gateway.mapreduce.aggregates import Mean, TimeWeightedMean
 from gateway.mapreduce.aggregates.direction import MeanOfRadians
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.data.sorted_runs import Pair
 from gateway.mapreduce.inputs.units import UnitReport
 from gateway.mapreduce.model.job import Job, JobSource
-from gateway.mapreduce.model.operators import Grouping
+from gateway.mapreduce.model.operators import Grouping, pack_value, unpack_value
 from underlay.diagnostics import Diagnostic
 
 _DIRECTION = re.compile(
@@ -69,17 +71,32 @@ def names_radians(text: str) -> bool:
 def noting_directions(
     source: JobSource, job: Job, rows: Iterable[Pair], warnings: dict[str, int]
 ) -> Iterator[Pair]:
-    """Pass on a job's rows, and add to `warnings` if they have a direction's plain mean or percentile."""
+    """Pass on a job's rows, without plain means of directions that may cross north. Adds to `warnings`."""
     if not _has_plain_statistics(job):
         yield from rows
         return
-    column = str(source.parameters.get("value", ""))
-    chosen_column = f"value={column}" if is_direction(column) else ""
+    heading = str(source.parameters.get("value", ""))
+    chosen_column = f"value={heading}" if is_direction(heading) else ""
+    assert isinstance(job.operator, Grouping)
+    columns = job.operator.columns
+    means = [column.name for column in columns if isinstance(column.aggregate, Mean | TimeWeightedMean)]
     for key, row in rows:
         choice = chosen_column or _choice_of_direction(key)
         if choice:
             warnings[f"{_PLAIN}; use `job run resample --set how=mean_direction --set {quote(choice)}`"] = 1
+            cells = unpack_value(row)
+            if not names_radians(choice) and _may_cross_north(cells):
+                row = pack_value(cells | dict.fromkeys(means))
         yield key, row
+
+
+def _may_cross_north(row: dict[str, Any]) -> bool:
+    """False if a row shows that its readings lie within half a circle that excludes north."""
+    if row.get("n") == 1 and "coverage" not in row:
+        return False
+    if not row.get("n") or row.get("min") is None or row.get("max") is None:
+        return True
+    return bool(row["max"] - row["min"] >= 180)
 
 
 def about_degrees(job: Job, units: UnitReport | None) -> Iterator[Diagnostic]:

@@ -200,6 +200,10 @@ class Filling:
             coverage = min(carrier.coverage for carrier in carriers.values())
             if coverage < 1:
                 incidents.append(Incident("partial", start, f"{int(100 * coverage)} %"))
+            elif not (continues or has_only_counters or self.windows.interval_s):
+                last_s = min(carrier.last_s for carrier in carriers.values())
+                if period.end_s - last_s > period.window_s / 2:
+                    incidents.append(Incident("partial", start, "last value held"))
             yield _Window(start, row | results, continues, tuple(incidents))
 
     def _gap(

@@ -33,6 +33,8 @@ class Usage:
     """Whether it may look up other fields too, as in `record.fields[column]` or `row = record.fields`."""
     selects_computed_fields: bool = False
     """Whether it looks up a computed name that does not come from iterating over the fields."""
+    lists_fields: bool = False
+    """Whether it calls `items`, `keys` or `values` of a record's fields."""
     may_read_fields: bool = False
     """Whether its own code could ask for a column. If not, the rest of a row need not be kept."""
     reads_readings: bool = False

@@ -52,7 +52,6 @@ SAMPLE_FILES = 6
 _SHOWN_MAX = 8
 _PLAUSIBLE_YEARS = range(1970, 2100)
 _STORED_FIELDS = "`birdhouse job sql 'describe source'` lists the stored fields"
-_FLAGS = ("true", "false", "yes", "no")
 _ATTRIBUTES = ("device", "kind", "sequence", "t_event", "t_gen", "value")
 
 
@@ -283,29 +282,14 @@ def _check_key(source: JobSource, grouping: Grouping, tables: Sequence[FileSplit
 
 
 def _about_asked_fields(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[Diagnostic]:
-    """Warn if the job's code reads a missing field, or may use text as a boolean.
-
-    Both break a filter silently: a missing `record.fields.get("ok")` is None, and the text "false" is true.
-    """
-    usage = usage_of(source)
-    compares_flags = any(string.lower() in _FLAGS for string in usage.strings)
-    field_names = dict.fromkeys((*usage.required_fields, *usage.optional_fields))
-    if not field_names:
-        return
-    sample = [record.fields for record in _sample(tables)]
-    if not sample:
-        return
-    for name in field_names:
-        cells = [fields[name] for fields in sample if name in fields]
-        flags = [cell for cell in cells if isinstance(cell, str) and cell.lower() in _FLAGS]
-        if not cells and name in usage.optional_fields:
+    """Warn if the job's code reads a missing field. `record.fields.get("ok")` would silently be None."""
+    names = usage_of(source).optional_fields
+    sample = [record.fields for record in _sample(tables)] if names else []
+    for name in names:
+        if sample and not any(name in fields for fields in sample):
             hint = _hint_if_unknown(name, tables)
             if hint:
                 yield rules.FIELD_MISSING(f"the job reads the field {name!r}, which was not found ({hint})")
-        elif flags and not compares_flags:
-            flag = flags[0]
-            hint = f"Write record.fields[{name!r}].lower() == {flag.lower()!r}."
-            yield rules.TEXT_FLAG(f"the field {name!r} is text such as {flag!r}, which is always true", hint)
 
 
 def empty_fields(source: JobSource, result: Result) -> dict[str, list[str]]:

@@ -135,6 +135,8 @@ def _ignores_kinds(job: Job, usage: Usage) -> bool:
         return False
     if isinstance(job.operator, Grouping):
         return aggregates_across_kinds(job.operator)
+    if "fields" in usage.attributes and not usage.reads_readings:  # `value` may be that of an Enum
+        return False
     return "value" in usage.attributes and not isinstance(job.mapper, NearestJoin)
 
 
@@ -172,7 +174,9 @@ def _odd_times(findings: Findings) -> Iterator[Diagnostic]:
     """
     eras, files = findings.tally.eras, findings.tally.era_files
     odd_eras = {_BEFORE_1800: "before 1800", _AFTER_2099: "after 2099"}
-    if eras[_FROM_1980_TO_2099] and not eras[_FROM_1971_TO_1979]:
+    # The rows of a table without times have the time 0.
+    all_have_times = all(file.layout.time for file in findings.files if file.layout)
+    if all_have_times and eras[_FROM_1980_TO_2099] and not eras[_FROM_1971_TO_1979]:
         odd_eras[_IN_1970] = "in 1970"
     for era, when in odd_eras.items():
         if eras[era]:

@@ -18,7 +18,7 @@ from underlay.wording import abridged_list, counted
 
 _INCIDENTS = {
     "partial": (rules.PARTLY_COVERED, "window", "the readings do not fully cover {}"),
-    "reset": (rules.COUNTER_STEPS, "fall", "counted {} of a counter as a restart from 0"),
+    "reset": (rules.COUNTER_RESTART, "fall", "counted {} of a counter as a restart from 0"),
     "ignored": (rules.COUNTER_STEPS, "low value", "ignored {} of a counter"),
     "fall": (rules.COUNTER_STEPS, "fall", "subtracted {} of a counter"),
     "outage": (rules.COUNTER_STEPS, "rise", "left out {} of a counter across windows without readings"),

@@ -21,7 +21,7 @@ from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
 FILE_COLUMN = "filename"
-_ABOUT_SERIES = (rules.COLUMN_GUESSED, rules.SINGLE_DEVICE, rules.MIXED_SERIES, rules.SIMILAR_NAMES)
+_ABOUT_SERIES = (rules.COLUMN_GUESSED, rules.MIXED_SERIES, rules.SIMILAR_NAMES)
 """Warnings that do not apply to `source`, which has no devices, kinds or values."""
 
 

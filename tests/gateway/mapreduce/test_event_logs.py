@@ -6,7 +6,6 @@ from gateway.mapreduce.api import job_runs
 from gateway.mapreduce.executors.local import run_local
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.series import layout_of
-from underlay.errors import InputError
 
 pytestmark = pytest.mark.smoke
 
@@ -109,8 +108,7 @@ def test_padded_measurements_are_numbers(log, query):
 def test_a_column_in_two_units_is_not_added_up_as_it_is(tmp_path):
     paths = [write(tmp_path / f"{unit}.csv", f"Energy ({unit})", "1000") for unit in ("kWh", "Wh")]
     assert rows_of("Observations('Energy').aggregate(sum=Sum())", *paths) == [(1001,)]
-    with pytest.raises(InputError, match="several units"):
-        rows_of("count", *paths, sum="Energy")
+    assert rows_of("count", *paths, sum="Energy") == [("Wh", 1, 1), ("kWh", 1, 1000)]
 
 
 @pytest.mark.parametrize(

@@ -503,14 +503,6 @@ def test_a_blank_among_several_units_is_reported(tmp_path):
     assert "rows of temperature without a unit are not converted" in text_of(outcome, "mixed-units")
 
 
-@pytest.mark.parametrize(("test", "warns"), [("", True), (".lower() == 'true'", False)])
-def test_a_flag_that_is_text_is_reported(tmp_path, test, warns):
-    job = f"Observations().where(lambda r: r.fields['valid']{test}).key('kind').aggregate(n=Count())"
-    (tmp_path / "job.py").write_text(f"from birdhouse import *\njob = {job}")
-    outcome = outcome_of(tmp_path, str(tmp_path / "job.py"), "time,value,valid\n8,1,True\n9,1,False\n")
-    assert ("the field 'valid' is text such as 'True'" in text_of(outcome, "text-as-boolean")) == warns
-
-
 def test_a_late_time_without_the_zone_of_the_others_is_reported(tmp_path):
     rows = (f"2024-06-01T{n // 60 % 24:02}:{n % 60:02}{'+02:00' * (n != 1200)},1\n" for n in range(1400))
     outcome = outcome_of(tmp_path, "hourly", "time,temperature\n" + "".join(rows))

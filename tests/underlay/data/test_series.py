@@ -226,13 +226,6 @@ def test_a_plain_payload_is_the_value():
         assert {(row[0], row[3]) for row in read(text)} == {("x", 5), ("y", 6)}
 
 
-def test_names_that_take_turns_are_noticed_even_if_the_values_are_alike(tmp_path):
-    rows = [("hp", ("flow", "return")[n % 2], T + n, 20) for n in range(12)]
-    assert "'device=device+was'" in notes(tmp_path, csv("device,was,time,temperature", rows))
-    rows = [("hp", "NWWSNESSWNEN"[n], T + n, 20) for n in range(12)]
-    assert not layout_from(tmp_path, csv("device,wind,time,temperature", rows)).diagnostics
-
-
 @pytest.mark.parametrize("marker", ["***", "NA"])
 def test_a_measurement_with_a_marker_is_not_offered_as_the_device(marker):
     cells = {10200: [30, 31, marker, 30, 31, 30], 10300: [50, 51, 50, 51, 50, 51]}

@@ -142,6 +142,10 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     skip_rules: tuple[SkipRule, ...] = ()
     comma_in_time: bool = False
     """Whether an unquoted comma stands between the date and the time of day. See `row_repairs`."""
+    column_units: dict[int, dict[str, str]] = {}
+    """Like `units`, by column, for the readings of a wide table that a job gets as fields of a row."""
+    unread: tuple[str, ...] = ()
+    """The roles `sequence` and `t_gen`, if the job does not read them. A bad cell there is no error."""
 
     def noting(self, *found: Diagnostic, replacing: Rule | None = None) -> Layout:
         """A copy with further diagnostics, and without the earlier ones of the rule `replacing`."""

@@ -20,17 +20,24 @@ from underlay.data.tables.checking.file_rules import apart
 from underlay.data.tables.columns.column_types import no_numbers_error
 from underlay.data.tables.columns.event_logs import EVENT_KIND
 from underlay.data.tables.columns.time_columns import NoTimeColumn
-from underlay.data.tables.columns.views import Wanted, possible_values, value_question, with_spellings
+from underlay.data.tables.columns.views import (
+    EVERYTHING,
+    Wanted,
+    columns_read,
+    possible_values,
+    value_question,
+    with_spellings,
+)
 from underlay.data.tables.detecting.headers import first_rows
+from underlay.data.tables.detecting.notations import shown_decimal
 from underlay.data.tables.detecting.sniffing import blaming
 from underlay.data.tables.detecting.untimed import untimed_layout
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import MissedKeys, TableOptions
+from underlay.data.tables.parsing.cells import AmbiguousNumber, decimal_sign
 from underlay.data.tables.parsing.undated import checked_clock, checked_year, needs_leap_year
 from underlay.data.tables.parsing.yearless import in_leap_year
 from underlay.data.tables.series import in_one_unit, meanings_of
-
-_EVERYTHING = Wanted()
 
 
 def layouts_for(
@@ -38,11 +45,18 @@ def layouts_for(
     options: TableOptions,
     kind: str = "",
     missed: MissedKeys = "add-or-stop",
-    wanted: Wanted = _EVERYTHING,
+    wanted: Wanted = EVERYTHING,
 ) -> list[Layout]:
     """The layouts of a job's tables, ready for `view`. It selects `kind`, if given. Raises InputError."""
     layouts = []
-    meanings = _meanings(paths, options, needs_time=wanted.time)
+    try:
+        meanings = _meanings(paths, options, needs_time=wanted.time)
+    except AmbiguousNumber:
+        signs = _decimal_signs_read(paths, options, kind, wanted)
+        if len(signs) > 1 or not wanted.is_complete:
+            raise
+        options = replace(options, decimal=min(signs, default="."))
+        meanings = _meanings(paths, options, needs_time=wanted.time)
     meanings = compatibility.as_selected(paths, meanings, options, missed, wanted)
     is_leap = not options.time_format and any(map(needs_leap_year, paths, meanings))
     for path, meaning in zip(paths, meanings, strict=True):
@@ -60,7 +74,7 @@ def layouts_for(
             with blaming(path):
                 raise no_numbers_error(layout.names, zip(*first_rows(path, layout), strict=False))
         layouts.append(with_spellings(replace(layout, questions=()), wanted))
-    return in_one_unit(paths, apart(paths, layouts, options, missed), options)
+    return in_one_unit(paths, apart(paths, layouts, options, missed), options, wanted)
 
 
 def recorded_layout(path: Path, options: TableOptions, kind: str) -> Layout:
@@ -78,6 +92,23 @@ def _meanings(paths: Sequence[Path], options: TableOptions, *, needs_time: bool)
     if len(paths) == 1:
         return [untimed_layout(paths[0], options)]
     return [_meanings([path], options, needs_time=False)[0] for path in paths]
+
+
+def _decimal_signs_read(paths: Sequence[Path], options: TableOptions, kind: str, wanted: Wanted) -> set[str]:
+    """The decimal signs in the columns that a job reads. Raises AmbiguousNumber."""
+    signs = set()
+    layouts = _meanings(paths, replace(options, decimal="."), needs_time=wanted.time)
+    for path, layout in zip(paths, layouts, strict=True):
+        layout = with_spellings(
+            compatibility.with_released_kinds(path, layout, options, kind, wanted), wanted
+        )
+        read = columns_read(layout, wanted)
+        fields = tuple(field for field in layout.fields if field.at in read)
+        with blaming(path):
+            sign, number = shown_decimal(path, replace(layout, fields=fields), first_rows(path, layout))
+            if number:
+                signs.add(sign or decimal_sign([number], layout.separator))
+    return signs
 
 
 def _check_questions(

@@ -23,10 +23,17 @@ from underlay.data.meaning import UNIX_S_MAX, unit_name
 from underlay.data.tables.checking.cut_rows import cut_rows
 from underlay.data.tables.checking.file_rules import apart
 from underlay.data.tables.checking.series_rules import Rows, check_series
-from underlay.data.tables.checking.units import Usage, units_in, with_one_unit
+from underlay.data.tables.checking.units import (
+    Usage,
+    mixed_kinds,
+    shared_units,
+    units_in,
+    with_one_unit,
+    with_unit_assigned,
+)
 from underlay.data.tables.columns.column_types import ambiguous_list
 from underlay.data.tables.columns.time_parts import column_with_digits
-from underlay.data.tables.columns.views import Wanted
+from underlay.data.tables.columns.views import EVERYTHING, Wanted
 from underlay.data.tables.detecting.detection import decided, renamed, stored_as
 from underlay.data.tables.detecting.headers import (
     SAMPLE_ROWS,
@@ -93,9 +100,9 @@ def meanings_of(paths: Sequence[Path], options: TableOptions, *, known_formats: 
     # A logger that saw nothing may not even write its header.
     empty_files = [alike for alike in chain.from_iterable(groups) if alike.paths[0] not in by_path]
     for alike in empty_files:
-        source, model = next(iter(by_path.items()))
+        model = next(iter(by_path.values()))
         layout = stored_as(alike.layout, replace(model, diagnostics=()))
-        by_path |= {path: renamed(layout, source, path, options) for path in alike.paths}
+        by_path |= {path: renamed(layout, path, options) for path in alike.paths}
     layouts = [by_path[path] for path in paths]
     if schema and schema.device_prefix:
         layouts = [
@@ -104,12 +111,23 @@ def meanings_of(paths: Sequence[Path], options: TableOptions, *, known_formats: 
     return layouts
 
 
-def in_one_unit(paths: Sequence[Path], layouts: Sequence[Layout], options: TableOptions) -> list[Layout]:
+def in_one_unit(
+    paths: Sequence[Path], layouts: Sequence[Layout], options: TableOptions, wanted: Wanted = EVERYTHING
+) -> list[Layout]:
     """Add the conversions that give each kind one unit. Raises InputError."""
     if not paths:
         return []
     schema, _ = stated(options)
     used = [_units(path, layout, schema) for path, layout in zip(paths, layouts, strict=True)]
+    shared = list(map(_shared_units, paths, layouts))
+    if any(shared):
+        mixed = mixed_kinds([one | other for one, other in zip(used, shared, strict=True)])
+        layouts = list(layouts)
+        for n, path in enumerate(paths):
+            with blaming(path):
+                layouts[n] = with_unit_assigned(layouts[n], mixed, wanted)
+            if shared[n] and len(layouts[n].fields) == 1:
+                used[n] = shared[n]
     # Treat the schema's units as another file, so that the target unit does not depend on the input.
     if schema and schema.units:
         schema_usage = set()
@@ -118,10 +136,10 @@ def in_one_unit(paths: Sequence[Path], layouts: Sequence[Layout], options: Table
                 device = unit  # one device for each unit, so that they cannot conflict within a series
                 schema_usage.add((device, kind, unit_name(unit)))
         *converted, _ = with_one_unit(
-            [*paths, paths[0]], [*layouts, layouts[0]], [*used, frozenset(schema_usage)]
+            [*paths, paths[0]], [*layouts, layouts[0]], [*used, frozenset(schema_usage)], wanted
         )
         return converted
-    return with_one_unit(paths, layouts, used)
+    return with_one_unit(paths, layouts, used, wanted)
 
 
 def summary(layouts: Iterable[Layout], others: str = "not used", wanted: Wanted | None = None) -> str:
@@ -145,7 +163,7 @@ def _summary(layout: Layout, others: str, wanted: Wanted) -> str:
         parts.append(f"kind from {_headings(layout, [layout.kind])}")
     if layout.sequence >= 0:
         parts.append(f"sequence from {_headings(layout, [layout.sequence])}")
-    for conversions in layout.units.values():
+    for conversions in (layout.units or layout.column_units).values():
         parts += [f"{unit} converted to {target}" for unit, target in conversions.items()]
     unused = _unused_columns(layout)
     if unused:
@@ -228,7 +246,7 @@ def _completed(group: list[Alike], options: TableOptions, schema: Schema | None)
             model = replace(layout, sections=(), diagnostics=shared.diagnostics)
             for path in others:
                 with blaming(path):
-                    files[path], _ = _searched(path, renamed(model, first, path, options), options)
+                    files[path], _ = _searched(path, renamed(model, path, options), options)
         if _needs_series_check(layout, options):
             with blaming(first):
                 files[first] = check_series(
@@ -405,6 +423,11 @@ def _about_spellings(layout: Layout, rows: Rows) -> Iterator[Diagnostic]:
                 problem = f"{first_spelling!r} and {cell!r} are read as one number"
                 yield rules.AMBIGUOUS_NUMBER(problem, key=layout.names[field.at])
                 break
+
+
+def _shared_units(path: Path, layout: Layout) -> Usage:
+    with blaming(path):
+        return shared_units(path, layout)
 
 
 def _units(path: Path, layout: Layout, schema: Schema | None) -> Usage:

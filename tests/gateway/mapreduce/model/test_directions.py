@@ -1,4 +1,4 @@
-"""Ready-made jobs warn if they give 180° as the mean of 340° and 20°."""
+"""Ready-made jobs do not give 180° as the mean of 340° and 20°."""
 
 from pathlib import Path
 
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.smoke
 
 @pytest.mark.parametrize(
     ("parameters", "means"),
-    [({"value": "Wind Direction"}, [0]), ({"kind": "wind_direction"}, [0]), ({"kind": "*"}, [180, 180])],
+    [({"value": "Wind Direction"}, [0]), ({"kind": "wind_direction"}, [0]), ({"kind": "*"}, [None, 180])],
 )
 def test_hourly_takes_the_mean_direction_or_says_how_to(tmp_path, parameters, means):
     path = tmp_path / "vane.csv"

@@ -183,7 +183,7 @@ def test_known_answers(tmp_path, monkeypatch, changes, parameters, expected, by_
 def test_a_counter_reports_what_is_no_plain_rise(tmp_path, counts, message):
     path = written(tmp_path, [("a", MIDNIGHT_S + hour * HOUR_S, count) for hour, count in enumerate(counts)])
     result = run_local(ready_made("resample", {"how": "increase"}), [path])
-    (warning,) = (found for found in task_diagnostics(result) if found.code == "counter-steps")
+    (warning,) = (found for found in task_diagnostics(result) if found.code.startswith("counter-"))
     assert warning.message.endswith(message)
 
 

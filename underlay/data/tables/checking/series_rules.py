@@ -5,7 +5,7 @@ leave a question, and `compatibility` answers a clear one as release 0.3.0 did.
 
 1. If a column with the name of an identifier varies within a series, it may name devices.
 2. So may the columns that separate two values of a series at one instant.
-3. If values jump back and forth with a column, or its names take turns, it may name series. A valve's state
+3. If values jump back and forth with a column, it may name series. A valve's state
    can do the same to a flow, so this is only a warning.
 
 `keys` are columns that would be added to the device's name. A *conflict* is an instant at which a series has
@@ -15,7 +15,6 @@ two different values.
 from __future__ import annotations
 
 import re
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import chain, combinations, islice, pairwise
@@ -114,10 +113,8 @@ def _with_warning(layout: Layout, sample: _Sample, rows: Rows, *, stated: bool) 
             by_key[""] = rules.MIXED_SERIES(
                 f"a device has several values of {layout.names[unused[0]]!r}", hint
             )
-    if not by_key:
-        return layout
     warnings = [by_key[""]] if "" in by_key else by_key.values()
-    return layout.noting(*warnings, replacing=rules.SINGLE_DEVICE)
+    return layout.noting(*warnings)
 
 
 def device_option(layout: Layout, keys: Sequence[int]) -> str:
@@ -370,7 +367,7 @@ def _resolving(
 
 
 def _alternating(layout: Layout, rows: Rows) -> Iterator[Diagnostic]:
-    """Warn of columns whose labels take turns within a series, or make its values jump (rule 3)."""
+    """Warn of columns whose labels make the values of a series jump (rule 3)."""
     unordered = _Sample(layout, rows[: 10 * _ORDERED_ROWS_MAX])
     values = [field.at for field in layout.fields if field.numeric and field.at in unordered.values]
     if not unordered.free or not values:
@@ -395,9 +392,6 @@ def _alternating(layout: Layout, rows: Rows) -> Iterator[Diagnostic]:
         for other in jumping:
             problem = f"the values of {layout.names[other]!r} jump back and forth with the column {column!r}"
             yield rules.MIXED_SERIES(problem, hint, key=layout.names[other] if is_local else "")
-        if not jumping and at not in values and sample.has_text(at) and _takes_turns(sample, at):
-            problem = f"the rows of a series cycle through the names in the column {column!r}"
-            yield rules.MIXED_SERIES(problem, hint)
 
 
 def _has_fractions(rows: Rows, at: int, decimal: str) -> bool:
@@ -426,18 +420,6 @@ def _smooths(sample: _Sample, at: int, value: int) -> bool:
         return False
     mixed_mean = sum(mixed_steps) / len(mixed_steps)
     return _SMOOTHER * sum(divided_steps) / len(divided_steps) < mixed_mean
-
-
-def _takes_turns(sample: _Sample, at: int) -> bool:
-    """Whether a few names follow each other in a fixed order, as when a logger polls its channels."""
-    pairs = Counter((series, before[at], after[at]) for series, before, after in sample.successive())
-    names = {(series, before) for series, before, _ in pairs}
-    has_about_one_successor = len(pairs) <= 1.5 * len(names)
-    recurring_changes = 0
-    for (_, name, next_name), count in pairs.items():
-        if name != next_name and count > 2:
-            recurring_changes += count
-    return has_about_one_successor and recurring_changes > 0.8 * pairs.total()
 
 
 def _timed(layout: Layout, rows: Rows) -> Iterator[tuple[float, list[str]]]:

@@ -14,9 +14,18 @@ from msgspec.structs import replace
 
 from underlay.data import rules
 from underlay.data.meaning import base_unit, common_unit, key_of, plain_names, unit_name
+from underlay.data.tables.ambiguity import Ambiguous
+from underlay.data.tables.columns.views import (
+    EVERYTHING,
+    Wanted,
+    columns_read,
+    find_column,
+    kinds_read,
+    value_question,
+)
 from underlay.data.tables.detecting.distinct import distinct_rows
 from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.parsing.cells import name_of
+from underlay.data.tables.parsing.cells import is_marker, name_of
 from underlay.data.tables.parsing.rows import device_of
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
@@ -30,7 +39,7 @@ The unit is empty for rows with a blank in the column of units.
 
 def units_in(path: Path, layout: Layout) -> Usage:
     """Find the units of a table. A column of units takes a pass over the file. Raises InputError."""
-    if layout.unit < 0 or not layout.value:
+    if layout.unit < 0 or not layout.value or len(_values(layout)) > 1:
         return frozenset(
             (layout.device_name, kind, unit_name(field.unit)) for kind, field in _values(layout) if field.unit
         )
@@ -42,23 +51,75 @@ def units_in(path: Path, layout: Layout) -> Usage:
         unit = unit_name(cells[layout.unit] or layout.value.unit)
         if unit == heading:  # a repeated header
             continue
+        if is_marker(unit) and not unit.isalpha():  # `nA` and `MM` are units
+            if is_marker(cells[layout.value.at].strip()):
+                continue
+            unit = ""
         if layout.kind >= 0:
             kind = name_of(cells[layout.kind])
         entries.append((device_of(cells, layout), kind, unit))
-    # With several columns of values, the column of units is ignored, which is safe only if it has one unit.
-    if layout.wide and len(layout.fields) > 1:
-        if len({unit for _, _, unit in entries if unit}) > 1:
-            raise InputError(
-                f"the column {heading!r} has several units, and several value columns could use them",
-                hint="name that column alone, such as --columns temperature=NAME",
-            )
-        return units_in(path, replace(layout, unit=-1))
     return frozenset(entries)
 
 
-def with_one_unit(paths: Sequence[Path], layouts: Sequence[Layout], used: Sequence[Usage]) -> list[Layout]:
-    """Convert the units of a kind where that is exact. Raises InputError if a series still has two."""
-    targets = _targets(paths, used)
+def shared_units(path: Path, layout: Layout) -> Usage:
+    """The units in a column that several columns of values could share. Raises InputError."""
+    described = _described(layout)
+    if not described:
+        return frozenset()
+    return units_in(path, replace(layout, fields=(described[0],)))
+
+
+def mixed_kinds(used: Sequence[Usage]) -> dict[str, bool]:
+    """The kinds that have several units, and whether one file or one device has several."""
+    units = defaultdict[tuple[str, int | str | None], set[str]](set)
+    for file, usage in enumerate(used):
+        for device, kind, unit in sorted(usage):
+            for scope in (None, file, device):
+                units[kind, scope].add(unit)
+    mixed: dict[str, bool] = {}
+    for (kind, scope), names in units.items():
+        if len(names - {""}) > 1:
+            mixed[kind] = mixed.get(kind, False) or scope is not None
+    return mixed
+
+
+def with_unit_assigned(layout: Layout, mixed: dict[str, bool], wanted: Wanted) -> Layout:
+    """Decide what a column of units describes, if there are several columns of values. Raises Ambiguous.
+
+    The column is ignored while it has one unit in all files. Otherwise it describes the values before it,
+    as in `Usage,Unit,Cost`. These become the only kind, so that the readers convert them.
+    """
+    described = _described(layout)
+    if not described or described[0].name not in mixed:
+        return layout
+    read = columns_read(layout, wanted)
+    problem = f"the column {layout.names[layout.unit]!r} has several units"
+    question = value_question(layout, described)
+    heading = layout.names[described[0].at]
+    if any(field.at in read for field in described):
+        if len(described) == 1 and kinds_read(layout, wanted) in ([], described):
+            guess = rules.COLUMN_GUESSED(f"{problem}, which are taken as those of {heading!r}")
+            return replace(layout, fields=tuple(described)).noting(guess)
+        if mixed[described[0].name]:
+            raise Ambiguous(f"{problem}, and several value columns could use them", question.choices)
+    for field in layout.fields:
+        if field.at in read and not field.unit:
+            name = layout.names[field.at]
+            hint = f"If they are its units, use --columns 'value={name}'."
+            layout = layout.noting(rules.MIXED_UNITS(f"{problem}, but {name!r} is not converted", hint))
+    return layout
+
+
+def with_one_unit(
+    paths: Sequence[Path], layouts: Sequence[Layout], used: Sequence[Usage], wanted: Wanted = EVERYTHING
+) -> list[Layout]:
+    """Convert the units of a kind where that is exact.
+
+    Raises InputError if a series still has two, and the job may combine them.
+    """
+    unconvertible = _unconvertible(paths, layouts, used, wanted)
+    used = [frozenset(entry for entry in usage if entry[1] not in unconvertible) for usage in used]
+    targets = _targets(used)
     first_headings: dict[str, str] = {}
     converted = []
     alone = len(layouts) == 1
@@ -87,10 +148,16 @@ def units_as_read(layout: Layout) -> Iterator[tuple[str, str, str]]:
     is_one_device = layout.device < 0 and not layout.tags and not layout.device_prefix
     device = layout.device_name if is_one_device else ""
     for kind, field in _values(layout):
-        unit = unit_name(field.unit)
+        unit = heading_unit(layout, field)
         targets = layout.units.get(kind) or layout.units.get("", {})
         if not field.text:
             yield device, kind, targets.get(unit, unit)
+
+
+def heading_unit(layout: Layout, field: Field) -> str:
+    """The unit in a column's heading, or its target in `Layout.column_units`."""
+    unit = unit_name(field.unit)
+    return layout.column_units.get(field.at, {}).get(unit, unit)
 
 
 def may_differ_in_unit(kind: str, names: Iterable[str]) -> bool:
@@ -104,6 +171,15 @@ def _values(layout: Layout) -> list[tuple[str, Field]]:
     if layout.wide:
         return [(field.name, field) for field in layout.fields]
     return [(layout.kind_name, layout.value)] if layout.value else []
+
+
+def _described(layout: Layout) -> list[Field]:
+    """Which of several columns of values a column of units may describe."""
+    if layout.unit < 0 or len(_values(layout)) < 2:
+        return []
+    fields = [field for field in layout.fields if not field.unit]
+    before = [field for field in fields if field.at < layout.unit]
+    return before or list(layout.fields)
 
 
 def _row_units(
@@ -124,22 +200,45 @@ def _row_units(
     return tuple(sorted(as_read))
 
 
-def _targets(paths: Sequence[Path], used: Sequence[Usage]) -> dict[str, dict[str, str]]:
-    """By kind and unit, the unit to convert to."""
+def _unconvertible(
+    paths: Sequence[Path], layouts: Sequence[Layout], used: Sequence[Usage], wanted: Wanted
+) -> set[str]:
+    """The kinds of which a series has units that do not convert. Raises InputError if that matters."""
     first_units: dict[tuple[str, str], str] = {}
-    convertible_units: dict[tuple[str, str], set[str]] = {}
-    for path, usage in zip(paths, used, strict=True):
+    kinds = set()
+    for path, layout, usage in zip(paths, layouts, used, strict=True):
         for device, kind, unit in sorted(usage):
             if not unit:
                 continue
             other = first_units.setdefault((device, kind), unit)
-            if base_unit(other) != base_unit(unit):
+            if base_unit(other) == base_unit(unit):
+                continue
+            if _may_combine(layout, kind, wanted):
                 series = " ".join(filter(None, (device, kind))) or "the value"
                 problem = f"{series} is in {other} and in {unit}, which Birdhouse cannot convert"
                 raise InputError(
                     problem, file=path, hint="convert one of them, or read them in separate jobs"
                 )
-            convertible_units.setdefault((kind, base_unit(unit)), set()).add(unit)
+            kinds.add(kind)
+    return kinds
+
+
+def _may_combine(layout: Layout, kind: str, wanted: Wanted) -> bool:
+    """Whether a job may read a kind's values without their column of units."""
+    inspected = filter(None, (find_column(layout, name) for name in wanted.inspected))
+    if any(field.at == layout.unit for field in inspected):
+        return False
+    read = columns_read(layout, wanted)
+    return any(field.at in read for name, field in _values(layout) if name == kind or not layout.wide)
+
+
+def _targets(used: Sequence[Usage]) -> dict[str, dict[str, str]]:
+    """By kind and unit, the unit to convert to."""
+    convertible_units: dict[tuple[str, str], set[str]] = {}
+    for usage in used:
+        for _, kind, unit in sorted(usage):
+            if unit:
+                convertible_units.setdefault((kind, base_unit(unit)), set()).add(unit)
     targets = defaultdict[str, dict[str, str]](dict)
     for (kind, _), units in convertible_units.items():
         targets[kind] |= dict.fromkeys(sorted(units), common_unit(units))

@@ -14,7 +14,6 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from underlay.data import rules
 from underlay.data.meaning import DEVICE_NAMES, is_one_of, key_of
 from underlay.data.tables.columns.column_types import values_in
 from underlay.data.tables.columns.time_columns import Columns
@@ -76,10 +75,9 @@ def with_device_columns(layout: Layout, places: Sequence[int]) -> Layout:
     if layout.wide:
         fields = tuple(field for field in fields if field.at not in places)
     added = (*layout.added_to_device, *places)
-    layout = replace(
+    return replace(
         layout, device=device, tags=tuple(tags), added_to_device=added, device_name="", fields=fields
     )
-    return layout.noting(replacing=rules.SINGLE_DEVICE)
 
 
 def may_name_devices(layout: Layout, at: int) -> bool:

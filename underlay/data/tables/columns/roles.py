@@ -50,7 +50,6 @@ from underlay.data.tables.columns.time_parts import column_with_digits
 from underlay.data.tables.columns.value_column import with_guessed_value, with_value_at
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.parsing.times import ZONE_COLUMN
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
@@ -95,8 +94,6 @@ def assign(
     lacks_device = "device" not in table.roles and not options.device
     if lacks_device and shape == "events":
         table.take_detector()
-    elif lacks_device:
-        notes += _about_possible_device(table, stem)
 
     fields = table.fields()
     if table.wide:
@@ -126,13 +123,6 @@ def assign(
 def is_standard(names: Sequence[str]) -> bool:
     """Whether a table has Birdhouse's own headings."""
     return {"device", "kind", "t_event"} <= set(names)
-
-
-def _about_possible_device(table: _Table, stem: str) -> Iterator[Diagnostic]:
-    column = table.possible_device()
-    if column:
-        hint = f"If {column!r} identifies devices, use --columns 'device={column}'."
-        yield rules.SINGLE_DEVICE(f"all rows count as one device, {stem!r}", hint)
 
 
 def _about_equal_names(fields: list[Field]) -> Iterator[Diagnostic]:
@@ -532,28 +522,6 @@ class _Table:
         return kind
 
     # ------------------------------------------------------------------------------------ doubts for the user
-
-    def possible_device(self) -> str:
-        """The name or number of the first free column of varying text, or an empty string."""
-        repeating_columns = []
-        unique_columns = []
-        for at in self.guessable:
-            if self._has_readings(at) or at == self.unit or ZONE_COLUMN.fullmatch(self._names[at]):
-                continue
-            cells = list(compress(self._sample[at], self._row_has_time))
-            distinct_count = len(set(cells) - {""})
-            if has_dates(cells) or distinct_count < 2:
-                continue
-            name = self._names[at] or str(at + 1)
-            if distinct_count == len(self._sample[at]):
-                if distinct_count > 20 and all(map(str.isdigit, cells)):
-                    continue  # it numbers the rows
-                unique_columns.append(name)
-            else:
-                repeating_columns.append(name)
-        # A column that differs in every row is the least likely to name devices.
-        candidates = repeating_columns + unique_columns
-        return candidates[0] if candidates else ""
 
     def other_times(self, fields: Sequence[Field]) -> Iterator[Diagnostic]:
         """Warn if there are more times between the columns of values, as with a clock for each channel."""

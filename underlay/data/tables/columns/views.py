@@ -17,7 +17,6 @@ from fnmatch import fnmatchcase
 import msgspec
 from msgspec.structs import replace
 
-from underlay.data import rules
 from underlay.data.meaning import key_of, plain_names
 from underlay.data.tables.ambiguity import Choice, Question, column_argument
 from underlay.data.tables.columns.event_logs import EVENT_KIND
@@ -76,6 +75,37 @@ class Wanted(msgspec.Struct, frozen=True):
     """Whether it assumes that each value lasts from its time to the next reading."""
     needs_dates: bool = False
     """Whether it certainly depends on the dates, as windows and imports do."""
+    unread: tuple[str, ...] = ()
+    """Which of `sequence` and `t_gen` it does not read."""
+    is_complete: bool = False
+    """Whether it reads no values beyond the kinds and columns that are named here."""
+
+
+EVERYTHING = Wanted()
+
+
+def kinds_read(layout: Layout, wanted: Wanted) -> list[Field]:
+    """The fields that a job may get as a record's `value`."""
+    if not wanted.is_complete:
+        return list(layout.fields)
+    if "value" not in wanted.attributes or not layout.value:
+        return []
+    if not layout.wide:
+        return [layout.value]
+    return [
+        field
+        for field in layout.fields
+        if wanted.kinds in ((), (EVENT_KIND,))
+        or any(field.name == kind or fnmatchcase(field.name, kind) for kind in wanted.kinds)
+    ]
+
+
+def columns_read(layout: Layout, wanted: Wanted) -> set[int]:
+    """The columns that a job may read as values or fields."""
+    named = [find_column(layout, name) for name in (*wanted.columns, *wanted.words)]
+    if layout.kind >= 0 and None in named:  # the name may be that of a kind
+        named.append(layout.value)
+    return {field.at for field in (*named, *kinds_read(layout, wanted)) if field}
 
 
 def with_spellings(layout: Layout, wanted: Wanted) -> Layout:
@@ -108,15 +138,16 @@ def view(layout: Layout, wanted: Wanted) -> Layout:
     headings = [word for word in wanted.words if word in layout.names]
     named: dict[str, Field] = {}
     for name in (*wanted.columns, *headings):
-        column = column_called(layout, name)
+        column = find_column(layout, name)
         if column:
             named[name] = column
-    if layout.wide and needs_rows(layout.shape, wanted, names_columns=bool(named)):
-        layout = _by_row(layout, wanted, named)
+    if layout.wide:
+        layout = _with_column_units(layout, {field.at for field in named.values()})
+        if needs_rows(layout.shape, wanted, names_columns=bool(named)):
+            layout = _by_row(layout, wanted, named)
+    layout = replace(layout, unread=tuple(role for role in wanted.unread if getattr(layout, role) >= 0))
     if wanted.counts:
         layout = replace(layout, shape="events")
-    if (named or wanted.counts) and "device" not in wanted.attributes:
-        layout = layout.noting(replacing=rules.SINGLE_DEVICE)
 
     def typed(field: Field) -> Field:
         """Make a field numeric if the job computes with it. Otherwise digits such as `045` stay text."""
@@ -130,6 +161,18 @@ def view(layout: Layout, wanted: Wanted) -> Layout:
         # A named column replaces the field of that name, and leaves `named` so that it is not read twice.
         fields = tuple(named.pop(field.name, field) for field in layout.fields)
     return replace(layout, fields=tuple(map(typed, fields)), named=tuple(map(typed, named.values())))
+
+
+def _with_column_units(layout: Layout, places: set[int]) -> Layout:
+    """Make the conversions of a wide table's kinds apply to the columns that a job names."""
+    column_units = {
+        field.at: layout.units[field.name]
+        for field in layout.fields
+        if field.at in places and field.name in layout.units
+    }
+    if column_units and len(layout.fields) > 1:  # their headings have the units
+        layout = replace(layout, unit=-1)
+    return replace(layout, column_units=column_units)
 
 
 def unconverted(layout: Layout) -> Layout:
@@ -239,7 +282,15 @@ def needs_rows(shape: Shape, wanted: Wanted, *, names_columns: bool) -> bool:
 
 
 def column_called(layout: Layout, name: str) -> Field | None:
-    """The column that a job means by a name, as a field of that name. Raises InputError."""
+    """Like `find_column`, for a reader that does not convert units. Raises InputError."""
+    field = find_column(layout, name)
+    if field and (layout.wide or field not in layout.fields):
+        _check_needs_no_conversion(layout, name, field.at)
+    return field
+
+
+def find_column(layout: Layout, name: str) -> Field | None:
+    """The column that a job means by a name, as a field of that name."""
     existing_field = next((field for field in layout.fields if field.name == name), None)
     if existing_field and not layout.wide:
         return existing_field
@@ -253,12 +304,11 @@ def column_called(layout: Layout, name: str) -> Field | None:
         places = [field.at for field in layout.fields if field.name in kinds]
     if len(places) != 1:
         return None
-    _check_needs_no_conversion(layout, name, places[0])
     return replace(layout.columns[places[0]], name=name)
 
 
 def _check_needs_no_conversion(layout: Layout, name: str, at: int) -> None:
-    """Raise InputError if a column's values need a conversion of units, which a named field does not get."""
+    """Raise InputError if a column's values need a conversion of units."""
     if not layout.units:
         return
     problem = f"the column {name!r} has several units"

@@ -14,7 +14,6 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from underlay.data.rules import SINGLE_DEVICE
 from underlay.data.tables.columns.headings import is_known
 from underlay.data.tables.detecting.headers import SAMPLE_ROWS, below_units, first_rows
 from underlay.data.tables.detecting.known_formats import recognised, with_error_codes
@@ -82,20 +81,13 @@ def sniff(path: Path, options: TableOptions) -> Layout:
         return with_second_pass(path, layout)
 
 
-def renamed(layout: Layout, source: Path, path: Path, options: TableOptions) -> Layout:
-    """Adapt the layout of `source` to the file `path`, whose name may give its device or its start time."""
+def renamed(layout: Layout, path: Path, options: TableOptions) -> Layout:
+    """Adapt another file's layout to the file `path`, whose name may give its device or its start time."""
     form = format_for_file(layout.time_format, path.name, time_columns=len(layout.time))
     layout = replace(layout, time_format=form)
     if layout.device >= 0 or options.device or "device" in partition_roles(path, layout, options):
         return layout
-    old_device = device_of_file(source, layout)
-    new_device = device_of_file(path, layout)
-    notes = []
-    for note in layout.diagnostics:
-        if note.code == SINGLE_DEVICE.code:
-            note = replace(note, message=note.message.replace(repr(old_device), repr(new_device)))
-        notes.append(note)
-    return replace(layout, device_name=new_device, diagnostics=tuple(notes))
+    return replace(layout, device_name=device_of_file(path, layout))
 
 
 def _possible_decimal_signs(group: list[Alike]) -> set[str]:
@@ -177,7 +169,7 @@ def _with_shared_roles(
         if schema:
             shared = replace(labelled(shared, schema, options), skip_rules=skip_rules_of(known))
         for n in pool:
-            file_layout = renamed(shared, source, files[n].paths[0], options)
+            file_layout = renamed(shared, files[n].paths[0], options)
             by_index[n] = stored_as(files[n].layout, file_layout)
     return [by_index[n] for n in range(len(files))]
 

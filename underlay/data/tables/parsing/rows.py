@@ -9,7 +9,7 @@ from __future__ import annotations
 import csv
 import re
 from bisect import bisect_right
-from collections.abc import Callable, Container, Iterable, Iterator
+from collections.abc import Callable, Collection, Container, Iterable, Iterator
 from functools import lru_cache
 from itertools import chain, islice
 from math import inf
@@ -105,6 +105,7 @@ def readings(
     kind = layout.kind_name
     device_has_parts = bool(layout.tags or layout.device_prefix)
     units = layout.units
+    column_units = layout.column_units
     copies = layout.copies
     gaps = layout.gaps and not layout.has_payloads
     cell_fields = layout.named if wide else (*layout.fields, *layout.named)
@@ -135,10 +136,18 @@ def readings(
                 device = checked_name(cells[device_at])
             sequence = line - 1
             if sequence_at >= 0:
-                sequence = sequence_of(cells[sequence_at], layout)
+                try:
+                    sequence = sequence_of(cells[sequence_at], layout)
+                except ValueError:
+                    if "sequence" not in layout.unread:
+                        raise
             t_gen = t_event
             if t_gen_at >= 0 and cells[t_gen_at]:
-                t_gen = float(number_of(cells[t_gen_at], layout.decimal))
+                try:
+                    t_gen = float(number_of(cells[t_gen_at], layout.decimal))
+                except ValueError:
+                    if "t_gen" not in layout.unread:
+                        raise
             named: dict[str, Any] = {}
             if named_parsers:
                 named = {field: parse(cells[at]) for field, at, parse in named_parsers}
@@ -149,6 +158,8 @@ def readings(
                     named[EMPTY_CELLS] = empty
 
             if wide:
+                if column_units:
+                    _convert_fields(named, cell_fields, kind, cells, layout)
                 # Each cell with a value is a reading, and its column is the kind.
                 for field, at, parse in parsers:
                     if copies and copies.has(line, at):
@@ -171,8 +182,8 @@ def readings(
                 for field, at, parse in parsers:
                     fields[field] = parse(cells[at])
                 fields |= named
-                if units:
-                    _convert_fields(fields, kind, by_place.get(layout.unit), cells, layout)
+                if units or column_units:
+                    _convert_fields(fields, cell_fields, kind, cells, layout)
                 reading = make(device, sequence, kind, t_event, t_gen, fields)
                 yield complete(reading, cells) if complete else reading
             if after_row:
@@ -253,7 +264,7 @@ def units_of(kind: str, field: Field, cells: list[str], layout: Layout) -> tuple
         if not has_several_readings:
             unit = cells[layout.unit] or unit
     unit = unit_name(unit)
-    conversions = layout.units.get(kind) or layout.units.get("", {})
+    conversions = layout.column_units.get(field.at) or layout.units.get(kind) or layout.units.get("", {})
     return unit, conversions.get(unit, unit)
 
 
@@ -263,19 +274,23 @@ def _converted(value: Any, kind: str, field: Field, cells: list[str], layout: La
     return convert(value, *units_of(kind, field, cells, layout))
 
 
+def converted_places(layout: Layout) -> Collection[int]:
+    """The columns whose cells are converted if a record has them as fields."""
+    if layout.units and layout.value and not layout.wide:
+        return (layout.value.at,)
+    return layout.column_units
+
+
 def _convert_fields(
-    fields: dict[str, Any], kind: str, unit_field: Field | None, cells: list[str], layout: Layout
+    values: dict[str, Any], fields: Iterable[Field], kind: str, cells: list[str], layout: Layout
 ) -> None:
-    """Convert a long row's value to the unit of its series, and correct the field that names the unit."""
-    value_field = layout.value
-    if not value_field:
-        return
-    unit, series_unit = units_of(kind, value_field, cells, layout)
-    value = fields[value_field.name]
-    if isinstance(value, int | float):
-        fields[value_field.name] = convert(value, unit, series_unit)
-    if layout.unit >= 0 and unit_field:
-        fields[unit_field.name] = series_unit
+    """Convert a row's values to the units of their series, and correct the field that names the unit."""
+    places = converted_places(layout)
+    for field in fields:
+        if field.at in places:
+            values[field.name] = _converted(values[field.name], kind, field, cells, layout)
+        elif field.at == layout.unit and layout.value:
+            _, values[field.name] = units_of(kind, layout.value, cells, layout)
 
 
 def _parsers_of(fields: Iterable[Field], layout: Layout) -> list[tuple[str, int, Callable[[str], Any]]]:

@@ -66,7 +66,8 @@ _FILLER = re.compile(
     r"\b(?:(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*|at|of)\b|(?<=\d)(?:st|nd|rd|th)\b|[年月日년월일]"
 )
 NUMERIC_DATE = re.compile(r"(?<![\d:./-])(\d\d?)([./-]) ?(\d\d?)\2 ?\d\d(?:\d\d)?(?!\d)")
-_COMPACT = re.compile(r"((?:19|20)\d\d[01]\d[0-3]\d)(\d\d|\d{4}|\d{6})?")
+_COMPACT = re.compile(r"((?:1[6-8](?=\d{6}$)|19|20)\d\d[01]\d[0-3]\d)(\d\d|\d{4}|\d{6})?")
+"""Before 1900, a date followed by an hour would look like a Unix time of today."""
 _DATE_AND_HOUR = re.compile(
     r"(\d{8}|\d+[-./]\d+[-./]\d+|\d{4} (?:\d\d?|[A-Za-z]+) \d\d?) (\d\d?)(?: (\d\d?))?(?: ([0-5]?\d))?"
 )
