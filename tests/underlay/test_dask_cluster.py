@@ -1,4 +1,4 @@
-"""A job or a campaign ends with one error when its Dask cluster is lost."""
+"""A job or a campaign ends with one error when its Dask cluster is lost or unsuitable."""
 
 import logging
 import signal
@@ -6,11 +6,13 @@ import subprocess
 import sys
 
 import pytest
+from distributed import Client
 
 from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.jobs import ready_made
 from topologies.running.parallel import dask_workers
 from underlay.errors import BirdhouseError
+from underlay.support.dask_cluster import DaskCluster
 
 CLUSTER = """
 import asyncio, os, signal, sys
@@ -20,9 +22,10 @@ async def main(failure, folder):
     local = {"host": "127.0.0.1", "port": 0, "dashboard_address": "127.0.0.1:0", "dashboard": False}
     scheduler = await Scheduler(**local)
     worker = await Worker(scheduler.address, nthreads=1, local_directory=folder, **local)
-    worker.stream_handlers["compute-task"] = lambda **task: None  # so that no task ends before the failure
+    if failure != "none":  # no task may end before the failure
+        worker.stream_handlers["compute-task"] = lambda **task: None
     print(scheduler.address, flush=True)
-    while not scheduler.tasks:
+    while failure == "none" or not scheduler.tasks:
         await asyncio.sleep(0.01)
     if failure.startswith("SIG"):
         os.kill(os.getpid(), getattr(signal, failure))
@@ -91,3 +94,37 @@ def test_a_new_worker_takes_over_and_a_call_keeps_its_own_error(address, tmp_pat
         assert list(workers.map(abs, [-1, -2])) == [1, 2]
         with pytest.raises(FileNotFoundError):
             list(workers.map(open, [tmp_path / "absent"]))
+
+
+@pytest.fixture
+def other_release(tmp_path, monkeypatch):
+    """Processes that start from now on have a release without our modules."""
+    (tmp_path / "underlay").mkdir()
+    (tmp_path / "underlay/__init__.py").touch()
+    (tmp_path / "pyproject.toml").write_text('[project]\nname = "birdhouse"\nversion = "0.1.0"\n')
+    monkeypatch.chdir(tmp_path)
+
+
+@pytest.mark.parametrize("failure", ["none"])
+def test_another_release_is_named_and_its_workers_stay(other_release, address, tmp_path, monkeypatch):
+    problem = f"scheduler at {address} has Birdhouse 0.1.0, and 1 more .* .install Birdhouse"
+    with Client(address, set_as_default=False) as client:
+        workers = client.nthreads()
+        for work in (job, campaign):
+            with pytest.raises(BirdhouseError, match=problem):
+                work(address, tmp_path)
+        assert client.run_on_scheduler(lambda dask_scheduler: dask_scheduler.transition_counter) == 0
+
+        # A worker that joins after the check does get tasks.
+        monkeypatch.setattr(DaskCluster, "check", lambda _: None)
+        with pytest.raises(BirdhouseError, match=problem):
+            job(address, tmp_path)
+        assert client.submit(abs, -1).result() == 1
+        assert client.nthreads() == workers
+
+
+@pytest.mark.parametrize("failure", ["none"])
+def test_a_worker_without_a_library_is_named(address):
+    problem = "worker at tcp://127.0.0.1:.* No module named 'absent'"
+    with pytest.raises(BirdhouseError, match=problem), dask_workers(address, modules=["absent"]):
+        pass

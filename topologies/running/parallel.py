@@ -7,7 +7,7 @@ import os
 import signal
 import sys
 import threading
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from functools import partial
 from importlib import import_module
@@ -68,14 +68,14 @@ def _prepare_fork(parent: int) -> None:
 
 
 @contextmanager
-def dask_workers(scheduler: str, *, one_each: bool = False) -> Iterator[Workers]:
+def dask_workers(scheduler: str, *, one_each: bool = False, modules: Sequence[str] = ()) -> Iterator[Workers]:
     """The workers of the Dask scheduler at an address. Raises Unavailable, or RunFailed if they are lost.
 
-    With `one_each`, no worker may take two tasks at once.
+    With `one_each`, no worker may take two tasks at once. All must be able to import the `modules`.
     """
     from underlay.support.dask_cluster import dask_cluster  # imports asyncio
 
-    with dask_cluster(scheduler) as cluster:
+    with dask_cluster(scheduler, modules=modules) as cluster:
         threads = cluster.threads()
         has_multithreaded_worker = sum(threads) > len(threads)
         if one_each and has_multithreaded_worker:

@@ -4,6 +4,6 @@
 - Writing a file atomically, and decoding a text file: `files`, `text`
 - Periods of time, and running totals over time: `intervals`, `accumulators`
 - Fewer pauses of Python's garbage collector: `garbage_collection`
-- Worker processes and Dask: `pool`, `dask_cluster`
+- Worker processes and Dask: `pool`, `dask_cluster`, `dask_release`
 - A library that may be missing, and how to install it: `packages`, `install_hints`
 """

@@ -12,12 +12,15 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import contextmanager
+from functools import partial
 from typing import TYPE_CHECKING, Any, cast
+from uuid import uuid4
 
-from underlay.errors import RunFailed
+from underlay.errors import RunFailed, Unavailable
+from underlay.support.dask_release import Installation, guarded, own_installation, probe
 from underlay.support.pool import dask_client
 
 if TYPE_CHECKING:
@@ -36,8 +39,11 @@ class ClusterFailed(RunFailed):
 
 
 @contextmanager
-def dask_cluster(scheduler: str, workers: int = 1) -> Iterator[DaskCluster]:
-    """Connect like `underlay.support.pool.dask_client`. Raises Unavailable."""
+def dask_cluster(scheduler: str, workers: int = 1, modules: Sequence[str] = ()) -> Iterator[DaskCluster]:
+    """Connect like `underlay.support.pool.dask_client`.
+
+    Raises Unavailable, also if the cluster has another release or a worker cannot import the `modules`.
+    """
     logger = logging.getLogger("distributed.client")
     clients: list[Client] = []  # empty until the connection is made
 
@@ -49,7 +55,10 @@ def dask_cluster(scheduler: str, workers: int = 1) -> Iterator[DaskCluster]:
     try:
         with dask_client(scheduler, workers) as client:
             clients.append(client)
-            yield DaskCluster(client)
+            cluster = DaskCluster(client, modules)
+            if scheduler:
+                cluster.check()
+            yield cluster
     finally:
         logger.removeFilter(is_connected)
 
@@ -57,21 +66,46 @@ def dask_cluster(scheduler: str, workers: int = 1) -> Iterator[DaskCluster]:
 class DaskCluster:
     """A watched connection, which ends with its client. Its methods and futures raise ClusterFailed."""
 
-    def __init__(self, client: Client) -> None:
+    def __init__(self, client: Client, modules: Sequence[str] = ()) -> None:
         assert client.scheduler is not None
         self._client = client
+        self._modules = [probe.__module__, *modules]
         self._address = client.scheduler.address
         self._loop = cast("Any", client.loop).asyncio_loop
         self._watchdog: asyncio.Task[ClusterFailed] | None = None
 
     def threads(self) -> list[int]:
         """The number of threads of each worker."""
-        return asyncio.run_coroutine_threadsafe(self._threads(), self._loop).result()
+        return list(asyncio.run_coroutine_threadsafe(self._threads(), self._loop).result().values())
 
-    def start(self, function: Callable[..., Any], *arguments: Any) -> Task[Any]:
-        """Start a call whose result stays on its worker. Other calls can take the task as an argument."""
+    def workers(self) -> list[str]:
+        """The address of each worker, once for each of its threads."""
+        threads = asyncio.run_coroutine_threadsafe(self._threads(), self._loop).result()
+        return [address for address, count in threads.items() for _ in range(count)]
+
+    def check(self) -> None:
+        """Raise Unavailable if the scheduler or a worker cannot run our tasks. This sends no task."""
+        error = asyncio.run_coroutine_threadsafe(self._unsuitable(), self._loop).result()
+        if error:
+            raise error
+
+    def start(
+        self, function: Callable[..., Any], *arguments: Any, inputs: Sequence[Task[Any]] = (), near: str = ""
+    ) -> Task[Any]:
+        """Start a call whose result stays on its worker.
+
+        Args:
+            inputs: tasks whose results are passed after the `arguments`.
+            near: the worker that Dask should prefer.
+        """
+        from distributed.protocol.pickle import dumps
+
+        code, names = guarded(dumps(partial(function, *arguments)), inputs)
+        # Dask estimates a task's duration from others whose keys begin alike.
+        key = f"{_name_of(function, *arguments[:1])}-{uuid4().hex}"
+        placement: dict[str, Any] = {"workers": [near], "allow_other_workers": True} if near else {}
         try:
-            return self._client.submit(function, *arguments, pure=False)
+            return self._client.submit(eval, code, names, key=key, **placement)
         except Exception as error:
             if self._client.status == "running":
                 raise
@@ -81,9 +115,9 @@ class DaskCluster:
         """Wait for the results of tasks."""
         return asyncio.run_coroutine_threadsafe(self._results(tasks), self._loop).result()
 
-    def submit(self, function: Callable[..., Any], *arguments: Any) -> Future[Any]:
-        """Start a call and fetch its result, like `Executor.submit`."""
-        task = self.start(function, *arguments)
+    def submit(self, function: Callable[..., Any], *arguments: Any, **options: Any) -> Future[Any]:
+        """Start a call and fetch its result, like `Executor.submit`. The `options` are those of `start`."""
+        task = self.start(function, *arguments, **options)
 
         async def result() -> Any:
             results = await self._results([task])
@@ -95,15 +129,7 @@ class DaskCluster:
         """Wait for the tasks. Raises a task's own error, or ClusterFailed if Dask is the cause."""
         from distributed import KilledWorker
 
-        if self._watchdog is None:
-            self._watchdog = asyncio.create_task(self._watch())
-        # With return_exceptions, asyncio does not log an error that arrives after the watchdog fired.
-        fetch = asyncio.gather(self._client.gather(list(tasks), asynchronous=True), return_exceptions=True)
-        either: list[asyncio.Future[Any]] = [fetch, self._watchdog]
-        await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
-        if not fetch.done():
-            raise self._watchdog.result()
-        (outcome,) = fetch.result()
+        outcome = await self._watched(self._client.gather(list(tasks), asynchronous=True))
         if not isinstance(outcome, BaseException):
             return list(outcome)
         if isinstance(outcome, KilledWorker):
@@ -111,6 +137,10 @@ class DaskCluster:
                 f"the workers of the Dask scheduler at {self._address} died repeatedly during one task "
                 "(see their logs; memory may have run out)"
             ) from outcome
+        if isinstance(outcome, ImportError):
+            error = await self._unsuitable()  # such a worker may have joined since the check
+            if error:
+                raise ClusterFailed(str(error)) from outcome
         call_raised = any(task.status == "error" for task in tasks)
         if not call_raised:
             await self._threads()  # raises if the scheduler is gone
@@ -119,6 +149,42 @@ class DaskCluster:
                     f"the Dask scheduler at {self._address} dropped a task (it may have been restarted)"
                 ) from outcome
         raise outcome
+
+    async def _unsuitable(self) -> Unavailable | None:
+        calls = asyncio.gather(
+            self._client.run_on_scheduler(eval, *probe(()), asynchronous=True),
+            # A worker that has just died is no reason to stop.
+            self._client.run(eval, *probe(self._modules), on_error="ignore", asynchronous=True),
+        )
+        outcome = await self._watched(calls)
+        if isinstance(outcome, BaseException):
+            await self._threads()  # raises if the scheduler is gone
+            raise ClusterFailed(f"the Dask cluster at {self._address} did not report its versions: {outcome}")
+        of_scheduler, of_workers = outcome
+        answers = {f"scheduler at {self._address}": of_scheduler}
+        answers |= {f"worker at {address}": of_workers[address] for address in sorted(of_workers)}
+        problems = [(name, Installation(*fields).problem()) for name, fields in answers.items()]
+        unsuitable = [f"the Dask {name} {problem}" for name, problem in problems if problem]
+        if not unsuitable:
+            return None
+        problem, *others = unsuitable
+        if others:
+            problem += f", and {len(others)} more of the workers cannot run the tasks either"
+        hint = f"install Birdhouse {own_installation().release} there, with the same extras, and restart it"
+        return Unavailable(problem, key="--scheduler", hint=hint)
+
+    async def _watched(self, call: Awaitable[Any]) -> Any:
+        """Return the result or the exception of a call. Raises ClusterFailed if the cluster is lost first."""
+        if self._watchdog is None:
+            self._watchdog = asyncio.create_task(self._watch())
+        # With return_exceptions, asyncio does not log an error that arrives after the watchdog fired.
+        fetch = asyncio.gather(call, return_exceptions=True)
+        either: list[asyncio.Future[Any]] = [fetch, self._watchdog]
+        await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
+        if not fetch.done():
+            raise self._watchdog.result()
+        (outcome,) = fetch.result()
+        return outcome
 
     async def _watch(self) -> ClusterFailed:
         """Return the error once the cluster is lost."""
@@ -138,13 +204,12 @@ class DaskCluster:
                 )
             await asyncio.sleep(_POLL_S)
 
-    async def _threads(self) -> list[int]:
+    async def _threads(self) -> dict[str, int]:
         if self._client.status != "running":
             raise self._scheduler_lost()
         try:
             async with asyncio.timeout(SILENCE_S_MAX):
-                threads_by_worker = await self._client.nthreads(asynchronous=True)
-                return list(threads_by_worker.values())
+                return dict(await self._client.nthreads(asynchronous=True))
         except (OSError, RuntimeError) as error:  # a closed pool of connections raises RuntimeError
             raise self._scheduler_lost() from error
 
@@ -153,3 +218,11 @@ class DaskCluster:
             f"lost the connection to the Dask scheduler at {self._address} "
             "(check that it is running, then run the command again)"
         )
+
+
+def _name_of(*parts: object) -> str:
+    """Name a task after the functions among `parts`."""
+    functions = [part.func if isinstance(part, partial) else part for part in parts if callable(part)]
+    return "_".join(
+        getattr(function, "__name__", type(function).__name__).strip("_") for function in functions
+    )

@@ -112,7 +112,7 @@ def campaign(
         collector.add(grid.check(here=not scheduler))
         design = grid.design = replace(design, inputs=grid.inputs)
         if scheduler:
-            pool = stack.enter_context(dask_workers(scheduler, one_each=emulated))
+            pool = stack.enter_context(dask_workers(scheduler, one_each=emulated, modules=[__name__]))
         else:
             pool = stack.enter_context(local_workers(count))
         folder = folder_for(design, grid.points[0].spec.name, out_folder)
