@@ -4,9 +4,13 @@ import json
 import os
 import shutil
 import socket
+import socketserver
 import subprocess
-from contextlib import ExitStack, contextmanager
+import threading
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
+from select import select
+from urllib.parse import urlsplit
 
 import httpx
 import pytest
@@ -86,3 +90,36 @@ def s3_server(folder: Path):
             for port in ports.values():
                 for left in Path("/tmp").glob(f"seaweedfs-*-{port}.sock"):  # no flag moves these
                     left.unlink()
+
+
+class Meter(socketserver.ThreadingTCPServer):
+    """A proxy at `url` for the running `s3_server`, which counts the bytes of its answers."""
+
+    daemon_threads = True
+
+    def __init__(self):
+        super().__init__(("127.0.0.1", 0), socketserver.BaseRequestHandler)
+        self.url = f"http://127.0.0.1:{self.server_address[1]}"
+        self.fetched_bytes = 0
+        self._port = urlsplit(os.environ["AWS_ENDPOINT_URL"]).port
+        self._lock = threading.Lock()
+        threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
+
+    def server_close(self):
+        self.shutdown()
+        super().server_close()
+
+    def finish_request(self, client, _):
+        with suppress(OSError), socket.create_connection(("127.0.0.1", self._port)) as server:
+            client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            while True:
+                (sender, *_), _, _ = select([client, server], [], [])
+                data = sender.recv(1 << 20)
+                if not data:
+                    return
+                if sender is client:
+                    server.sendall(data)
+                    continue
+                with self._lock:
+                    self.fetched_bytes += len(data)
+                client.sendall(data)

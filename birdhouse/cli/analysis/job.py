@@ -121,7 +121,8 @@ def run(
     executor: Annotated[
         Executor | None,
         typer.Option(
-            help="Default: birdhouse (the running network), or local with --input.", rich_help_panel=EXECUTION
+            help="Default: birdhouse (the running network), local with --input, or dask with --scheduler.",
+            rich_help_panel=EXECUTION,
         ),
     ] = None,
     inputs: InputOption = None,
@@ -140,7 +141,9 @@ def run(
     ] = 2,
     scheduler: Annotated[
         str,
-        typer.Option(metavar="ADDRESS", help="Use this running Dask scheduler.", rich_help_panel=EXECUTION),
+        typer.Option(
+            metavar="ADDRESS", help="Run on this Dask scheduler's workers.", rich_help_panel=EXECUTION
+        ),
     ] = "",
     form: FormatOption = Format.table,
     out: OutOption = None,
@@ -173,7 +176,9 @@ def run(
     source = job_runs.source_of(job, parameters, table, reads_files=bool(inputs))
     paths = input_files(inputs or [], text=not expected_input(source).records)
     job_outputs.check_output(out, form.value, paths)
-    if executor is None:
+    if executor is None and scheduler:
+        executor = Executor.dask
+    elif executor is None:
         executor = Executor.local if paths else Executor.birdhouse
     on_gateway = executor is Executor.birdhouse
     api = api_client(at, directory, token, token_file, ca, Role.ADMIN) if on_gateway else _NO_GATEWAY

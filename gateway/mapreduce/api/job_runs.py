@@ -19,7 +19,7 @@ from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.data.errors import OBJECT_FILE, JobFailed
 from gateway.mapreduce.duplicates.planning import plan_job
 from gateway.mapreduce.executors.local import run_local
-from gateway.mapreduce.inputs.splits import InputPlan, Inputs
+from gateway.mapreduce.inputs.splits import InputPlan, Inputs, plan_inputs
 from gateway.mapreduce.loading.job_input import expected_input
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.loading.job_modules import file_source, fitted
@@ -125,17 +125,10 @@ def run(
         workers, scheduler: settings for Dask.
         on_progress: called repeatedly with the job's state.
     """
-    uses_cluster = executor == "dask" and bool(scheduler)
-    if uses_cluster and inputs and not isinstance(inputs, InputPlan):
-        from gateway.mapreduce.executors.on_dask import plan_on_dask
-
-        inputs = plan_on_dask(inputs, source, scheduler)
-    plan = plan_job(source, inputs)
-    layouts = [layout for layout in plan.layouts if layout]
-    kind = kind_instead_of_default(layouts, expected_input(source).wanted)
-    if kind:
-        source = msgspec.structs.replace(source, parameters={**source.parameters, "kind": kind})
-        plan = plan_job(source, plan.paths)
+    if executor == "dask" and inputs:
+        return _run_on_dask(source, inputs, scheduler, workers)
+    source, plan = _detected(source, inputs)
+    plan = plan_job(source, plan)
     paths = plan.paths
     if not paths:
         _check_can_read_store(source, executor)
@@ -148,12 +141,8 @@ def run(
                 problem = f"a gateway takes at most {SOURCE_BYTES_MAX} bytes"
                 raise InputError(problem, key="job", hint="its functions refer to large variables")
             state, result = run_deployed(gateway(at), source, paths, on_progress)
-        elif executor == "local":
-            result = run_local(source, plan)
         else:
-            from gateway.mapreduce.executors.on_dask import run_on_dask  # Dask takes a second to import
-
-            result = run_on_dask(source, plan, scheduler=scheduler, workers=workers)
+            result = run_local(source, plan)
     if plan.tables and not result.findings:
         result = msgspec.structs.replace(result, findings=examine(source, plan.splits()))
     # If the store gave no records or values, fetch its series for the diagnostics.
@@ -163,6 +152,28 @@ def run(
     if stored:
         check_stored_fields(source, result, stored, lambda probe: _run_over_store(probe, at))
     return outcome_of(source, plan, result, state, stored=stored)
+
+
+def _run_on_dask(source: JobSource, inputs: Inputs, scheduler: str, workers: int) -> Outcome:
+    from gateway.mapreduce.executors.on_dask import dask_executor  # Dask takes a second to import
+
+    with dask_executor(inputs, scheduler, workers) as executor:
+        source, plan = _detected(source, inputs)
+        plan = executor.plan(source, plan)
+        with explaining_no_output(source, plan):
+            result = executor.run(source, plan)
+        return outcome_of(source, plan, result)
+
+
+def _detected(source: JobSource, inputs: Inputs) -> tuple[JobSource, InputPlan]:
+    """Detect the files' layouts. If they lack the job's default kind, the job may get another one."""
+    plan = plan_inputs(inputs, expected_input(source))
+    layouts = [layout for layout in plan.layouts if layout]
+    kind = kind_instead_of_default(layouts, expected_input(source).wanted)
+    if not kind:
+        return source, plan
+    source = msgspec.structs.replace(source, parameters={**source.parameters, "kind": kind})
+    return source, plan_inputs(plan.paths, expected_input(source))
 
 
 def _run_over_store(source: JobSource, at: str | ApiClient) -> Result:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
@@ -46,14 +46,6 @@ def findings_in(folder: Path, splits: Sequence[FileSplit], source: JobSource | N
     for path in sorted(reread_folder.iterdir()):
         path.replace(folder / path.name)
     return findings_in(folder, splits)
-
-
-def findings_from(source: JobSource, splits: Sequence[FileSplit], profiles: Iterable[bytes]) -> Findings:
-    """Merge the profiles from other machines. Files are read again only if a series may have duplicates."""
-    profile = InputProfile([split for split in splits if split.layout], filter(None, profiles))
-    if profile.has_suspects:
-        return examine(source, splits)
-    return profile.findings(())
 
 
 def _write_profiles(source: JobSource, splits: dict[int, FileSplit], folder: Path) -> None:

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate, pairwise
 from math import ceil, inf
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 import numpy as np
@@ -107,6 +107,45 @@ class Findings(msgspec.Struct):
     """The hashes of such instants and their series. The readings are in `example_files`."""
     example_files: list[FileSplit] = []
 
+    def add(self, repeats: Repeats) -> None:
+        """Add what the next range of hashes has."""
+        self.repeated += repeats.repeated
+        self.repeated_within_files += repeats.within_files
+        self.conflicting += repeats.conflicting
+        if not self.examples:
+            self.examples = repeats.examples
+            self.example_files = [self.files[n] for n in repeats.example_files]
+
+
+class Repeats(NamedTuple):
+    """The part of `Findings` that one range of hashes gives."""
+
+    repeated: int
+    within_files: int
+    conflicting: int
+    examples: list[int]
+    example_files: list[int]
+
+
+class PointCheck:
+    """Compares the readings of an input, one range of hashes at a time."""
+
+    def __init__(self, findings: Findings) -> None:
+        self._paths = Coded.of([file.path for file in findings.files]).codes.astype(np.uint64)
+        """For each file, a number that identifies its path. All are 0 if there is only one path."""
+        self._lists_all = sum(findings.tally.eras) <= _ALL_EXAMPLES_READINGS_MAX
+
+    def compare(self, instants: Hashes, contents: Hashes, files: NDArray[Any]) -> Repeats:
+        """`instants` are hashed with their series, and `files` are indexes in `Findings.files`."""
+        repeated, conflicts = shared_instants(instants, contents)
+        within_files = repeated
+        # With several files, count again with the file in the hash, to get the repeats within files.
+        if repeated and self._paths.any():
+            within_files, _ = shared_instants(hashed([instants, self._paths[files]]), contents)
+        examples = conflicts if self._lists_all else conflicts[:1]
+        example_files = np.unique(files[np.isin(instants, examples)])
+        return Repeats(repeated, within_files, len(conflicts), examples.tolist(), example_files.tolist())
+
 
 class InputProfile:
     """The merged profile of splits of tables, from their encoded `SplitProfile`s."""
@@ -116,8 +155,6 @@ class InputProfile:
         self._profile = Profile()
         self._tally = Tally()
         self._files = [file for split in splits for file in split.files]
-        self._paths = Coded.of([file.path for file in self._files]).codes.astype(np.uint64)
-        """For each of `_files`, a number that identifies its path. All are 0 if there is only one path."""
         self._rows: list[Indexes] = []
         """For each split, the rows of its series in the merged profile."""
         for part in map(msgspec.msgpack.Decoder(SplitProfile).decode, encoded):
@@ -201,22 +238,9 @@ class InputProfile:
 
     def _compare(self, points: Sequence[Path], findings: Findings) -> None:
         series = series_hashes(self._profile.rows)
+        check = PointCheck(findings)
         for instants, contents, files in self._rounds(points, self._profile.table["suspect"], series):
-            repeated, conflicts = shared_instants(instants, contents)
-            findings.repeated += repeated
-            # With several files, count again with the file in the hash, to get the repeats within files.
-            if repeated and self._paths.any():
-                repeated, _ = shared_instants(hashed([instants, self._paths[files]]), contents)
-            findings.repeated_within_files += repeated
-            findings.conflicting += len(conflicts)
-            if len(conflicts) and not findings.examples:
-                if sum(findings.tally.eras) <= _ALL_EXAMPLES_READINGS_MAX:
-                    examples = conflicts
-                else:
-                    examples = conflicts[:1]
-                findings.examples = examples.tolist()
-                file_indexes = np.unique(files[np.isin(instants, examples)])
-                findings.example_files = [self._files[n] for n in file_indexes]
+            findings.add(check.compare(instants, contents, files))
 
     def _rounds(
         self, paths: Sequence[Path], suspects: NDArray[np.bool_], series: Hashes

@@ -18,7 +18,6 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from itertools import pairwise
 from math import ceil
-from pathlib import Path
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -27,7 +26,7 @@ from numpy.typing import NDArray
 from gateway.mapreduce.columnar.batch import Batch, Integers, Mask
 from gateway.mapreduce.compute.files import SEQUENCE_FIELD
 from gateway.mapreduce.duplicates.identity import WideColumn, fields_hash, mixed, names_hash, time_bits
-from gateway.mapreduce.duplicates.passes import Task, Workspace, run_pass
+from gateway.mapreduce.duplicates.passes import Extent, Task, Workspace, run_pass
 from gateway.mapreduce.duplicates.spans import Overlap
 from gateway.observations.formats.reading import device_name, kind_name
 from underlay.data.tables.checking.profile import hashed, text_hashes
@@ -44,31 +43,37 @@ _ENTRIES_MAX = 1 << 19
 class _Run(NamedTuple):
     """Entries in the order of their buckets. Bucket `n` lies between `bounds[n]` and `bounds[n + 1]`."""
 
-    path: Path
+    task: str
     bounds: Integers
 
     @property
     def size(self) -> int:
         return int(self.bounds[-1] - self.bounds[0])
 
-    def read(self, first: int, end: int) -> NDArray[Any]:
-        start = int(self.bounds[first])
-        stop = int(self.bounds[end])
-        return np.fromfile(self.path, _ENTRY, stop - start, offset=start * _ENTRY.itemsize)
+    def extent(self, first: int, end: int) -> Extent:
+        """Where a range of buckets lies."""
+        return Extent(
+            self.task, int(self.bounds[first]) * _ENTRY.itemsize, int(self.bounds[end]) * _ENTRY.itemsize
+        )
 
 
 def find_copies(overlap: Overlap, workspace: Workspace, *, within_files: bool = False) -> dict[int, Copies]:
     """The copies by table. With `within_files`, equal records of one file are copies too. Raises BadFile."""
     write = partial(_write_runs, overlap._replace(tables=()))
-    runs = [run for written in run_pass(write, overlap.tables, workspace) for run in written]
-    rounds = ceil(sum(run.size for run in runs) / _ENTRIES_MAX)
+    runs = [run for written in run_pass(write, overlap.tables, workspace) for run in written if run.size]
+    rounds = ceil(sum(run.size for run in runs) / _ENTRIES_MAX / workspace.round_factor)
     # By file and column, with one bit for each line. A column has the lines in which it differs from its row.
     marked: dict[int, dict[int, int]] = defaultdict(lambda: defaultdict(int))
-    for first, end in pairwise(np.linspace(0, _BUCKETS, rounds + 1, dtype=int)):
-        entries = np.concatenate([run.read(first, end) for run in runs])
-        for file, column, lines in _bitmaps(_marked(entries, within_files=within_files)):
+    ranges = pairwise(np.linspace(0, _BUCKETS, rounds + 1, dtype=int))
+    groups = ([run.extent(first, end) for run in runs] for first, end in ranges)
+    for bitmaps in workspace.read(partial(_compare, within_files=within_files), groups):
+        for file, column, lines in bitmaps:
             marked[file][column] |= lines
     return {file: _as_copies(columns) for file, columns in marked.items()}
+
+
+def _compare(entries: bytes, *, within_files: bool) -> list[tuple[int, int, int]]:
+    return list(_bitmaps(_marked(np.frombuffer(entries, _ENTRY), within_files=within_files)))
 
 
 def _write_runs(overlap: Overlap, task: Task) -> list[_Run]:
@@ -81,7 +86,7 @@ def _write_runs(overlap: Overlap, task: Task) -> list[_Run]:
             order = np.argsort(buckets, kind="stable")
             file.write(entries.take(order).data)
             bucket_starts = np.searchsorted(buckets[order], np.arange(_BUCKETS + 1))
-            runs.append(_Run(task.output, bounds=written + bucket_starts))
+            runs.append(_Run(task.name, bounds=written + bucket_starts))
             written += len(entries)
     return runs
 

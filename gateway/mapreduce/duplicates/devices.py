@@ -13,15 +13,15 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
-from itertools import pairwise
-from pathlib import Path
+from functools import partial
+from itertools import islice, pairwise
 from typing import NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
 
 from gateway.mapreduce.duplicates.identity import Compared, fields_hash, names_hash, time_bits
-from gateway.mapreduce.duplicates.passes import Task, Workspace, run_pass
+from gateway.mapreduce.duplicates.passes import Extent, Task, Workspace, run_pass
 from gateway.mapreduce.duplicates.prefixes import prefixes
 from underlay.data.tables.checking.profile import hashed
 
@@ -44,12 +44,7 @@ class _Rows(NamedTuple):
     last_s: float
     first_row: int
     probes: list[_Probe]
-    path: Path
-    offset: int
-    size: int
-
-    def hashes(self) -> NDArray[np.void]:
-        return np.fromfile(self.path, _HASHES, self.size, offset=self.offset)
+    hashes: Extent
 
 
 def same_logger(tables: Sequence[Compared], workspace: Workspace) -> tuple[Compared, Compared] | None:
@@ -65,7 +60,7 @@ def same_logger(tables: Sequence[Compared], workspace: Workspace) -> tuple[Compa
             for rows in written:
                 parts[rows.table].append(rows)
         to_read_whole: dict[int, Compared] = {}
-        for numbers, is_certain in _repeating(parts):
+        for numbers, is_certain in _repeating(parts, workspace):
             one, other = (by_number[number] for number in sorted(numbers))
             if one.layout.device_name == other.layout.device_name:
                 continue
@@ -75,7 +70,7 @@ def same_logger(tables: Sequence[Compared], workspace: Workspace) -> tuple[Compa
             if was_cut_short:
                 # The evidence is weak and a file was cut short, so compare both in full in the next round.
                 to_read_whole |= {one.number: one, other.number: other}
-            elif _agree(parts[one.number], parts[other.number]):
+            elif _agree(parts[one.number], parts[other.number], workspace):
                 return one, other
         compared = dict(sorted(to_read_whole.items()))
     return None
@@ -104,16 +99,14 @@ def _write_hashes(task: Task) -> list[_Rows]:
                     last_s=float(times_s.max()),
                     first_row=int(row_hashes[times_s.argmin()]),
                     probes=list(zip(times_s[earliest].tolist(), row_hashes[earliest].tolist(), strict=True)),
-                    path=task.output,
-                    offset=file.tell(),
-                    size=len(row_hashes),
+                    hashes=Extent(task.name, file.tell(), file.tell() + hashes[start:end].nbytes),
                 )
                 parts.append(rows)
                 file.write(hashes[start:end].tobytes())
     return parts
 
 
-def _repeating(parts: dict[int, list[_Rows]]) -> Iterator[tuple[tuple[int, int], bool]]:
+def _repeating(parts: dict[int, list[_Rows]], workspace: Workspace) -> Iterator[tuple[tuple[int, int], bool]]:
     """Yield pairs of tables where the first contains the earliest rows of the second.
 
     The flag says whether enough changes match to be certain.
@@ -126,11 +119,10 @@ def _repeating(parts: dict[int, list[_Rows]]) -> Iterator[tuple[tuple[int, int],
         for _, row in table_probes:
             owners[row].append(table)
             may_be_probe[row % _FILTER_SIZE] = True
+    groups = ([rows.hashes] for table_parts in parts.values() for rows in table_parts)
+    filtered = workspace.read(partial(_filtered, may_be_probe), groups)
     for table, table_parts in parts.items():
-        candidates = set()
-        for rows in table_parts:
-            hashes = rows.hashes()["row"]
-            candidates.update(hashes[may_be_probe[hashes % _FILTER_SIZE]].tolist())
+        candidates = {row for passed in islice(filtered, len(table_parts)) for row in passed}
         first_s = min(rows.first_s for rows in table_parts)
         last_s = max(rows.last_s for rows in table_parts)
         matches = Counter(owner for row in sorted(candidates) for owner in owners.get(row, ()))
@@ -148,6 +140,11 @@ def _repeating(parts: dict[int, list[_Rows]]) -> Iterator[tuple[tuple[int, int],
                 yield (table, owner), is_certain
 
 
+def _filtered(may_be_probe: NDArray[np.bool_], data: bytes) -> set[int]:
+    hashes = np.frombuffer(data, _HASHES)["row"]
+    return set(hashes[may_be_probe[hashes % _FILTER_SIZE]].tolist())
+
+
 def _probes_of(parts: list[_Rows]) -> list[_Probe]:
     """A table's first row and its earliest changes, in the order of time."""
     first_row = min((rows.first_s, rows.first_row) for rows in parts)
@@ -155,13 +152,17 @@ def _probes_of(parts: list[_Rows]) -> list[_Probe]:
     return sorted({first_row, *changes})[:_PROBES]
 
 
-def _agree(one: list[_Rows], other: list[_Rows]) -> bool:
+def _agree(one: list[_Rows], other: list[_Rows], workspace: Workspace) -> bool:
     """Whether both tables change, and one has all rows of the other at the instants that both have."""
     both_change = any(rows.probes for rows in one) and any(rows.probes for rows in other)
     if not both_change:
         return False
-    left = np.concatenate([rows.hashes() for rows in one])
-    right = np.concatenate([rows.hashes() for rows in other])
+    left_bytes = sum(rows.hashes.end - rows.hashes.start for rows in one)
+    return next(workspace.read(partial(_hashes_agree, left_bytes), [[rows.hashes for rows in one + other]]))
+
+
+def _hashes_agree(left_bytes: int, data: bytes) -> bool:
+    left, right = np.split(np.frombuffer(data, _HASHES), [left_bytes // _HASHES.itemsize])
     left = left[np.isin(left["instant"], right["instant"])]
     right = right[np.isin(right["instant"], left["instant"])]
     return bool(np.isin(left["row"], right["row"]).all() or np.isin(right["row"], left["row"]).all())

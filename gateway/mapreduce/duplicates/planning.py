@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -19,7 +20,7 @@ from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.duplicates.comparison import find_copies
 from gateway.mapreduce.duplicates.devices import same_logger
 from gateway.mapreduce.duplicates.identity import compared_tables
-from gateway.mapreduce.duplicates.passes import Workspace
+from gateway.mapreduce.duplicates.passes import Survey, Workspace, run_pass
 from gateway.mapreduce.duplicates.spans import Overlap, find_overlap
 from gateway.mapreduce.inputs.same_instant import as_read
 from gateway.mapreduce.inputs.splits import AmbiguousFile, FileSplit, InputPlan, Inputs, plan_inputs
@@ -37,8 +38,15 @@ from underlay.errors import RunFailed
 from underlay.kernel.temporary import temporary_folder
 
 
-def plan_job(source: JobSource, inputs: Inputs) -> InputPlan:
-    """Plan a job's input and mark its copies, unless that is already done. Raises JobFailed."""
+def plan_job(
+    source: JobSource, inputs: Inputs, cluster: Workspace | None = None, survey: Survey | None = None
+) -> InputPlan:
+    """Plan a job's input and mark its copies, unless that is already done. Raises JobFailed.
+
+    Args:
+        cluster: where the files are compared, if not on this machine.
+        survey: runs the pass that finds where files overlap, if it should not be a pass of its own.
+    """
     expected = expected_input(source)
     plan = plan_inputs(inputs, expected)
     rule = source.parameters.get(SAME_INSTANT_PARAMETER)
@@ -47,26 +55,26 @@ def plan_job(source: JobSource, inputs: Inputs) -> InputPlan:
     if len(plan.files) > 1 and not _adds_up_devices(source, expected.wanted):
         plan = replace(plan, files_are_devices=True)
     if rule == "once" and all(file.layout.shape == "readings" for file in plan.files if file.layout):
-        return _mark_equal_readings(plan, expected.wanted)
-    return mark_copies(plan)
+        return _mark_equal_readings(plan, expected.wanted, cluster)
+    return mark_copies(plan, cluster, survey)
 
 
-def mark_copies(plan: InputPlan) -> InputPlan:
+def mark_copies(plan: InputPlan, cluster: Workspace | None = None, survey: Survey | None = None) -> InputPlan:
     """Mark the records that another file has too. Raises JobFailed."""
     tables = compared_tables(plan.files, plan.layouts)
     if plan.is_compared or len(tables) < 2:
         return plan
-    check_devices(plan)
-    with _workspace(plan) as workspace:
-        overlap = find_overlap(tables, workspace)
+    check_devices(plan, cluster)
+    with _workspace(plan, cluster) as workspace:
+        overlap = find_overlap(tables, survey or partial(run_pass, workspace=workspace))
         return _marked(plan, find_copies(overlap, workspace))
 
 
-def check_devices(plan: InputPlan) -> None:
+def check_devices(plan: InputPlan, cluster: Workspace | None = None) -> None:
     """Raise Ambiguous if files that are read as different devices look like exports of one."""
     if plan.files_are_devices:
         return
-    with _workspace(plan) as workspace:
+    with _workspace(plan, cluster) as workspace:
         pair = same_logger(compared_tables(plan.files, plan.layouts), workspace)
     if pair:
         one, other = pair
@@ -93,8 +101,8 @@ def _adds_up_devices(source: JobSource, wanted: Wanted) -> bool:
     return not all(isinstance(column.aggregate, unaffected_by_copies) for column in operator.columns)
 
 
-def _mark_equal_readings(plan: InputPlan, wanted: Wanted) -> InputPlan:
-    check_devices(plan)
+def _mark_equal_readings(plan: InputPlan, wanted: Wanted, cluster: Workspace | None) -> InputPlan:
+    check_devices(plan, cluster)
     layouts: list[Layout | None] = []
     for file, layout in zip(plan.files, plan.layouts, strict=True):
         if layout and file.layout:
@@ -102,7 +110,7 @@ def _mark_equal_readings(plan: InputPlan, wanted: Wanted) -> InputPlan:
         else:
             layouts.append(None)
     everything = Overlap(compared_tables(plan.files, layouts))
-    with _workspace(plan) as workspace:
+    with _workspace(plan, cluster) as workspace:
         return _marked(plan, find_copies(everything, workspace, within_files=True))
 
 
@@ -122,9 +130,9 @@ def _skipping(file: FileSplit, copies: Copies | None) -> FileSplit:
 
 
 @contextmanager
-def _workspace(plan: InputPlan) -> Iterator[Workspace]:
+def _workspace(plan: InputPlan, cluster: Workspace | None) -> Iterator[Workspace]:
     try:
         with temporary_folder("birdhouse-copies-") as folder:
-            yield Workspace(Path(folder), plan.may_fork)
+            yield cluster or Workspace(Path(folder), plan.may_fork)
     except (OSError, MemoryError, RunFailed) as error:
         raise JobFailed(f"the input files could not be compared: {error}") from error

@@ -10,12 +10,14 @@ from bisect import bisect_right
 from collections import deque
 from collections.abc import Sequence
 from itertools import islice
+from pathlib import Path
 
 from msgspec.structs import replace
 
 from gateway.mapreduce.duplicates.identity import Compared
 from gateway.mapreduce.inputs.splits import as_bad_file
 from underlay.data.tables.opening.blocks import blocks, parts
+from underlay.data.tables.opening.per_file import each_file
 from underlay.data.tables.parsing.rows import Reading, readings
 
 _PARTS_MAX = 32
@@ -29,7 +31,7 @@ def prefixes(tables: Sequence[Compared]) -> Sequence[Compared]:
     if are_short or not all(table.layout.in_place for table in tables):
         return tables
     with as_bad_file():
-        samples = list(map(_sample, tables))
+        samples = list(each_file(_sample, [table.file.file for table in tables], tables))
     for times_s, _ in samples:
         if not times_s or times_s != sorted(times_s):
             return tables
@@ -43,9 +45,8 @@ def prefixes(tables: Sequence[Compared]) -> Sequence[Compared]:
     return shortened
 
 
-def _sample(table: Compared) -> tuple[list[float], list[int]]:
+def _sample(path: Path, table: Compared) -> tuple[list[float], list[int]]:
     """Sample the first time of each part and the file's last time. Also return where their parts end."""
-    path = table.file.file
     layout = table.layout
     times_s: list[float] = []
     ends: list[int] = []

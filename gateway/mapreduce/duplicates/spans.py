@@ -17,7 +17,7 @@ from numpy.typing import NDArray
 from gateway.mapreduce.columnar.batch import Doubles, Mask, Texts
 from gateway.mapreduce.columnar.cells import combinations
 from gateway.mapreduce.duplicates.identity import Compared
-from gateway.mapreduce.duplicates.passes import Task, Workspace, run_pass
+from gateway.mapreduce.duplicates.passes import Survey, Task
 from gateway.observations.formats.reading import device_name, kind_name
 from underlay.data.tables.checking.profile import hashed, text_hashes
 
@@ -39,7 +39,7 @@ class Overlap(NamedTuple):
         return periods_started > periods_ended
 
 
-def find_overlap(tables: Sequence[Compared], workspace: Workspace) -> Overlap:
+def find_overlap(tables: Sequence[Compared], survey: Survey) -> Overlap:
     """Find the tables and periods in which a series occurs in several files. Raises BadFile."""
     if all(table.layout.device < 0 and not table.layout.native for table in tables):
         files_per_device = Counter(table.layout.device_name for table in tables)
@@ -47,7 +47,7 @@ def find_overlap(tables: Sequence[Compared], workspace: Workspace) -> Overlap:
     without_fields = [
         table._replace(layout=replace(table.layout, fields=(), named=(), units={})) for table in tables
     ]
-    spans = _merged(run_pass(_spans_of, without_fields, workspace))
+    spans = _merged(survey(_spans_of, without_fields))
 
     # Go through each series in the order of time, and count the open spans. The sort is stable, so at one
     # instant the starts come first.

@@ -1,6 +1,10 @@
 """Runs a job on Dask (extra `[cluster]`), which handles placement, retries and lost workers.
 
-Each map task is a Dask task that returns its R runs. Each reduce task takes one run from every map task.
+Text is fetched twice: by a task for each file, which examines and divides it, and by the map tasks. The
+search for overlapping files would be a third pass. But files rarely overlap, so the map tasks start at once,
+and do that search on the bytes that they have fetched. Those of a file that turns out to have copies are
+repeated, and their first outcome is ignored.
+
 Input files must be in S3, or at the same paths on all workers.
 """
 
@@ -8,48 +12,48 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from math import inf
-from operator import getitem
+from functools import partial
+from operator import attrgetter
 from pathlib import Path
+from typing import Any, TypeVar
 
 import msgspec
 
-from gateway.mapreduce.compute.examination import findings_from
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.compute.tasks import (
     Mapped,
     MapRequest,
-    Reduced,
-    ReduceRequest,
     map_with_retries,
-    reduce_task,
 )
 from gateway.mapreduce.data.errors import JobFailed
+from gateway.mapreduce.duplicates.identity import Compared
+from gateway.mapreduce.duplicates.passes import Task, tasks_within
 from gateway.mapreduce.duplicates.planning import plan_job
+from gateway.mapreduce.executors.dask_findings import findings_on_dask
+from gateway.mapreduce.executors.dask_reduce import MapResult, reduce_on_dask
+from gateway.mapreduce.executors.dask_workspace import DaskWorkspace, in_child, prefetch
 from gateway.mapreduce.executors.limited import check_outcome, run_limited, run_maps
 from gateway.mapreduce.inputs.splits import (
-    CLUSTER_TASKS_MIN,
     SPLIT_BYTES,
     BadFile,
     FileSplit,
     InputPlan,
     Inputs,
+    plan_inputs,
 )
 from gateway.mapreduce.inputs.units import Targets
 from gateway.mapreduce.loading.job_input import expected_input
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import JobSource
 from gateway.mapreduce.output.results import Result
-from underlay.data.tables.opening.locations import InputName, input_files, input_path
-from underlay.data.tables.opening.s3 import S3Path
+from underlay.data.tables.opening.locations import input_path
+from underlay.data.tables.opening.per_file import reading_with
+from underlay.data.tables.opening.s3 import S3Path, fetching_once
 from underlay.errors import Unavailable
 from underlay.kernel.temporary import temporary_folder
-from underlay.support.dask_cluster import ClusterFailed, DaskCluster, dask_cluster
+from underlay.support.dask_cluster import ClusterFailed, dask_cluster
 
-Runs = tuple[Mapped, tuple[bytes, ...], bytes]
-"""The outcome of a map task, its runs, and the profile of its tables."""
-_OUTCOME_INDEX = 0
-_PROFILE_INDEX = 2
+T = TypeVar("T")
 
 
 def run_on_dask(
@@ -66,106 +70,105 @@ def run_on_dask(
         scheduler: an address such as `tcp://10.0.0.1:8786`. If empty, a temporary local cluster is used.
         workers: the number of single-threaded workers in the local cluster.
     """
-    with _connected(scheduler, workers) as cluster:
-        return _run(cluster, source, paths, split_bytes)
-
-
-def plan_on_dask(names: Sequence[InputName], source: JobSource, scheduler: str) -> InputPlan:
-    """Like `plan_job`, but a worker examines objects in S3, because that can take a pass over them."""
-    if not all(isinstance(input_path(name), S3Path) for name in names):
-        return plan_job(source, names)
-    expected = expected_input(source)
-    paths = input_files(names, text=not expected.records)  # here, so that the user sees the warnings
-    with _connected(scheduler) as cluster:
-        plan: InputPlan = cluster.submit(plan_job, source, paths).result()
-    return plan
+    with dask_executor(paths, scheduler, workers, split_bytes) as executor:
+        return executor.run(source, executor.plan(source, paths))
 
 
 @contextmanager
-def _connected(scheduler: str, workers: int = 1) -> Iterator[DaskCluster]:
+def dask_executor(
+    inputs: Inputs, scheduler: str, workers: int, split_bytes: int = SPLIT_BYTES
+) -> Iterator[DaskExecutor]:
+    """Connect for one job. Within the block, the workers read the files for detection. Raises JobFailed."""
+    names = inputs.paths if isinstance(inputs, InputPlan) else inputs
+    modules = [__name__]
+    if any(isinstance(input_path(name), S3Path) for name in names):
+        modules.append("s3fs")
     try:
-        with dask_cluster(scheduler, workers) as cluster:
-            yield cluster
+        with dask_cluster(scheduler, workers, modules) as cluster:
+            workspace = DaskWorkspace(cluster, split_bytes)
+            with reading_with(workspace.each_file):
+                yield DaskExecutor(workspace)
     except (Unavailable, ClusterFailed) as error:
         raise JobFailed(str(error)) from error
 
 
-def _run(cluster: DaskCluster, source: JobSource, paths: Inputs, split_bytes: int) -> Result:
-    job = load(source)
+class DaskExecutor:
+    """Plans and then runs one job. Its methods raise JobFailed."""
 
-    def on_workers(
-        divide: Callable[[FileSplit], object], files: Sequence[FileSplit]
-    ) -> list[list[FileSplit]]:
-        return cluster.gather([cluster.start(divide, file) for file in files])
+    def __init__(self, workspace: DaskWorkspace) -> None:
+        self._workspace = workspace
+        self._cluster = workspace.cluster
+        self._early_maps: dict[int, tuple[FileSplit, Any]] = {}
+        """The split and the Dask task of each map task that ran during planning."""
 
-    splits = plan_job(source, paths).splits(split_bytes, on_workers, tasks_min=CLUSTER_TASKS_MIN)
-    map_futures: list[object] = [None] * len(splits)
+    def plan(self, source: JobSource, inputs: Inputs) -> InputPlan:
+        """Like `plan_job`."""
+        plan = plan_inputs(inputs, expected_input(source))
+        return plan_job(source, plan, self._workspace, partial(self._pass_with_maps, source, plan))
 
-    def run(numbers: Sequence[int], units: Targets) -> list[Mapped]:
-        for number in numbers:
-            map_futures[number] = cluster.start(_map, source, splits[number], number == 0, units)
-        return _outcomes(cluster, [map_futures[number] for number in numbers])
+    def run(self, source: JobSource, plan: InputPlan) -> Result:
+        splits = self._workspace.splits(plan.files)
+        map_tasks: list[Any] = [None] * len(splits)
 
-    map_outcomes = run_maps(source, len(splits), run)
-    watermark_s = max((outcome.watermark_s for outcome in map_outcomes), default=-inf)
-    # Each run is extracted by a task of its own, so a reducer fetches only its partition.
-    reduce_futures = []
-    for part in range(job.reduces):
-        run_futures = [cluster.start(_part, future, part) for future in map_futures]
-        reduce_futures.append(cluster.start(_reduce, source, watermark_s, run_futures))
-    done: list[tuple[Reduced, bytes]] = cluster.gather(reduce_futures)
-    reduces = [outcome for outcome, _ in done]
-    for reduce_outcome in reduces:
-        check_outcome(reduce_outcome)
-    profiles = [cluster.start(getitem, future, _PROFILE_INDEX) for future in map_futures]
-    findings = cluster.submit(findings_from, source, splits, profiles).result()
-    result = Result.of(job, [data for _, data in done], map_outcomes, reduces)
-    return msgspec.structs.replace(result, findings=findings)
+        def run(numbers: Sequence[int], units: Targets) -> list[Mapped]:
+            for number in numbers:
+                early_split, task = self._early_maps.pop(number, (None, None))
+                if early_split != splits[number]:
+                    task = self._cluster.start(_map, source, splits[number], number == 0, units)
+                map_tasks[number] = task
+            outcomes = self._cluster.gather(self._field("outcome", [map_tasks[number] for number in numbers]))
+            for outcome in outcomes:
+                check_outcome(outcome)
+            return outcomes
 
+        maps = run_maps(source, len(splits), run)
+        result = reduce_on_dask(self._cluster, source, map_tasks, maps)
+        tables = [number for number, split in enumerate(splits) if split.layout]
+        profiles = self._field("profile", [map_tasks[number] for number in tables])
+        findings = findings_on_dask(self._workspace, source, [splits[number] for number in tables], profiles)
+        return msgspec.structs.replace(result, findings=findings)
 
-def _outcomes(cluster: DaskCluster, map_futures: Sequence[object]) -> list[Mapped]:
-    """Wait for map tasks, without fetching their runs. Raises JobFailed."""
-    outcome_futures = [cluster.start(getitem, future, _OUTCOME_INDEX) for future in map_futures]
-    map_outcomes: list[Mapped] = cluster.gather(outcome_futures)
-    for outcome in map_outcomes:
-        check_outcome(outcome)
-    return map_outcomes
+    def _pass_with_maps(
+        self, source: JobSource, plan: InputPlan, function: Callable[[Task], T], tables: Sequence[Compared]
+    ) -> list[T]:
+        """Like `run_pass`, within the map tasks of a plan whose copies are not marked yet."""
+        by_path = {table.file.path: table for table in tables}
+        for number, split in enumerate(self._workspace.splits(plan.files)):
+            tasks = tasks_within(split, by_path)
+            if tasks:
+                survey = partial(in_child, function, tasks)
+                self._early_maps[number] = (
+                    split,
+                    self._cluster.start(_map, source, split, number == 0, (), survey),
+                )
+        surveyed = self._cluster.gather(
+            self._field("surveyed", [task for _, task in self._early_maps.values()])
+        )
+        return [result for results in surveyed for result in results]
+
+    def _field(self, name: str, map_tasks: Sequence[Any]) -> list[Any]:
+        """Start tasks that extract one field of `MapResult`s, so that the runs stay where they are."""
+        return [self._cluster.start(attrgetter(name), inputs=[task]) for task in map_tasks]
 
 
 # --------------------------------------------------------------------------------------------- on the workers
 
 
-def _map(source: JobSource, split: FileSplit, checks: bool, units: Targets = ()) -> Runs:
-    with temporary_folder("birdhouse-job-") as folder:
+def _map(
+    source: JobSource, split: FileSplit, checks: bool, units: Targets, survey: Callable[[], list[Any]] = list
+) -> MapResult:
+    with temporary_folder("birdhouse-job-") as folder, fetching_once(split.size):
+        prefetch(split)
         scratch = DiskScratch(Path(folder), isolated=False)
+        request = MapRequest(source, split, "m", checks=checks, fingerprints=True, units=units)
         try:
             load(source)  # before the fork, so that a worker imports the job's modules once
-            (mapped,) = run_limited(
-                map_with_retries,
-                [MapRequest(source, split, "m", checks=checks, fingerprints=True, units=units)],
-                scratch,
-            )
+            (mapped,) = run_limited(map_with_retries, [request], scratch)
         except JobFailed as error:
-            return Mapped("m", failure=str(error), bad_file=isinstance(error, BadFile)), (), b""
+            if not all(file.file.is_file() for file in split.files):
+                raise  # it says that the worker lacks the file, which the survey would not
+            failed = Mapped("m", failure=str(error), bad_file=isinstance(error, BadFile))
+            return MapResult(failed, surveyed=survey())
         runs = tuple(Path(folder, f"m.{part}").read_bytes() for part in range(len(mapped.sizes)))
         profile = Path(folder, "m.profile").read_bytes() if split.layout else b""
-        return mapped, runs, profile
-
-
-def _part(map_output: Runs, part: int) -> bytes:
-    _, runs, _ = map_output
-    return runs[part]
-
-
-def _reduce(source: JobSource, watermark_s: float, runs: list[bytes]) -> tuple[Reduced, bytes]:
-    with temporary_folder("birdhouse-job-") as folder:
-        scratch = DiskScratch(Path(folder), isolated=False)
-        names = tuple(f"m{number}" for number in range(len(runs)))
-        for name, data in zip(names, runs, strict=True):
-            scratch.append(name, data)
-        try:
-            load(source)
-            (reduced,) = run_limited(reduce_task, [ReduceRequest(source, names, "r", watermark_s)], scratch)
-        except JobFailed as error:
-            return Reduced("r", failure=str(error)), b""
-        return reduced, Path(folder, "r").read_bytes()
+        return MapResult(mapped, runs, profile, survey())

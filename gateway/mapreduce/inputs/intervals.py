@@ -21,6 +21,7 @@ from gateway.observations.formats.reading import device_name
 from underlay.data.tables.columns.views import Wanted
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import BLOCK_BYTES, blocks, text_blocks
+from underlay.data.tables.opening.per_file import reads_file
 from underlay.data.tables.parsing.rows import readings
 from underlay.diagnostics import Diagnostic
 
@@ -45,6 +46,7 @@ def reads_interval_ends(path: Path, layout: Layout, wanted: Wanted) -> bool:
     return any(selects(wanted, aliases, [kind], [device]) for device, kind in marked_series(path, layout))
 
 
+@reads_file
 def marked_series(path: Path, layout: Layout) -> list[tuple[str, str]]:
     """The devices and kinds that an export marks. A file may join the exports of several series."""
     from underlay.data.tables.detecting.distinct import distinct_rows  # noqa: PLC0415 (slow imports)
@@ -78,6 +80,7 @@ def selects(
     return _matches(names, kinds) and _matches(device_names, devices)
 
 
+@reads_file
 def usual_step(path: Path, layout: Layout) -> str:
     """The most frequent step between a file's first times, as a duration. Empty if there is none."""
     head = islice(blocks(path, layout, 0, path.stat().st_size, 1, BLOCK_BYTES), 1)

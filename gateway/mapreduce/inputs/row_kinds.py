@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
+from itertools import repeat
 from pathlib import Path
 
 import msgspec
@@ -22,6 +23,7 @@ from underlay.data.tables.columns.headings import heading_of, kind_and_unit
 from underlay.data.tables.columns.views import Wanted, columns_called, find_column, kinds_called
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import text_blocks
+from underlay.data.tables.opening.per_file import each_file
 from underlay.data.tables.parsing.cells import name_of
 from underlay.errors import InputError
 
@@ -78,7 +80,9 @@ def with_common_aliases(layouts: dict[Path, Layout], wanted: Wanted) -> dict[Pat
     Raises InputError if such a name is not an exact kind that the job selects.
     """
     _check_short_names(layouts.values(), wanted)
-    resolved = {path: with_aliases(path, layout, wanted) for path, layout in layouts.items()}
+    resolved = dict(
+        zip(layouts, each_file(with_aliases, layouts, layouts.values(), repeat(wanted)), strict=True)
+    )
     clash = next(_unit_clashes(list(resolved.values())), None)
     if clash is None:
         return resolved

@@ -350,7 +350,7 @@ class InputPlan(msgspec.Struct, frozen=True):
             else:
                 groups.append([whole_file])
                 room_bytes = split_bytes - work_bytes
-        return [_as_one_split(group) for group in groups]
+        return [as_one_split(group) for group in groups]
 
 
 Inputs = InputPlan | Sequence[InputName]
@@ -433,7 +433,7 @@ def _distinct_names(paths: Sequence[Path]) -> list[str]:
     return [str(path.relative_to(common[path.name])) for path in absolute_paths]
 
 
-def _as_one_split(files: Sequence[FileSplit]) -> FileSplit:
+def as_one_split(files: Sequence[FileSplit]) -> FileSplit:
     first, *others = files
     if not others:
         return first
@@ -469,6 +469,11 @@ def _divided(split_bytes: int, whole_file: FileSplit) -> list[FileSplit]:
                 for start, end in pairwise(boundaries):
                     line += _line_ends(file, start)
                     extents.append((start, end, line))
+    return cut_into(whole_file, extents)
+
+
+def cut_into(whole_file: FileSplit, extents: Sequence[tuple[int, int, int]]) -> list[FileSplit]:
+    """The splits of a file, given the start, end and first line of each."""
     # Each split ends at the line where the next one begins.
     last_lines = [*(line for _, _, line in extents[1:]), END]
     return [

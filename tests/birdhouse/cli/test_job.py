@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from threading import Thread
@@ -54,6 +55,11 @@ def test_what_a_result_cannot_become_is_said_first(options: tuple[str, ...], pro
     assert not Path("loaded").exists()
     result = CliRunner().invoke(app, ["job", "result", "j1", "--at", "http://127.0.0.1:9", *options])
     assert (result.exit_code, problem in result.output) == (2, True), result.output
+
+
+def test_a_scheduler_selects_dask(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, "distributed", None)
+    assert "Dask is not installed" in run("--scheduler", "unused").output
 
 
 def test_a_plot_that_cannot_be_drawn_is_refused_before_the_job_runs() -> None:

@@ -11,10 +11,10 @@ import pytest
 
 from gateway.mapreduce.api import job_runs, job_sql
 from gateway.mapreduce.executors.local import run_local
-from gateway.mapreduce.executors.on_dask import plan_on_dask, run_on_dask
+from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.inputs.splits import plan_inputs
 from gateway.mapreduce.jobs import ready_made
-from tests.s3_server import KEY_ID, SECRET, s3_server
+from tests.s3_server import KEY_ID, SECRET, Meter, s3_server
 from underlay.data.tables.opening import s3
 from underlay.data.tables.opening.locations import input_files
 from underlay.data.tables.options import TableOptions
@@ -90,10 +90,23 @@ def test_dask_workers_read_the_objects_for_the_client(store, tmp_path, monkeypat
     monkeypatch.delattr(s3, "_range")  # the workers are fresh interpreters, so only they can read
     with dask_client("", 2) as client:
         scheduler = client.scheduler.address
-        plan = plan_on_dask(["s3://birds/big"], HOURLY, scheduler)
-        result = run_on_dask(HOURLY, plan, scheduler=scheduler, split_bytes=len(data) // 2)
+        result = run_on_dask(HOURLY, ["s3://birds/big"], scheduler=scheduler, split_bytes=len(data) // 2)
     assert (result.digest, result.findings.kinds) == (expected.digest, expected.findings.kinds)
     assert [bad.record for bad in result.bad] == ["a.csv line 20002"]
+
+
+def test_dask_fetches_text_twice_although_it_divides_and_compares_files(store, monkeypatch):
+    objects = [table(device, 100_000) for device in ("ash", "elm")]
+    for number, data in enumerate(objects):
+        store(f"birds/twice/{number}.csv", data)
+    with Meter() as meter:
+        monkeypatch.setenv("AWS_ENDPOINT_URL", meter.url)
+        with dask_client("", 1) as client:
+            client.run(exec, f"import {s3.__name__} as s3; s3._CACHE_BYTES = 2 << 20")  # only first rows fit
+            address = client.scheduler.address
+            result = run_on_dask(HOURLY, ["s3://birds/twice"], scheduler=address, split_bytes=1 << 20)
+    assert result.records == 200_000
+    assert round(meter.fetched_bytes / sum(map(len, objects))) == 2
 
 
 def test_only_the_range_that_is_read_is_fetched(store, monkeypatch):

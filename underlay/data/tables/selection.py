@@ -33,6 +33,7 @@ from underlay.data.tables.detecting.notations import shown_decimal
 from underlay.data.tables.detecting.sniffing import blaming
 from underlay.data.tables.detecting.untimed import untimed_layout
 from underlay.data.tables.layout import Layout
+from underlay.data.tables.opening.per_file import each_file
 from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.data.tables.parsing.cells import AmbiguousNumber, decimal_sign
 from underlay.data.tables.parsing.undated import checked_clock, checked_year, needs_leap_year
@@ -58,7 +59,7 @@ def layouts_for(
         options = replace(options, decimal=min(signs, default="."))
         meanings = _meanings(paths, options, needs_time=wanted.time)
     meanings = compatibility.as_selected(paths, meanings, options, missed, wanted)
-    is_leap = not options.time_format and any(map(needs_leap_year, paths, meanings))
+    is_leap = not options.time_format and any(each_file(needs_leap_year, paths, meanings))
     for path, meaning in zip(paths, meanings, strict=True):
         if wanted.time and not meaning.time:
             raise NoTimeColumn("the schema has no column with the role t_event", file=path)

@@ -12,7 +12,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
-from itertools import chain, islice
+from functools import partial
+from itertools import chain, compress, islice
 from operator import itemgetter
 from pathlib import Path
 
@@ -50,6 +51,7 @@ from underlay.data.tables.detecting.styles import Alike, grouped
 from underlay.data.tables.detecting.totals import with_total
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import blocks
+from underlay.data.tables.opening.per_file import each_file, reads_file
 from underlay.data.tables.options import TableOptions, mismatch
 from underlay.data.tables.parsing.cells import (
     QUANTITY,
@@ -90,7 +92,10 @@ def meanings_of(paths: Sequence[Path], options: TableOptions, *, known_formats: 
     groups_with_rows = []
     if len(paths) > 1:
         for group in groups:
-            with_rows = list(filter(_has_rows, group))
+            has_rows = each_file(
+                _has_rows, [alike.paths[0] for alike in group], [alike.layout for alike in group]
+            )
+            with_rows = list(compress(group, has_rows))
             if with_rows:
                 groups_with_rows.append(with_rows)
     # Detect only from the files that have rows. With a single file, or no rows at all, take the first group.
@@ -118,8 +123,8 @@ def in_one_unit(
     if not paths:
         return []
     schema, _ = stated(options)
-    used = [_units(path, layout, schema) for path, layout in zip(paths, layouts, strict=True)]
-    shared = list(map(_shared_units, paths, layouts))
+    used = list(each_file(partial(_units, schema=schema), paths, layouts))
+    shared = list(each_file(_shared_units, paths, layouts))
     if any(shared):
         mixed = mixed_kinds([one | other for one, other in zip(used, shared, strict=True)])
         layouts = list(layouts)
@@ -222,8 +227,8 @@ def _headings(layout: Layout, places: Iterable[int], separator: str = ", ") -> s
     return text
 
 
-def _has_rows(files: Alike) -> bool:
-    return files.layout.container != "text" or any(filled_rows(files.paths[0], files.layout))
+def _has_rows(path: Path, layout: Layout) -> bool:
+    return layout.container != "text" or any(filled_rows(path, layout))
 
 
 def _completed(group: list[Alike], options: TableOptions, schema: Schema | None) -> dict[Path, Layout]:
@@ -237,35 +242,58 @@ def _completed(group: list[Alike], options: TableOptions, schema: Schema | None)
     if schema and not schema.name and any(column.role == "device" for column in schema.columns):
         is_stated = True
     step = sum(len(alike.paths) for alike in group) // _SAMPLED_FILES_MAX + 1
+    complete = partial(_completed_alike, options=options, is_stated=is_stated, step=step)
+    singles = [alike for alike in group if len(alike.paths) == 1]
+    of_singles = each_file(
+        complete, [alike.paths[0] for alike in singles], [alike.layout for alike in singles]
+    )
     for alike in group:
         first, *others = alike.paths
-        shared = alike.layout
-        with blaming(first):
-            layout, rows, whole = _examined(first, shared, options)
-            files = {first: layout}
-            model = replace(layout, sections=(), diagnostics=shared.diagnostics)
-            for path in others:
-                with blaming(path):
-                    files[path], _ = _searched(path, renamed(model, path, options), options)
-        if _needs_series_check(layout, options):
-            with blaming(first):
-                files[first] = check_series(
-                    list(files.items()), rows, whole=whole and not others, stated=is_stated
-                )
-            # Also check a few other files, starting with the last: a sensor may have been added since.
-            for path in others[::-step]:
-                with blaming(path):
-                    file_rows = first_rows(path, files[path])
-                    files[path] = check_series([(path, files[path])], file_rows, whole=True, stated=is_stated)
-        layouts |= files
-        if not layout.timezone:
-            continue
-        if not rows or has_local_times(layout, _evenly_spaced(rows)):
-            with_local_times += files
+        completed, are_local = complete(first, alike.layout, others) if others else next(of_singles)
+        layouts.update(zip(alike.paths, completed, strict=True))
+        if are_local:
+            with_local_times += alike.paths
     questions = max((layout.questions for layout in layouts.values()), key=len)
     if questions:  # one answer holds for all files
         layouts = {path: replace(layout, questions=questions) for path, layout in layouts.items()}
-    return layouts | {path: with_second_pass(path, layouts[path]) for path in with_local_times}
+    with_passes = each_file(with_second_pass, with_local_times, [layouts[path] for path in with_local_times])
+    return layouts | dict(zip(with_local_times, with_passes, strict=True))
+
+
+def _completed_alike(
+    first: Path,
+    shared: Layout,
+    others: Sequence[Path] = (),
+    *,
+    options: TableOptions,
+    is_stated: bool,
+    step: int,
+) -> tuple[list[Layout], bool]:
+    """The layouts of files that are alike, and whether their times are local."""
+    with blaming(first):
+        layout, rows, whole = _examined(first, shared, options)
+    files = {first: layout}
+    model = replace(layout, sections=(), diagnostics=shared.diagnostics)
+    search_other = partial(_searched_like, model=model, options=options)
+    files.update(zip(others, each_file(search_other, others), strict=True))
+    if _needs_series_check(layout, options):
+        with blaming(first):
+            files[first] = check_series(
+                list(files.items()), rows, whole=whole and not others, stated=is_stated
+            )
+        # Also check a few other files, starting with the last: a sensor may have been added since.
+        for path in others[::-step]:
+            with blaming(path):
+                file_rows = first_rows(path, files[path])
+                files[path] = check_series([(path, files[path])], file_rows, whole=True, stated=is_stated)
+    are_local = bool(layout.timezone) and (not rows or has_local_times(layout, _evenly_spaced(rows)))
+    return list(files.values()), are_local
+
+
+def _searched_like(path: Path, *, model: Layout, options: TableOptions) -> Layout:
+    with blaming(path):
+        layout, _ = _searched(path, renamed(model, path, options), options)
+    return layout
 
 
 def _needs_series_check(layout: Layout, options: TableOptions) -> bool:
@@ -300,6 +328,7 @@ def _searched(path: Path, layout: Layout, options: TableOptions) -> tuple[Layout
     return with_total(path, with_skipped_rows(path, layout)), quoted
 
 
+@reads_file
 def _examined(path: Path, layout: Layout, options: TableOptions) -> tuple[Layout, list[list[str]], bool]:
     """Check a layout against a sample.
 
@@ -327,6 +356,7 @@ def _examined(path: Path, layout: Layout, options: TableOptions) -> tuple[Layout
     return layout.noting(*_about_spellings(layout, rows)), rows, whole
 
 
+@reads_file
 def sample_rows(path: Path, layout: Layout) -> tuple[Rows, bool]:
     """Return a sample of rows, and whether it is the whole file."""
     if layout.container == "parquet" or layout.sections:

@@ -27,6 +27,7 @@ from underlay.data.tables.checking.profile import (
 )
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import BLOCK_BYTES, Block, blocks
+from underlay.data.tables.opening.per_file import reads_file
 from underlay.data.tables.parsing.cells import QUANTITY
 from underlay.data.tables.parsing.rows import Reading, aligned_cells, readings, time_cell
 from underlay.data.tables.parsing.times import PER_SECOND, moment_of
@@ -188,6 +189,7 @@ def without_zone(layout: Layout, found: Iterable[Block]) -> Iterator[Diagnostic]
                 return
 
 
+@reads_file
 def sample_blocks(path: Path, layout: Layout) -> tuple[list[Block], bool]:
     """Return sample blocks, spread over the file if possible, and whether they are the whole file."""
     first_blocks = list(islice(blocks(path, layout), _FIRST_BLOCKS))

@@ -15,7 +15,7 @@ from __future__ import annotations
 import os
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import chain, compress, islice
+from itertools import chain, compress, islice, repeat
 from pathlib import Path
 
 import numpy as np
@@ -29,6 +29,7 @@ from underlay.data.tables.detecting.headers import SAMPLE_ROWS
 from underlay.data.tables.detecting.sniffing import SUFFIXES
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import Block, blocks, count_lines
+from underlay.data.tables.opening.per_file import each_file
 from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.data.tables.parsing.rows import Reading, readings
 from underlay.data.tables.schema import stated
@@ -135,18 +136,20 @@ def _first_readings(paths: Sequence[Path], layouts: Sequence[Layout]) -> dict[in
     if not files:
         return {}
     count = min(SAMPLE_ROWS, max(_READINGS_PER_FILE_MIN, _READINGS_MAX // len(files)))
-    samples = {}
-    for n in files:
-        first_block = islice(blocks(paths[n], layouts[n]), 1)
-        samples[n] = list(islice(_points(layouts[n], first_block), count))
-    return samples
+    samples = each_file(_first_points, [paths[n] for n in files], [layouts[n] for n in files], repeat(count))
+    return dict(zip(files, samples, strict=True))
+
+
+def _first_points(path: Path, layout: Layout, count: int) -> list[_Point]:
+    first_block = islice(blocks(path, layout), 1)
+    return list(islice(_points(layout, first_block), count))
 
 
 def _possibly_overlapping(files: list[int], paths: Sequence[Path], layouts: Sequence[Layout]) -> list[int]:
     """Keep the indexes of the files that may overlap in time, judged by two rows of each."""
     ends: dict[int, list[tuple[float, tuple[str, str]]]] = {}
-    for n in files:
-        points = dict.fromkeys(_points(layouts[n], _ends(paths[n], layouts[n])))
+    end_points = each_file(_end_points, [paths[n] for n in files], [layouts[n] for n in files])
+    for n, points in zip(files, end_points, strict=True):
         ends[n] = sorted((time_s, (device, kind)) for device, kind, time_s, _ in points)
     # Put the files in order of time, and profile their ends as one sequence. A series whose time does not
     # increase there has overlapping files.
@@ -156,6 +159,10 @@ def _possibly_overlapping(files: list[int], paths: Sequence[Path], layouts: Sequ
     profile.add(Coded.of([series for _, series in sequence]), times_s, numbers=np.zeros(len(sequence)))
     suspects = set(compress(profile.rows, profile.table["suspect"]))
     return [n for n in files if not ends[n] or any(series in suspects for _, series in ends[n])]
+
+
+def _end_points(path: Path, layout: Layout) -> list[_Point]:
+    return list(dict.fromkeys(_points(layout, _ends(path, layout))))
 
 
 def _ends(path: Path, layout: Layout) -> Iterator[Block]:

@@ -9,7 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Sequence
 from contextlib import suppress
-from functools import lru_cache
+from functools import lru_cache, partial
+from itertools import repeat
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -17,7 +18,7 @@ from msgspec.structs import replace
 from underlay.data.tables.columns.headings import is_known
 from underlay.data.tables.detecting.headers import SAMPLE_ROWS, below_units, first_rows
 from underlay.data.tables.detecting.known_formats import recognised, with_error_codes
-from underlay.data.tables.detecting.notations import evidence_in, with_notations
+from underlay.data.tables.detecting.notations import Evidence, evidence_in, with_notations
 from underlay.data.tables.detecting.partial_schemas import labelled, matched, options_with, skip_rules_of
 from underlay.data.tables.detecting.schema_layouts import check_day_order, check_times, pinned
 from underlay.data.tables.detecting.sniffing import (
@@ -29,6 +30,7 @@ from underlay.data.tables.detecting.sniffing import (
 )
 from underlay.data.tables.detecting.styles import Alike, grouped
 from underlay.data.tables.layout import Layout
+from underlay.data.tables.opening.per_file import each_file
 from underlay.data.tables.option_checks import checked
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing.cells import AmbiguousNumber, quantities
@@ -53,13 +55,12 @@ def decided(
     """
 
     def decide(files: list[Alike]) -> list[Alike]:
+        paths = [alike.paths[0] for alike in files]
         if schema and not schema.partial:
-            layouts = [pinned(schema, alike.paths[0], alike.layout, options) for alike in files]
+            outlines = [alike.layout for alike in files]
+            layouts = each_file(partial(pinned, schema), paths, outlines, repeat(options))
         else:
-            detected = _detected(files, options, schema, recognises=recognises)
-            layouts = [
-                below_units(alike.paths[0], layout) for alike, layout in zip(files, detected, strict=True)
-            ]
+            layouts = each_file(below_units, paths, _detected(files, options, schema, recognises=recognises))
         return [alike._replace(layout=layout) for alike, layout in zip(files, layouts, strict=True)]
 
     if any(len(alike.paths) > 1 for alike in group):
@@ -117,10 +118,7 @@ def _detected(
         for schema in schemas
     ]
     layouts = _with_shared_roles(files, rows_of, stated, schemas)
-    evidence = []
-    for n, path in enumerate(paths):
-        with blaming(path):
-            evidence.append(evidence_in(path, layouts[n], rows_of(n), stated[n]))
+    evidence = list(each_file(_evidence, paths, layouts, map(rows_of, range(len(paths))), stated))
     for n, path in enumerate(paths):
         with blaming(path):
             layouts[n] = with_notations(layouts[n], rows_of(n), stated[n], evidence[n], evidence)
@@ -128,6 +126,11 @@ def _detected(
                 check_times(layouts[n], rows_of(n))
                 check_day_order(path, layouts[n])
     return layouts
+
+
+def _evidence(path: Path, layout: Layout, rows: list[list[str]], options: TableOptions) -> Evidence:
+    with blaming(path):
+        return evidence_in(path, layout, rows, options)
 
 
 def _with_shared_roles(

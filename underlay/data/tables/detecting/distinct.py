@@ -19,6 +19,7 @@ from underlay.data.tables.columns.column_types import values_in
 from underlay.data.tables.detecting.headers import SAMPLE_ROWS, with_sections
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import blocks
+from underlay.data.tables.opening.per_file import reads_file
 from underlay.data.tables.parsing.rows import aligned_cells
 from underlay.errors import InputError
 
@@ -29,6 +30,7 @@ _VALUES_MIN = 5
 """How many distinct values decide a column's type. Fewer may all be the error words of a failing sensor."""
 
 
+@reads_file
 def distinct_rows(
     path: Path, layout: Layout, places: Sequence[int], needed: int, rows_max: float = float("inf")
 ) -> list[list[str]]:

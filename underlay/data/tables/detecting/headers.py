@@ -14,6 +14,7 @@ from underlay.data.meaning import unit_name
 from underlay.data.tables.columns.column_types import values_in
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import blocks
+from underlay.data.tables.opening.per_file import reads_file
 from underlay.data.tables.parsing.cells import MISSING_WORDS, QUANTITY, name_of
 from underlay.data.tables.parsing.rows import aligned_cells, cells_of
 from underlay.data.tables.parsing.times import is_date
@@ -32,6 +33,7 @@ def filled_rows(path: Path, layout: Layout) -> Iterator[tuple[int, list[str]]]:
                 yield line, cells
 
 
+@reads_file
 def first_rows(path: Path, layout: Layout) -> list[list[str]]:
     """Up to `SAMPLE_ROWS` rows, each at least as wide as the header."""
     width = len(layout.names)
@@ -130,6 +132,7 @@ def recurring_heading(layout: Layout) -> str:
     return "" if heading.isdecimal() else heading
 
 
+@reads_file
 def with_sections(path: Path, layout: Layout) -> Layout:
     """Follow later headers whose columns differ. Raises InputError if one lacks a column that is needed."""
     heading = recurring_heading(layout)

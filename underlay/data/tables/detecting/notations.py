@@ -23,6 +23,7 @@ from underlay.data.tables.detecting.headers import SAMPLE_ROWS
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import blocks
 from underlay.data.tables.opening.containers import parquet_zone
+from underlay.data.tables.opening.per_file import reads_file
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing import times
 from underlay.data.tables.parsing.cells import decimal_evidence, decimal_sign
@@ -76,6 +77,7 @@ def evidence_in(path: Path, layout: Layout, rows: list[list[str]], options: Tabl
     return Evidence(decimal, number, form, date, zone, dates, year_place_in_name(path.name, dates))
 
 
+@reads_file
 def shown_decimal(path: Path, layout: Layout, rows: list[list[str]]) -> tuple[str, str]:
     """The decimal sign and a number that shows it, or else "" and an ambiguous number."""
     places = [field.at for field in layout.fields if field.numeric]

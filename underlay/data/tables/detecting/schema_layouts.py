@@ -24,6 +24,7 @@ from underlay.data.tables.detecting.notations import shown_day_order, shown_deci
 from underlay.data.tables.detecting.partial_schemas import skip_rules_of
 from underlay.data.tables.detecting.sniffing import SUFFIXES, blaming, device_of_file, partition_roles
 from underlay.data.tables.layout import Field, Layout
+from underlay.data.tables.opening.per_file import reads_file
 from underlay.data.tables.options import TableOptions, mismatch
 from underlay.data.tables.parsing import times
 from underlay.data.tables.parsing.cells import QUANTITY, name_of, value_parser
@@ -118,6 +119,7 @@ def pinned(schema: Schema, path: Path, outline: Layout, options: TableOptions) -
         return layout
 
 
+@reads_file
 def check_day_order(path: Path, layout: Layout) -> None:
     """Raise InputError if a file shows another order of day and month."""
     if layout.time_format in ("dmy", "mdy"):

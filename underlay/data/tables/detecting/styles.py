@@ -29,6 +29,7 @@ from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import BLOCK_BYTES, json_value
 from underlay.data.tables.opening.containers import flattened
 from underlay.data.tables.opening.encodings import disputed, foreign_cells
+from underlay.data.tables.opening.per_file import each_file, reads_file
 from underlay.data.tables.opening.row_repairs import COMMA_IN_TIME
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing.cells import QUANTITY
@@ -58,13 +59,27 @@ class Alike(NamedTuple):
     signs: frozenset[tuple[int, str]] = frozenset()
 
 
+_Outline = tuple[Layout, Style | None]
+
+
+class _NewHeader(Exception):
+    """No earlier file has this header."""
+
+
 def grouped(paths: Sequence[Path], options: TableOptions) -> list[list[Alike]]:
     """Group the files by header, and then by style. Raises InputError.
 
     The layouts have only formats and headings so far.
     """
     outlines = _Outlines(options, has_several=len(paths) > 1)
-    by_path = {path: outlines.of(path) for path in paths}
+    by_path: dict[Path, _Outline] = {}
+    if paths:
+        by_path[paths[0]], outlines = _learn(paths[0], outlines)
+    # A header affects how later files are read. So only files with a known one can be read in parallel.
+    for path, outline in zip(paths[1:], each_file(outlines.if_known, paths[1:]), strict=True):
+        if outline is None:
+            outline, outlines = _learn(path, outlines)
+        by_path[path] = outline
     code_pages = {
         path: layout.encoding
         for path, (layout, _) in by_path.items()
@@ -84,9 +99,13 @@ def grouped(paths: Sequence[Path], options: TableOptions) -> list[list[Alike]]:
     return [list(group.values()) for group in groups.values()]
 
 
-def _with_pooled_encoding(
-    outlines: _Outlines, code_pages: dict[Path, str]
-) -> dict[Path, tuple[Layout, Style | None]]:
+@reads_file
+def _learn(path: Path, outlines: _Outlines) -> tuple[_Outline, _Outlines]:
+    """Also return `outlines`, because another process would change only its copy."""
+    return outlines.of(path), outlines
+
+
+def _with_pooled_encoding(outlines: _Outlines, code_pages: dict[Path, str]) -> dict[Path, _Outline]:
     """Guess the encoding again, from their pooled cells, for files that decode the same bytes differently."""
     paths = list(code_pages)
     cells = {}
@@ -109,7 +128,14 @@ class _Outlines:
         self._known: dict[int, dict[Hashable, Layout]] = {}
         """The layouts seen so far, by `first_line` and then by the text above that line."""
 
-    def of(self, path: Path, pooled: bytes = b"") -> tuple[Layout, Style | None]:
+    def if_known(self, path: Path) -> _Outline | None:
+        """Like `of`, but None if a new header would have to be examined."""
+        try:
+            return self.of(path, learns=False)
+        except _NewHeader:
+            return None
+
+    def of(self, path: Path, pooled: bytes = b"", *, learns: bool = True) -> _Outline:
         """Find a file's format, headings and style.
 
         If `pooled` is given, the encoding is guessed from those cells instead of the file's own.
@@ -129,11 +155,11 @@ class _Outlines:
                 layout = with_names(path, layout, self._options)
                 style = _json_style(path, head) if is_whole else None
             else:
-                layout, rows = self._with_names(path, layout, head)
+                layout, rows = self._with_names(path, layout, head, learns=learns)
                 style = _text_style(rows, layout.separator) if is_whole else None
             return layout, style
 
-    def _with_names(self, path: Path, layout: Layout, head: bytes) -> tuple[Layout, bytes]:
+    def _with_names(self, path: Path, layout: Layout, head: bytes, *, learns: bool) -> tuple[Layout, bytes]:
         """Find the headings, reusing those of an equal header. Also return the text below the header."""
         for first_line, headers in self._known.items():
             above, rows = _divided(head, first_line)
@@ -148,6 +174,8 @@ class _Outlines:
             if known.names[0] or width == len(known.names):
                 layout = replace(layout, separator=known.separator, names=known.names, first_line=first_line)
                 return layout, rows
+        if not learns:
+            raise _NewHeader
         named = with_names(path, layout, self._options)
         above, rows = _divided(head, named.first_line)
         # Remember only a header of one line that has rows below it and caused no diagnostic.

@@ -16,12 +16,14 @@ from underlay.data.tables.detecting.sniffing import blaming, outline, with_roles
 from underlay.data.tables.detecting.totals import with_total
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import blocks
+from underlay.data.tables.opening.per_file import reads_file
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing.cells import QUANTITY, decimal_sign
 from underlay.data.tables.parsing.rows import aligned_cells
 from underlay.data.tables.parsing.times import is_date
 
 
+@reads_file
 def untimed_layout(path: Path, options: TableOptions) -> Layout:
     """The layout of a file that has no column of times. Raises InputError."""
     with blaming(path):

@@ -2,5 +2,6 @@
 
 - Which files are meant? `locations` and `s3`.
 - How are they opened? `containers`, `encodings` and `json_lines`.
+- Which process reads them for detection? `per_file`.
 - Who removes the rows that are not records, for all readers? `row_repairs`.
 """

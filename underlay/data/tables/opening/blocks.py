@@ -7,7 +7,7 @@ import csv
 import json
 import re
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Hashable, Iterable, Iterator
 from functools import partial
 from io import StringIO
 from itertools import islice, pairwise
@@ -92,6 +92,18 @@ def parts(path: Path, layout: Layout, part_bytes: int) -> list[tuple[int, int, i
                 offset += len(data)
     ends = [start for start, _ in starts[1:]] + [size_bytes]
     return [(start, end, line) for (start, line), end in zip(starts, ends, strict=True)]
+
+
+def parts_key(layout: Layout) -> Hashable:
+    """All that `parts` uses of a layout."""
+    return (
+        layout.container,
+        layout.packing,
+        layout.in_place,
+        layout.line_end,
+        layout.separator,
+        layout.first_line,
+    )
 
 
 def parquet_blocks(rows: containers.ParquetRows, size_bytes: int) -> Iterator[Block]:

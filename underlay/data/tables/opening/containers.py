@@ -22,6 +22,7 @@ from pathlib import Path
 from typing import IO, Any, NamedTuple
 from urllib.parse import unquote
 
+from underlay.data.tables.opening.per_file import reads_file
 from underlay.data.tables.opening.s3 import S3Path
 from underlay.data.times import OFFSET, zone_names
 from underlay.errors import InputError, RunFailed, unknown
@@ -227,6 +228,7 @@ def parquet_device(path: Path) -> str:
     return "/".join(names) or Path(os.path.abspath(path)).parents[len(partitions)].name
 
 
+@reads_file
 def parquet_types(path: Path, packing: str) -> dict[str, str]:
     """DuckDB's type of each column of a Parquet file. Its partitions follow, without a type."""
     with parquet_rows(path, packing) as rows:

@@ -17,14 +17,17 @@ import stat
 from collections import OrderedDict
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
+from contextvars import ContextVar
 from datetime import UTC, datetime
 from functools import cache, cached_property
+from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, unquote
 
 from underlay.errors import InputError
 from underlay.kernel.system import extra_memory
+from underlay.kernel.temporary import temporary_folder
 from underlay.support.packages import explaining_imports
 
 if TYPE_CHECKING:
@@ -32,9 +35,12 @@ if TYPE_CHECKING:
 else:
     _SystemPath = type(Path())  # Python 3.11 cannot subclass Path itself
 
-_REQUEST_BYTES_MIN = 64 << 10
+_PAGE_BYTES = 64 << 10
+"""Requests and caches deal in whole pages, so that readers with different offsets share them."""
 _REQUEST_BYTES_MAX = 4 << 20
 _CACHE_BYTES = 16 << 20
+_KEPT_BYTES_MAX = 1 << 30
+"""The largest input that `fetching_once` keeps on disk."""
 _PINNED = re.compile(r"(?P<url>.*)#size:(?P<size>\d+),etag:(?P<etag>[^/]*)", re.DOTALL)
 _LIBRARY_MB = 384
 """Address space for s3fs and its threads. It does not count towards a job's `memory_mb`."""
@@ -92,6 +98,22 @@ class S3Path(_SystemPath):
         """Open the object for reading bytes."""
         return io.BufferedReader(_RangeReader(self._url, self._info))
 
+    def prefetch(self, start: int, end: int) -> None:
+        """Within `fetching_once`, fetch a range in few requests."""
+        version = self._info.get("ETag", "")
+        if not _kept_folder.get() or not version:
+            return
+        at = start - start % _PAGE_BYTES
+        end = min(_page_end(end), self._info["size"])
+        while at < end and (data := _range(self._url, version, at, min(end, at + _REQUEST_BYTES_MAX))):
+            at += len(data)
+
+    def is_fetched(self) -> bool:
+        """Whether `fetching_once` has the whole object."""
+        version = self._info.get("ETag", "")
+        files = (_kept_file((self._url, version, at)) for at in range(0, self._info["size"], _PAGE_BYTES))
+        return all(file and file.exists() for file in files)
+
     def objects(self) -> list[S3Path]:
         """List the objects that this path names.
 
@@ -127,6 +149,23 @@ class S3Path(_SystemPath):
             return dict(store.info(self._url))
 
 
+_kept_folder: ContextVar[str] = ContextVar("kept_folder", default="")
+
+
+@contextmanager
+def fetching_once(size_bytes: int) -> Iterator[None]:
+    """Keep what the block and its forks fetch in temporary files, so that several passes cost one transfer.
+
+    `size_bytes` is about how much they will read. If that is too much for a disk, nothing is kept.
+    """
+    with temporary_folder("birdhouse-s3-") as folder:
+        token = _kept_folder.set(folder if size_bytes <= _KEPT_BYTES_MAX else "")
+        try:
+            yield
+        finally:
+            _kept_folder.reset(token)
+
+
 class _RangeReader(io.RawIOBase):
     """Reads an object by range requests.
 
@@ -158,12 +197,12 @@ class _RangeReader(io.RawIOBase):
             return 0
         offset = self._at - self._data_at
         if not 0 <= offset < len(self._data):
-            request_bytes = max(len(buffer), _REQUEST_BYTES_MIN)
+            request_bytes = len(buffer)
             is_sequential = offset == len(self._data)
             if is_sequential:
                 request_bytes = max(request_bytes, 2 * len(self._data))
-            start = 0 if self._size_bytes <= _REQUEST_BYTES_MIN else self._at
-            end = min(start + min(request_bytes, _REQUEST_BYTES_MAX), self._size_bytes)
+            start = self._at - self._at % _PAGE_BYTES
+            end = min(_page_end(self._at + request_bytes), start + _REQUEST_BYTES_MAX, self._size_bytes)
             self._data = _range(self._url, self._version, start, end)
             self._data_at = start
             offset = self._at - start
@@ -174,7 +213,7 @@ class _RangeReader(io.RawIOBase):
 
 
 class _RangeCache:
-    """Caches the latest ranges, because detection reads the start of each file several times.
+    """Caches the latest pages, because detection reads the start of each file several times.
 
     Forked processes inherit the cache.
     """
@@ -195,13 +234,48 @@ _cache = _RangeCache()
 
 
 def _range(url: str, version: str, start: int, end: int) -> bytes:
-    key = url, version, start, end
-    data = _cache.ranges.get(key)
-    if data is None:
-        data = _fetch(url, version, start, end)
-        if version:
-            _cache.put(key, data)
+    """Return the pages from `start` to `end`, or only the first of them. No cached page is fetched again."""
+    if not version:
+        return _fetch(url, version, start, end)
+    page = _cached((url, version, start))
+    if page:
+        return page
+    later_pages = range(start + _PAGE_BYTES, end, _PAGE_BYTES)
+    end = next((at for at in later_pages if _cached((url, version, at))), end)
+    data = _fetch(url, version, start, end)
+    for offset in range(0, len(data), _PAGE_BYTES):
+        key = url, version, start + offset
+        page = data[offset : offset + _PAGE_BYTES]
+        _cache.put(key, page)
+        _keep(key, page)
     return data
+
+
+def _cached(key: object) -> bytes | None:
+    page = _cache.ranges.get(key)
+    if page:
+        _keep(key, page)
+        return page
+    file = _kept_file(key)
+    return file.read_bytes() if file and file.exists() else None
+
+
+def _keep(key: object, page: bytes) -> None:
+    file = _kept_file(key)
+    if file and not file.exists():
+        with suppress(OSError):  # on a full disk, the page is fetched again
+            unfinished = file.with_suffix(".part")
+            unfinished.write_bytes(page)
+            unfinished.replace(file)
+
+
+def _kept_file(key: object) -> Path | None:
+    folder = _kept_folder.get()
+    return Path(folder, sha256(repr(key).encode()).hexdigest()) if folder else None
+
+
+def _page_end(offset: int) -> int:
+    return offset + -offset % _PAGE_BYTES
 
 
 def _fetch(url: str, version: str, start: int, end: int) -> bytes:

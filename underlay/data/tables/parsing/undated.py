@@ -11,6 +11,7 @@ from pathlib import Path
 from underlay.data import rules
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import blocks
+from underlay.data.tables.opening.per_file import reads_file
 from underlay.data.tables.parsing.recording_times import lacks_date, pattern_and_day
 from underlay.data.tables.parsing.rows import Reading, aligned_cells, fitted, readings, time_cell
 from underlay.data.tables.parsing.yearless import (
@@ -76,6 +77,7 @@ def with_year_note(layout: Layout) -> Layout:
     return layout.noting(rules.YEAR_GUESSED(problem, hint))
 
 
+@reads_file
 def _wraps(path: Path, layout: Layout) -> bool:
     """Whether a series jumps by most of a year, as from December to January, or by most of its only month."""
     step_max_days = 25 if lacks_month(layout.time_format) else 300
@@ -117,6 +119,7 @@ def _days(path: Path, layout: Layout, time_format: str) -> Iterator[tuple[int, l
                 continue
 
 
+@reads_file
 def _restart_line(path: Path, layout: Layout) -> int:
     """The first line where a series' time falls. It is 0 if there is none, or if the newest row is first."""
     line = deque([0], maxlen=1)
