@@ -46,9 +46,16 @@ def connect(memory_mb: int = 384) -> Iterator[DuckDBPyConnection]:
                 "enable_external_file_cache": False,
             }
         ) as database:
-            database.execute("PRAGMA disable_progress_bar")  # SET fails in Jupyter without ipywidgets
+            hide_progress_bar(database)
             database.execute("SET parquet_metadata_cache = true")  # or each query parses the footer again
             try:
                 yield database
             except duckdb.OutOfMemoryException as error:
                 raise MemoryError(str(error)) from error
+
+
+def hide_progress_bar(database: DuckDBPyConnection) -> None:
+    """Switch the bar off if it is on. In Jupyter without ipywidgets it is off, and setting it is an error."""
+    ((is_on,),) = database.execute("SELECT current_setting('enable_progress_bar')").fetchall()
+    if is_on:
+        database.execute("SET enable_progress_bar = false")

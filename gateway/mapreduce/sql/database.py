@@ -15,7 +15,7 @@ from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.sql.result_rows import with_rows
 from gateway.mapreduce.sql.usage import QueryUsage
 from gateway.mapreduce.sql.zone_rules import check_zone_rules
-from underlay.data.database import connect
+from underlay.data.database import connect, hide_progress_bar
 from underlay.data.times import zone_of
 from underlay.errors import InputError
 from underlay.kernel.temporary import temporary_folder
@@ -47,9 +47,8 @@ def open_database(timezone: str = "") -> Iterator[tuple[duckdb.DuckDBPyConnectio
         config |= {"autoinstall_known_extensions": False, "python_enable_replacements": False}
         with duckdb.connect(config=config) as connection:
             try:
-                connection.execute(
-                    f"SET timezone = {literal(sql_zone(timezone))}; PRAGMA disable_progress_bar"
-                )
+                connection.execute(f"SET timezone = {literal(sql_zone(timezone))}")
+                hide_progress_bar(connection)
                 yield connection, Path(folder)
             except duckdb.Error as error:
                 raise InputError(_one_line(error)) from error
