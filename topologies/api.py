@@ -199,9 +199,7 @@ def compare(
                 with keeping(lambda _: kept, say):
                     write_reports(comparison, figure)
     if plot:
-        from topologies.running.sweep_plot import save_chart
-
-        save_chart(comparison, figure, Path(plot))
+        comparison.plot(plot, figure)
     return comparison
 
 

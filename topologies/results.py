@@ -26,6 +26,7 @@ from topologies.reporting.tuning import Tuning, read_tuning
 from topologies.study_folders import refuse_study
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
+from underlay.support.files import writing
 from underlay.tracing.trace import Record, read_trace
 
 if TYPE_CHECKING:
@@ -171,6 +172,11 @@ class Comparison(Displayed):
         return diagnostics_of(self._shown(), comparison_index.incompleteness(self.folder))
 
     @property
+    def answer(self) -> list[str]:
+        """The sentences that sum up the result, with the headline first."""
+        return list(self._view().answer)
+
+    @property
     def robustness(self) -> Robustness | None:
         """Whether the winner depends on an assumption. None unless it was compared with `robust`."""
         return read_robustness(self.folder)
@@ -228,6 +234,25 @@ class Comparison(Displayed):
     def to_pandas(self) -> Any:
         """`table()` as a pandas DataFrame. Raises Unavailable without pandas."""
         return data_frame(self.table())
+
+    def plot(self, path: Path | str, figure: str | None = None) -> None:
+        """Save the chart of a sweep as an SVG, PNG or PDF file, from the stored runs. Raises InputError.
+
+        `figure` is the column of `summary.csv` that the curves show. The default is the key figures.
+        """
+        from topologies.reporting.charts.sweeps import image  # imports numpy
+        from topologies.reporting.sweep import Sweep
+
+        sweep = Sweep([run.row for run in self._shown()], figure)
+        if not sweep.axes:
+            hint = "compare several values of a key, such as --set links.radio.loss_ratio=0,0.1"
+            raise InputError("needs a sweep", file=self.folder, key="--plot", hint=hint)
+        panels = sweep.main_panels()
+        if not panels:
+            hint = f"the runs are in {self.folder}"
+            raise InputError("no valid run has a figure to draw", key="--plot", hint=hint)
+        with writing(path):
+            Path(path).write_bytes(image(panels, sweep.series, Path(path)))
 
     def survivability(self) -> tuple[SurvivalCurve, ...]:
         """Delivery among survivors over the number of failures, for each architecture and swept setting."""

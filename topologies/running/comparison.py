@@ -42,6 +42,7 @@ from underlay.support.pool import Workers, send_note
 SET_ASIDE = "set-aside"
 """The subfolder for invalid attempts that were repeated. They count in no metric."""
 _BATCH = "batch"
+_CAMPAIGN_HINT = "for runs that resume after an interrupt, give the spec to `birdhouse campaign`"
 
 
 class Case(msgspec.Struct, frozen=True):
@@ -165,6 +166,9 @@ def run_comparison(
         pool_size = 1
     preload = ["matplotlib.figure"] if spec.job else []  # each run draws the results of its jobs
     many_seeds = len({case.spec.seed for case in cases}) > 1
+    if out is not None and Path(out, Comparison.INCOMPLETE).exists():
+        problem = "holds an interrupted comparison, which cannot be resumed"
+        raise InputError(problem, file=out, hint=f"choose another --out; {_CAMPAIGN_HINT}")
     folder = new_folder(spec.name, out)
     if warn:
         _warn_in_advance(cases, chosen)
@@ -175,7 +179,10 @@ def run_comparison(
         count = _keep_finished(unfinished, cases, records, many_seeds)
         if not count:
             return None
-        return f"{count} of {len(cases)} runs were finished and are kept; {report_hint(folder)}"
+        message = f"{count} of {len(cases)} runs were finished and are kept; {report_hint(folder)}"
+        if count < len(cases):
+            message += f"; {_CAMPAIGN_HINT}"
+        return message
 
     with atomic_folder(folder, keep, say) as unfinished:
         with progress, prompt_workers(pool_size, progress.update, preload) as pool:

@@ -35,6 +35,24 @@ from birdhouse.cli.options import (
 from birdhouse.cli.settings import parse_settings, single_settings
 from birdhouse.cli.startup import loading
 from birdhouse.cli.sudo import owned_by_caller
+from underlay.errors import InputError
+
+FigureOption = Annotated[
+    str | None,
+    typer.Option(
+        metavar="NAME",
+        help="The column of summary.csv that a sweep's curves show.",
+        rich_help_panel=STUDIES,
+    ),
+]
+PlotOption = Annotated[
+    Path | None,
+    typer.Option(
+        metavar="FILE",
+        help="Save a sweep's chart as an .svg, .png or .pdf file.",
+        rich_help_panel=STUDIES,
+    ),
+]
 
 
 @with_diagnostics
@@ -130,22 +148,8 @@ def compare(
             rich_help_panel=STUDIES,
         ),
     ] = False,
-    figure: Annotated[
-        str | None,
-        typer.Option(
-            metavar="NAME",
-            help="The column of summary.csv that a sweep's curves show.",
-            rich_help_panel=STUDIES,
-        ),
-    ] = None,
-    plot: Annotated[
-        Path | None,
-        typer.Option(
-            metavar="FILE",
-            help="Save a sweep's chart as an .svg, .png or .pdf file.",
-            rich_help_panel=STUDIES,
-        ),
-    ] = None,
+    figure: FigureOption = None,
+    plot: PlotOption = None,
     tune: Annotated[
         bool,
         typer.Option(
@@ -214,11 +218,23 @@ def report(
         typer.Argument(metavar="FOLDER", help="Runs, comparisons, or one campaign or lifetime study."),
     ],
     out: Annotated[Path | None, typer.Option(help="Default: report.html in the first folder.")] = None,
+    figure: FigureOption = None,
+    plot: PlotOption = None,
 ) -> None:
-    """Write a report from the folders of earlier runs."""
+    """Write a report from the folders of earlier runs, or with --plot the chart of a comparison."""
     with loading():
         from topologies import api
 
+    if figure and not plot:
+        raise InputError("needs --plot", key="--figure", hint="add --plot chart.pdf")
+    if plot:
+        if len(folders) > 1 or not (folders[0] / api.Comparison.FILE).exists():
+            raise InputError("needs the folder of one comparison", key="--plot")
+        with owned_by_caller(plot):
+            api.Comparison(folders[0]).plot(plot, figure)
+        print(plot)
+        if out is None:
+            return
     target = out or folders[0] / "report.html"
     with owned_by_caller(target):
         print(api.report(folders, target))

@@ -149,6 +149,12 @@ def test_one_call_gives_one_report_and_the_chosen_chart(tmp_path):
     assert (comparison.folder / "age.pdf").read_bytes().startswith(b"%PDF")
     assert "Only the marked values were tried" in comparison._repr_html_()
 
+    saved = topologies.load(comparison.folder)
+    for figure, is_same in (("age_mean_s", True), ("scheduled_ratio", False)):
+        saved.plot(tmp_path / "again.pdf", figure)
+        assert ((tmp_path / "again.pdf").read_bytes() == (saved.folder / "age.pdf").read_bytes()) == is_same
+    assert saved.answer[0].startswith("As the radio loss ratio goes from 0 to 0.05")
+
 
 def grid(share):
     """Equal rates everywhere. A has five times the traffic of B at one point."""

@@ -65,7 +65,9 @@ def test_finished_runs_outlive_an_interrupt_or_a_failure(compare, monkeypatch, t
         return VALID
 
     monkeypatch.setattr(runner, "_validity", stop_in_the_second_run)
-    with pytest.raises(type(error)):
+    with pytest.raises(type(error), match="birdhouse campaign"):
+        compare()
+    with pytest.raises(InputError, match=r"interrupted comparison.*birdhouse campaign"):
         compare()
     out = tmp_path / "out"
     assert [row["architecture"] for row in topologies.load(out).table()] == ["star"]
