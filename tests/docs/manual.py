@@ -4,7 +4,7 @@ The words after a code fence tell the tests what to do with the block:
 
 - `sh`: commands, one per line. Each must succeed, unless its comment is `# fails` or `# exits with N`.
 - `console`: commands after `$ `, each followed by lines that its output must contain. `...` matches anything.
-- `python`, `toml`: a program to run, or a spec to check. With `file=NAME`, commands find it under that name.
+- `python`, `toml`: a cell to run in Jupyter, or a spec to check. With `file=NAME`, it is saved for commands.
 - `up`: the block needs the network of `birdhouse up`. All pages share one, so they must start it alike.
 - `text`: not executed.
 """

@@ -38,11 +38,11 @@ class Terminal(ExitStack):
         self._shell = [*inside, "env", f"--chdir={self.folder}", *self._shell]
 
     def enter(self, block: Block) -> None:
-        """Save the block if it names a file, or else run it if it is Python."""
+        """Save the block if it names a file, or else run it in a notebook if it is Python."""
         if block.file:
             (self.folder / block.file).write_text(block.text, encoding="utf-8")
         elif block.language == "python":
-            self.run(Command(f"python -c {shlex.quote(block.text)}"))
+            self.run(Command(shlex.join(["python", str(ROOT / "tests/docs/notebook.py"), block.text])))
 
     def run(self, command: Command) -> str:
         """Assert the command's status and output, and return the output.

@@ -161,3 +161,9 @@ def test_a_wrong_example_is_noticed(text, tmp_path):
     (command,) = Block("console", text).commands
     with Terminal(tmp_path) as terminal, pytest.raises(AssertionError, match="exited with"):
         terminal.run(command)
+
+
+@pytest.mark.integration
+def test_a_wrong_cell_is_noticed(tmp_path):
+    with Terminal(tmp_path) as terminal, pytest.raises(AssertionError, match="ZMQInteractiveShell"):
+        terminal.enter(Block("python", "raise ValueError(get_ipython())"))
