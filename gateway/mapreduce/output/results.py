@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from functools import cached_property, lru_cache
 from hashlib import sha256
 from itertools import chain, islice, repeat
-from operator import itemgetter
+from operator import attrgetter, itemgetter
 from types import NoneType
 from typing import Any, NamedTuple
 
@@ -23,7 +23,7 @@ from gateway.mapreduce.facts import Facts
 from gateway.mapreduce.inputs.units import UnitReport
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import unpack_value
-from gateway.mapreduce.output.parts import Part, in_key_order, pieces_in
+from gateway.mapreduce.output.parts import Part, in_key_order, pairs_in, pieces_in
 from underlay.data.formulas import escape_formula
 from underlay.data.times import zone_of
 
@@ -31,6 +31,7 @@ BATCH_ROWS = 4096
 BATCH_BYTES = 4 << 20
 """A batch of wide rows ends early, at about this packed size."""
 _CACHED_WINDOWS_MAX = 1 << 17
+_PLAIN: Any = bool | int | float | str | list[Any] | None
 _NEEDS_QUOTES = re.compile(r'[",\r\n]')
 _SPECIAL = re.compile(r'^\W|[",\r\n]')
 """Matches text that may need quoting or escaping. Other text is written unchanged."""
@@ -131,20 +132,20 @@ class Result(msgspec.Struct, frozen=True, dict=True):
         if not any(self.parts):
             yield Table(self.key_names or tuple(self.column_types), rows=(), keys=width)
             return
-        names = self._shape.value_names
-        unpack_key = keys.caching_unpack()
-        format_start = _start_formatter(self.timezone) if self.window_s else None
-        for pairs in _batched(in_key_order(self.parts)):
-            # Building a table column by column is several times faster than cell by cell.
-            columns = _key_columns([unpack_key(key) for key, _ in pairs], width, format_start)
-            values, _ = _value_columns(pairs)
-            columns += [values.get(name) or [None] * len(pairs) for name in names]
-            yield Table((*self.key_names, *names), tuple(zip(*columns, strict=True)), width)
+        names = (*self.key_names, *self._shape.value_names)
+        for columns in self._column_batches():
+            yield Table(names, tuple(zip(*columns, strict=True)), width)
 
     def texts(self, form: str) -> Iterator[str]:
         """Format the rows as "csv" or "jsonl", in one or more pieces."""
-        for number, table in enumerate(self.batches()):
-            yield table.csv(header=number == 0) if form == "csv" else table.json_lines()
+        if not any(self.parts):
+            yield self.table().csv() if form == "csv" else ""
+            return
+        names = (*self.key_names, *self._shape.value_names)
+        if form == "csv":
+            yield _csv([[name] for name in names])
+        for columns in self._column_batches():
+            yield _csv(columns) if form == "csv" else _json_lines(names, zip(*columns, strict=True))
 
     def head(self, count: int) -> Table:
         """The first rows of `table`."""
@@ -155,7 +156,15 @@ class Result(msgspec.Struct, frozen=True, dict=True):
 
     @cached_property
     def _shape(self) -> _Shape:
-        return _shape_of(self.parts)
+        return _uniform_shape(self.parts) or _mixed_shape(self.parts)
+
+    def _column_batches(self) -> Iterator[list[list[Any]]]:
+        """Yield each batch as columns. Converting those is several times faster than cell by cell."""
+        unpack_key = keys.caching_unpack()
+        format_start = _start_formatter(self.timezone) if self.window_s else None
+        for packed_keys, packed_rows in _batched(in_key_order(self.parts)):
+            key_columns = _key_columns(list(map(unpack_key, packed_keys)), len(self.key_names), format_start)
+            yield key_columns + self._shape.value_columns(packed_rows)
 
 
 class Table(msgspec.Struct, frozen=True):
@@ -168,34 +177,63 @@ class Table(msgspec.Struct, frozen=True):
 
     def csv(self, *, header: bool = True) -> str:
         """Format as RFC 4180, with nested values as JSON. An apostrophe escapes spreadsheet formulas."""
-        columns = [_csv_cells(_column_at(self.rows, at)) for at in range(len(self.columns))]
-        headers = [_csv_cells(self.columns)] if header else []
-        rows = zip(*columns, strict=True)
-        lines = map(",".join, chain(headers, rows))
-        if len(columns) == 1:  # readers skip an empty line
-            return "".join((line or '""') + "\r\n" for line in lines)
-        return "\r\n".join(lines) + "\r\n"
+        text = _csv([[name] for name in self.columns]) if header else ""
+        if self.rows and self.columns:
+            text += _csv([_column_at(self.rows, at) for at in range(len(self.columns))])
+        return text
 
     def json_lines(self) -> str:
         """Format as one JSON object per line."""
-        objects = map(dict, map(zip, repeat(self.columns), self.rows))
-        return msgspec.json.Encoder().encode_lines(objects).decode()
+        return _json_lines(self.columns, self.rows)
 
 
 class _Shape(NamedTuple):
+    """What must be known before the first batch. That takes a pass, because any row can add a column."""
+
     row_count: int
     value_names: tuple[str, ...]
     """The columns after the key, in the order in which the rows first have them."""
+    row_type: type[msgspec.Struct] | None = None
+    """A type that fits every row. It is much faster to decode than a dict."""
+
+    def value_columns(self, packed_rows: list[bytes]) -> list[list[Any]]:
+        if self.row_type:
+            rows = list(map(msgspec.msgpack.Decoder(self.row_type).decode, packed_rows))
+            return [list(map(attrgetter(field), rows)) for field in self.row_type.__struct_fields__]
+        columns, _ = _value_columns(packed_rows)
+        return [columns.get(name) or [None] * len(packed_rows) for name in self.value_names]
 
 
-def _shape_of(parts: Sequence[Part]) -> _Shape:
-    """Read all rows, because even the last one can add a column."""
+def _uniform_shape(parts: Sequence[Part]) -> _Shape | None:
+    """The usual shape: all rows are plain values, or dicts of such values with the same names."""
+    if not any(parts):
+        return _Shape(row_count=0, value_names=())
+    _, packed_row = next(in_key_order(parts))
+    first_row = unpack_value(packed_row)
+    try:
+        row_type = _row_type(first_row) if _is_record(first_row) else None
+        decode = msgspec.msgpack.Decoder(row_type or _PLAIN).decode
+        packed_rows = map(itemgetter(1), chain.from_iterable(map(pairs_in, parts)))
+        row_count = sum(1 for _ in map(decode, packed_rows))
+    except (msgspec.ValidationError, ValueError):
+        return None
+    return _Shape(row_count, tuple(_flat(first_row, set())), row_type)
+
+
+def _row_type(names: Iterable[str]) -> type[msgspec.Struct]:
+    """Raises ValueError for a name that msgspec does not support, such as one with a quote."""
+    renamed = {f"c{at}": name for at, name in enumerate(names)}
+    fields = [(field, _PLAIN) for field in renamed]
+    return msgspec.defstruct("Row", fields, rename=renamed, forbid_unknown_fields=True, gc=False)
+
+
+def _mixed_shape(parts: Sequence[Part]) -> _Shape:
     row_count = 0
     has_values: dict[str, bool] = {}
     expanded: set[str] = set()
-    for pairs in _batched(in_key_order(parts)):
-        row_count += len(pairs)
-        columns, expanded_here = _value_columns(pairs)
+    for _, packed_rows in _batched(in_key_order(parts)):
+        row_count += len(packed_rows)
+        columns, expanded_here = _value_columns(packed_rows)
         expanded |= expanded_here
         for name, column in columns.items():
             has_values[name] = has_values.get(name) or _types(column) != {NoneType}
@@ -203,18 +241,21 @@ def _shape_of(parts: Sequence[Part]) -> _Shape:
     return _Shape(row_count, tuple(name for name in has_values if has_values[name] or name not in expanded))
 
 
-def _batched(pairs: Iterator[Pair]) -> Iterator[list[Pair]]:
-    batch: list[Pair] = []
-    size_bytes = 0
-    for pair in pairs:
-        batch.append(pair)
-        size_bytes += len(pair[1])
-        if len(batch) == BATCH_ROWS or size_bytes >= BATCH_BYTES:
-            yield batch
-            batch = []
-            size_bytes = 0
-    if batch:
-        yield batch
+def _batched(pairs: Iterator[Pair]) -> Iterator[tuple[list[bytes], list[bytes]]]:
+    """Yield the keys and the rows of each batch."""
+    while True:
+        packed_keys: list[bytes] = []
+        packed_rows: list[bytes] = []
+        size_bytes = 0
+        for key, row in islice(pairs, BATCH_ROWS):
+            packed_keys.append(key)
+            packed_rows.append(row)
+            size_bytes += len(row)
+            if size_bytes >= BATCH_BYTES:
+                break
+        if not packed_rows:
+            return
+        yield packed_keys, packed_rows
 
 
 def _start_formatter(timezone: str) -> Callable[[float], str]:
@@ -243,18 +284,20 @@ def _key_columns(
     return columns
 
 
-def _value_columns(pairs: list[Pair]) -> tuple[dict[str, list[Any]], set[str]]:
+def _value_columns(packed_rows: list[bytes]) -> tuple[dict[str, list[Any]], set[str]]:
     """Turn dicts with string keys into columns, two levels deep (`numbers.missing`).
 
     Also returns the names that were expanded in some row (`numbers`).
     """
-    rows = list(map(msgspec.msgpack.Decoder().decode, map(itemgetter(1), pairs)))
+    rows = list(map(msgspec.msgpack.Decoder().decode, packed_rows))
+    if dict not in _types(rows):
+        return {"value": rows}, set()
     if _types(rows) == {dict} and all(rows):
         columns = _columns(rows)
         if _types(columns) == {str} and not any(dict in _types(column) for column in columns.values()):
             return columns, set()  # the rows are flat already
-    expanded = {name for row in filter(_is_record, rows) for name in row if _is_record(row[name])}
-    return _columns(list(map(_flat, rows))), expanded
+    expanded: set[str] = set()
+    return _columns([_flat(row, expanded) for row in rows]), expanded
 
 
 def _columns(rows: list[dict[str, Any]]) -> dict[str, list[Any]]:
@@ -268,6 +311,18 @@ def _column_at(rows: Iterable[Sequence[Any]], at: int) -> list[Any]:
 
 def _types(cells: Iterable[Any]) -> set[type]:
     return set(map(type, cells))
+
+
+def _csv(columns: Sequence[Sequence[Any]]) -> str:
+    lines = map(",".join, zip(*map(_csv_cells, columns), strict=True))
+    if len(columns) == 1:  # readers skip an empty line
+        return "".join((line or '""') + "\r\n" for line in lines)
+    return "\r\n".join(lines) + "\r\n"
+
+
+def _json_lines(names: Sequence[str], rows: Iterable[Sequence[Any]]) -> str:
+    objects = map(dict, map(zip, repeat(names), rows))
+    return msgspec.json.Encoder().encode_lines(objects).decode()
 
 
 def _csv_cells(column: Sequence[Any]) -> Iterable[str]:
@@ -302,15 +357,17 @@ def iso_time(time: datetime, timezone: str = "") -> str:
 
 
 def _is_record(row: Any) -> bool:
-    return isinstance(row, dict) and bool(row) and all(isinstance(name, str) for name in row)
+    return isinstance(row, dict) and set(map(type, row)) == {str}
 
 
-def _flat(row: Any) -> dict[str, Any]:
+def _flat(row: Any, expanded: set[str]) -> dict[str, Any]:
+    """The cells of a row. Adds the names of the dicts in it to `expanded`."""
     if not _is_record(row):
         return {"value": row}
     flat: dict[str, Any] = {}
     for name, value in row.items():
         if _is_record(value):
+            expanded.add(name)
             flat.update({f"{name}.{inner}": inner_value for inner, inner_value in value.items()})
         else:
             flat[name] = value

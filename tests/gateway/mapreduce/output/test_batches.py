@@ -89,16 +89,30 @@ def test_writing_needs_much_less_memory_than_the_rows(form, tmp_path, monkeypatc
 def test_an_interrupt_after_the_first_batch_keeps_the_earlier_file(form, tmp_path, monkeypatch):
     path = tmp_path / f"a.{form}"
     earlier = written(result_of([1]), path)
-    first_batch = result_of([2]).table()
 
     def interrupted(_):
-        yield first_batch
+        yield [[0], [2]]
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(Result, "batches", interrupted)
+    monkeypatch.setattr(Result, "_column_batches", interrupted)
     with pytest.raises(KeyboardInterrupt):
         written(result_of([2]), path)
     assert {file: file.read_bytes() for file in tmp_path.iterdir()} == {path: earlier}
+
+
+@pytest.mark.parametrize(
+    ("first", "last", "lines"),
+    [
+        ({"a": 1, "b": 2.0}, {"b": 3, "a": True}, ["key,a,b", "0,1,2.0", "0,true,3"]),
+        ({"a": 1}, {"a": 2, "b": 3}, ["key,a,b", "0,1,", "0,2,3"]),
+        ({"a": 1}, {"a": b"A"}, ["key,a", "0,1", "0,41"]),
+        ({"a": 1}, {}, ["key,a,value", "0,1,", "0,,{}"]),
+        ({'"': 1}, {'"': 2}, ['key,""""', "0,1", "0,2"]),
+        (1, {"a": 2}, ["key,value,a", "0,1,", "0,,2"]),
+    ],
+)
+def test_the_first_row_does_not_decide_how_the_last_is_read(first, last, lines):
+    assert "".join(result_of([first, last]).texts("csv")).splitlines() == lines
 
 
 def test_folded_parts_are_those_of_fewer_reducers():
