@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -13,12 +13,15 @@ import msgspec
 
 from gateway.api_client import ApiClient, ApiError
 from gateway.mapreduce.data.errors import JobFailed, NoOutput
+from gateway.mapreduce.engine.attempts import CHUNK_BYTES
 from gateway.mapreduce.engine.messages import JobState, SplitPlan
 from gateway.mapreduce.engine.query_copies import is_query
 from gateway.mapreduce.inputs.key_ranges import KeyRanges
 from gateway.mapreduce.inputs.splits import BadFile
 from gateway.mapreduce.loading.job_input import with_names
+from gateway.mapreduce.loading.job_modules import fitted
 from gateway.mapreduce.model.job import JobSource
+from gateway.mapreduce.output.parts import keep_parts
 from gateway.mapreduce.output.results import Result
 from underlay.messages import MESSAGE_BYTES_MAX
 
@@ -26,6 +29,8 @@ POLL_INTERVAL_S = 0.3
 """The longest pause between polls. A job that has just started is polled more often."""
 UNREACHABLE_MAX_S = 60.0
 """Polling stops if the gateway is unreachable for this long. The job keeps running."""
+REQUEST_CHUNKS = 128
+"""The chunks of a result that one request fetches. The gateway and the client hold them in memory."""
 _POLL_INTERVAL_MIN_S = 0.03
 _ERROR_BY_CAUSE = {"": JobFailed, "bad-file": BadFile, "no-output": NoOutput}
 
@@ -40,7 +45,7 @@ class JobApiClient:
         """Submit a job. Raises JobFailed if the gateway rejects it."""
         document = {
             "name": source.name,
-            "source": source.text,
+            "source": fitted(source).text,
             "file": source.file,
             "parameters": source.parameters,
             "paths": [str(path.absolute()) for path in paths],
@@ -69,8 +74,8 @@ class JobApiClient:
 
     def result(self, state: JobState) -> Result:
         """Download the result of a finished job."""
-        paths = (f"/jobs/{state.id}/parts/{part}" for part in range(len(state.chunks)))
-        return state.result(self._request("GET", path) for path in paths)
+        parts = keep_parts(self._pieces(state, part) for part in range(len(state.chunks)))
+        return msgspec.structs.replace(state.result(()), parts=parts)
 
     def follow(self, id_: str, on_progress: Callable[[JobState], None] = lambda _: None) -> JobState:
         """Poll until the job ends. Raises JobFailed if it fails or is cancelled."""
@@ -103,6 +108,14 @@ class JobApiClient:
             query |= {"pattern": ranges.patterns, "low": ranges.low, "high": ranges.high}
         data = self._request("GET", f"/splits?{urlencode(query, doseq=True)}")
         return msgspec.json.decode(data, type=list[SplitPlan])
+
+    def _pieces(self, state: JobState, part: int) -> Iterator[bytes]:
+        for first in range(0, state.chunks[part], REQUEST_CHUNKS):
+            data = self._request("GET", f"/jobs/{state.id}/parts/{part}?first={first}&count={REQUEST_CHUNKS}")
+            if len(data) > REQUEST_CHUNKS * CHUNK_BYTES:  # an earlier release sends the whole part
+                yield data[first * CHUNK_BYTES :]
+                return
+            yield data
 
     def _request(self, method: str, path: str, body: bytes | None = None) -> bytes:
         try:

@@ -51,10 +51,10 @@ class JobClient(RequestTracker):
         reply: PlanTold = await self._request(lambda number: AskPlan(number, slots, ranges))
         return reply.splits
 
-    async def part(self, state: JobState, part: int) -> bytes:
-        """Return one part of a finished job's result."""
-        chunk_count = state.chunks[part]
-        chunks = [await self._chunk(state.id, part, chunk) for chunk in range(chunk_count)]
+    async def part(self, state: JobState, part: int, first: int = 0, count: int | None = None) -> bytes:
+        """Return one part of a finished job's result, or up to `count` of its chunks."""
+        numbers = range(first, state.chunks[part])[:count]
+        chunks = [await self._chunk(state.id, part, number) for number in numbers]
         return b"".join(chunks)
 
     def on_message(self, message: Message) -> None:

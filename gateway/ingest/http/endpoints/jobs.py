@@ -124,12 +124,18 @@ def add_jobs(app: FastAPI, coordinator: JobClient, node: NodeClient, bodies: Bod
         return _formatted(request, state.result(parts), format)
 
     @app.get("/api/v1/jobs/{id_}/parts/{part}")
-    async def one_part(id_: str, part: int) -> Response:
+    async def one_part(
+        id_: str,
+        part: int,
+        first: Annotated[int, Query(ge=0, description="The first of the part's `chunks`.")] = 0,
+        count: Annotated[int | None, Query(ge=1, description="The most chunks. Default: all.")] = None,
+    ) -> Response:
         """Get one encoded part of the result."""
         state = await _done(coordinator, id_)
         if not 0 <= part < len(state.chunks):
             raise Problem(404, f"part {part} is out of range (0 to {len(state.chunks) - 1})")
-        return Response(await coordinator.part(state, part), media_type="application/octet-stream")
+        data = await coordinator.part(state, part, first, count)
+        return Response(data, media_type="application/octet-stream")
 
 
 async def _known(coordinator: JobClient, job_id: str) -> JobState:
