@@ -305,7 +305,9 @@ class Gateway(Node):
                     pack=self._config.pack,
                 ).run(ctx)
             case CatalogueRequest():
-                answer_catalogue_request(ctx, self._client, self._recovery, sender, message)
+                answer_catalogue_request(
+                    ctx, self._client, self._recovery, sender, message, pack=self._config.pack
+                )
             case TokenRequest() if self._tokens:
                 self._tokens.on_request(ctx, sender, message)
             case DeletionRequest():

@@ -70,10 +70,10 @@ def print_json_result(result: object) -> None:
     print_json({**msgspec.to_builtins(result), "diagnostics": reported()})
 
 
-def print_notes() -> None:
+def print_notes(*, already_shown: Sequence[Diagnostic] = ()) -> None:
     """Print the assumptions and notes in full, on stderr like the warnings."""
     for diagnostic in reported():
-        if diagnostic.severity != "warning":
+        if diagnostic.severity != "warning" and diagnostic not in already_shown:
             print(diagnostic.labelled(), file=sys.stderr)
 
 

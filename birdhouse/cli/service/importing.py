@@ -20,6 +20,7 @@ from birdhouse.cli.options import JsonOption
 from birdhouse.cli.startup import loading
 from birdhouse.cli.tokens import AtOption, CaOption, DirOption, TokenFileOption, TokenOption, api_client
 from underlay.data.tables.options import TableOptions
+from underlay.diagnostics import Diagnostic
 from underlay.wording import abridged_list, counted
 
 if TYPE_CHECKING:
@@ -112,6 +113,12 @@ def import_(
         from gateway.imports.client.files import run_import
         from gateway.imports.client.repeats import ReadDifferently
 
+    announced: list[Diagnostic] = []
+
+    def announce(note: Diagnostic) -> None:
+        announced.append(note)
+        print(note.labelled(), file=sys.stderr, flush=True)
+
     client = None
     service_folder = gateway.directory or DEFAULT_FOLDER
     # A dry run needs no store, but uses one if there is an address or a service's folder.
@@ -129,6 +136,7 @@ def import_(
                 allow_deletions=allow_deletions,
                 dry_run=dry_run,
                 on_progress=on_progress,
+                announce=announce,
             )
     except ReadDifferently as error:
         # Add the flags that select this store to the error's advice.
@@ -136,7 +144,7 @@ def import_(
     if as_json:
         print_json_result(result)
     else:
-        print_notes()
+        print_notes(already_shown=announced)
         print(_text(result, dry_run=dry_run))
 
 

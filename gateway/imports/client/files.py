@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import logging
 import os
 import tempfile
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
 from pathlib import Path
 
@@ -87,6 +88,7 @@ def import_files(
         allow_deletions=allow_deletions,
         dry_run=dry_run,
         on_progress=on_progress or (lambda _: None),
+        announce=lambda note: logging.getLogger("birdhouse").warning(note.labelled()),
     )
 
 
@@ -101,8 +103,9 @@ def run_import(
     allow_deletions: bool,
     dry_run: bool,
     on_progress: OnProgress,
+    announce: Callable[[Diagnostic], None],
 ) -> ImportResult:
-    """See `import_files`. Only a dry run may lack a client."""
+    """See `import_files`. Only a dry run may lack a client. `announce` is as in `upload.begin`."""
     entries: list[ImportEntry] = []
     try:
         if client:
@@ -133,7 +136,7 @@ def run_import(
                 tables=reader.imported_tables(),
                 interval_series=tuple(sorted(reader.interval_series)),
             )
-            import_id = begin(client, description, readings.digest.digest(), entries)
+            import_id = begin(client, description, readings.digest.digest(), entries, announce)
             with closing(readings.ordered()) as ordered:
                 stored = upload(client, import_id, ordered, result.readings, on_progress)
     except OSError as error:

@@ -25,12 +25,14 @@ from gateway.observations.formats.decoder import JSON, MSGPACK
 from gateway.storage.import_records.catalogue import ROUTE, ImportDescription, ImportEntry, fetch_catalogue
 from gateway.storage.import_records.readings import ImportCounts
 from gateway.storage.retention.limits import Budget
-from underlay.diagnostics import report
+from underlay.diagnostics import Diagnostic, report, visible
 
 REQUESTS = 3
 PATIENCE_S = 60.0
 """A request is repeated for this long, which covers an election or the restart of a gateway."""
 PAUSE_S = 0.5
+LARGE_READINGS = 100_000
+"""Without packing, storing this many takes about ten seconds of CPU."""
 _HEADERS = {"Content-Type": MSGPACK}
 _NO_ANSWER = 0
 """The status of an `ApiError` if no gateway has answered."""
@@ -88,12 +90,18 @@ def measure_new(client: ApiClient, readings: Iterable[Columns]) -> Counter[str]:
 
 
 def begin(
-    client: ApiClient, description: ImportDescription, digest: bytes, entries: Sequence[ImportEntry]
+    client: ApiClient,
+    description: ImportDescription,
+    digest: bytes,
+    entries: Sequence[ImportEntry],
+    announce: Callable[[Diagnostic], None],
 ) -> str:
     """Add an import to the catalogue, and return its id. Raises ImportFailed.
 
     The id depends only on the files, and on how often they were imported before. So repeating an
     interrupted import continues it, and one undo removes both parts.
+
+    `announce` shows a note at once, while the user can still stop the import.
     """
     names = msgspec.json.encode([(source.name, list(source.files)) for source in description.sources])
     finished = {entry.id for entry in entries if entry.state != "incomplete"}
@@ -107,9 +115,13 @@ def begin(
         if error.status == HTTPStatus.NOT_FOUND:  # a gateway of an earlier release
             return ""
         raise ImportFailed(f"{error}; nothing was stored") from error
-    refusal = msgspec.json.decode(answer, type=Begun).undo_refusal
-    if refusal:
-        report([rules.PERMANENT_IMPORT(refusal.reason)])
+    begun = msgspec.json.decode(answer, type=Begun)
+    if begun.undo_refusal:
+        report([rules.PERMANENT_IMPORT(begun.undo_refusal.reason)])
+    if begun.packs is False and description.readings >= LARGE_READINGS:
+        for note in visible([_about_packing(description.readings)]):
+            report([note])
+            announce(note)
     return import_id
 
 
@@ -146,6 +158,14 @@ def request_patiently(
     """Repeat a request while the gateways or the store are unavailable. Raises ApiError."""
     headers = {"Content-Type": media_type} if body else {}
     return _patiently(partial(client.request, method, path, body, headers, repeatable=True), Event())
+
+
+def _about_packing(readings: int) -> Diagnostic:
+    return rules.UNPACKED_IMPORT(
+        f"the service stores {readings:,} readings unpacked, which takes several times the CPU and disk",
+        "To pack them, restart it with `birdhouse serve --pack`, or set `pack = true` under [storage] in a "
+        "cluster. Redis clients cannot read packed readings. You can interrupt this import and repeat it.",
+    )
 
 
 def _results(requests: Iterator[Future[Stored]]) -> Iterator[Stored]:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from gateway.devices.recovery import Recovery
 from gateway.imports.server.undo import UndoProgress, undo_some
-from gateway.imports.server.undo_safety import begin_with_permit
+from gateway.imports.server.undo_safety import Begun, begin_with_permit
 from gateway.imports.server.writer import TRY_S
 from gateway.messages import Answer
 from gateway.storage.import_records import catalogue
@@ -21,6 +23,8 @@ def answer_catalogue_request(
     recovery: Recovery,
     sender: Address,
     request: CatalogueRequest,
+    *,
+    pack: bool,
 ) -> None:
     """Run the request's script, which sends its commands from this gateway to the store, and reply.
 
@@ -31,6 +35,8 @@ def answer_catalogue_request(
         assert answer is not None
         if isinstance(answer.body, UndoProgress) and answer.body.state == "undone":
             recovery.refresh(ctx, lambda ctx: ctx.send(sender, answer))
+        elif isinstance(answer.body, Begun):
+            ctx.send(sender, replace(answer, body=replace(answer.body, packs=pack)))
         else:
             ctx.send(sender, answer)
 

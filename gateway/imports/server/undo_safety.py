@@ -39,6 +39,8 @@ class Begun(msgspec.Struct, frozen=True):
 
     state: State
     undo_refusal: Unsafe | None
+    packs: bool | None = None
+    """Whether the gateway stores readings in blocks. Releases up to 0.6.0 do not say."""
 
 
 class _Permit(msgspec.Struct, frozen=True):

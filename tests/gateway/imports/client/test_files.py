@@ -15,10 +15,11 @@ from birdhouse import ImportFailed, InputError, Observations, Sum, TableOptions,
 from birdhouse.cli.app import app
 from gateway.api_client import ApiClient
 from gateway.cluster.client import client_of
-from gateway.imports.client import bodies
+from gateway.imports.client import bodies, upload
 from gateway.mapreduce.api.job_runs import run
 from gateway.mapreduce.api.job_sql import run_sql
 from gateway.mapreduce.data.errors import JobFailed
+from gateway.mapreduce.executors import deployed
 from gateway.mapreduce.executors.deployed import JobApiClient, run_deployed
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.inputs.splits import BadFile
@@ -487,3 +488,52 @@ def test_an_export_and_its_import_know_that_times_end_intervals(service, tmp_pat
     for device, paths in [(meter, [table]), (meter, []), (copy, [exported]), (copy, [])]:
         assert integrals(device, paths) != [3]
         assert integrals(device, paths, interval_end="30min") == [3]
+
+
+@pytest.mark.parametrize(
+    ("readings", "options", "notes"), [(3, ["--strict"], 1), (2, [], 0), (3, ["--ignore=unpacked-import"], 0)]
+)
+def test_a_large_import_mentions_packing_once(service, tmp_path, monkeypatch, readings, options, notes):
+    monkeypatch.setattr(upload, "LARGE_READINGS", 3)
+    path = write(tmp_path / "a.csv", HEADER + rows("unpacked", range(readings)))
+    result = CliRunner().invoke(app, ["import", str(path), "--dir", str(service.folder), *options])
+    assert (result.exit_code, result.stderr.count("unpacked-import")) == (0, notes)
+
+
+def test_packing_is_mentioned_before_storing_and_only_if_it_is_off(service, tmp_path, monkeypatch, caplog):
+    def interrupt(*_):
+        raise ImportFailed("interrupted")
+
+    monkeypatch.setattr(upload, "LARGE_READINGS", 3)
+    path = write(tmp_path / "a.csv", HEADER + rows("unstored", range(3)))
+    with served(tmp_path / "packed", "--pack") as packed:
+        import_files(path, packed.folder)
+    assert "unpacked-import" not in caplog.text
+    monkeypatch.setattr(upload, "_send", interrupt)
+    with pytest.raises(ImportFailed):
+        import_files(path, service.folder)
+    assert "unpacked-import" in caplog.text
+
+
+@pytest.mark.parametrize("ranged_requests", [99, 0, 1])
+def test_a_result_is_downloaded_in_pieces(service, tmp_path, monkeypatch, ranged_requests):
+    """After `ranged_requests`, the gateway ignores the range, as release 0.6.0 does."""
+    send, sizes = ApiClient._send, []
+
+    def measure(client, request):
+        if "/parts/" not in request.full_url:
+            return send(client, request)
+        if len(sizes) >= ranged_requests:
+            request.full_url = request.full_url.partition("?")[0]
+        answer = send(client, request)
+        sizes.append(len(answer))
+        return answer
+
+    path = write(tmp_path / "a.csv", HEADER + rows("pieces", range(2000)))
+    import_files(path, service.folder)
+    source = JobSource("pieces", "pieces.py", EVERYTHING.replace("same*", "pieces"))
+    monkeypatch.setattr(deployed, "REQUEST_CHUNKS", 1)
+    monkeypatch.setattr(ApiClient, "_send", measure)
+    _, result = run_deployed(JobApiClient(client_of(service.folder, Role.ADMIN)), source)
+    assert result.data == run_local(source, [path]).data
+    assert (max(sizes) == deployed.CHUNK_BYTES) == (len(sizes) <= ranged_requests)
