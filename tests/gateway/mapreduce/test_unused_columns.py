@@ -109,15 +109,15 @@ def test_asks_which_of_two_columns_has_the_units(tmp_path):
 @pytest.mark.parametrize(
     ("cells", "units", "expected"),
     [
-        (["2", "-"], ["kWh", "-"], {"kWh": 8}),
         (["1", "11"], ["m³", "kWh"], {"m³": 4, "kWh": 44}),
         (["1", "2000"], ["kWh", "Wh"], {"kWh": 12}),
     ],
 )
 def test_a_sum_has_the_unit_of_its_key(tmp_path, cells, units, expected):
     paths = written(tmp_path, [("usage", cells), ("Unit", units), ("Remark", [""])])
-    result = run("Observations().key('Unit').aggregate(sum=('usage', Sum()))", {}, paths).result
-    assert {key[0]: row["sum"] for key, row in result.rows()} == expected
+    for readings in ("Observations().value('usage')", "Observations('usage')"):
+        result = run(f"{readings}.key('Unit').aggregate(sum=Sum())", {}, paths).result
+        assert {key[0]: row["sum"] for key, row in result.rows()} == expected
 
 
 def test_a_dash_is_no_unit(tmp_path):
@@ -125,8 +125,9 @@ def test_a_dash_is_no_unit(tmp_path):
     assert totals(run(*JOBS[0], paths)) == [(4, 8)]
 
 
-def test_a_used_column_is_still_checked(tmp_path):
+def test_only_a_used_column_is_checked(tmp_path):
     paths = written(tmp_path, [("usage", USAGE), ("seq", ["1", "2", "3", ""])])
+    assert totals(run(*JOBS[0], paths)) == [(8, 36)]
     assert run("gaps", {}, paths).result.bad_records == 2
     assert totals(job_sql.run_sql("select sum(value) from readings", paths, TableOptions())) == [(36,)]
     with pytest.raises(InputError, match="can be 1234"):

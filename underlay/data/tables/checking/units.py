@@ -99,6 +99,9 @@ def with_unit_assigned(layout: Layout, mixed: dict[str, bool], wanted: Wanted) -
     if any(field.at in read for field in described):
         if len(described) == 1 and kinds_read(layout, wanted) in ([], described):
             guess = rules.COLUMN_GUESSED(f"{problem}, which are taken as those of {heading!r}")
+            if layout.shape == "readings":  # copies of a reading may still differ in the other kinds
+                others = (field.at for field in layout.fields if field not in described)
+                layout = replace(layout, bookkeeping=(*layout.bookkeeping, *others))
             return replace(layout, fields=tuple(described)).noting(guess)
         if mixed[described[0].name]:
             raise Ambiguous(f"{problem}, and several value columns could use them", question.choices)

@@ -165,6 +165,8 @@ def view(layout: Layout, wanted: Wanted) -> Layout:
 
 def _with_column_units(layout: Layout, places: set[int]) -> Layout:
     """Make the conversions of a wide table's kinds apply to the columns that a job names."""
+    if layout.unit in places and len(layout.fields) == 1:  # that field must show the value's new unit
+        places = {layout.fields[0].at}
     column_units = {
         field.at: layout.units[field.name]
         for field in layout.fields
