@@ -58,7 +58,7 @@ class DaskWorkspace(Workspace):
         pending: deque[Callable[[], T]] = deque()
         for path, *others in zip(paths, *arguments, strict=False):
             future = self.cluster.submit(
-                _read_file, function, path.absolute(), others, self._split_bytes, near=self._worker_of(path)
+                _read_file, function, path.absolute(), others, self._split_bytes, near=self.worker_of(path)
             )
             pending.append(partial(self._result, future, path, partial(function, path, *others)))
             if len(pending) >= _CALLS_PER_THREAD * self._threads:
@@ -88,7 +88,7 @@ class DaskWorkspace(Workspace):
         call: Callable[..., T] = _call_on_joined
         return Workers(self._threads, submit).map(call, groups)
 
-    def _worker_of(self, path: Path) -> str:
+    def worker_of(self, path: Path) -> str:
         """The preferred worker for a file. Several steps read its first rows, which that worker caches."""
         if not self._workers:
             return ""

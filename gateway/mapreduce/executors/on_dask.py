@@ -114,7 +114,7 @@ class DaskExecutor:
             for number in numbers:
                 early_split, task = self._early_maps.pop(number, (None, None))
                 if early_split != splits[number]:
-                    task = self._cluster.start(_map, source, splits[number], number == 0, units)
+                    task = self._start_map(source, splits[number], number, units)
                 map_tasks[number] = task
             outcomes = self._cluster.gather(self._field("outcome", [map_tasks[number] for number in numbers]))
             for outcome in outcomes:
@@ -137,14 +137,22 @@ class DaskExecutor:
             tasks = tasks_within(split, by_path)
             if tasks:
                 survey = partial(in_child, function, tasks)
-                self._early_maps[number] = (
-                    split,
-                    self._cluster.start(_map, source, split, number == 0, (), survey),
-                )
+                self._early_maps[number] = split, self._start_map(source, split, number, (), survey)
         surveyed = self._cluster.gather(
             self._field("surveyed", [task for _, task in self._early_maps.values()])
         )
         return [result for results in surveyed for result in results]
+
+    def _start_map(
+        self,
+        source: JobSource,
+        split: FileSplit,
+        number: int,
+        units: Targets,
+        survey: Callable[[], list[Any]] = list,
+    ) -> Any:
+        near = self._workspace.worker_of(split.file) if split.start == 0 else ""
+        return self._cluster.start(_map, source, split, number == 0, units, survey, near=near)
 
     def _field(self, name: str, map_tasks: Sequence[Any]) -> list[Any]:
         """Start tasks that extract one field of `MapResult`s, so that the runs stay where they are."""
@@ -155,7 +163,7 @@ class DaskExecutor:
 
 
 def _map(
-    source: JobSource, split: FileSplit, checks: bool, units: Targets, survey: Callable[[], list[Any]] = list
+    source: JobSource, split: FileSplit, checks: bool, units: Targets, survey: Callable[[], list[Any]]
 ) -> MapResult:
     with temporary_folder("birdhouse-job-") as folder, fetching_once(split.size):
         prefetch(split)

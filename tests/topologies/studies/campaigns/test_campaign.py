@@ -282,6 +282,7 @@ def test_an_extension_that_would_change_finished_runs_is_refused(seeds, message)
     assert files_of("out") == before
 
 
+@pytest.mark.integration
 def test_dask_gives_the_same_results():
     from distributed import LocalCluster
 
