@@ -194,15 +194,15 @@ class QueryResult(Displayed):
         return object, cells
 
     def _view(self) -> View:
-        table = self._outcome.result.table()
+        table = self._outcome.result.head(ROWS_MAX)
         summary, *notes = job_outputs.summary_lines(self._outcome)
         if self._outcome.columns:
             notes.insert(0, self._outcome.columns)
         return View(
             f"{self._outcome.name}: {summary}",
             headings=table.columns,
-            rows=[list(map(cell_text, row)) for row in table.rows[:ROWS_MAX]],
-            rows_total=len(table.rows),
+            rows=[list(map(cell_text, row)) for row in table.rows],
+            rows_total=self._outcome.result.row_count,
             notes=notes,
             diagnostics=self._outcome.diagnostics,
         )
