@@ -121,7 +121,7 @@ def run(
     executor: Annotated[
         Executor | None,
         typer.Option(
-            help="Default: birdhouse (the running network), local with --input, or dask with --scheduler.",
+            help="Default: birdhouse (the running network). With --input: local, or dask with --scheduler.",
             rich_help_panel=EXECUTION,
         ),
     ] = None,
@@ -142,7 +142,7 @@ def run(
     scheduler: Annotated[
         str,
         typer.Option(
-            metavar="ADDRESS", help="Run on this Dask scheduler's workers.", rich_help_panel=EXECUTION
+            metavar="ADDRESS", help="Process --input on this Dask scheduler.", rich_help_panel=EXECUTION
         ),
     ] = "",
     form: FormatOption = Format.table,
@@ -176,10 +176,10 @@ def run(
     source = job_runs.source_of(job, parameters, table, reads_files=bool(inputs))
     paths = input_files(inputs or [], text=not expected_input(source).records)
     job_outputs.check_output(out, form.value, paths)
-    if executor is None and scheduler:
-        executor = Executor.dask
+    if executor is None and not paths:
+        executor = Executor.birdhouse
     elif executor is None:
-        executor = Executor.local if paths else Executor.birdhouse
+        executor = Executor.dask if scheduler else Executor.local
     on_gateway = executor is Executor.birdhouse
     api = api_client(at, directory, token, token_file, ca, Role.ADMIN) if on_gateway else _NO_GATEWAY
     show_progress = bool(api) and sys.stderr.isatty()

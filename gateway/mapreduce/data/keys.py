@@ -9,7 +9,7 @@ type code and therefore sort by value.
 from __future__ import annotations
 
 import struct
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from functools import cache, lru_cache
 from math import isfinite
 from typing import Any
@@ -84,11 +84,6 @@ def unpack(data: bytes) -> Key:
     if end != len(data):
         raise ValueError(f"{data[:40]!r} is not a valid key: {len(data) - end} trailing bytes")
     return key
-
-
-def unpack_all(packed: Iterable[bytes]) -> list[Key]:
-    """Like `unpack` for each key, but faster."""
-    return list(map(caching_unpack(), packed))
 
 
 def caching_unpack() -> Callable[[bytes], Key]:

@@ -147,7 +147,7 @@ def test_keys_are_packed_and_unpacked_together_as_one_by_one():
     rng = Random(1)
     parts = ["", "a", "庭", "a\0", "\1", 1, 2, 2.5, 1 << 60, None, (1,), ("a", 2)]
     tuples = [tuple(rng.choices(parts, k=rng.randrange(4))) for _ in range(3000)]
-    assert keys.unpack_all(map(keys.pack, tuples)) == tuples
+    assert list(map(keys.caching_unpack(), map(keys.pack, tuples))) == tuples
     for key in tuples:
         assert keys.pack_all(list(key)) == list(map(keys.pack, key))
 
