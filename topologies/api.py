@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import logging
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -211,6 +211,7 @@ def up(
     settings: Mapping[str, Any] | None = None,
     cli: bool = False,
     ports: Mapping[str, int] | None = None,
+    outward: Sequence[str] = (),
     token: str = "",
     keep: Path | str | None = None,
     ready: Callable[[list[Endpoint]], None] = lambda _: None,
@@ -222,6 +223,8 @@ def up(
         spec: defaults to the bundled quickstart.
         cli: open Mininet's command line.
         ports: ports on 127.0.0.1 by endpoint name, such as `{"http": 9000}`. The rest are chosen.
+        outward: ports of devices that lead to your own services, such as `["sink:1883=localhost:1883"]`.
+            UDP is written `sink:9000/udp=...`.
         token: what everyone but the owner needs for HTTP and Redis. If it is empty, they are refused.
         keep: a folder that saves the devices' data for the next `up`. Without one the data is deleted at the
             end, unless the network fails.
@@ -241,6 +244,7 @@ def up(
             cli=cli,
             say=say,
             ports=ports,
+            outward=outward,
             token=token,
             ready=ready,
             keep=folder,

@@ -60,6 +60,14 @@ def up(
         ),
     ] = None,
     dilation: DilationOption = None,
+    outward: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--outward",
+            metavar="DEVICE:PORT=HOST:PORT",
+            help="Relay a device's port, or PORT/udp, to your own service; repeatable.",
+        ),
+    ] = None,
 ) -> None:
     """Start a spec's network on Mininet and serve it on local ports until Ctrl-C."""
     topologies.up(
@@ -69,6 +77,7 @@ def up(
         settings=single_settings(with_dilation(settings, dilation)),
         cli=cli,
         ports=parse_ports(port or []),
+        outward=outward or (),
         token=read_token(token, token_file),
         keep=keep,
         ready=lambda endpoints: print_endpoints(endpoints, as_json),

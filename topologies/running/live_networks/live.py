@@ -46,6 +46,7 @@ def keep_up(
     cli: bool = False,
     say: OnMessage,
     ports: Mapping[str, int] | None = None,
+    outward: Sequence[str] = (),
     token: str = "",
     ready: Callable[[list[Endpoint]], None] = lambda _: None,
     keep: Path | None = None,
@@ -59,6 +60,7 @@ def keep_up(
     Without `keep` the data goes into that folder, which the caller removes.
     """
     from topologies.planning import deployment  # imports FastAPI
+    from topologies.planning.outward import outward_ports
     from topologies.running.live_networks.data_folder import kept_folder, temporary_folder
     from underlay.emulation.run.fabric import Emulation
     from underlay.emulation.run.forwarding import bind_ports
@@ -86,12 +88,16 @@ def keep_up(
             chosen_ports = {endpoint.name: 0 for endpoint in wanted_ports}
             chosen_ports.update(ports or {})
             wanted_ports = deployment.ports_to_forward(experiment, plan, chosen_ports)
-        forwarded = bind_ports(wanted_ports)
+        relayed = outward_ports(outward, plan, wanted_ports)
+        # A destination may start later. If an endpoint took its port, the traffic would come back in.
+        forwarded = bind_ports(wanted_ports, reserved=[port.destination for port in relayed])
         plan = deployment.with_redis_listeners(plan, forwarded, token)
         plan = msgspec.structs.replace(plan, trace_bytes_max=TRACE_BYTES_MAX)
 
         def introduce() -> None:
             say("\n  ".join(_address_lines(addresses(plan.network))))
+            for outward_port in relayed:
+                say(str(outward_port))
             if not experiment.gateways and not experiment.spec.is_plain:
                 say(_NO_GATEWAY)
             say(f"data is kept in {keep}" if keep else "data is deleted at the end; --dir FOLDER keeps it")
@@ -119,6 +125,7 @@ def keep_up(
                 cli=cli,
                 enforcer=enforcer,
                 ways=forwarded,
+                outward=relayed,
                 on_start=on_start,
                 on_notice=say,
                 persistent=True,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -23,6 +23,7 @@ def live(
     seed: int | None = None,
     settings: Mapping[str, Any] | None = None,
     ports: Mapping[str, int] | None = None,
+    outward: Sequence[str] = (),
     token: str = "",
     keep: Path | str | None = None,
     timeout_s: float = 120.0,
@@ -50,6 +51,7 @@ def live(
         settings=dict(single(settings)),
         pcap=bool(pcap),
         ports={name: whole(port, f"ports.{name}") for name, port in (ports or {}).items()},
+        outward=outward,
         token=token,
         keep=None if keep is None else Path(keep).absolute(),
     )

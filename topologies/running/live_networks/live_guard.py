@@ -87,6 +87,7 @@ def _run(launch: Launch, channel: Connection, scratch: Path) -> None:
                 live_enforcer(experiment),
                 say=print,
                 ports=launch.ports,
+                outward=launch.outward,
                 token=launch.token,
                 ready=ready,
                 keep=launch.keep,

@@ -108,8 +108,9 @@ class LiveNetwork:
     def stop(self) -> None:
         """End all processes, and delete the data unless `keep` was given. A second call does nothing.
 
-        Issues a RuntimeWarning for each process that failed while the network ran, and a FaultWarning for
-        each fault that did not take full effect. A plain network raises RunFailed for a fault that it missed.
+        Issues a RuntimeWarning for each process that failed and each outward destination that was not
+        reached, and a FaultWarning for each fault that did not take full effect. A plain network raises
+        RunFailed for a fault that it missed.
         """
         run = self._run_in_use
         self._run_in_use = ""
@@ -118,7 +119,7 @@ class LiveNetwork:
             if plugin:
                 plugin.on_network_stop(self)
             if run:
-                for failure in self._failures():
+                for failure in (*self._failures(), *_outward_problems(run)):
                     warnings.warn(failure, RuntimeWarning, stacklevel=2)
                 for problem in self._incomplete_faults(run):
                     warnings.warn(problem, FaultWarning, stacklevel=2)
@@ -417,6 +418,13 @@ class LiveNetwork:
     def _check_device(self, device: str) -> None:
         if device not in self._programs:
             raise unknown("device", device, self._programs)
+
+
+def _outward_problems(run: str) -> Iterator[str]:
+    from underlay.emulation.run import control
+
+    with suppress(BirdhouseError):  # the network may have ended
+        yield from control.status(run)["outward_problems"]
 
 
 def _read(log: Path) -> str:

@@ -14,6 +14,7 @@ import socket
 import subprocess
 import tempfile
 import threading
+from collections.abc import Sequence
 from contextlib import suppress
 from multiprocessing.connection import Connection
 from pathlib import Path
@@ -43,6 +44,7 @@ class Launch(msgspec.Struct, frozen=True):
     settings: dict[str, Any]
     pcap: bool
     ports: dict[str, int]
+    outward: Sequence[str]
     token: str
     keep: Path | None
 

@@ -36,6 +36,7 @@ from underlay.plan import Plan
 if TYPE_CHECKING:
     from underlay.emulation.run.forwarding import PortForward
     from underlay.emulation.run.link_emulators import EnforcerName
+    from underlay.emulation.run.outward import OutwardPort
 
 
 class Emulation:
@@ -53,6 +54,7 @@ class Emulation:
         cli: bool = False,
         enforcer: EnforcerName = "ether",
         ways: Sequence[PortForward] = (),
+        outward: Sequence[OutwardPort] = (),
         on_start: Callable[[], None] = lambda: None,
         on_notice: Callable[[str], None] | None = None,
         persistent: bool = False,
@@ -70,6 +72,7 @@ class Emulation:
             cli: open Mininet's command line on this terminal. Leaving it ends the run.
             enforcer: the link emulator to use.
             ways: local ports to forward to devices during the run.
+            outward: ports of devices that lead to services outside the emulation.
             on_start: called when the run's clock starts.
             on_notice: called with a line for the user, such as a process's death; default: print to stderr.
             persistent: the caller owns `folder`. Devices start from the disks in it, and nothing is removed.
@@ -92,14 +95,16 @@ class Emulation:
                 raise refusal(obstacle)
         from underlay.emulation.run.layout import Layout
         from underlay.emulation.run.link_emulators import LINK_EMULATORS
+        from underlay.emulation.run.outward import supply_sockets
         from underlay.emulation.run.supervisor import Options, Supervisor, supervise
 
         emulator = LINK_EMULATORS[enforcer]
         emulator.check_plan(plan, pcap=pcap)
         layout = Layout(folder, plan.trace_bytes_max)
-        options = Options(emulator, verify, pcap, cli, tuple(ways), stop_if_late, warmup_s)
+        options = Options(emulator, verify, pcap, cli, tuple(ways), stop_if_late, warmup_s, tuple(outward))
         runner_end, supervisor_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        with runner_end, supervisor_end, _ended_by_sigterm(), Journal.open() as journal:
+        requests, supplier = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        with runner_end, supervisor_end, requests, supplier, _ended_by_sigterm(), Journal.open() as journal:
             journal.record("location", folder)
             if persistent:
                 layout.reuse()
@@ -113,7 +118,8 @@ class Emulation:
                 runner_end.close()
                 dilate(dilation)
                 add_system_path()
-                supervise(Supervisor(plan, layout, journal, supervisor_end, options), layout, supervisor_end)
+                supervisor = Supervisor(plan, layout, journal, supervisor_end, supplier, options)
+                supervise(supervisor, layout, supervisor_end)
                 os._exit(0)
 
             pid = fork_init(main)
@@ -121,6 +127,8 @@ class Emulation:
             # The stacks close in reverse order, so the run ends before its disks are unpacked.
             with ExitStack() as disks, ExitStack() as running:
                 running.callback(end_init, pid)
+                if outward:
+                    threading.Thread(target=supply_sockets, args=(requests.dup(),), daemon=True).start()
                 if any(program.wants_disk for program in programs):
                     disks.enter_context(shared_disks(layout.devices, pid, journal.directory))
                 # Ctrl-C belongs to the command that runs in Mininet's command line.

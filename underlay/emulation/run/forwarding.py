@@ -6,6 +6,8 @@ socket stays in the namespace in which it was created (network_namespaces(7)).
 
 A server on a device cannot see which local user is behind a connection, so the forwarder tells it by the
 source address. The owner's TCP connections come from the device's own address, all others from `GUEST_IP`.
+
+`outward` uses the same `relay` for the opposite direction.
 """
 
 from __future__ import annotations
@@ -13,10 +15,11 @@ from __future__ import annotations
 import asyncio
 import os
 import socket
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
+from typing import Protocol
 
 import msgspec
 
@@ -36,6 +39,8 @@ CLIENTS_MAX = 256
 IDLE_TIMEOUT_S = 300.0
 """Idle time after which a UDP client is forgotten."""
 READ_BYTES = 64 * 1024
+
+Address = tuple[str, int]
 
 
 class PortRequest(msgspec.Struct, frozen=True):
@@ -72,14 +77,28 @@ class PortForward(msgspec.Struct, frozen=True):
             listener.close()
 
 
-def bind_ports(wanted: Iterable[PortRequest]) -> list[PortForward]:
-    """Bind a local port for each request. Raises InputError, with nothing bound, if one fails."""
+class Target(Protocol):
+    """The server to which `relay` connects the clients of one port. Connecting raises OSError."""
+
+    async def connect_tcp(self, client: asyncio.StreamWriter, /) -> socket.socket: ...
+
+    def connect_udp(self) -> socket.socket: ...
+
+    def on_error(self, error: OSError, /) -> None:
+        """A client could not reach the server."""
+
+
+def bind_ports(wanted: Iterable[PortRequest], reserved: Collection[Address] = ()) -> list[PortForward]:
+    """Bind a local port for each request. Raises InputError, with nothing bound, if one fails.
+
+    The `reserved` addresses count as in use.
+    """
     requests = list(wanted)
     forwards: dict[str, PortForward] = {}
     try:
         # Required ports come first, so that no other endpoint takes them.
         for request in sorted(requests, key=lambda request: not request.exact_port):
-            forwards[request.name] = _bind_port(request)
+            forwards[request.name] = _bind_port(request, reserved)
     except BaseException:
         for port_forward in forwards.values():
             port_forward.close()
@@ -91,18 +110,52 @@ def forward(
     forwards: Sequence[PortForward], namespaces: Mapping[str, int], addresses: Mapping[str, str]
 ) -> None:
     """Forward until killed. `namespaces` (descriptors) and `addresses` (IPv4) are keyed by device."""
+    os.setsid()  # Ctrl-C in Mininet's command line must not end the forwarder.
     default_signals()
     set_name("forwarder")
     sockets = [listener.fileno() for port_forward in forwards for listener in port_forward.sockets.values()]
     sockets += [port_forward.users.fileno() for port_forward in forwards]
     close_all_but(*sockets, *(namespaces[port_forward.device] for port_forward in forwards))
-    asyncio.run(_serve(forwards, namespaces, addresses))
+    own_namespace = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
+    targets = {
+        listener: _DevicePort(port, namespaces[port.device], addresses[port.device], own_namespace)
+        for port in forwards
+        for listener in port.sockets.values()
+    }
+    asyncio.run(relay(targets))
+
+
+async def relay(targets: Mapping[socket.socket, Target]) -> None:
+    """Connect the clients of each listening socket to its target, for ever."""
+    servers = []
+    for listener, target in targets.items():
+        if listener.type == socket.SOCK_STREAM:
+            servers.append(await asyncio.start_server(_TcpForwarder(target).serve, sock=listener))
+        else:
+            _UdpForwarder(listener, target)
+    await asyncio.Event().wait()
+
+
+def listening_socket(transport: Transport, address: Address) -> socket.socket:
+    kind = socket.SOCK_STREAM if transport == "tcp" else socket.SOCK_DGRAM
+    listener = socket.socket(socket.AF_INET, kind)
+    try:
+        if transport == "tcp":
+            listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        listener.bind(address)
+        if transport == "tcp":
+            listener.listen(128)
+        listener.setblocking(False)
+    except OSError:
+        listener.close()
+        raise
+    return listener
 
 
 # ---------------------------------------------------------------------------------------------------- helpers
 
 
-def _bind_port(request: PortRequest) -> PortForward:
+def _bind_port(request: PortRequest, reserved: Collection[Address]) -> PortForward:
     last_port = request.local_port
     if not request.exact_port:
         last_port += TRIES
@@ -112,11 +165,13 @@ def _bind_port(request: PortRequest) -> PortForward:
         # The kernel chooses the port for the first transport. It may be in use for the second.
         candidates = [0] * TRIES
     for candidate in candidates:
+        if (LOCALHOST, candidate) in reserved:
+            continue
         port = candidate
         sockets: dict[Transport, socket.socket] = {}
         try:
             for transport in request.transports:
-                sockets[transport] = _bound(transport, port)
+                sockets[transport] = listening_socket(transport, (LOCALHOST, port))
                 _, port = sockets[transport].getsockname()
         except OSError:
             for bound in sockets.values():
@@ -132,33 +187,20 @@ def _bind_port(request: PortRequest) -> PortForward:
     raise InputError(f"{request.name}: {problem}", key="--port", hint=f"--port {request.name}=PORT")
 
 
-def _bound(transport: Transport, port: int) -> socket.socket:
-    kind = socket.SOCK_STREAM if transport == "tcp" else socket.SOCK_DGRAM
-    listener = socket.socket(socket.AF_INET, kind)
-    try:
-        if transport == "tcp":
-            listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        listener.bind((LOCALHOST, port))
-        if transport == "tcp":
-            listener.listen(128)
-        listener.setblocking(False)
-    except OSError:
-        listener.close()
-        raise
-    return listener
-
-
 class _DevicePort:
     """Connects to a port from inside its device. The server may listen on `ip` or only on 127.0.0.1."""
 
-    def __init__(self, namespace: int, ip: str, port: int, own_namespace: int) -> None:
+    def __init__(self, port: PortForward, namespace: int, ip: str, own_namespace: int) -> None:
         self._namespace = namespace
         self._ip = ip
-        self._port = port
+        self._port = port.port
+        self._users = port.users
         self._own_namespace = own_namespace
 
-    async def connect_tcp(self, *, as_guest: bool) -> socket.socket:
+    async def connect_tcp(self, client: asyncio.StreamWriter) -> socket.socket:
         """Connect to the device's port, at its own address or else on its loopback. Raises OSError."""
+        peer = client.get_extra_info("peername")
+        as_guest = peer is None or not is_owner(self._users.uid(peer, client.get_extra_info("sockname")))
         for ip in (self._ip, LOCALHOST):
             with self._entered():
                 connection = socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
@@ -186,6 +228,9 @@ class _DevicePort:
         connection.connect((ip, self._port))
         return connection
 
+    def on_error(self, _error: OSError) -> None:
+        """Report nothing, because faults are meant to make devices unreachable."""
+
     @contextmanager
     def _entered(self) -> Iterator[None]:
         join(self._namespace, CLONE_NEWNET)
@@ -195,34 +240,17 @@ class _DevicePort:
             join(self._own_namespace, CLONE_NEWNET)
 
 
-async def _serve(
-    forwards: Sequence[PortForward], namespaces: Mapping[str, int], addresses: Mapping[str, str]
-) -> None:
-    own_namespace = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
-    servers = []
-    for port_forward in forwards:
-        device_port = _DevicePort(
-            namespaces[port_forward.device], addresses[port_forward.device], port_forward.port, own_namespace
-        )
-        if "tcp" in port_forward.sockets:
-            forwarder = _TcpForwarder(device_port, port_forward.users)
-            servers.append(await asyncio.start_server(forwarder.serve, sock=port_forward.sockets["tcp"]))
-        if "udp" in port_forward.sockets:
-            _UdpForwarder(port_forward.sockets["udp"], device_port)
-    await asyncio.Event().wait()
-
-
 class _TcpForwarder:
     """Forwards the TCP connections of one port."""
 
-    def __init__(self, device_port: _DevicePort, users: LocalUsers) -> None:
-        self._device_port = device_port
-        self._users = users
+    def __init__(self, target: Target) -> None:
+        self._target = target
         self._count = 0
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Forward one connection. Each direction can be closed separately."""
         if self._count >= CONNECTIONS_MAX:
+            self._target.on_error(OSError(f"The limit of {CONNECTIONS_MAX} connections is reached"))
             writer.transport.abort()
             return
         self._count += 1
@@ -233,25 +261,23 @@ class _TcpForwarder:
             writer.transport.abort()
 
     async def _join(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        client = writer.get_extra_info("peername")
-        server = writer.get_extra_info("sockname")
         try:
-            as_guest = client is None or not is_owner(self._users.uid(client, server))
-            connection = await self._device_port.connect_tcp(as_guest=as_guest)
-            device_reader, device_writer = await asyncio.open_connection(sock=connection)
-        except OSError:
+            connection = await self._target.connect_tcp(writer)
+            target_reader, target_writer = await asyncio.open_connection(sock=connection)
+        except OSError as error:
+            self._target.on_error(error)
             return
         try:
-            to_device = asyncio.create_task(_pump(reader, device_writer))
-            to_client = asyncio.create_task(_pump(device_reader, writer))
-            done, pending = await asyncio.wait((to_device, to_client), return_when=asyncio.FIRST_EXCEPTION)
+            to_target = asyncio.create_task(_pump(reader, target_writer))
+            to_client = asyncio.create_task(_pump(target_reader, writer))
+            done, pending = await asyncio.wait((to_target, to_client), return_when=asyncio.FIRST_EXCEPTION)
             for task in pending:
                 task.cancel()
             for task in done:
                 # Retrieve the exception, so that asyncio does not log it.
                 task.exception()
         finally:
-            device_writer.transport.abort()
+            target_writer.transport.abort()
 
 
 async def _pump(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -266,51 +292,56 @@ async def _pump(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
 class _UdpForwarder:
     """Forwards the datagrams of one port, with a socket per client so that replies can be routed back."""
 
-    def __init__(self, local: socket.socket, device_port: _DevicePort) -> None:
+    def __init__(self, local: socket.socket, target: Target) -> None:
         self._local = local
-        self._device_port = device_port
+        self._target = target
         self._loop = asyncio.get_running_loop()
-        self._clients: dict[tuple[str, int], tuple[socket.socket, asyncio.TimerHandle]] = {}
+        self._clients: dict[Address, tuple[socket.socket, asyncio.TimerHandle]] = {}
         self._loop.add_reader(local, self._on_client)
 
     def _on_client(self) -> None:
         with suppress(BlockingIOError, ConnectionError):
             data, client = self._local.recvfrom(READ_BYTES)
-            device_socket = self._device_socket_for(client)
+            try:
+                target_socket = self._target_socket_for(client)
+            except OSError as error:
+                self._target.on_error(error)
+                return
             with self._dropping(client):
-                device_socket.send(data)
+                target_socket.send(data)
 
-    def _device_socket_for(self, client: tuple[str, int]) -> socket.socket:
+    def _target_socket_for(self, client: Address) -> socket.socket:
         # Removing and reinserting the client keeps the least recently active one first.
         known = self._clients.pop(client, None)
         if known is not None:
-            device_socket, timer = known
+            target_socket, timer = known
             timer.cancel()
         else:
             if len(self._clients) >= CLIENTS_MAX:
                 least_recent = next(iter(self._clients))
                 self._forget(least_recent)
-            device_socket = self._device_port.connect_udp()
-            self._loop.add_reader(device_socket, partial(self._on_device, device_socket, client))
+            target_socket = self._target.connect_udp()
+            self._loop.add_reader(target_socket, partial(self._on_target, target_socket, client))
         timer = self._loop.call_later(IDLE_TIMEOUT_S, self._forget, client)
-        self._clients[client] = device_socket, timer
-        return device_socket
+        self._clients[client] = target_socket, timer
+        return target_socket
 
-    def _on_device(self, device_socket: socket.socket, client: tuple[str, int]) -> None:
+    def _on_target(self, target_socket: socket.socket, client: Address) -> None:
         with self._dropping(client):
-            self._local.sendto(device_socket.recv(READ_BYTES), client)
+            self._local.sendto(target_socket.recv(READ_BYTES), client)
 
     @contextmanager
-    def _dropping(self, client: tuple[str, int]) -> Iterator[None]:
+    def _dropping(self, client: Address) -> Iterator[None]:
         """Ignore socket errors. After a refusal, forget the client, so that its next datagram reconnects."""
         with suppress(OSError):
             try:
                 yield
-            except ConnectionRefusedError:
+            except ConnectionRefusedError as error:
+                self._target.on_error(error)
                 self._forget(client)
 
-    def _forget(self, client: tuple[str, int]) -> None:
-        device_socket, timer = self._clients.pop(client)
+    def _forget(self, client: Address) -> None:
+        target_socket, timer = self._clients.pop(client)
         timer.cancel()
-        self._loop.remove_reader(device_socket)
-        device_socket.close()
+        self._loop.remove_reader(target_socket)
+        target_socket.close()

@@ -19,6 +19,7 @@ from collections.abc import Callable, Collection, Sequence
 from typing import Any, Protocol
 
 from underlay.emulation.run.nodes_process import NodesProcess, cause_of
+from underlay.emulation.run.outward import OutwardRelay
 from underlay.emulation.run.processor import Processor
 from underlay.emulation.run.program_clock import ProgramClock
 from underlay.emulation.run.program_faults import ProgramFaults
@@ -100,7 +101,8 @@ class Machine:
         self.programs = programs
         self.processor = processor
         self._nodes = NodesProcess(reactor, self._on_message)
-        self.program_faults = ProgramFaults(programs, host.namespace, clock, lambda: self.pid)
+        self.program_faults = ProgramFaults(programs, host.namespace, clock, self._own_pids)
+        self.outward: OutwardRelay | None = None
         self.incarnation = 0
         self.up = False
         self.paused = False
@@ -141,6 +143,7 @@ class Machine:
 
     def start_programs(self, then: Callable[[], None]) -> None:
         """Second step: start the other programs, and call `then` once the required ones are ready."""
+        self._open_outward_ports()
         for service in self._services.values():
             if service.state == "stopped":
                 self._start_program(service)
@@ -350,6 +353,19 @@ class Machine:
 
     # ----------------------------------------------------------------------------------------------- plumbing
 
+    def _own_pids(self) -> list[int | None]:
+        return [self.pid, self.outward.pid if self.outward else None]
+
+    def _open_outward_ports(self) -> None:
+        if self.outward is None:
+            return
+        try:
+            self.outward.start(self.host.namespace)
+        except InputError as error:
+            if not self._run_has_begun:
+                raise
+            self._watcher.warn(self, str(error))
+
     def _is_required(self, service: Service) -> bool:
         """Whether booting waits for this service.
 
@@ -458,6 +474,8 @@ class Machine:
 
     def _reap(self) -> None:
         self._nodes.reap()
+        if self.outward is not None:
+            self.outward.reap()
         for program in self.programs:
             if program.process is not None:
                 program.ended()

@@ -20,7 +20,7 @@ from underlay.kernel.namespace import Namespace, processes_in
 class ProgramFaults:
     """Applies faults to the user's processes on one device.
 
-    `nodes_pid` returns the id of the nodes' process, which is skipped because it applies faults itself.
+    `own_pids` returns the processes to skip: the nodes, which apply faults themselves, and the outward relay.
     """
 
     def __init__(
@@ -28,19 +28,19 @@ class ProgramFaults:
         programs: Sequence[Program],
         namespace: Namespace,
         clock: ProgramClock,
-        nodes_pid: Callable[[], int | None],
+        own_pids: Callable[[], list[int | None]],
     ) -> None:
         self.programs = [program for program in programs if not program.built_in]
         self.clock = clock
         self.delay = sync_delay.SyncDelay()
         self._built_in = [program for program in programs if program.built_in]
         self._namespace = namespace
-        self._nodes_pid = nodes_pid
+        self._own_pids = own_pids
         self._delay_s: float | None = None
 
     def processes(self) -> dict[int, str]:
         """The names of the user's running processes, by process id."""
-        birdhouse_pids = [self._nodes_pid()]
+        birdhouse_pids = self._own_pids()
         birdhouse_pids.extend(program.process.pid for program in self._built_in if program.process)
         names = {}
         for pid in processes_in(self._namespace):

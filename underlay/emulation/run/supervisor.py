@@ -46,6 +46,7 @@ from underlay.emulation.run.machine import Machine
 from underlay.emulation.run.medium import Medium, hop_counts
 from underlay.emulation.run.messages import Ended, Notice, Started
 from underlay.emulation.run.network_builder import addresses, build_network
+from underlay.emulation.run.outward import OutwardPort, OutwardRelay
 from underlay.emulation.run.pipes import started_file
 from underlay.emulation.run.trace_follower import TraceFollower
 from underlay.emulation.verify.health import CpuMonitor, assess_validity
@@ -89,18 +90,26 @@ class Options(msgspec.Struct, frozen=True):
     forwards: tuple[PortForward, ...] = ()
     stop_if_late: bool | Callable[[float], bool] = False
     warmup_s: float = 0.0
+    outward: tuple[OutwardPort, ...] = ()
 
 
 class Supervisor:
-    """Drives one run."""
+    """Drives one run. `channel` leads to the runner, and `supplier` to its `outward.supply_sockets`."""
 
     def __init__(
-        self, plan: Plan, layout: Layout, journal: Journal, channel: socket.socket, options: Options
+        self,
+        plan: Plan,
+        layout: Layout,
+        journal: Journal,
+        channel: socket.socket,
+        supplier: socket.socket,
+        options: Options,
     ) -> None:
         self._plan = plan
         self._layout = layout
         self._journal = journal
         self._channel = channel
+        self._supplier = supplier
         self._options = options
         self._terminal = os.dup(1)
         self._reactor = Reactor()
@@ -110,6 +119,7 @@ class Supervisor:
         self._findings: list[str] = []
         self._problem: RunFailed | None = None
         self._stopped = False
+        self._outward_problems: dict[str, None] = {}
         self._given_up_s: float | None = None
         self._t0_s: float | None = None
         self._hops: dict[str, dict[str, int]] = {}
@@ -182,6 +192,7 @@ class Supervisor:
                 silence_routers(network)
             assembly = Assembly(self._plan, self._layout, self._journal, self._addresses, lambda: self._hops)
             self._machines = assembly.machines(network, self._reactor, self, self._findings)
+            self._add_outward_relays()
             self._attach_emulator(network, routes)
         except BaseException:
             network.stop()
@@ -461,6 +472,16 @@ class Supervisor:
             os.kill(self._forwarder, signal.SIGKILL)
             os.waitpid(self._forwarder, 0)
 
+    def _add_outward_relays(self) -> None:
+        def on_problem(problem: str) -> None:
+            self._outward_problems[problem] = None
+            self._notify(problem)
+
+        for name, machine in self._machines.items():
+            ports = [port for port in self._options.outward if port.device == name]
+            if ports:
+                machine.outward = OutwardRelay(ports, self._supplier, self._reactor, on_problem)
+
     def _answer(self, request: Request) -> tuple[Answer, Sequence[int]]:
         machine = self._machines.get(request.device)
         fault = request.fault or request.unresolved
@@ -505,6 +526,7 @@ class Supervisor:
             "t_s": round(self.t(), 3),
             "duration_s": None if self._plan.duration_s == inf else self._plan.duration_s,
             **self._failures.status(),
+            "outward_problems": list(self._outward_problems),
             "devices": {
                 name: {"ip": self._addresses[name], **machine.status()}
                 for name, machine in self._machines.items()
