@@ -10,6 +10,7 @@ from pathlib import Path
 
 import msgspec
 
+from underlay.duckdb_guard import GUARD
 from underlay.errors import BirdhouseError
 from underlay.kernel.sockets import require_loopback
 from underlay.kernel.system import LINUX
@@ -30,6 +31,7 @@ def try_features() -> list[Feature]:
 
     Workbooks and captures count as working if their package can be imported.
     """
+    GUARD.try_import()
     trials: dict[str, Callable[[Path], object]] = {
         "kv serve": _store,  # The services come first, because they fork.
         "serve": _service,

@@ -12,6 +12,7 @@ from contextlib import contextmanager
 from importlib.util import find_spec
 from typing import TYPE_CHECKING
 
+from underlay.duckdb_guard import GUARD
 from underlay.kernel.system import extra_memory
 
 if TYPE_CHECKING:
@@ -22,8 +23,8 @@ _LIBRARY_MB = 128
 
 
 def has_duckdb() -> bool:
-    """Whether DuckDB is installed. Does not import it."""
-    return find_spec("duckdb") is not None
+    """Whether DuckDB is installed, and runs on this processor. Does not import it."""
+    return find_spec("duckdb") is not None and not GUARD.crashes()
 
 
 @contextmanager

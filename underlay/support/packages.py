@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from importlib import import_module
 
+from underlay.duckdb_guard import UnsupportedProcessor
 from underlay.errors import Unavailable
 from underlay.kernel.system import require_linux
 from underlay.support.install_hints import library_command
@@ -35,6 +36,9 @@ def explaining_imports(feature: str = "this") -> Iterator[None]:
     """Raises Unavailable if the block fails to import one of these packages, or a module of Unix."""
     try:
         yield
+    except UnsupportedProcessor as error:
+        hint = "use a processor with AVX2 and BMI2, or let the virtual machine pass them on"
+        raise Unavailable(f"{error}; it is needed for {NEEDED_FOR['duckdb']}", hint=hint) from error
     except ModuleNotFoundError as error:
         module = (error.name or "").partition(".")[0]
         if module in _NOT_ON_WINDOWS:

@@ -510,7 +510,7 @@ def input_obstacle(given: str | FileSplit) -> str:
     if isinstance(given, str):
         return ""
     if not has_duckdb():
-        return "DuckDB is not installed"
+        return "DuckDB is not installed, or cannot run on this processor"
     return obstacle(given)
 
 
