@@ -131,6 +131,7 @@ class InputFiles:
         for path, table, layout in zip(plan.paths, plan.files, plan.layouts, strict=True):
             if layout is None or table.layout is None:  # an empty export
                 continue
+            layout = replace(layout, column_units={})  # a stored cell keeps the unit of its heading
             if earlier:
                 layout = earlier.aligned(path, layout, user_options)
                 self._memory.check(path, layout)
@@ -143,6 +144,7 @@ class InputFiles:
             as_read = replace(
                 table.layout,
                 units=layout.units,
+                column_units={},
                 device_name=layout.device_name,
                 device_prefix=layout.device_prefix,
             )

@@ -10,6 +10,7 @@ from gateway.mapreduce.api import job_runs, job_sql
 from gateway.mapreduce.compute import map_attempt
 from gateway.mapreduce.model.job import JobSource
 from topologies.rules import check_codes
+from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 
@@ -57,11 +58,11 @@ def written(folder, columns):
     return paths
 
 
-def run(job, parameters, paths):
+def run(job, parameters, paths, table=None):
     if "(" in job:
         source = JobSource("own", "own.py", f"from birdhouse import *\njob = {job}")
     else:
-        source = job_runs.source_of(job, parameters)
+        source = job_runs.source_of(job, parameters, table)
     return job_runs.run(source, "local", paths)
 
 
@@ -83,9 +84,10 @@ def test_an_unused_column_changes_nothing(tmp_path, monkeypatch, heading):
         job = random.choice(JOBS)
         monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", random.choice([0, 1 << 30]))
         columns = list(table.items())
-        # Numbers before a column of units may be what it describes.
-        place = len(columns) if "Unit" in table else random.randint(0, len(columns))
-        columns.insert(place, (heading, cells))
+        name = heading
+        if "Unit" in table and "(" not in heading:  # without a unit of its own, `Unit` may describe it
+            name = "|".join(f"{part} (EUR)" for part in heading.split("|"))
+        columns.insert(random.randint(0, len(columns)), (name, cells))
         assert totals(run(*job, written(tmp_path, columns))) == [(8, 36)], (columns, job)
 
 
@@ -93,16 +95,48 @@ def test_an_unused_column_changes_nothing(tmp_path, monkeypatch, heading):
 def test_a_named_column_is_converted(tmp_path):
     in_code = "Observations(records='rows').value(lambda r: r.fields['usage']).aggregate(n=Count(), s=Sum())"
     for table, job in product(["units in headings", "units in a column"], [JOBS[1], (in_code, {})]):
-        paths = written(tmp_path, [*TABLES[table].items(), ("Cost", ["0.5"])])
+        paths = written(tmp_path, [*TABLES[table].items(), ("Cost (EUR)", ["0.5"])])
         assert totals(run(*job, paths)) == [(8, 36)]
         assert totals(run("count", {"sum": "Cost"}, paths)) == [(8, 4)]
 
 
-def test_asks_which_of_two_columns_has_the_units(tmp_path):
-    paths = written(tmp_path, [("Cost", ["0.5"]), *TABLES["units in a column"].items()])
-    with pytest.raises(InputError, match="value=usage"):
-        run(*JOBS[1], paths)
+@pytest.mark.usefixtures("reader")
+@pytest.mark.parametrize("heading", ["state", "value", "state|other", "value (W)|value (kW)"])
+def test_a_named_column_beside_the_value_is_converted(tmp_path, heading):
+    for units in ([], [("Unit", ["W"])]):
+        paths = written(tmp_path, [(heading, ["1"]), *units, *TABLES["units in headings"].items()])
+        assert sum(total for _, total in totals(run(*JOBS[1], paths))) == 36
+
+
+@pytest.mark.parametrize("order", ["Cost Unit Usage", "Usage Unit Cost", "Unit Cost Usage"])
+def test_asks_which_of_two_columns_has_the_units(tmp_path, order):
+    cells = {"Cost": ["500"], "Unit": ["kWh", "Wh"], "Usage": ["2.5", "3000"]}
+    paths = written(tmp_path, [(heading, cells[heading]) for heading in order.split()])
+    sums = {"Usage": {"Usage": 22, "Cost": 12010}, "Cost": {"Usage": 4000, "Cost": 2002}}
+    for key, column in product(["kind", "value"], sums):
+        job = ("resample", {key: column, "how": "sum", "window": "1y"})
+        with pytest.raises(Ambiguous) as raised:
+            run(*job, paths)
+        options = {choice.description: choice.options for choice in raised.value.choices}
+        for described, expected in sums[column].items():
+            table = options[f"they are the units of {described!r}"]
+            assert totals(run(*job, paths, table=table)) == [(8, expected)], (job, table)
     assert totals(run("count", {}, paths)) == [(8,)]
+
+
+def test_if_only_files_differ_a_column_away_from_the_units_gets_a_warning(tmp_path):
+    paths = written(tmp_path, [("Cost", ["0.5"]), *TABLES["units in a column"].items()])
+    with pytest.raises(Ambiguous, match="value=usage"):
+        run(*JOBS[1], paths)
+    outcome = run("count", {"sum": "Cost"}, paths)
+    assert totals(outcome) == [(8, 4)]
+    assert "mixed-units" in {diagnostic.code for diagnostic in outcome.diagnostics}
+
+
+def test_devices_with_their_own_files_may_differ_in_unit(tmp_path):
+    may, june = written(tmp_path, [*TABLES["units in a column"].items(), ("Cost", ["0.5"])])
+    june.write_text(june.read_text().replace("barn", "shed"))
+    assert totals(run(*JOBS[0], [may, june])) == [(4, 10), (4, 26000)]
 
 
 @pytest.mark.usefixtures("reader")

@@ -143,7 +143,7 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     comma_in_time: bool = False
     """Whether an unquoted comma stands between the date and the time of day. See `row_repairs`."""
     column_units: dict[int, dict[str, str]] = {}
-    """Like `units`, by column, for the readings of a wide table that a job gets as fields of a row."""
+    """Like `units`, by column, for the columns that a job names."""
     unread: tuple[str, ...] = ()
     """The roles `sequence` and `t_gen`, if the job does not read them. A bad cell there is no error."""
 

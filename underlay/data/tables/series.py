@@ -130,9 +130,14 @@ def in_one_unit(
         layouts = list(layouts)
         for n, path in enumerate(paths):
             with blaming(path):
-                layouts[n] = with_unit_assigned(layouts[n], mixed, wanted)
-            if shared[n] and len(layouts[n].fields) == 1:
-                used[n] = shared[n]
+                layouts[n] = with_unit_assigned(layouts[n], shared[n], mixed, wanted)
+        # A table that has only one kind left takes that kind's units from the column.
+        assigned = [n for n, layout in enumerate(layouts) if shared[n] and len(layout.fields) == 1]
+        usages = each_file(
+            partial(_units, schema=None), [paths[n] for n in assigned], [layouts[n] for n in assigned]
+        )
+        for n, usage in zip(assigned, usages, strict=True):
+            used[n] = usage
     # Treat the schema's units as another file, so that the target unit does not depend on the input.
     if schema and schema.units:
         schema_usage = set()
@@ -168,7 +173,8 @@ def _summary(layout: Layout, others: str, wanted: Wanted) -> str:
         parts.append(f"kind from {_headings(layout, [layout.kind])}")
     if layout.sequence >= 0:
         parts.append(f"sequence from {_headings(layout, [layout.sequence])}")
-    for conversions in (layout.units or layout.column_units).values():
+    of_columns = [units for units in layout.column_units.values() if units not in layout.units.values()]
+    for conversions in (*layout.units.values(), *of_columns):
         parts += [f"{unit} converted to {target}" for unit, target in conversions.items()]
     unused = _unused_columns(layout)
     if unused:

@@ -14,17 +14,11 @@ from msgspec.structs import replace
 
 from underlay.data import rules
 from underlay.data.meaning import base_unit, common_unit, key_of, plain_names, unit_name
-from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.columns.views import (
-    EVERYTHING,
-    Wanted,
-    columns_read,
-    find_column,
-    kinds_read,
-    value_question,
-)
+from underlay.data.tables.ambiguity import Ambiguous, Choice, column_argument
+from underlay.data.tables.columns.views import EVERYTHING, Wanted, columns_read, find_column, kinds_read
 from underlay.data.tables.detecting.distinct import distinct_rows
 from underlay.data.tables.layout import Field, Layout
+from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing.cells import is_marker, name_of
 from underlay.data.tables.parsing.rows import device_of
 from underlay.diagnostics import Diagnostic
@@ -62,11 +56,14 @@ def units_in(path: Path, layout: Layout) -> Usage:
 
 
 def shared_units(path: Path, layout: Layout) -> Usage:
-    """The units in a column that several columns of values could share. Raises InputError."""
-    described = _described(layout)
-    if not described:
+    """The units in a column, for each of several kinds that it may describe. Raises InputError."""
+    if layout.unit < 0 or len(_values(layout)) < 2:
         return frozenset()
-    return units_in(path, replace(layout, fields=(described[0],)))
+    # Every row with a unit counts, whichever of its values are blank.
+    usage = units_in(path, replace(layout, fields=(Field("", layout.unit),)))
+    fitting = {"", *(unit for _, _, unit in usage)}
+    kinds = [field.name for field in layout.fields if unit_name(field.unit) in fitting]
+    return frozenset((device, kind, unit) for device, _, unit in usage for kind in kinds)
 
 
 def mixed_kinds(used: Sequence[Usage]) -> dict[str, bool]:
@@ -83,33 +80,41 @@ def mixed_kinds(used: Sequence[Usage]) -> dict[str, bool]:
     return mixed
 
 
-def with_unit_assigned(layout: Layout, mixed: dict[str, bool], wanted: Wanted) -> Layout:
+def with_unit_assigned(layout: Layout, shared: Usage, mixed: dict[str, bool], wanted: Wanted) -> Layout:
     """Decide what a column of units describes, if there are several columns of values. Raises Ambiguous.
 
-    The column is ignored while it has one unit in all files. Otherwise it describes the values before it,
-    as in `Usage,Unit,Cost`. These become the only kind, so that the readers convert them.
+    The column is ignored while it has one unit in all files. If only one column of numbers fits it, that
+    becomes the only kind, so that the readers convert it. `shared` is the file's `shared_units`.
     """
-    described = _described(layout)
-    if not described or described[0].name not in mixed:
+    kinds = {kind for _, kind, _ in shared}
+    fitting = [field for field in layout.fields if field.name in kinds]
+    places = columns_read(layout, wanted)
+    read = [field for field in fitting if field.at in places and field.name in mixed]
+    if not read:
         return layout
-    read = columns_read(layout, wanted)
+    candidates = [field for field in fitting if layout.columns[field.at].numeric or field in read]
     problem = f"the column {layout.names[layout.unit]!r} has several units"
-    question = value_question(layout, described)
-    heading = layout.names[described[0].at]
-    if any(field.at in read for field in described):
-        if len(described) == 1 and kinds_read(layout, wanted) in ([], described):
-            guess = rules.COLUMN_GUESSED(f"{problem}, which are taken as those of {heading!r}")
-            if layout.shape == "readings":  # copies of a reading may still differ in the other kinds
-                others = (field.at for field in layout.fields if field not in described)
-                layout = replace(layout, bookkeeping=(*layout.bookkeeping, *others))
-            return replace(layout, fields=tuple(described)).noting(guess)
-        if mixed[described[0].name]:
-            raise Ambiguous(f"{problem}, and several value columns could use them", question.choices)
-    for field in layout.fields:
-        if field.at in read and not field.unit:
-            name = layout.names[field.at]
-            hint = f"If they are its units, use --columns 'value={name}'."
-            layout = layout.noting(rules.MIXED_UNITS(f"{problem}, but {name!r} is not converted", hint))
+    if len(candidates) == 1 and kinds_read(layout, wanted) in ([], candidates):
+        guess = rules.COLUMN_GUESSED(f"{problem}, which are taken as those of {layout.names[read[0].at]!r}")
+        if layout.shape == "readings":  # copies of a reading may still differ in the other kinds
+            others = (field.at for field in layout.fields if field not in candidates)
+            layout = replace(layout, bookkeeping=(*layout.bookkeeping, *others))
+        return replace(layout, fields=tuple(candidates)).noting(guess)
+    handles_units = wanted.keeps_units or _reads_units(layout, wanted)
+    if len({unit for _, _, unit in shared if unit}) > 1:
+        must_ask = not (handles_units and wanted.is_complete)
+    else:
+        # Only the files differ. Release 0.6.0 read them unconverted, which is right for most columns.
+        read = [field for field in read if not field.unit]
+        neighbours = [field for field in read if abs(field.at - layout.unit) == 1]
+        must_ask = not handles_units and any(mixed[field.name] for field in neighbours)
+    if must_ask:
+        choices = [_unit_choice(layout, field, wanted) for field in candidates]
+        raise Ambiguous(f"{problem}, and several value columns could use them", choices)
+    for field in read:
+        name = layout.names[field.at]
+        hint = f"If they are its units, use --columns 'value={name}'."
+        layout = layout.noting(rules.MIXED_UNITS(f"{problem}, but {name!r} is not converted", hint))
     return layout
 
 
@@ -122,20 +127,29 @@ def with_one_unit(
     """
     unconvertible = _unconvertible(paths, layouts, used, wanted)
     used = [frozenset(entry for entry in usage if entry[1] not in unconvertible) for usage in used]
-    targets = _targets(used)
+    named = _named_columns(layouts, wanted)
+    named_usage = frozenset(("", field.name, field.unit) for fields in named for field in fields)
+    targets = _targets([*used, named_usage])
     first_headings: dict[str, str] = {}
     converted = []
     alone = len(layouts) == 1
-    for layout, usage in zip(layouts, used, strict=True):
+    for layout, usage, fields in zip(layouts, used, named, strict=True):
         file_units = sorted({(kind, unit) for _, kind, unit in usage})
         units: dict[str, dict[str, str]] = {}
         for kind, unit in file_units:
             if unit and targets[kind][unit] != unit:
                 units.setdefault(kind, {})[unit] = targets[kind][unit]
+        column_units = {}
+        for field in fields:
+            file_units.append((field.name, field.unit))
+            target = targets[field.name][field.unit]
+            if target != field.unit:
+                column_units[field.at] = {field.unit: target}
         problems = [
             rules.MIXED_UNITS(problem) for problem in _unconverted(layout, file_units, targets, alone=alone)
         ]
-        layout = replace(layout, units=units, row_units=_row_units(layout, usage, targets))
+        row_units = _row_units(layout, usage, targets)
+        layout = replace(layout, units=units, row_units=row_units, column_units=column_units)
         converted.append(layout.noting(*problems, *_about_headings(layout, first_headings)))
     return converted
 
@@ -176,13 +190,45 @@ def _values(layout: Layout) -> list[tuple[str, Field]]:
     return [(layout.kind_name, layout.value)] if layout.value else []
 
 
-def _described(layout: Layout) -> list[Field]:
-    """Which of several columns of values a column of units may describe."""
-    if layout.unit < 0 or len(_values(layout)) < 2:
-        return []
-    fields = [field for field in layout.fields if not field.unit]
-    before = [field for field in fields if field.at < layout.unit]
-    return before or list(layout.fields)
+def _unit_choice(layout: Layout, described: Field, wanted: Wanted) -> Choice:
+    """The options with which a job runs if the column of units describes this field."""
+    description = f"they are the units of {layout.names[described.at]!r}"
+    selected = kinds_read(layout, replace(wanted, is_complete=True, attributes=("value",)))
+    if not wanted.kinds or not selected:
+        places = {"value": described.at}
+    elif described in selected:
+        places = {described.name: described.at}
+    else:
+        # As a kind of its own, which the job does not select, the column describes no other.
+        places = {field.name: field.at for field in selected} | {"units": layout.unit}
+    columns = ",".join(f"{name}={column_argument(layout.names, [at])}" for name, at in places.items())
+    return Choice(description, TableOptions(columns=columns))
+
+
+def _named_columns(layouts: Sequence[Layout], wanted: Wanted) -> list[list[Field]]:
+    """For each table, the columns with a unit that a job names and that are no kinds.
+
+    If another table has the column as a kind, the field gets that name, so that both get one unit.
+    """
+    kinds: dict[str, str] = {}
+    tables = []
+    for layout in layouts:
+        kinds_by_place = {field.at: kind for kind, field in _values(layout)}
+        fields = []
+        for name in (*wanted.columns, *(word for word in wanted.words if word in layout.names)):
+            field = find_column(layout, name)
+            if field and field.at in kinds_by_place:
+                kinds[name] = kinds_by_place[field.at]
+            elif field and field.unit and not field.text:
+                fields.append(replace(field, unit=unit_name(field.unit)))
+        tables.append(fields)
+    return [[replace(field, name=kinds.get(field.name, field.name)) for field in fields] for fields in tables]
+
+
+def _reads_units(layout: Layout, wanted: Wanted) -> bool:
+    """Whether a job's keys or code read the column of units."""
+    inspected = filter(None, (find_column(layout, name) for name in wanted.inspected))
+    return any(field.at == layout.unit for field in inspected)
 
 
 def _row_units(
@@ -228,8 +274,7 @@ def _unconvertible(
 
 def _may_combine(layout: Layout, kind: str, wanted: Wanted) -> bool:
     """Whether a job may read a kind's values without their column of units."""
-    inspected = filter(None, (find_column(layout, name) for name in wanted.inspected))
-    if any(field.at == layout.unit for field in inspected):
+    if _reads_units(layout, wanted):
         return False
     read = columns_read(layout, wanted)
     return any(field.at in read for name, field in _values(layout) if name == kind or not layout.wide)

@@ -167,7 +167,7 @@ def _with_column_units(layout: Layout, places: set[int]) -> Layout:
     """Make the conversions of a wide table's kinds apply to the columns that a job names."""
     if layout.unit in places and len(layout.fields) == 1:  # that field must show the value's new unit
         places = {layout.fields[0].at}
-    column_units = {
+    column_units = layout.column_units | {
         field.at: layout.units[field.name]
         for field in layout.fields
         if field.at in places and field.name in layout.units
@@ -183,7 +183,7 @@ def unconverted(layout: Layout) -> Layout:
     for device, kind, target in layout.row_units:
         conversions = layout.units.get(kind) or layout.units.get("", {})
         row_units.update((device, kind, unit) for unit in conversions if conversions[unit] == target)
-    return replace(layout, units={}, row_units=tuple(sorted(row_units)))
+    return replace(layout, units={}, column_units={}, row_units=tuple(sorted(row_units)))
 
 
 def as_rows(layout: Layout) -> Layout:

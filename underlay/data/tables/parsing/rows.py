@@ -261,7 +261,8 @@ def units_of(kind: str, field: Field, cells: list[str], layout: Layout) -> tuple
     unit = field.unit
     if layout.unit >= 0:
         has_several_readings = layout.wide and len(layout.fields) > 1
-        if not has_several_readings:
+        is_other_column = field.at in layout.column_units and layout.value and field.at != layout.value.at
+        if not has_several_readings and not is_other_column:
             unit = cells[layout.unit] or unit
     unit = unit_name(unit)
     conversions = layout.column_units.get(field.at) or layout.units.get(kind) or layout.units.get("", {})
@@ -277,7 +278,7 @@ def _converted(value: Any, kind: str, field: Field, cells: list[str], layout: La
 def converted_places(layout: Layout) -> Collection[int]:
     """The columns whose cells are converted if a record has them as fields."""
     if layout.units and layout.value and not layout.wide:
-        return (layout.value.at,)
+        return (layout.value.at, *layout.column_units)
     return layout.column_units
 
 
