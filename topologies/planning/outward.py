@@ -24,8 +24,10 @@ def outward_ports(texts: Sequence[str], plan: Plan, forwarded: Sequence[PortRequ
     ports = [_parse(str(text), plan) for text in texts]
     for port in ports:
         listener = (port.device, port.port, port.transport)
-        nodes = plan.devices.get(port.device, DevicePlan()).nodes
-        if listener in taken or any(node.port == port.port for node in nodes):
+        software = plan.devices.get(port.device, DevicePlan())
+        if port.transport == "tcp" and any(p.ready and p.ready.port == port.port for p in software.programs):
+            raise port.in_use()  # The relay would pass the readiness check of a program that cannot start.
+        if listener in taken or any(node.port == port.port for node in software.nodes):
             raise port.in_use()
         taken.add(listener)
     return ports
