@@ -31,6 +31,8 @@ from underlay.support.pool import Workers, process_pool
 T = TypeVar("T")
 _Parts = dict[Hashable, list[tuple[int, int, int]]]
 """Results of `blocks.parts`, by `_parts_key`."""
+SMALL_FILE_BYTES = 256 << 10
+"""The client examines a local file of this size itself. Tasks and their samples would cost it more."""
 _CALLS_PER_THREAD = 4
 """This many calls are started ahead, so that no worker waits for the client."""
 
@@ -57,10 +59,7 @@ class DaskWorkspace(Workspace):
         """Implements `per_file.each_file`."""
         pending: deque[Callable[[], T]] = deque()
         for path, *others in zip(paths, *arguments, strict=False):
-            future = self.cluster.submit(
-                _read_file, function, path.absolute(), others, self._split_bytes, near=self.worker_of(path)
-            )
-            pending.append(partial(self._result, future, path, partial(function, path, *others)))
+            pending.append(self._begin(function, path, others))
             if len(pending) >= _CALLS_PER_THREAD * self._threads:
                 yield pending.popleft()()
         while pending:
@@ -95,6 +94,20 @@ class DaskWorkspace(Workspace):
         number = self._file_numbers.setdefault(str(path.absolute()), len(self._file_numbers))
         return self._workers[number % len(self._workers)]
 
+    def _begin(self, function: Callable[..., T], path: Path, arguments: Sequence[Any]) -> Callable[[], T]:
+        """Start a call of `each_file`, and return a function that gives its result."""
+
+        def call_here() -> T:
+            with reading_with(map):
+                return function(path, *arguments)
+
+        if not isinstance(path, S3Path) and path.is_file() and path.stat().st_size <= SMALL_FILE_BYTES:
+            return call_here
+        future = self.cluster.submit(
+            _read_file, function, path.absolute(), arguments, self._split_bytes, near=self.worker_of(path)
+        )
+        return partial(self._result, future, path, call_here)
+
     def _result(self, future: Future[tuple[T, _Parts]], path: Path, call_here: Callable[[], T]) -> T:
         try:
             result, found_parts = future.result()
@@ -102,8 +115,7 @@ class DaskWorkspace(Workspace):
             if isinstance(path, S3Path):
                 raise
             # The error should name the file as the user did. If only the worker lacks it, a map task says so.
-            with reading_with(map):
-                return call_here()
+            return call_here()
         self._parts |= found_parts
         return result
 

@@ -9,7 +9,7 @@ import pytest
 from gateway.mapreduce import JobFailed, JobSource
 from gateway.mapreduce.api import job_runs
 from gateway.mapreduce.duplicates import comparison
-from gateway.mapreduce.executors import dask_findings, dask_reduce
+from gateway.mapreduce.executors import dask_findings, dask_reduce, dask_workspace
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.jobs import ready_made
@@ -36,6 +36,11 @@ LOG = rows(300)
 def client():
     with dask_client("", 2) as client:
         yield client
+
+
+@pytest.fixture(autouse=True)
+def no_file_is_small(monkeypatch):
+    monkeypatch.setattr(dask_workspace, "SMALL_FILE_BYTES", 0)
 
 
 def files(folder, *parts, header=HEADER):
