@@ -44,6 +44,7 @@ from underlay.errors import InputError
 from underlay.paths.tcp import TcpTuning
 from underlay.plan import Plan
 from underlay.support.garbage_collection import rare_collections
+from underlay.support.launcher import launcher
 
 OnMessage = Callable[[str], None]
 """Receives progress messages and warnings."""
@@ -213,6 +214,7 @@ def _describe_run(
     fields = {"dilation": outcome.factor, "ports": plan.ports(), **fields}
     diagnostics = [rules.EMULATOR_LIMIT(finding) for finding in outcome.validity.health.get("findings", ())]
     if outcome.validity.machine_was_late:
+        fields["launcher"] = launcher()
         fields["dilation_needed"] = larger_factor(
             experiment.spec, plan, outcome.factor, outcome.needed_factor
         )
