@@ -5,30 +5,21 @@ processors and some virtual machines lack them, and Python cannot catch the resu
 processor is known to have both, a child process tries the import first. If an illegal instruction ends that
 child, `import duckdb` raises `UnsupportedProcessor`.
 
-The check is an import hook, so that it covers every module that imports DuckDB.
+The check is an import hook, so that it covers every module that imports DuckDB. It acts only on Linux.
 """
 
 from __future__ import annotations
 
+import os
 import sys
+from importlib import import_module
 from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
 from types import ModuleType
 
 PROBLEM = "DuckDB crashes on this processor (illegal instruction)"
 
-_TRIAL = """
-import sys
-if sys.platform != "win32":
-    import resource
-    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-    _, most = resource.getrlimit(resource.RLIMIT_AS)
-    resource.setrlimit(resource.RLIMIT_AS, (most, most))  # a task's limit leaves no room for DuckDB
-sys.path[:] = sys.argv[1:]
-import duckdb
-"""
-_ILLEGAL_INSTRUCTION = (-4, 0xC000001D)
-"""The exit status on Unix and on Windows."""
+_TRIAL_TIMEOUT_S = 60
 _AVX2_AND_BMI2 = 1 << 5 | 1 << 8
 """Their bits in the register EBX of CPUID's leaf 7."""
 
@@ -39,7 +30,7 @@ class UnsupportedProcessor(ModuleNotFoundError):
 
 class _Guard(MetaPathFinder, Loader):
     def __init__(self) -> None:
-        self._has_crashed: bool | None = None
+        self._has_crashed: bool | None = None if sys.platform == "linux" else False
 
     def crashes(self) -> bool:
         """Whether importing DuckDB would end this process."""
@@ -49,12 +40,8 @@ class _Guard(MetaPathFinder, Loader):
 
     def try_import(self) -> None:
         """Import DuckDB in a child, whatever the processor claims. Later imports follow the result."""
-        import subprocess  # noqa: PLC0415, TID251 - every process loads this module
-
         if self._has_crashed is None and "duckdb" not in sys.modules:
-            command = [sys.executable, "-I", "-S", "-c", _TRIAL, *map(str, sys.path)]
-            done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)
-            self._has_crashed = done.returncode in _ILLEGAL_INSTRUCTION
+            self._has_crashed = _crashes_in_a_fork()
 
     def find_spec(self, fullname: str, path: object = None, target: object = None) -> ModuleSpec | None:
         if fullname == "duckdb" and self.crashes():
@@ -65,16 +52,42 @@ class _Guard(MetaPathFinder, Loader):
         raise UnsupportedProcessor(PROBLEM, name="duckdb")
 
 
+def _crashes_in_a_fork() -> bool:
+    """A fork sees the same modules, and the same processor even under an emulator such as qemu-user."""
+    import faulthandler  # noqa: PLC0415 - every process loads this module
+    import resource  # noqa: PLC0415
+    import signal  # noqa: PLC0415
+
+    child = os.fork()
+    if child == 0:
+        try:
+            # The crash is expected, so it leaves no message and no core file.
+            faulthandler.disable()
+            os.dup2(os.open(os.devnull, os.O_WRONLY), 2)
+            resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+            # A task's memory limit may leave no room for DuckDB.
+            _, hard_limit = resource.getrlimit(resource.RLIMIT_AS)
+            resource.setrlimit(resource.RLIMIT_AS, (hard_limit, hard_limit))
+            # Another thread of the parent may have held a lock that the import needs.
+            signal.signal(signal.SIGALRM, signal.SIG_DFL)
+            signal.alarm(_TRIAL_TIMEOUT_S)
+            sys.meta_path.remove(GUARD)
+            import_module("duckdb")
+        finally:
+            os._exit(0)
+    _, status = os.waitpid(child, 0)
+    return os.waitstatus_to_exitcode(status) == -signal.SIGILL
+
+
 def _is_known_to_suffice() -> bool:
     """Whether the processor is no x86-64, or has AVX2 and BMI2. This saves most machines the trial."""
     import ctypes  # noqa: PLC0415 - every process loads this module
-    import platform  # noqa: PLC0415
 
-    if platform.machine().lower() not in ("x86_64", "amd64"):
+    if os.uname().machine != "x86_64":
         return True
     try:
         get_leaf = ctypes.CDLL(None).__x86_get_cpuid_feature_leaf  # <sys/platform/x86.h>
-    except (AttributeError, OSError, TypeError):  # only glibc 2.33 and later has it
+    except AttributeError:  # only glibc 2.33 and later has it
         return False
     # Index 1 is leaf 7. The result has EAX to EDX as reported, and then with only the usable features.
     get_leaf.restype = ctypes.POINTER(ctypes.c_uint * 8)
