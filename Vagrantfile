@@ -21,6 +21,20 @@ own_box, own_box_url = %w[BIRDHOUSE_BOX BIRDHOUSE_BOX_URL].map { |name| ENV[name
 # Vagrant caches boxes by name, so each URL needs its own.
 own_box ||= "birdhouse-#{Digest::SHA256.hexdigest(own_box_url)[0, 8]}" if own_box_url
 
+# A box of Debian that was downloaded earlier, or that a mirror has, serves until box.sh has built this one.
+built_box = "birdhouse-debian-12"
+has_built_box = Dir.glob("boxes/#{built_box}/**/metadata.json", base: Vagrant.user_data_path).any?
+
+unbuilt_box = Class.new(Vagrant::Errors::VagrantError) do
+  error_message <<~TEXT
+    There is no box for libvirt yet. This command builds one from Debian's packages, with sudo:
+
+        tools/vm/box.sh
+
+    Then run `vagrant up` again. See docs/start/virtual-machine.md.
+  TEXT
+end
+
 missing_box = Class.new(Vagrant::Errors::VagrantError) do
   error_message <<~TEXT
     The box for this provider is not on your computer, and its source, HCP Vagrant,
@@ -50,7 +64,10 @@ Vagrant.configure("2") do |config|
     trigger.ruby do |_, machine|
       vm = machine.config.vm
       has_source = vm.box_url || Vagrant.server_url(vm.box_server_url) != Vagrant::DEFAULT_SERVER_URL
-      raise missing_box unless machine.id || machine.box || has_source
+      next if machine.id || machine.box || has_source
+
+      can_build = machine.provider_name == :libvirt && RUBY_PLATFORM.include?("linux") && !own_box && !arm
+      raise can_build ? unbuilt_box : missing_box
     end
   end
 
@@ -92,8 +109,9 @@ Vagrant.configure("2") do |config|
     override.vm.provision "birdhouse", type: "shell", inline: [provision, *relays.map { |r| r.join("@") }].join(" ")
   end
 
-  # libvirt forwards through SSH.
   config.vm.provider "libvirt" do |_, override|
+    override.vm.box = built_box if has_built_box && !own_box
+    # libvirt forwards through SSH.
     ports["tcp"].each { |port| forward.(override.vm, "tcp", port, guest: port, guest_ip: "127.0.0.1") }
   end
 

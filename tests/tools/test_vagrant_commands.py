@@ -1,6 +1,7 @@
 """The real Vagrant runs the Vagrantfile, with stand-ins for the providers."""
 
 import os
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -8,7 +9,6 @@ from pathlib import Path
 import pytest
 
 from tools.vm.checks import HTTP_PORT, REPORTS_PORT
-from tools.vm.vagrantfile import read_settings
 
 ROOT = Path(__file__).parents[2]
 
@@ -26,6 +26,7 @@ def vagrant(tmp_path):
     def run(command, processor="x86_64", **variables):
         variables |= {"PATH": os.environ["PATH"], "HOME": str(home), "TEST_PROCESSOR": processor}
         variables |= {"VAGRANT_HOME": str(home), "VAGRANT_CHECKPOINT_DISABLE": "1"}
+        variables["VAGRANT_NO_PLUGINS"] = "1"  # the real vagrant-libvirt may be installed
         return subprocess.run(
             ["vagrant", *command.split()],
             cwd=tmp_path,
@@ -40,7 +41,7 @@ def vagrant(tmp_path):
 
 @pytest.mark.parametrize(
     ("provider", "processor"),
-    [("libvirt", "x86_64"), ("vmware_desktop", "x86_64"), ("parallels", "arm64"), ("virtualbox", "arm64")],
+    [("libvirt", "arm64"), ("vmware_desktop", "x86_64"), ("parallels", "arm64"), ("virtualbox", "arm64")],
 )
 def test_up_stops_with_advice_if_the_box_has_no_source(vagrant, provider, processor):
     done = vagrant(f"up --provider {provider}", processor)
@@ -78,9 +79,22 @@ def test_an_existing_machine_needs_no_box(vagrant, tmp_path, command):
     assert f"provider: {command}" in vagrant(command).stdout
 
 
-def test_virtualbox_forwards_each_tcp_port_to_a_relay():
-    settings = read_settings(ROOT)
-    (provisioner,) = settings.provisioners
-    relays = {int(word.replace("tcp@", "1")) for word in provisioner.split() if word.startswith("tcp@")}
-    assert set(settings.tcp_ports.values()) == {22, *relays}
-    assert {HTTP_PORT, REPORTS_PORT} <= set(settings.tcp_ports)
+def test_libvirt_uses_the_box_of_the_command_that_it_prints(vagrant, tmp_path):
+    refused = vagrant("up --provider libvirt")
+    assert refused.returncode == 1
+    (script,) = re.findall(r"tools/\S+", refused.stderr)
+    assert os.access(ROOT / script, os.X_OK)
+
+    (name,) = re.findall(r"box add .*--name (\S+)", (ROOT / script).read_text())
+    box = tmp_path / "home/boxes" / name / "0/libvirt"
+    box.mkdir(parents=True)
+    (box / "metadata.json").write_text('{"provider": "libvirt"}')
+    assert f"provider: up from {name}," in vagrant("up --provider libvirt").stdout
+
+
+def test_virtualbox_forwards_each_port_to_a_relay(vagrant):
+    output = vagrant("up --provider virtualbox").stdout
+    relays = set(re.findall(r"(tcp|udp)@(\d+)", output))
+    forwarded = set(re.findall(r"forwards (tcp|udp) to (\d+)", output))
+    assert forwarded - {("tcp", "22")} == {(protocol, f"1{port}") for protocol, port in relays}
+    assert {("tcp", str(HTTP_PORT)), ("tcp", str(REPORTS_PORT))} <= relays

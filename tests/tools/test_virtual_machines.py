@@ -46,6 +46,19 @@ def test_both_machines_run_one_provisioning_script(lima):
     subprocess.run(["bash", "-n", ROOT / script], check=True)
 
 
+@pytest.mark.linux
+@pytest.mark.parametrize("failing", ["nothing", "tar", "bash"])
+def test_lima_is_ready_only_if_provisioning_succeeded(lima, tmp_path, failing):
+    def run(script):
+        return subprocess.run(["bash", "-c", script.replace("/run/", f"{tmp_path}/")], check=False).returncode
+
+    programs = ("install", "tar", "runuser", "bash")
+    stand_ins = "".join(f"{name}() {{ return {int(name == failing)}; }}\n" for name in programs)
+    run(stand_ins + lima["provision"][0]["script"])
+    (probe,) = lima["probes"]
+    assert (run(probe["script"]) == 0) == (failing == "nothing")
+
+
 def test_ports_open_only_on_the_hosts_loopback(lima):
     assert re.findall(r'host_ip: "(.*?)"', VAGRANTFILE) == ["127.0.0.1"] * VAGRANTFILE.count("forwarded_port")
     assert {rule.get("hostIP", "127.0.0.1") for rule in lima["portForwards"]} == {"127.0.0.1"}

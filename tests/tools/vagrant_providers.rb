@@ -17,6 +17,8 @@ printing_provider = Class.new(Vagrant.plugin("2", :provider)) do
   def action(name)
     vm = @machine.config.vm
     report = "provider: #{name} from #{Array(vm.box_url).first || vm.box}, updates: #{vm.box_check_update}"
+    vm.networks.each { |_, port| report += "\nforwards #{port[:protocol]} to #{port[:guest]}" }
+    vm.provisioners.each { |provisioner| report += "\nruns #{provisioner.config.inline}" }
     Vagrant::Action::Builder.build(->(env) { env[:ui].info(report) })
   end
 end

@@ -1,112 +1,93 @@
-"""Tests the Vagrantfile's machine in QEMU: provisioning, Mininet, the reports, and a service across a reboot.
+"""Tests `vagrant up` with libvirt: provisioning, Mininet, the reports, and a service across a reboot.
 
-Run it on Debian, as `python3 -m tools.vm.boot`. It uses sudo to install missing packages and to build the
-image. Its files are in build/vm. See docs/start/virtual-machine.md#the-boot-test.
+Run it as `python3 -m tools.vm.boot`. It uses sudo to build the box. Its files are in build/vm.
+See docs/start/virtual-machine.md#the-boot-test.
 """
 
 import argparse
-import os
-import shlex
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import time
 from pathlib import Path
 
 from tools.vm import checks
-from tools.vm.machine import MachineError, booted
-from tools.vm.vagrantfile import read_settings
+from tools.vm.machine import Machine, MachineError
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 BUILD = CHECKOUT / "build" / "vm"
-IMAGE = BUILD / "image"
-CONSOLE = BUILD / "console.log"
-PACKAGES = ("debootstrap", "e2fsprogs", "openssh-client", "qemu-system-x86", "qemu-utils", "rsync", "vagrant")
 STARTED_S = time.monotonic()
 
 
 def main() -> None:
-    argparse.ArgumentParser(prog="python3 -m tools.vm.boot", description=__doc__).parse_args()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that QEMU is stopped too
+    parser = argparse.ArgumentParser(prog="python3 -m tools.vm.boot", description=__doc__)
+    parser.add_argument("--keep", action="store_true", help="leave the machine running until the next test")
+    keep = parser.parse_args().keep
+    if shutil.which("vagrant") is None:
+        sys.exit("vm: this test needs Vagrant and libvirt; see docs/start/virtual-machine.md")
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the machine is destroyed too
+    machine = Machine(CHECKOUT, BUILD)
     try:
-        install_packages()
-        build_image()
-        boot_and_check()
-    except MachineError as error:
-        sys.exit(f"vm: {error}\nvm: the machine's console and journal are in {CONSOLE}")
-    except (OSError, subprocess.SubprocessError) as error:
+        machine.vagrant("destroy", "--force")  # what an earlier test left
+        require_free_ports()
+        build_box(machine)
+        try:
+            boot_and_check(machine)
+        finally:
+            if not keep:
+                machine.vagrant("destroy", "--force")
+    except (MachineError, OSError, subprocess.SubprocessError) as error:
         sys.exit(f"vm: {error}")
     except KeyboardInterrupt:
         sys.exit("vm: interrupted")
     announce("passed")
 
 
-def boot_and_check() -> None:
-    settings = read_settings(CHECKOUT)
+def boot_and_check(machine: Machine) -> None:
     unit = checks.manual_unit(CHECKOUT)
-    announce("booting")
-    with booted(IMAGE, new_disk(), CONSOLE, settings) as machine:
-        announce("copying the checkout")
-        machine.copy(CHECKOUT, settings.folder, settings.rsync_options)
-        announce("provisioning")
-        for script in settings.provisioners:
-            machine.run(f"sudo -H bash -c {shlex.quote(script)}")
+    announce("booting and provisioning")
+    machine.up()
 
-        announce("comparing the architectures on Mininet")
-        checks.compare_on_mininet(machine, settings)
-        (BUILD / "report.html").write_text(checks.fetch_report(machine, settings))
+    announce("comparing the architectures on Mininet")
+    checks.compare_on_mininet(machine)
+    (BUILD / "report.html").write_text(checks.fetch_report(machine))
 
-        announce("starting the manual's systemd unit")
-        checks.install_service(machine, settings, unit)
-        checks.store_reading(machine, settings)
-        checks.check_service(machine, settings)
+    announce("starting the manual's systemd unit")
+    checks.install_service(machine, unit)
+    checks.store_reading(machine)
+    checks.check_service(machine)
 
-        announce("rebooting")
-        machine.reboot()
-        checks.check_service(machine, settings)
-        checks.fetch_report(machine, settings)
+    announce("rebooting")
+    machine.vagrant("halt")
+    machine.up()
+    checks.check_service(machine)
+    checks.fetch_report(machine)
 
-
-def install_packages() -> None:
-    if shutil.which("dpkg-query") is None:
-        sys.exit("vm: this test needs Debian")
-    states = subprocess.check_output(
-        ["dpkg-query", "-W", "-f", "${Package} ${db:Status-Status}\n"], text=True
-    )
-    missing = [package for package in PACKAGES if f"{package} installed" not in states.splitlines()]
-    if missing:
-        announce(f"installing {' '.join(missing)}")
-        run_as_root(CHECKOUT / "tools/system_packages.sh", *missing)
+    announce("trying the features")
+    checks.check_features(machine)
 
 
-def build_image() -> None:
-    """Build the bare system, unless the same script has built it before."""
-    script = CHECKOUT / "tools/vm/image.sh"
-    built_by = IMAGE / script.name
-    if built_by.exists() and built_by.read_bytes() == script.read_bytes():
+def require_free_ports() -> None:
+    """Vagrant does not report a port that libvirt cannot forward. The checks would reach another server."""
+    for port in (checks.REPORTS_PORT, checks.HTTP_PORT):
+        try:
+            socket.create_server(("127.0.0.1", port)).close()
+        except OSError as error:
+            raise MachineError(f"this test needs port {port} of 127.0.0.1, which is in use") from error
+
+
+def build_box(machine: Machine) -> None:
+    """Build the box, unless the same scripts have built it before."""
+    folder = CHECKOUT / "tools/vm"
+    scripts = (folder / "box.sh").read_bytes() + (folder / "image.sh").read_bytes()
+    built_by = BUILD / "home/built_by"
+    if built_by.exists() and built_by.read_bytes() == scripts:
         return
-    announce("building a Debian 12 image")
-    shutil.rmtree(IMAGE, ignore_errors=True)
-    IMAGE.mkdir(parents=True)
-    subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "", "-f", IMAGE / "key"], check=True)
-    run_as_root(script, IMAGE)
-    shutil.copy(script, built_by)
-
-
-def new_disk() -> Path:
-    """Create a disk that holds only this run's changes, so that the image stays bare."""
-    disk = BUILD / "disk.qcow2"
-    subprocess.run(
-        ["qemu-img", "create", "-q", "-f", "qcow2", "-F", "raw", "-b", IMAGE / "disk.raw", disk], check=True
-    )
-    return disk
-
-
-def run_as_root(*command: str | Path) -> None:
-    if os.geteuid() != 0:
-        command = ("sudo", *command)
-    subprocess.run(list(map(str, command)), check=True)
+    announce("building the box")
+    subprocess.run([folder / "box.sh"], env=machine.environment, check=True)
+    built_by.write_bytes(scripts)
 
 
 def announce(step: str) -> None:

@@ -1,13 +1,14 @@
 """Follows the manual in a provisioned machine: a comparison on Mininet, and `birdhouse serve` at boot."""
 
+import json
 import re
 import ssl
 import urllib.request
 from pathlib import Path
 
-from tools.vm.machine import Machine, MachineError
-from tools.vm.vagrantfile import Settings
+from tools.vm.machine import Machine, MachineError, wait_for
 
+FOLDER = "/vagrant"
 REPORTS_PORT = 8000
 HTTP_PORT = 8080
 READING = "41.5"
@@ -24,23 +25,31 @@ expect = { delivery_ratio = "> 0.5", verdict = "!= broken" }
 """
 
 
-def compare_on_mininet(machine: Machine, settings: Settings) -> None:
+def check_features(machine: Machine) -> None:
+    """Check that a processor without AVX costs only what needs DuckDB."""
+    report = json.loads(machine.output(f"{FOLDER}/.venv/bin/birdhouse doctor --json || true"))
+    problems = {feature["name"]: feature["problem"] for feature in report["features"] if not feature["works"]}
+    if list(problems) != ["SQL and Parquet"] or "AVX2" not in problems["SQL and Parquet"]:
+        raise MachineError(f"expected that only SQL and Parquet fail, for lack of AVX2, but got {problems}")
+
+
+def compare_on_mininet(machine: Machine) -> None:
     """Run the command of `make demo` on a small spec.
 
     An emulated processor is too slow for accurate delays, so a late run is accepted if it delivers readings.
     """
     machine.run("cat >~/small.toml", stdin=SPEC)
     machine.run(f"""
-        cd {settings.folder}
+        cd {FOLDER}
         sudo .venv/bin/birdhouse compare ~/small.toml --fabric mininet --no-repeat-late --out runs/small
     """)
 
 
-def fetch_report(machine: Machine, settings: Settings) -> str:
+def fetch_report(machine: Machine) -> str:
     """Return the comparison's report, as a browser on the host gets it."""
-    url = f"http://{forwarded(machine, settings, REPORTS_PORT)}/small/report.html"
-    report = machine.wait_for("the report", lambda: fetch(urllib.request.Request(url)))
-    if report.strip() != machine.output(f"cat {settings.folder}/runs/small/report.html"):
+    url = f"http://127.0.0.1:{REPORTS_PORT}/small/report.html"
+    report = wait_for("the report", lambda: fetch(urllib.request.Request(url)))
+    if report.strip() != machine.output(f"cat {FOLDER}/runs/small/report.html"):
         raise MachineError(f"{url} differs from the report in the machine")
     return report
 
@@ -54,12 +63,12 @@ def manual_unit(checkout: Path) -> str:
     return match[1]
 
 
-def install_service(machine: Machine, settings: Settings, unit: str) -> None:
+def install_service(machine: Machine, unit: str) -> None:
     """Create a cluster of one host and what the unit expects, and start the unit."""
     machine.run("sudo tee /etc/systemd/system/birdhouse@.service >/dev/null", stdin=unit)
     machine.run(f"""
-        chmod -R a+rX {settings.folder}
-        sudo ln -s {settings.folder}/.venv /opt/birdhouse
+        chmod -R a+rX {FOLDER}
+        sudo ln -s {FOLDER}/.venv /opt/birdhouse
         /opt/birdhouse/bin/birdhouse cluster init --pack farm barn=127.0.0.1
         sudo useradd --system birdhouse
         sudo cp -rp farm/barn /var/lib/birdhouse
@@ -68,14 +77,14 @@ def install_service(machine: Machine, settings: Settings, unit: str) -> None:
     """)
 
 
-def store_reading(machine: Machine, settings: Settings) -> None:
+def store_reading(machine: Machine) -> None:
     """Send a reading from the host."""
-    call_gateway(machine, settings, "/api/v1/topics/birdhouse/pond/level", READING.encode())
+    call_gateway(machine, "/api/v1/topics/birdhouse/pond/level", READING.encode())
 
 
-def check_service(machine: Machine, settings: Settings) -> None:
+def check_service(machine: Machine) -> None:
     """Check that the service has the reading once and needed no restart, and that no unit failed."""
-    table = call_gateway(machine, settings, "/api/v1/devices/pond/level/observations?format=csv")
+    table = call_gateway(machine, "/api/v1/devices/pond/level/observations?format=csv")
     values = [row.split(",")[-1] for row in table.splitlines() if row.startswith("pond,")]
     if values != [READING]:
         raise MachineError(f"expected one reading of {READING}, but the service has:\n{table}")
@@ -87,18 +96,13 @@ def check_service(machine: Machine, settings: Settings) -> None:
         raise MachineError(f"units have failed:\n{failed}")
 
 
-def call_gateway(machine: Machine, settings: Settings, path: str, body: bytes | None = None) -> str:
+def call_gateway(machine: Machine, path: str, body: bytes | None = None) -> str:
     """Wait until the service is ready, then send one request through the forwarded port."""
-    origin = f"https://{forwarded(machine, settings, HTTP_PORT)}"
+    origin = f"https://127.0.0.1:{HTTP_PORT}"
     tls = ssl.create_default_context(cadata=machine.output("cat farm/ca.pem"))
     headers = {"Authorization": f"Bearer {machine.output('cat farm/tokens/admin.token')}"}
-    machine.wait_for(SERVICE, lambda: fetch(urllib.request.Request(f"{origin}/readyz", None, headers), tls))
+    wait_for(SERVICE, lambda: fetch(urllib.request.Request(f"{origin}/readyz", None, headers), tls))
     return fetch(urllib.request.Request(origin + path, body, headers), tls)
-
-
-def forwarded(machine: Machine, settings: Settings, port: int) -> str:
-    """Return the address that stands for a port that Vagrant would open on the host."""
-    return f"127.0.0.1:{machine.host_ports[settings.tcp_ports[port]]}"
 
 
 def fetch(request: urllib.request.Request, tls: ssl.SSLContext | None = None) -> str:

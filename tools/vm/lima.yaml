@@ -26,10 +26,21 @@ provision:
     script: |
       #!/bin/bash
       set -euo pipefail
+      trap 'echo $? >/run/birdhouse-provisioning' EXIT
       install -d -o "{{.User}}" /birdhouse
       tar -c -C /mnt/checkout --exclude=./.venv --exclude=./build --exclude=./runs --exclude=./.vagrant \
         --exclude=__pycache__ --exclude=.mypy_cache . | runuser -u "{{.User}}" -- tar -x -C /birdhouse
       bash /birdhouse/tools/vm/provision.sh "{{.User}}"
+
+# Without a probe, Lima calls the machine ready even if provisioning failed. Each boot empties /run.
+probes:
+  - mode: readiness
+    description: provisioning to succeed (its log is /var/log/cloud-init-output.log)
+    script: |
+      #!/bin/bash
+      timeout 30 bash -c 'until test -s /run/birdhouse-provisioning; do sleep 1; done'
+      grep -qx 0 /run/birdhouse-provisioning
+    hint: Provisioning failed or has not ended. See `limactl shell birdhouse sudo tail -40 /var/log/cloud-init-output.log`.
 
 # Lima forwards each port of the machine's 127.0.0.1 to the host's 127.0.0.1, so it needs no relay.
 portForwards:
