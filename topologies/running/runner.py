@@ -44,7 +44,6 @@ from underlay.errors import InputError
 from underlay.paths.tcp import TcpTuning
 from underlay.plan import Plan
 from underlay.support.garbage_collection import rare_collections
-from underlay.support.launcher import launcher
 
 OnMessage = Callable[[str], None]
 """Receives progress messages and warnings."""
@@ -214,6 +213,8 @@ def _describe_run(
     fields = {"dilation": outcome.factor, "ports": plan.ports(), **fields}
     diagnostics = [rules.EMULATOR_LIMIT(finding) for finding in outcome.validity.health.get("findings", ())]
     if outcome.validity.machine_was_late:
+        from underlay.support.launcher import launcher
+
         fields["launcher"] = launcher()
         fields["dilation_needed"] = larger_factor(
             experiment.spec, plan, outcome.factor, outcome.needed_factor
