@@ -81,7 +81,7 @@ def cluster(folder: Path) -> Iterator[tuple[str, list[Meter]]]:
             home = folder / name
             home.mkdir()
             log = stack.enter_context((home / "log").open("w"))
-            command = [_PROGRAMS / "dask", *arguments, *_LOOPBACK]
+            command = [str(_PROGRAMS / "dask"), *arguments, *_LOOPBACK]
             environment = {**os.environ, "TMPDIR": str(home), **settings}
             process = stack.enter_context(subprocess.Popen(command, cwd=home, env=environment, stderr=log))
             stack.callback(process.terminate)
@@ -102,8 +102,8 @@ def cluster(folder: Path) -> Iterator[tuple[str, list[Meter]]]:
 
 def run_job(address: str, name: str, window: str, out: Path) -> tuple[float, float, int]:
     """Return the command's seconds, its peak memory in MB, and the bytes that it fetched itself."""
-    command = [_PROGRAMS / "birdhouse", "job", "run", "hourly", "--set", f"window={window}", "--out", out]
-    command += ["--input", f"s3://birds/{name}", "--scheduler", address]
+    command = [str(_PROGRAMS / "birdhouse"), "job", "run", "hourly", "--set", f"window={window}"]
+    command += ["--input", f"s3://birds/{name}", "--scheduler", address, "--out", str(out)]
     began_s = time.perf_counter()
     with Meter() as meter:
         environment = {**os.environ, "AWS_ENDPOINT_URL": meter.url}

@@ -7,7 +7,7 @@ PATIENCE_S = 60.0
 _PAUSE_S = 0.01
 
 
-def until(look, pause_s=_PAUSE_S):
+def until(look, pause_s: float = _PAUSE_S):
     """The first true value that `look` returns."""
     deadline_s = time.monotonic() + PATIENCE_S
     while not (found := look()):

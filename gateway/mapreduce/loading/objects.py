@@ -78,7 +78,7 @@ def _modules_beside_caller(names: set[str]) -> Attachment:
     """The modules that came from the script's folder, or from a notebook's working directory."""
     script = getattr(sys.modules["__main__"], "__file__", None)
     folder = Path(script).resolve().parent if script else Path.cwd()
-    local_names = [name for name in names - {"__main__"} if folder_on_path(name) == folder]
+    local_names = [name for name in sorted(names - {"__main__"}) if folder_on_path(name) == folder]
     return Attachment(modules_in(folder, local_names), str(folder))
 
 
