@@ -77,7 +77,7 @@ def gallery(shot: Path) -> None:
     with served(shot.parent / "garden", "--replicas", "1") as service:
         token = (service.folder / "tokens" / "admin.token").read_text().strip()
         with httpx.Client(base_url=service.url, headers={"Authorization": f"Bearer {token}"}) as http:
-            until(lambda: http.post("/api/v1/observations", json=batch).is_success)  # type: ignore[no-untyped-call]
+            until(lambda: http.post("/api/v1/observations", json=batch).is_success)
         with _window(service.url, shot, 1200, 590) as browser:
             browser.call("Emulation.setTimezoneOverride", timezoneId="UTC")
             browser.wait(LIVE)
