@@ -78,11 +78,6 @@ class DaskCluster:
         """The number of threads of each worker."""
         return list(asyncio.run_coroutine_threadsafe(self._threads(), self._loop).result().values())
 
-    def workers(self) -> list[str]:
-        """The address of each worker, once for each of its threads."""
-        threads = asyncio.run_coroutine_threadsafe(self._threads(), self._loop).result()
-        return [address for address, count in threads.items() for _ in range(count)]
-
     def check(self) -> None:
         """Raise Unavailable if the scheduler or a worker cannot run our tasks. This sends no task."""
         error = asyncio.run_coroutine_threadsafe(self._unsuitable(), self._loop).result()
@@ -90,22 +85,20 @@ class DaskCluster:
             raise error
 
     def start(
-        self, function: Callable[..., Any], *arguments: Any, inputs: Sequence[Task[Any]] = (), near: str = ""
+        self, function: Callable[..., Any], *arguments: Any, inputs: Sequence[Task[Any]] = ()
     ) -> Task[Any]:
         """Start a call whose result stays on its worker.
 
-        Args:
-            inputs: tasks whose results are passed after the `arguments`.
-            near: the worker that Dask should prefer.
+        The results of `inputs` are passed after the `arguments`. No task names a preferred worker: if all
+        workers are lost, Dask gives such a task to none of their replacements.
         """
         from distributed.protocol.pickle import dumps
 
         code, names = guarded(dumps(partial(function, *arguments)), inputs)
         # Dask estimates a task's duration from others whose keys begin alike.
         key = f"{_name_of(function, *arguments[:1])}-{uuid4().hex}"
-        placement: dict[str, Any] = {"workers": [near], "allow_other_workers": True} if near else {}
         try:
-            return self._client.submit(eval, code, names, key=key, **placement)
+            return self._client.submit(eval, code, names, key=key)
         except Exception as error:
             if self._client.status == "running":
                 raise

@@ -46,9 +46,7 @@ class DaskWorkspace(Workspace):
         super().__init__(Path(), may_fork=False)
         self.cluster = cluster
         self._split_bytes = split_bytes
-        self._workers = cluster.workers()
         self._threads = max(1, sum(cluster.threads()))
-        self._file_numbers: dict[str, int] = {}
         self._parts: _Parts = {}
         self._outputs: dict[str, Any] = {}
         """The Dask task that holds each temporary file of the latest pass."""
@@ -87,13 +85,6 @@ class DaskWorkspace(Workspace):
         call: Callable[..., T] = _call_on_joined
         return Workers(self._threads, submit).map(call, groups)
 
-    def worker_of(self, path: Path) -> str:
-        """The preferred worker for a file. Several steps read its first rows, which that worker caches."""
-        if not self._workers:
-            return ""
-        number = self._file_numbers.setdefault(str(path.absolute()), len(self._file_numbers))
-        return self._workers[number % len(self._workers)]
-
     def _begin(self, function: Callable[..., T], path: Path, arguments: Sequence[Any]) -> Callable[[], T]:
         """Start a call of `each_file`, and return a function that gives its result."""
 
@@ -103,9 +94,7 @@ class DaskWorkspace(Workspace):
 
         if not isinstance(path, S3Path) and path.is_file() and path.stat().st_size <= SMALL_FILE_BYTES:
             return call_here
-        future = self.cluster.submit(
-            _read_file, function, path.absolute(), arguments, self._split_bytes, near=self.worker_of(path)
-        )
+        future = self.cluster.submit(_read_file, function, path.absolute(), arguments, self._split_bytes)
         return partial(self._result, future, path, call_here)
 
     def _result(self, future: Future[tuple[T, _Parts]], path: Path, call_here: Callable[[], T]) -> T:

@@ -151,8 +151,7 @@ class DaskExecutor:
         units: Targets,
         survey: Callable[[], list[Any]] = list,
     ) -> Any:
-        near = self._workspace.worker_of(split.file) if split.start == 0 else ""
-        return self._cluster.start(_map, source, split, number == 0, units, survey, near=near)
+        return self._cluster.start(_map, source, split, number == 0, units, survey)
 
     def _field(self, name: str, map_tasks: Sequence[Any]) -> list[Any]:
         """Start tasks that extract one field of `MapResult`s, so that the runs stay where they are."""
