@@ -139,11 +139,15 @@ class Machine:
         for service in self._services.values():
             if service.program.plan.ready_port is not None:
                 self._start_program(service)
-        self._await_programs(then, self.incarnation)
+
+        def on_serving() -> None:
+            self._open_outward_ports()  # In the next step, programs of other devices may connect.
+            then()
+
+        self._await_programs(on_serving, self.incarnation)
 
     def start_programs(self, then: Callable[[], None]) -> None:
         """Second step: start the other programs, and call `then` once the required ones are ready."""
-        self._open_outward_ports()
         for service in self._services.values():
             if service.state == "stopped":
                 self._start_program(service)
