@@ -64,10 +64,8 @@ EMPTY_BODY = "the body is empty: send a reading or a photograph"
 _EXIF_AGE_S_MAX = 30 * 86_400
 """An older EXIF time is assumed to come from a clock that has restarted at its factory date."""
 _AHEAD_S_MAX = Limits().future_s_max
-"""A picture's time is ignored if it is further ahead, unless our own clock is unset.
-
-For example, a camera's failed NTP request gives the year 2036.
-"""
+_FAILED_NTP_S_MIN = 2_085_978_496 - 86_400
+"""An empty answer to an NTP request sets a camera's clock to 2036-02-07. The day allows for its time zone."""
 _TEXT_BYTES_MAX = 64
 _FAILED_NUMBERS = ("inf", "infinity", "ovf", "null")
 _CBOR_PACK = re.compile(rb"(?:[\x81-\x97\x9f]|\x98.|\x99..)[\xa1-\xb7\xbf]", re.DOTALL)
@@ -154,7 +152,7 @@ class Decoder:
             unix_s = stated_time(time)
         except ValueError as error:
             raise Malformed(str(error), CAPTURED_AT) from None
-        if unix_s is None or UNIX_S_MIN <= unix_now < unix_s - _AHEAD_S_MAX:
+        if unix_s is None or _is_from_wrong_clock(unix_s, now, unix_now):
             return self.by_topic(topic, body, now, unix_now)
         _, device, kind = topic.split("/")
         return self._observations([Reading(device, kind, body, unix_s=unix_s)], now, unix_now)
@@ -463,6 +461,16 @@ def _unwrapped(kind: str, fields: dict[str, Any]) -> dict[str, Any]:
         return fields
     outer_fields = {name: value for name, value in fields.items() if name != wrapper}
     return outer_fields | inner_fields
+
+
+def _is_from_wrong_clock(stated_s: float, now: float, unix_now: float) -> bool:
+    """Whether to ignore a picture's stated time because it is far ahead.
+
+    A service's host may have booted with an old date, so there only the date of a failed NTP request is
+    ignored. An experiment, whose `now` starts at 0, would make a dead letter of any such picture.
+    """
+    is_far_ahead = UNIX_S_MIN <= unix_now < stated_s - _AHEAD_S_MAX
+    return is_far_ahead and (stated_s >= _FAILED_NTP_S_MIN or now < UNIX_S_MIN)
 
 
 def _is_number(value: Any) -> bool:

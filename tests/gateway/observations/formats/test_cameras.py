@@ -82,8 +82,13 @@ def test_a_stated_time_overrides_exif_unless_the_clock_was_never_set(stated, exp
     assert Decoder().captured_at(stated, TOPIC, AT_NOON, ARRIVAL, ARRIVAL)[0].t_event == expected
 
 
-def test_a_host_in_1970_believes_a_stated_time():
-    assert Decoder().captured_at("1704067200", TOPIC, AT_NOON, ARRIVAL, 50.0)[0].t_event == 1_704_067_200
+@pytest.mark.parametrize("host_s", [50.0, NOON - 3 * 86_400, NOON - 3000 * 86_400])
+def test_a_host_with_an_old_date_believes_a_stated_time(host_s):
+    assert Decoder().captured_at(str(NOON + 5), TOPIC, AT_NOON, ARRIVAL, host_s)[0].t_event == NOON + 5
+
+
+def test_an_experiment_ignores_a_stated_time_that_it_would_reject():
+    assert Decoder().captured_at(str(NOON + 3 * 86_400), TOPIC, AT_NOON, 50.0, ARRIVAL)[0].t_event == NOON
 
 
 @pytest.mark.parametrize(
