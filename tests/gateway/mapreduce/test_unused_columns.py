@@ -124,8 +124,11 @@ def test_asks_which_of_two_columns_has_the_units(tmp_path, order):
     assert totals(run("count", {}, paths)) == [(8,)]
 
 
-def test_if_only_files_differ_a_column_away_from_the_units_gets_a_warning(tmp_path):
-    paths = written(tmp_path, [("Cost", ["0.5"]), *TABLES["units in a column"].items()])
+@pytest.mark.parametrize("place", [0, 2])
+def test_if_only_files_differ_the_column_before_the_units_asks_and_others_warn(tmp_path, place):
+    columns = list(TABLES["units in a column"].items())
+    columns.insert(place, ("Cost", ["0.5"]))
+    paths = written(tmp_path, columns)
     with pytest.raises(Ambiguous, match="value=usage"):
         run(*JOBS[1], paths)
     outcome = run("count", {"sum": "Cost"}, paths)

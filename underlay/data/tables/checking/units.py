@@ -106,8 +106,10 @@ def with_unit_assigned(layout: Layout, shared: Usage, mixed: dict[str, bool], wa
     else:
         # Only the files differ. Release 0.6.0 read them unconverted, which is right for most columns.
         read = [field for field in read if not field.unit]
-        neighbours = [field for field in read if abs(field.at - layout.unit) == 1]
-        must_ask = not handles_units and any(mixed[field.name] for field in neighbours)
+        # A unit usually follows its value, as in `Usage,Unit,Cost`.
+        neighbours = sorted(field.at for field in candidates if abs(field.at - layout.unit) == 1)
+        likely = [field for field in read if field.at in neighbours[:1]]
+        must_ask = not handles_units and any(mixed[field.name] for field in likely)
     if must_ask:
         choices = [_unit_choice(layout, field, wanted) for field in candidates]
         raise Ambiguous(f"{problem}, and several value columns could use them", choices)
