@@ -34,7 +34,7 @@ def remedies(manifests: Sequence[Manifest]) -> list[Remedy]:
         runs = late[:1]
         words = ["birdhouse", "run", "spec.toml"]
         place = ", in the run's folder"
-    command = shlex.join(_without_replaced_options(words))
+    command = shlex.join([*late[0].launcher, *_without_replaced_options(words[1:])])
     factor = max(run.dilation_needed or run.dilation for run in runs)
     time = seconds(round(sum(SETUP_S + factor * run.duration_s for run in runs)))
     machine = "" if all(run.dilation_needed for run in late) else " on a less busy machine"
@@ -43,7 +43,7 @@ def remedies(manifests: Sequence[Manifest]) -> list[Remedy]:
             f"for a valid run{machine} (about {time}){place}",
             f"{command} --fabric mininet --dilation {factor:g}",
         ),
-        Remedy(f"to simulate instead{place}", f"{command} --fabric simulation"),
+        Remedy(f"to simulate instead{place}", f"{command.removeprefix('sudo ')} --fabric simulation"),
     ]
 
 

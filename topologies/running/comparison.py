@@ -23,7 +23,7 @@ from topologies.planning.experiment import Experiment, with_crashes
 from topologies.reporting.answer.contenders import RunRow
 from topologies.reporting.shown_runs import shown_runs
 from topologies.results import Comparison, write_csv
-from topologies.running.fabrics import choose_fabric, may_change_length, require_enforceable
+from topologies.running.fabrics import choose_fabric, may_change_length, priority_for, require_enforceable
 from topologies.running.first_dilation import budget_for, has_fixed_factor
 from topologies.running.folders import atomic_folder, new_folder
 from topologies.running.grid import Grid, Settings, check_sweep
@@ -170,9 +170,10 @@ def run_comparison(
         problem = "holds an interrupted comparison, which cannot be resumed"
         raise InputError(problem, file=out, hint=f"choose another --out; {_CAMPAIGN_HINT}")
     folder = new_folder(spec.name, out)
-    if warn:
-        _warn_in_advance(cases, chosen)
-    budget = None if simulated else budget_for(case.experiment for case in cases)
+    with priority_for(chosen):
+        if warn:
+            _warn_in_advance(cases, chosen)
+        budget = None if simulated else budget_for(case.experiment for case in cases)
     records: list[CaseRecord] = []
 
     def keep(unfinished: Path) -> str | None:
@@ -184,7 +185,7 @@ def run_comparison(
             message += f"; {_CAMPAIGN_HINT}"
         return message
 
-    with atomic_folder(folder, keep, say) as unfinished:
+    with priority_for(chosen), atomic_folder(folder, keep, say) as unfinished:
         with progress, prompt_workers(pool_size, progress.update, preload) as pool:
             runner = _Runner(chosen, unfinished, command, repeat_late, many_seeds, budget)
             runner.run_all(cases, pool, records, say_heading, progress.update)

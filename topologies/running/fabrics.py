@@ -7,6 +7,7 @@ and neither does an architecture of real programs. Without root, `auto` uses Min
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import AbstractContextManager, nullcontext
 from typing import Literal, get_args
 
 from topologies.manifest import FabricChoice
@@ -92,6 +93,15 @@ def require_enforceable(spec: Spec) -> None:
     for key, table in fault_tables(spec).items():
         if table.kind == "slow-device":
             raise needs_root(table.kind, key)
+
+
+def priority_for(chosen: FabricChoice) -> AbstractContextManager[None]:
+    """Give the caller of an emulation priority over other work on this machine."""
+    if chosen.fabric == "simulation":
+        return nullcontext()
+    from underlay.emulation.run.priority import caller_priority
+
+    return caller_priority()
 
 
 def enforcer_of(chosen: FabricChoice) -> Literal["ether", "netem"]:

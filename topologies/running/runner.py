@@ -213,6 +213,9 @@ def _describe_run(
     fields = {"dilation": outcome.factor, "ports": plan.ports(), **fields}
     diagnostics = [rules.EMULATOR_LIMIT(finding) for finding in outcome.validity.health.get("findings", ())]
     if outcome.validity.machine_was_late:
+        from underlay.support.launcher import launcher
+
+        fields["launcher"] = launcher()
         fields["dilation_needed"] = larger_factor(
             experiment.spec, plan, outcome.factor, outcome.needed_factor
         )

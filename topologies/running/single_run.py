@@ -13,6 +13,7 @@ from topologies.arguments import single
 from topologies.planning.roaming import baseline_of
 from topologies.results import Run
 from topologies.rules.reports import INCOMPLETE_COMPARISON
+from topologies.running.fabrics import priority_for
 from topologies.running.folders import atomic_folder, new_folder
 from topologies.running.interrupts import report_hint
 from topologies.running.progress import Progress, watched
@@ -90,7 +91,7 @@ def run(
             return None
         return f"{kept}; {report_hint(folder)}"
 
-    with warnings_to(say):
+    with warnings_to(say), priority_for(choice):
         early_diagnostics = known_before(experiment, choice)
         diagnostics.report(early_diagnostics)
         fields: dict[str, Any] = {"command": command}

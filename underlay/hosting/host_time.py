@@ -7,8 +7,9 @@
 from __future__ import annotations
 
 import os
+import time
 from contextlib import suppress
-from time import thread_time
+from typing import NamedTuple
 
 from underlay.kernel import dilation
 from underlay.tracing.trace import HostBusy
@@ -43,13 +44,35 @@ class HostTime:
         return None
 
 
+class ProcessTimes(NamedTuple):
+    """The host time of a process so far, in seconds of the experiment."""
+
+    computed_s: float
+    waited_s: float
+    """How long its main thread has waited for a core."""
+
+    @classmethod
+    def of(cls, pid: int) -> ProcessTimes:
+        factor = dilation.factor()
+        return cls(cpu_time_s(pid) / factor, _waited_s(str(pid)) / factor)
+
+
+def cpu_time_s(pid: int) -> float:
+    """A process's CPU time in real seconds. Raises OSError if there is no such process."""
+    return time.clock_gettime((~pid << 3) | 2)  # The id of its clock, as clock_getcpuclockid(3) computes it.
+
+
 def _used_s() -> float:
     """This thread's host time so far, in seconds of the experiment."""
+    return (time.thread_time() + _waited_s("thread-self")) / dilation.factor()
+
+
+def _waited_s(thread: str) -> float:
     waited_ns = 0
     with suppress(OSError):  # Some kernels do not count waits.
-        fd = os.open("/proc/thread-self/schedstat", os.O_RDONLY)
+        fd = os.open(f"/proc/{thread}/schedstat", os.O_RDONLY)
         try:
             waited_ns = int(os.read(fd, 128).split()[1])
         finally:
             os.close(fd)
-    return (thread_time() + 1e-9 * waited_ns) / dilation.factor()
+    return 1e-9 * waited_ns

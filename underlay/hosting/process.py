@@ -21,10 +21,12 @@ from underlay.hosting.device_loop import DiskFailed
 from underlay.hosting.dilated_loop import new_loop
 from underlay.hosting.disks.wear import WornOut
 from underlay.hosting.driver import Driver
+from underlay.hosting.host_time import ProcessTimes
 from underlay.hosting.incarnation import Incarnation
 from underlay.hosting.network_switch import NetworkSwitch
 from underlay.hosting.preload import loaded
 from underlay.hosting.trace_file import trace_file
+from underlay.kernel.dilation import monotonic
 from underlay.kernel.namespace import Namespace
 from underlay.kernel.processes import (
     CLONE_NEWNET,
@@ -110,13 +112,27 @@ class StoppedBindings(msgspec.Struct, frozen=True, tag=True):
     names: tuple[str, ...]
 
 
+class WakeAt(msgspec.Struct, frozen=True, tag=True):
+    """Tells the device to set a timer for this monotonic time, and to send `Woke` when it fires."""
+
+    due_s: float
+
+
+class Woke(msgspec.Struct, frozen=True, tag=True):
+    """The timer of a `WakeAt` has fired."""
+
+    due_s: float
+    fired_s: float
+    times: ProcessTimes
+
+
 class Stop(msgspec.Struct, frozen=True, tag=True):
     """Tells the device to shut down."""
 
 
-FromDevice = Ready | Failed | Associate | SetAwake
+FromDevice = Ready | Failed | Associate | SetAwake | Woke
 Condition = DiskState | ClockState | StoppedBindings
-ToDevice = Go | Hops | Condition | Stop | NetworkUp
+ToDevice = Go | Hops | Condition | Stop | NetworkUp | WakeAt
 
 
 def fork_device(
@@ -239,6 +255,10 @@ async def _serve(incarnation: Incarnation, channel: socket.socket, trace: TraceF
             for command in _commands_until_up(channel):
                 driver.loop.call_soon(on_command, command)
 
+    def report_wake_up(due_s: float, _token: int) -> None:
+        with suppress(BlockingIOError):
+            send_message(channel, Woke(due_s, monotonic(), ProcessTimes.of(os.getpid())))
+
     def on_command(command: ToDevice) -> None:
         match command:
             case Go(t0_s):
@@ -251,6 +271,8 @@ async def _serve(incarnation: Incarnation, channel: socket.socket, trace: TraceF
                 driver.set_clock(clock, step_s)
             case StoppedBindings(names):
                 driver.stop_bindings(names)
+            case WakeAt(due_s):
+                driver.timers.set(("wake",), max(0.0, due_s - monotonic()), report_wake_up, due_s)
             case Stop():
                 stopped.set()
 

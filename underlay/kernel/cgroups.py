@@ -87,6 +87,24 @@ def enter_run(run: str, record: Callable[[Path], None]) -> Path:
     """Move this process below the run's group of version 2, and return that group. Raises OSError."""
     is_version_2 = (ROOT / "cgroup.controllers").exists()
     hierarchy = ROOT if is_version_2 else ROOT / "unified"
+    return _enter(hierarchy, run, record)
+
+
+def enter_weighted(run: str, weight: int, record: Callable[[Path], None]) -> None:
+    """Move this process below the run's group, and give that `weight` times the default CPU weight.
+
+    Raises OSError without root or without the CPU controller. Enabling that would outlast the run.
+    """
+    is_version_2 = (ROOT / "cgroup.controllers").exists()
+    if not is_version_2:
+        (_enter(ROOT / "cpu", run, record) / "cpu.shares").write_text(str(1024 * weight))
+    elif "cpu" in (ROOT / "cgroup.subtree_control").read_text().split():
+        (_enter(ROOT, run, record) / "cpu.weight").write_text(str(100 * weight))
+    else:
+        raise OSError(errno.EOPNOTSUPP, "the CPU controller is not enabled")
+
+
+def _enter(hierarchy: Path, run: str, record: Callable[[Path], None]) -> Path:
     parent = hierarchy / f"birdhouse-{run}"
     leaf = parent / ".supervisor"  # A group with limited children may hold no process itself.
     for directory in (parent, leaf):

@@ -6,4 +6,5 @@
 - Fewer pauses of Python's garbage collector: `garbage_collection`
 - Worker processes and Dask: `pool`, `dask_cluster`, `dask_release`
 - A library that may be missing, and how to install it: `packages`, `install_hints`
+- The command that starts this installation: `launcher`
 """

@@ -172,6 +172,14 @@ def test_late_runs_are_shown_with_the_commands_for_better_ones(tmp_path, command
     assert " --fabric simulation\n" in text
 
 
+def test_only_the_command_for_mininet_repeats_the_late_runs_sudo(tmp_path):
+    late = EmulationValidity("invalid", "the ether lagged", late=True)
+    fields = {"verdict": late, "command": "birdhouse compare", "launcher": ("sudo", "/my env/birdhouse")}
+    text = text_of([made_up(tmp_path / "star", "star", True, **fields)])
+    assert ": sudo '/my env/birdhouse' compare --fabric mininet" in text
+    assert ": '/my env/birdhouse' compare --fabric simulation" in text
+
+
 def test_users_names_stay_text_and_fit(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     here = tmp_path.relative_to(tmp_path)

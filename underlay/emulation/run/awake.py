@@ -39,7 +39,7 @@ def cores_to_keep_awake() -> list[int]:
     """
     cores = sorted(os.sched_getaffinity(0))
     is_virtual = "hypervisor" in (PROC / "cpuinfo").read_text().split()
-    if is_virtual and len(cores) <= CORES_MAX and not _has_cpu_quota():
+    if is_virtual and len(cores) <= CORES_MAX and not has_cpu_quota():
         return cores
     return []
 
@@ -104,7 +104,7 @@ def _lower_autogroup(pid: int) -> None:
         return
 
 
-def _has_cpu_quota() -> bool:
+def has_cpu_quota() -> bool:
     """Whether this process's control group, or one above it, limits CPU time."""
     listing = PROC / "self" / "cgroup"
     if not listing.exists():

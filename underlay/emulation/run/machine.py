@@ -25,9 +25,11 @@ from underlay.emulation.run.program_clock import ProgramClock
 from underlay.emulation.run.program_faults import ProgramFaults
 from underlay.emulation.run.programs import Program
 from underlay.emulation.run.service import POLL_INTERVAL_S, Service
+from underlay.emulation.verify.lateness import WakeRequest
 from underlay.errors import InputError, RunFailed
 from underlay.hosting.disks.opening import lose, rot
 from underlay.hosting.disks.wear import wear_file
+from underlay.hosting.host_time import ProcessTimes
 from underlay.hosting.incarnation import Incarnation
 from underlay.hosting.logs import first_and_last_lines
 from underlay.hosting.process import (
@@ -42,6 +44,8 @@ from underlay.hosting.process import (
     SetAwake,
     Stop,
     StoppedBindings,
+    WakeAt,
+    Woke,
 )
 from underlay.kernel.dilation import monotonic
 from underlay.kernel.namespace import end_processes, signal_processes
@@ -127,6 +131,8 @@ class Machine:
         self._kept_down: tuple[str, ...] = ()
         """The processes and bindings that must not start, because of a fault or the end of the run."""
         self._disk_lost = False
+        self._nodes_are_ready = False
+        self._wake_request: WakeRequest | None = None
 
     # -------------------------------------------------------------------------------------------------- power
 
@@ -164,6 +170,8 @@ class Machine:
             lose(incarnation.store)
             wear_file(incarnation.store).unlink(missing_ok=True)
         self._disk_lost = False
+        self._nodes_are_ready = False
+        self._wake_request = None
         pid = self._nodes.start(incarnation, self.host.namespace)
         self.processor.add(pid)
         self._watch(pid, lambda: self._ended(self._nodes.ended()), NODES)
@@ -205,6 +213,16 @@ class Machine:
         """Start the nodes."""
         self._run_has_begun = True
         self._nodes.send(Go(t0_s))
+
+    def time_wake_up(self, due_s: float, on_lag: Callable[[float], None]) -> bool:
+        """Measure one wake-up of the nodes, unless one is pending or the experiment itself may delay it."""
+        if self.pid is None or not self._nodes_are_ready or self._wake_request is not None:
+            return False
+        if self.paused or self.processor.was_limited(due_s, due_s):
+            return False
+        self._wake_request = WakeRequest(due_s, ProcessTimes.of(self.pid), on_lag)
+        self._nodes.send(WakeAt(due_s))
+        return True
 
     def set_hops(self, hops: dict[str, int]) -> None:
         """Send new hop counts to the nodes' process."""
@@ -287,6 +305,7 @@ class Machine:
         self._nodes.send_signal(signal.SIGSTOP)
         signal_processes([self.host.namespace], signal.SIGSTOP)
         self.paused = True
+        self._wake_request = None
 
     def resume(self) -> None:
         self._nodes.send_signal(signal.SIGCONT)
@@ -408,6 +427,7 @@ class Machine:
         match message:
             case Ready(imported):
                 self.imported = imported
+                self._nodes_are_ready = True
                 self._watcher.booted(self)
             case Associate(access_point, silent_s):
                 self._watcher.associate(self, access_point, silent_s)
@@ -417,6 +437,16 @@ class Machine:
                     self._nodes.send(NetworkUp())
             case Failed(cause="error", problem=problem):
                 self._watcher.failed(self, problem)
+            case Woke():
+                self._on_woke(message)
+
+    def _on_woke(self, woke: Woke) -> None:
+        request = self._wake_request
+        if request is None or request.due_s != woke.due_s:
+            return  # A pause cancelled it.
+        self._wake_request = None
+        if not self.processor.was_limited(woke.due_s, woke.fired_s):
+            request.on_lag(request.lag_s(woke.fired_s, woke.times))
 
     def _program_ended(self, service: Service) -> None:
         """Classify a program's exit, and report it as a failed start or as the end of a process."""

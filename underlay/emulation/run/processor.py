@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from math import inf
 from pathlib import Path
-from time import clock_gettime
 
 from underlay.emulation.verify.lateness import CoreWaits
+from underlay.hosting.host_time import cpu_time_s
 from underlay.kernel import dilation
 from underlay.kernel.cgroups import Cgroup
 from underlay.kernel.namespace import Namespace, processes_in
@@ -136,17 +136,12 @@ class Processor:
             share = self._share
         for pid, before_s in list(self._used_s.items()):
             try:
-                self._used_s[pid] = clock_gettime(_cpu_clock_id(pid))
+                self._used_s[pid] = cpu_time_s(pid)
             except OSError:
                 del self._used_s[pid]
             else:
                 # With a tenth of a core, one second of CPU time keeps the device busy for ten.
                 self._busy_s += (self._used_s[pid] - before_s) / share
-
-
-def _cpu_clock_id(pid: int) -> int:
-    """The id of the clock that counts a process's CPU time, as clock_getcpuclockid(3) computes it."""
-    return (~pid << 3) | 2
 
 
 def _overflowed_datagrams(pids: Iterable[int]) -> int:

@@ -48,6 +48,7 @@ from underlay.emulation.run.messages import Ended, Notice, Started
 from underlay.emulation.run.network_builder import addresses, build_network
 from underlay.emulation.run.outward import OutwardPort, OutwardRelay
 from underlay.emulation.run.pipes import started_file
+from underlay.emulation.run.priority import raise_priority
 from underlay.emulation.run.trace_follower import TraceFollower
 from underlay.emulation.verify.health import CpuMonitor, assess_validity
 from underlay.emulation.verify.host_delay import NO_DELAY, HostDelay, host_delay
@@ -235,6 +236,9 @@ class Supervisor:
         link_check = None
         if self._options.verify:
             link_check = self._emulator.verify_links(self._plan.network, network)
+        if self._plan.duration_s < inf:
+            record = partial(self._journal.record, "cgroup")
+            raise_priority(self._journal.run, self._machines.values(), record)
         self._boot_nodes()
         return link_check
 
@@ -329,7 +333,9 @@ class Supervisor:
 
     def _watch_lateness(self) -> None:
         """Start to measure lag. The warm-up is skipped: nodes that start together are harmlessly late."""
-        self._wake_lag.start(self._reactor)
+        # The nodes of a live network also wait for this machine's disk, which is not lag.
+        measured = self._machines.values() if self._plan.duration_s < inf else ()
+        self._wake_lag.start(self._reactor, measured)
         self._failures.core_waits = CoreWaits()
         if self._options.stop_if_late:
             self._give_up_if_late()

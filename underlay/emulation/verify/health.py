@@ -67,9 +67,8 @@ def assess_validity(
 ) -> ValidityReport:
     """Return the worst validity of all checks.
 
-    `before` is None if the links were not probed. `wake_lag` is measured in the supervisor, as an estimate
-    for the nodes. `core_wait_ms` is `CoreWaits.mean_ms`. `stopped_s` is when the run was stopped for too much
-    lag. `unenforced` says which of the spec's limits were not enforced.
+    `before` is None if the links were not probed. `core_wait_ms` is `CoreWaits.mean_ms`. `stopped_s` is when
+    the run was stopped for too much lag. `unenforced` says which of the spec's limits were not enforced.
     """
     probe_finding: Finding = ("not verified", "links were not probed before the run")
     probe_error_ms = 0.0

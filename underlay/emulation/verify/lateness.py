@@ -2,42 +2,88 @@
 
 from __future__ import annotations
 
+from collections import deque
+from collections.abc import Callable, Iterable
+from typing import NamedTuple, Protocol
+
 from underlay.emulation.ether.lag import BUCKETS_PER_S, LagSummary, summarize
+from underlay.hosting.host_time import ProcessTimes
 from underlay.kernel.dilation import monotonic
 from underlay.kernel.reactor import Reactor
 
 WAKE_LAG_MAX_MS = 5.0
-"""Limit for the p99 wake-up lag at a node's priority. A larger lag makes the run invalid."""
+"""Limit for the p99 wake-up lag of the nodes. A larger lag makes the run invalid."""
 
 _WAKE_INTERVAL_S = 0.02
 
 
+class WakeRequest(NamedTuple):
+    """A timer that a device was asked to set."""
+
+    due_s: float
+    before: ProcessTimes
+    on_lag: Callable[[float], None]
+
+    def lag_s(self, fired_s: float, after: ProcessTimes) -> float:
+        """How late the timer fired, without the nodes' own computing, which `host_delay` judges.
+
+        Some of that computing may have preceded the due time, so it never excuses a wait for a core.
+        """
+        late_s = max(0.0, fired_s - self.due_s)
+        computed_s = after.computed_s - self.before.computed_s
+        waited_s = after.waited_s - self.before.waited_s
+        return max(late_s - computed_s, min(late_s, waited_s))
+
+
+class TimedDevice(Protocol):
+    def time_wake_up(self, due_s: float, on_lag: Callable[[float], None]) -> bool:
+        """Have the nodes wake up at `due_s` and report their lag. Return False if that is impossible now."""
+
+
 class WakeLagMonitor:
-    """Measures how late a timer fires, fifty times a second."""
+    """Measures how late a timer fires in the nodes' processes, fifty times a second.
+
+    The devices take turns, so a large network costs no more than a small one. While no device can be
+    measured, the timer of this process counts instead.
+    """
 
     def __init__(self) -> None:
         self.counts: dict[int, int] = {}
         """A histogram, so that memory stays bounded in long runs."""
+        self._devices: deque[TimedDevice] = deque()
 
-    def start(self, reactor: Reactor) -> None:
-        due_s = monotonic() + _WAKE_INTERVAL_S
-        reactor.at(due_s, lambda: self._awake(reactor, due_s))
+    def start(self, reactor: Reactor, devices: Iterable[TimedDevice] = ()) -> None:
+        self._devices = deque(devices)
+        self._sample(reactor)
 
     def summary(self) -> LagSummary:
         """Return the lag since `start`."""
         return summarize(self.counts)
 
-    def _awake(self, reactor: Reactor, due_s: float) -> None:
-        bucket = int((monotonic() - due_s) * BUCKETS_PER_S)
+    def _sample(self, reactor: Reactor) -> None:
+        due_s = monotonic() + _WAKE_INTERVAL_S
+        if not self._ask_next_device(due_s):
+            reactor.at(due_s, lambda: self._count(monotonic() - due_s))
+        reactor.at(due_s, lambda: self._sample(reactor))
+
+    def _ask_next_device(self, due_s: float) -> bool:
+        for _ in range(len(self._devices)):
+            device = self._devices[0]
+            self._devices.rotate(-1)
+            if device.time_wake_up(due_s, self._count):
+                return True
+        return False
+
+    def _count(self, lag_s: float) -> None:
+        bucket = int(lag_s * BUCKETS_PER_S)
         self.counts[bucket] = self.counts.get(bucket, 0) + 1
-        self.start(reactor)
 
 
 class CoreWaits:
     """How long the devices' processes waited for a core, by the kernel's own count.
 
-    `WakeLagMonitor` is not enough. The scheduler favours a process that mostly sleeps, so
-    the supervisor may wake in time while hundreds of nodes queue for the cores.
+    `WakeLagMonitor` is not enough. It samples evenly over time, but messages come in bursts, during which
+    hundreds of nodes may queue for the cores.
     """
 
     def __init__(self) -> None:
