@@ -51,6 +51,16 @@ def test_sql_is_refused_with_the_reason(python, tmp_path):
 
 
 @pytest.mark.usefixtures("crashing")
+def test_a_parquet_result_is_refused_before_the_job_runs(python, tmp_path):
+    (tmp_path / "r.csv").write_text("time,level\n1714521600,1\n")
+    job = "Observations().where(lambda record: 1 / 0).key('kind').aggregate(n=Count())"
+    (tmp_path / "fails.py").write_text(f"from birdhouse import Count, Observations\njob = {job}")
+    done = python(OLD_PROCESSOR + BIRDHOUSE, "job", "run", "fails.py", "--input=r.csv", "--out=r.parquet")
+    assert done.returncode == 2
+    assert "AVX2" in done.stderr
+
+
+@pytest.mark.usefixtures("crashing")
 def test_jobs_and_the_service_do_without_it(python):
     code = "from underlay.hosting.preload import preload; preload(['duckdb']); "
     code += "from underlay.data.database import has_duckdb; print(has_duckdb())"

@@ -8,9 +8,11 @@ from pathlib import Path
 
 from gateway.mapreduce.api.job_runs import Outcome
 from gateway.mapreduce.output.results import Result
+from underlay.data.database import has_duckdb
 from underlay.diagnostics import visible
 from underlay.errors import InputError
 from underlay.support.files import replacing, writing
+from underlay.support.packages import require
 from underlay.wording import abridged_list, counted, size
 
 _FORMS = {".csv": "csv", ".jsonl": "jsonl", ".ndjson": "jsonl", ".parquet": "parquet"}
@@ -54,7 +56,7 @@ def column_types(result: Result) -> dict[str, str]:
 
 
 def check_output(path: Path | None, form: str, inputs: Sequence[Path] = ()) -> None:
-    """Check before a job runs that its result can be written. Raises InputError.
+    """Check before a job runs that its result can be written. Raises InputError or Unavailable.
 
     Args:
         path: the file, or None for standard output.
@@ -70,7 +72,8 @@ def check_output(path: Path | None, form: str, inputs: Sequence[Path] = ()) -> N
         raise InputError(
             "the result would overwrite this input", file=path, key="--out", hint="choose another name"
         )
-    _form_of(path, form)
+    if _form_of(path, form) == "parquet" and not has_duckdb():
+        require("duckdb")
 
 
 def write(outcome: Outcome, path: Path, form: str) -> str:
