@@ -65,6 +65,7 @@ nav:
       - Aggregate time series: data/time-series.md
       - Ask in SQL: data/sql.md
       - Serve real sensors: data/serve.md
+      - Send from a birdhouse: data/send.md
       - Connect your devices: data/connect-devices.md
       - Import readings: data/import.md
       - Limit and pack stored data: data/retention.md

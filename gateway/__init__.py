@@ -14,6 +14,7 @@ An observation passes these packages in order:
 Other questions:
 
 - How does a file reach the store? `imports`.
+- What sends from a real birdhouse? `sending`.
 - Who answers a read? `queries`, which asks the other gateways through `peers`.
 - Who answers a request to delete? `deletion_requests`.
 - How does a command reach a gateway? `api_client`.

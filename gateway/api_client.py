@@ -45,6 +45,10 @@ class ApiError(Exception):
             return ""
 
 
+class UntrustedGateway(ApiError):
+    """The certificate of every gateway was rejected."""
+
+
 class _ErrorBody(msgspec.Struct):
     where: str = ""
 
@@ -74,6 +78,8 @@ class ApiClient:
             _check_url(url, token, ca)
         self.urls = tuple(url.rstrip("/") for url in urls)
         self.ca = ca
+        self.token = token
+        self.members = members
         self._current = 0
         self._headers = {"Authorization": f"Bearer {token}"} if token else {}
         self._opener = urllib.request.OpenerDirector()
@@ -88,6 +94,11 @@ class ApiClient:
             urllib.request.UnknownHandler(),
         ):
             self._opener.add_handler(handler)
+
+    @property
+    def url(self) -> str:
+        """The gateway that answered last."""
+        return self.urls[self._current % len(self.urls)]
 
     def only(self, url: str) -> ApiClient:
         """A client for one of the `urls`."""
@@ -114,6 +125,7 @@ class ApiClient:
         first = self._current
         refusal: ApiError | None = None
         failures: list[str] = []
+        untrusted_count = 0
         for step in range(len(self.urls)):
             index = (first + step) % len(self.urls)
             on_attempt()
@@ -126,6 +138,8 @@ class ApiClient:
                 refusal = error
             except (OSError, HTTPException, ValueError) as error:
                 failures.append(f"{self.urls[index]} ({_reason(error)})")
+                if isinstance(getattr(error, "reason", None), ssl.SSLCertVerificationError):
+                    untrusted_count += 1
                 # urllib wraps errors of connecting and sending in URLError, but not those of the response.
                 unsent = isinstance(error, urllib.error.URLError)
                 if not (repeatable or unsent):
@@ -135,7 +149,8 @@ class ApiClient:
                 return data
         if refusal is not None:
             raise refusal
-        raise ApiError(f"no gateway answers at {', '.join(failures)}")
+        error_type = UntrustedGateway if untrusted_count == len(self.urls) else ApiError
+        raise error_type(f"no gateway answers at {', '.join(failures)}")
 
     def _send(self, request: urllib.request.Request) -> bytes:
         with self._opener.open(request, timeout=TIMEOUT_S) as response:

@@ -25,7 +25,7 @@ from birdhouse.cli.experiments import (
     why,
 )
 from birdhouse.cli.group import Commands
-from birdhouse.cli.service import cluster, device, importing, routes, serve, stored_data
+from birdhouse.cli.service import cluster, device, importing, routes, send, serve, stored_data
 from birdhouse.cli.store import kv
 
 _COMPARE = "Compare topologies"
@@ -94,6 +94,7 @@ app.command(rich_help_panel=_FAILURES)(lifetime.lifetime)
 
 app.command(rich_help_panel=_DATA)(serve.serve)
 app.add_typer(device.app, name="device", rich_help_panel=_DATA)
+app.command(rich_help_panel=_DATA)(send.send)
 app.command("import", rich_help_panel=_DATA)(importing.import_)
 app.add_typer(importing.app, name="imports", rich_help_panel=_DATA)
 app.command(rich_help_panel=_DATA)(stored_data.export)

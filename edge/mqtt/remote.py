@@ -21,6 +21,7 @@ from edge.mqtt.remote_broker import RemoteBroker
 from underlay.errors import InputError
 from underlay.messages import Message
 from underlay.plan import BindingHost
+from underlay.security.tls import common_name
 
 _CREDENTIALS = "check the user in the URL, --mqtt-password-file and --mqtt-cert"
 _UNSUPPORTED_VERSION = 0x84
@@ -83,7 +84,7 @@ class _RemoteConnection(Connection):
         """Start a connection attempt with this MQTT version.
 
         Each attempt needs a new paho client, because a client's version cannot change. Nothing is lost, since
-        a subscriber keeps no state in the client.
+        a subscriber keeps no state in the client. A publisher must publish its unacknowledged messages again.
         """
         self._drop()
         self._paho.close_socket()
@@ -108,6 +109,10 @@ class _RemoteConnection(Connection):
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if context:
             sock = context.wrap_socket(sock, server_hostname=self._remote.host)
+            members = self._remote.members
+            if members is not None and common_name(sock.getpeercert()) not in members:
+                sock.close()
+                raise ConnectionError("its certificate is not that of a host in cluster.toml")
         sock.setblocking(False)
         return sock
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ssl
+from collections.abc import Collection
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
@@ -31,6 +32,10 @@ class RemoteBroker(msgspec.Struct, frozen=True):
     certificate: Path | None = None
     key: Path | None = None
     """None if the certificate's file contains the key."""
+    token: str = ""
+    """The password, if there is no `password_file`."""
+    members: Collection[str] | None = None
+    """The common names that the broker's certificate may have. None allows any."""
 
     @property
     def url(self) -> str:
@@ -40,7 +45,7 @@ class RemoteBroker(msgspec.Struct, frozen=True):
 
     def password(self) -> str | None:
         if self.password_file is None:
-            return None
+            return self.token or None
         try:
             password = self.password_file.read_text(encoding="utf-8-sig").rstrip("\r\n")
         except OSError as error:

@@ -176,6 +176,7 @@ def _gateway(
             access=access,
             host_reports=reports,
             features=features,
+            mqtt_port=endpoints["mqtt"].port if "mqtt" in endpoints else None,
         ),
         NetworkInfo(title, storage=cluster.tier.kind),
     )

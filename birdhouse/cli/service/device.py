@@ -40,6 +40,9 @@ def add(name: _Name, gateway: GatewayOptions, as_json: JsonOption = False) -> No
         return
     print(f"The token of {name}, which cannot be shown again:\n\n  {issued.token}\n")
     print(f"This sends a reading:\n\n  {command}\n")
+    ca_flag = " --ca ca.pem" if client.ca else ""
+    print("With the token in a file, this sends a folder of pictures:\n")
+    print(f"  birdhouse send FOLDER --device {name} --at {issued.url} --token-file FILE{ca_flag}\n")
     print(f"With MQTT, use the token as the password, and publish to birdhouse/{name}/KIND.")
 
 

@@ -211,7 +211,14 @@ def _text(result: ImportResult, *, dry_run: bool) -> str:
 
 @contextmanager
 def showing_progress() -> Iterator[OnProgress]:
-    """Yield a callback that shows progress on stderr.
+    """Yield a callback that shows progress on stderr."""
+    with showing_status() as show:
+        yield lambda progress: show(_line(progress))
+
+
+@contextmanager
+def showing_status() -> Iterator[Callable[[str], None]]:
+    """Yield a callback that shows a line of status on stderr.
 
     On a terminal it redraws one line. Otherwise it prints a line at most every `LOG_INTERVAL_S`.
     """
@@ -221,15 +228,15 @@ def showing_progress() -> Iterator[OnProgress]:
     if sys.stderr.isatty():
         # No refresh thread: checking the files forks, which is unsafe with threads.
         with Live(console=Console(stderr=True), transient=True, auto_refresh=False) as live:
-            yield lambda progress: live.update(_line(progress), refresh=True)
+            yield lambda line: live.update(line, refresh=True)
         return
     logged_s = time.monotonic()
 
-    def log(progress: Progress) -> None:
+    def log(line: str) -> None:
         nonlocal logged_s
         if time.monotonic() - logged_s >= LOG_INTERVAL_S:
             logged_s = time.monotonic()
-            print(_line(progress), file=sys.stderr)
+            print(line, file=sys.stderr)
 
     yield log
 

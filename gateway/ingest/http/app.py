@@ -23,6 +23,7 @@ from gateway.ingest.http.endpoints.imports import add_imports
 from gateway.ingest.http.endpoints.ingest import add_ingest
 from gateway.ingest.http.endpoints.jobs import add_jobs
 from gateway.ingest.http.endpoints.network import add_network
+from gateway.ingest.http.endpoints.offers import add_offers
 from gateway.ingest.http.endpoints.reads import add_reads
 from gateway.ingest.http.endpoints.retention import add_retention
 from gateway.ingest.http.errors import Problem, add_error_handlers, tagged_response
@@ -49,6 +50,7 @@ def make_app(
     host_reports: FetchReports | None = None,
     uploads: Uploads | None = None,
     features: Features = ALL_FEATURES,
+    mqtt_port: int | None = None,
 ) -> FastAPI:
     """Create the application.
 
@@ -64,6 +66,7 @@ def make_app(
         host_reports: a service's certificates and rejected settings, for the metrics.
         uploads: receives the bodies of requests.
         features: the cluster's feature level, for which some requests must wait.
+        mqtt_port: a service's own MQTT port, which `birdhouse send` asks for.
     """
     app = FastAPI(
         title="Birdhouse gateway", version="1", docs_url=None, redoc_url=None, openapi_url="/openapi.json"
@@ -81,6 +84,7 @@ def make_app(
     add_deletions(app, desk, bodies)
     if credentials is not None:
         add_device_tokens(app, desk)
+        add_offers(app, desk, bodies, limits or Limits(), mqtt_port)
     add_reads(app, desk)
     add_network(app, running, feed, bodies)
     add_jobs(app, jobs, desk, bodies)

@@ -31,6 +31,7 @@ from gateway.storage.deletion.messages import (
 )
 from gateway.storage.import_records.catalogue import ImportDescription, ImportEntry, State
 from gateway.storage.import_records.readings import ImportCounts
+from gateway.storage.receipts import Offers, Receipts
 from gateway.storage.retention.holds import Confirmation, LimitsState
 from gateway.storage.retention.limits import Budget
 from gateway.storage.series.listing import SeriesList
@@ -52,6 +53,7 @@ _OBSERVATIONS: Content = {
 _BODIES: dict[str, Content] = {
     "POST /observations": _OBSERVATIONS,
     "POST /topics/{topic}": {**_OBSERVATIONS, JSON: Any, "text/plain": "A value such as 21.5.", **_JPEG},
+    "POST /devices/{device}/offers": {JSON: Offers},
     "POST /imports": {
         MSGPACK: "An array of [observation, copy]. `copy` numbers equal readings from 0. "
         "`birdhouse import` also sends a map of packed blocks."
@@ -69,6 +71,7 @@ _BODIES: dict[str, Content] = {
 _ANSWERS: dict[str, Content] = {
     "POST /observations": {JSON: answers.Outcomes},
     "POST /topics/{topic}": {JSON: answers.Outcomes},
+    "POST /devices/{device}/offers": {JSON: Receipts},
     "POST /imports": {JSON: ImportCounts},
     "POST /imports/size": {JSON: dict[str, int]},
     "GET /imports": {JSON: list[ImportEntry]},

@@ -5,7 +5,11 @@ from __future__ import annotations
 from underlay.security.credentials import Role
 
 _ANY_ROLE = ("GET /healthz", "GET /readyz", "GET /openapi.json", "GET /api/v1/access")
-_INGEST = ("POST /api/v1/observations", "POST /api/v1/topics/{topic:path}")
+_INGEST = (
+    "POST /api/v1/observations",
+    "POST /api/v1/topics/{topic:path}",
+    "POST /api/v1/devices/{device}/offers",
+)
 _READ = (
     "GET /metrics",
     "GET /api/v1/network",

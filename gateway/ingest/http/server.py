@@ -68,6 +68,7 @@ class HttpConfig(msgspec.Struct, frozen=True):
     """After the first headers, how long a client may pause in sending a request or reading a response."""
     free_bytes_min: int = FREE_BYTES_MIN
     features: Features = ALL_FEATURES
+    mqtt_port: int | None = None
 
 
 class HttpBinding:
@@ -95,6 +96,7 @@ class HttpBinding:
             credentials=config.access.credentials if config.access else None,
             host_reports=config.host_reports,
             features=config.features,
+            mqtt_port=config.mqtt_port,
             uploads=Uploads(host.folder, config.stall_s, free_bytes_min=config.free_bytes_min),
         )
         listener = socket.create_server((config.ip or host.ip, config.port), backlog=128)

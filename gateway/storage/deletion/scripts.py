@@ -27,6 +27,7 @@ from gateway.imports.server.undo import unused_chunks
 from gateway.storage.deletion.digests import DIGEST, Digests, block_digests, loose_digests
 from gateway.storage.deletion.messages import DeletionProgress, PreviewPage, PreviewPart, Selection
 from gateway.storage.large_observations import Manifest
+from gateway.storage.receipts import forget_receipts
 from gateway.storage.retention.claims import fenced_undo
 from gateway.storage.retention.eviction import DELETED_KEYS
 from gateway.storage.retention.pages import OBSERVATION_KEY, kind_of, series_of
@@ -122,6 +123,7 @@ def _delete_some(part: PreviewPart, *, rewrites_blocks: bool) -> Script[Deletion
             return DeletionProgress(deleted=0, next=part.first)
     if deleted:
         yield from forget_conditions(part.device, part.kind, time_ms(part.first), time_ms(part.last))
+        yield from forget_receipts(part.device, part.kind, time_ms(part.first), time_ms(part.last))
     if loose:
         yield from forget_pictures(part.device, part.kind, time_ms(loose[0]), time_ms(loose[-1]))
     return DeletionProgress(deleted, next=end if end <= part.last else b"", blocked=blocked)

@@ -26,6 +26,7 @@ from gateway.messages import (
 from gateway.storage.deletion.messages import DeletionRequest, DeletionStep
 from gateway.storage.import_records.catalogue import Action, CatalogueRequest
 from gateway.storage.import_records.readings import AskBudgets, Import, Readings
+from gateway.storage.receipts import Offer, ReceiptRequest
 from gateway.storage.retention.holds import LimitsRequest
 from underlay.messages import Message
 
@@ -114,6 +115,11 @@ class NodeClient(RequestTracker):
     async def device_tokens(self, action: TokenAction, device: str = "", token_hash: str = "") -> Any:
         """Return the answer to a `TokenRequest`. Raises NodeError."""
         answer: Answer = await self._request(lambda number: TokenRequest(number, action, device, token_hash))
+        return answer.body
+
+    async def receipts(self, device: str, offers: list[Offer]) -> Any:
+        """Return the answer to a `ReceiptRequest`. Raises NodeError."""
+        answer: Answer = await self._request(lambda number: ReceiptRequest(number, device, offers))
         return answer.body
 
     async def deletion(self, step: DeletionStep) -> Any:

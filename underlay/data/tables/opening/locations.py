@@ -78,6 +78,8 @@ def input_files(names: Iterable[InputName], *, text: bool = False) -> list[Path]
     left_out = list(dict.fromkeys(str(file) for file in doubtful if _identity(file) not in by_identity))
     if named_paths and not by_identity:
         hint = f"left out: {abridged_list(left_out, 3)}" if left_out else None
+        if any(file.suffix.lower() in (".jpg", ".jpeg") for file in _files_of(named_paths[0])):
+            hint = "to store pictures, use `birdhouse send FOLDER --device NAME`"
         raise InputError("holds no data files", file=named_paths[0], hint=hint)
     if left_out:
         problem = f"left out, because the name does not suggest data: {abridged_list(left_out, 3)}"

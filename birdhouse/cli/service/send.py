@@ -1,0 +1,83 @@
+"""`birdhouse send`: the command line of `gateway.sending`."""
+
+from __future__ import annotations
+
+import os
+import sys
+from contextlib import closing
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from birdhouse.cli.service.importing import GatewayOptions, showing_status, with_gateway
+from birdhouse.cli.startup import loading
+from underlay.errors import InputError
+
+
+@with_gateway
+def send(
+    folder: Annotated[
+        Path,
+        typer.Argument(metavar="FOLDER", help="A folder of JPEGs, or - for JSON lines on standard input."),
+    ],
+    device: Annotated[str, typer.Option(metavar="NAME", help="The name under which they are stored.")],
+    gateway: GatewayOptions,
+    watch: Annotated[bool, typer.Option("--watch", help="Keep running, and send new pictures.")] = False,
+    timezone: Annotated[
+        str,
+        typer.Option(metavar="ZONE", help="The camera's zone, unless EXIF has it. Default: this machine's."),
+    ] = "",
+    again: Annotated[
+        bool, typer.Option("--again", help="Also upload pictures that were sent before.")
+    ] = False,
+    queue: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="FILE", help="Where readings wait. Default: ~/.local/state/birdhouse/NAME.queue."
+        ),
+    ] = None,
+) -> None:
+    """Send a camera's pictures, or readings, to a service.
+
+    It waits through outages, and stores each once. For example: birdhouse send /media/card --device nest
+    """
+    with loading():
+        from gateway.sending.pictures import FolderSender
+        from gateway.sending.readings import ReadingQueue, send_readings
+        from gateway.sending.uplink import Tally, Uplink
+        from underlay.data.times import zone_of
+
+    has_readings = str(folder) == "-"
+    if has_readings and (watch or timezone or again):
+        raise InputError("--watch, --timezone and --again apply only to a folder")
+    if queue and not has_readings:
+        raise InputError("applies only to readings; pictures wait in their folder", key="--queue")
+    try:
+        zone = zone_of(timezone) if timezone else None
+    except ValueError as error:
+        raise InputError(str(error), key="--timezone") from error
+
+    with closing(Uplink(gateway.client(), device, _log)) as uplink, showing_status() as show:
+        tally = Tally(_log, show)
+        if has_readings:
+            # Python aborts at exit if a thread still reads `sys.stdin` itself.
+            lines = os.fdopen(0, "rb", closefd=False)
+            with closing(ReadingQueue(queue or _default_queue(device))) as waiting:
+                send_readings(lines, waiting, uplink, tally)
+        elif watch:
+            FolderSender(folder, uplink, tally, zone=zone, again=again).watch()
+        else:
+            FolderSender(folder, uplink, tally, zone=zone, again=again).send_all()
+    print(tally)
+    if tally.refused:
+        raise typer.Exit(1)
+
+
+def _default_queue(device: str) -> Path:
+    state = os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state")
+    return Path(state, "birdhouse", f"{device}.queue")
+
+
+def _log(text: str) -> None:
+    print(f"birdhouse: {text}", file=sys.stderr, flush=True)

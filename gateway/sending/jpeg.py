@@ -1,0 +1,56 @@
+"""Reads a camera's file: whether it is complete, and when it was taken."""
+
+from __future__ import annotations
+
+import os
+import re
+from datetime import tzinfo
+
+from gateway.observations.formats.exif import exif_time
+from gateway.observations.readings import JPEG_START
+from gateway.observations.validation import PAYLOAD_LIMIT_MAX
+
+_MARKER = re.compile(rb"\xff[\xc0-\xcf\xd9-\xfe]")
+"""The end marker, or one that a length follows. Compressed data contains neither (ITU T.81, B.1.1)."""
+_END = b"\xff\xd9"
+_YEARS = range(2001, 2286)
+"""Another year comes from a clock that was never set."""
+
+
+def read_jpeg(path: str) -> bytes:
+    """Return a complete JPEG. Raises ValueError with the reason."""
+    try:
+        if os.path.getsize(path) > PAYLOAD_LIMIT_MAX:
+            raise ValueError(f"no service accepts more than {PAYLOAD_LIMIT_MAX} bytes")
+        with open(path, "rb") as file:
+            data = file.read()
+    except OSError as error:
+        raise ValueError(f"cannot be read: {error.strerror}") from error
+    if not is_complete(data):
+        raise ValueError("is not a complete JPEG")
+    return data
+
+
+def is_complete(data: bytes) -> bool:
+    """Whether the main image has its end marker.
+
+    The last bytes do not tell, because cameras append data. Nor does a search, because an embedded thumbnail
+    has an end marker too. So this skips each segment by its length.
+    """
+    if not data.startswith(JPEG_START):
+        return False
+    position = 0
+    while marker := _MARKER.search(data, position):
+        if marker[0] == _END:
+            return True
+        position = marker.end()
+        position += int.from_bytes(data[position : position + 2])
+    return False
+
+
+def taken_s(data: bytes, zone: tzinfo | None) -> float | None:
+    """The Unix time in EXIF, if any. Its zone is that of EXIF, or else `zone`, or else the machine's."""
+    moment = exif_time(data)
+    if moment is None or moment.year not in _YEARS:
+        return None
+    return moment.replace(tzinfo=moment.tzinfo or zone).timestamp()

@@ -1,0 +1,152 @@
+"""A device's connection to a service: it offers observations by HTTP, and publishes them by MQTT.
+
+After a failure, the work starts again with an offer. A closed MQTT connection can mean a cut link, a revoked
+token, a lowered limit or a lost machine. The offer tells these apart, and finds a gateway that works.
+"""
+
+from __future__ import annotations
+
+import gc
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from http import HTTPStatus
+from urllib.parse import urlsplit
+
+import msgspec
+
+from edge.mqtt.remote_broker import RemoteBroker
+from edge.observation import Observation
+from gateway.api_client import ApiClient, ApiError, UntrustedGateway
+from gateway.observations.validation import name_error
+from gateway.sending.star_connection import StarConnection
+from gateway.storage.receipts import ROUTE, Offer, Receipt, Receipts
+from underlay.errors import InputError, RunFailed
+
+RETRY_S_MIN = 1.0
+RETRY_S_MAX = 30.0
+
+
+class Outage(RunFailed):
+    """The service cannot be reached or cannot store now."""
+
+
+@dataclass
+class Tally:
+    """Counts pictures or readings, and reports to the user."""
+
+    log: Callable[[str], None]
+    show_progress: Callable[[str], None]
+    stored: int = 0
+    known: int = 0
+    refused: int = 0
+
+    def __str__(self) -> str:
+        return f"{self.stored:,} stored, {self.known:,} sent before, {self.refused:,} refused"
+
+    def show(self, waiting: int) -> None:
+        self.show_progress(f"{self}, {waiting:,} waiting")
+
+    def refuse(self, name: str, problem: str) -> None:
+        self.refused += 1
+        self.log(f"{name}: {problem}")
+
+
+class Uplink:
+    """Its methods raise Outage if waiting can help, and otherwise InputError."""
+
+    def __init__(self, client: ApiClient, device: str, log: Callable[[str], None]) -> None:
+        problem = name_error(device)
+        if problem:
+            raise InputError(problem, key="--device")
+        self.device = device
+        self._client = client
+        self._log = log
+        self._mqtt_port = 0
+        self._connection: StarConnection | None = None
+        self._retry_s = 0.0
+        """The latest pause of the current outage, or 0 if there is none."""
+
+    @property
+    def is_connected(self) -> bool:
+        return self._connection is not None
+
+    def offer(self, offers: Sequence[Offer]) -> list[Receipt]:
+        """Return a receipt for each offer. This must precede `publish`, unless the uplink `is_connected`."""
+        path = ROUTE.format(device=self.device)
+        wrong_server = InputError(f"{self._client.url} is not a `birdhouse serve` of this release or later")
+        try:
+            body = self._client.request("POST", path, msgspec.json.encode(offers), repeatable=True)
+            answer = msgspec.json.decode(body, type=Receipts)
+        except msgspec.DecodeError as error:
+            raise wrong_server from error
+        except ApiError as error:
+            if error.status == HTTPStatus.NOT_FOUND:
+                raise wrong_server from error
+            raise _failure(error) from error
+        if answer.mqtt_port is None:
+            hint = "install mosquitto on its machine, and start it without --mqtt"
+            raise InputError("the service has no MQTT port", hint=hint)
+        self._mqtt_port = answer.mqtt_port
+        return answer.receipts
+
+    def publish(self, observations: Sequence[Observation]) -> None:
+        """Return when the service has stored all of them."""
+        if self._connection is None:
+            self._connection = StarConnection(self.device, self._broker())
+        self._connection.publish(observations)
+        if self._connection.failure:
+            raise Outage(f"the connection to {self._broker().url} failed ({self._connection.failure})")
+        self._end_outage()
+
+    def persist(self, attempt: Callable[[], object]) -> None:
+        """Call `attempt` until it ends without an outage."""
+        while True:
+            try:
+                attempt()
+            except Outage as outage:
+                if not self._retry_s:
+                    self._log(f"{outage}; trying again")
+            else:
+                self._end_outage()
+                return
+            self.close()
+            self._retry_s = min(max(RETRY_S_MIN, 2 * self._retry_s), RETRY_S_MAX)
+            time.sleep(self._retry_s)
+
+    def idle(self, duration_s: float) -> None:
+        if self._connection is None:
+            time.sleep(duration_s)
+        else:
+            self._connection.idle(duration_s)
+
+    def close(self) -> None:
+        if self._connection is not None:
+            self._connection.close()
+            self._connection = None
+            gc.collect()  # Reference cycles hold several copies of the picture that was in flight.
+
+    def _end_outage(self) -> None:
+        if self._retry_s:
+            self._log("the service is reachable again")
+        self._retry_s = 0.0
+
+    def _broker(self) -> RemoteBroker:
+        url = urlsplit(self._client.url)
+        return RemoteBroker(
+            host=url.hostname or "",
+            port=self._mqtt_port,
+            tls=url.scheme == "https",
+            user=self.device,
+            ca=self._client.ca,
+            token=self._client.token,
+            members=self._client.members,
+        )
+
+
+def _failure(error: ApiError) -> InputError | Outage:
+    is_temporary = error.status in (0, HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS)
+    is_server_error = error.status >= HTTPStatus.INTERNAL_SERVER_ERROR
+    if (is_temporary or is_server_error) and not isinstance(error, UntrustedGateway):
+        return Outage(str(error))
+    return InputError(str(error))

@@ -1,0 +1,37 @@
+"""Whether a camera's file is complete, and when it was taken."""
+
+from io import BytesIO
+
+import pytest
+from PIL import Image
+
+from gateway.sending.jpeg import is_complete, taken_s
+from tests.gateway.observations.formats.decoding import NOON
+from tests.gateway.observations.formats.exif_pictures import taken_at
+from underlay.data.times import zone_of
+
+
+@pytest.mark.parametrize("options", [{}, {"progressive": True}, {"restart_marker_blocks": 1}])
+def test_a_file_is_complete_from_the_end_marker_of_its_main_image(options):
+    file = BytesIO()
+    with_thumbnail = b"Exif\0\0" + taken_at("2024:07:01 12:00:00")
+    Image.radial_gradient("L").resize((32, 32)).save(file, "JPEG", exif=with_thumbnail, **options)
+    jpeg = file.getvalue()
+    for trailer in (b"", bytes(500), b"\xff" * 500, b"serial 17"):
+        assert is_complete(jpeg + trailer)
+    for size in range(len(jpeg)):
+        assert not is_complete(jpeg[:size])
+        assert not is_complete(jpeg[:size].ljust(len(jpeg), b"\0"))
+
+
+@pytest.mark.parametrize(
+    ("exif", "expected"),
+    [
+        (("2024:07:01 14:00:00",), NOON),
+        (("2024:07:01 09:00:00", "-03:00", "25"), NOON + 0.25),
+        (("2000:01:01 00:00:09",), None),
+        (("0000:00:00 00:00:00",), None),
+    ],
+)
+def test_the_zone_of_exif_wins_and_an_unset_clock_gives_no_time(exif, expected):
+    assert taken_s(taken_at(*exif), zone_of("Europe/Berlin")) == expected
