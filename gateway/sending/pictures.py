@@ -72,13 +72,13 @@ class FolderSender:
             self._uplink.idle(SETTLE_S)
             paths = {file.path for file in waiting}
             current = {file for file in self._scan() if file.path in paths}
-            for path in paths - {file.path for file in current}:
+            for path in sorted(paths - {file.path for file in current}):
                 self._tally.refuse(path, "was removed before it could be sent")
             self._send(current & waiting)
             waiting = current - waiting
             if not waiting:
                 return
-        for file in waiting:
+        for file in sorted(waiting):
             self._tally.refuse(file.path, "is still being written")
 
     def watch(self) -> None:
