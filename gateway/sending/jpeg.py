@@ -15,6 +15,7 @@ _MARKER = re.compile(rb"\xff[\xc0-\xcf\xd9-\xfe]")
 _END = b"\xff\xd9"
 _YEARS = range(2001, 2286)
 """Another year comes from a clock that was never set."""
+_WRITING_S_MAX = 600.0
 
 
 def read_jpeg(path: str) -> bytes:
@@ -48,9 +49,16 @@ def is_complete(data: bytes) -> bool:
     return False
 
 
-def taken_s(data: bytes, zone: tzinfo | None) -> float | None:
-    """The Unix time in EXIF, if any. Its zone is that of EXIF, or else `zone`, or else the machine's."""
+def taken_s(data: bytes, zone: tzinfo | None, file_s: float) -> float | None:
+    """The Unix time in EXIF, if any. Its zone is that of EXIF, or else `zone`, or else the machine's.
+
+    When the clocks go back, a local time occurs twice. It is the second only if the file was written then.
+    """
     moment = exif_time(data)
     if moment is None or moment.year not in _YEARS:
         return None
-    return moment.replace(tzinfo=moment.tzinfo or zone).timestamp()
+    moment = moment.replace(tzinfo=moment.tzinfo or zone)
+    second_s = moment.replace(fold=1).timestamp()
+    if abs(file_s - second_s) <= _WRITING_S_MAX:
+        return second_s
+    return moment.timestamp()

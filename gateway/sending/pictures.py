@@ -132,7 +132,7 @@ class FolderSender:
         except ValueError as error:
             self._tally.refuse(file.path, str(error))
             return
-        exif_s = taken_s(data, self._zone)
+        exif_s = taken_s(data, self._zone, file.modified_s)
         offer = Offer("photograph", exif_s or file.modified_s, len(data), _digest(data))
         if any(offer.digest == other.offer.digest for other in self._batch.values()):
             self._tally.known += 1

@@ -34,4 +34,11 @@ def test_a_file_is_complete_from_the_end_marker_of_its_main_image(options):
     ],
 )
 def test_the_zone_of_exif_wins_and_an_unset_clock_gives_no_time(exif, expected):
-    assert taken_s(taken_at(*exif), zone_of("Europe/Berlin")) == expected
+    assert taken_s(taken_at(*exif), zone_of("Europe/Berlin"), 0) == expected
+
+
+@pytest.mark.parametrize(("written_s", "expected_s"), [(1, 0), (3601, 3600), (86_400, 0)])
+def test_the_files_time_decides_in_a_repeated_hour(written_s, expected_s):
+    first_s = 1_729_989_000  # 00:30 UTC
+    jpeg = taken_at("2024:10:27 02:30:00")
+    assert taken_s(jpeg, zone_of("Europe/Berlin"), first_s + written_s) == first_s + expected_s
