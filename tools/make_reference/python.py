@@ -44,6 +44,10 @@ class _Name(NamedTuple):
         return f"{'class' if isinstance(self.statement, ast.ClassDef) else other} `{self.written}`"
 
 
+_Described = dict[tuple[str, str], _Name]
+"""The first class that shows an inherited method or property, by its signature and docstring."""
+
+
 def page() -> Iterator[str]:
     names = _names()
     sections: dict[str, list[_Name]] = {title: [] for title in _SECTIONS}
@@ -56,13 +60,14 @@ def page() -> Iterator[str]:
         for title, own in sections.items()
     )
     public = [name.value for name in names]
+    described: _Described = {}
     for title, own in sections.items():
         yield f"## {title}"
         if _SECTIONS[title] == (birdhouse.kv.__name__,):
             yield from paragraphs(required(ast.get_docstring(module_tree(birdhouse.kv.__name__)), "kv"))
         for name in own:
             yield f"### {name.heading}"
-            yield from _entry(name, public)
+            yield from _entry(name, public, described)
 
 
 def _names() -> list[_Name]:
@@ -84,17 +89,17 @@ def _names() -> list[_Name]:
     return names
 
 
-def _entry(name: _Name, public: list[object]) -> Iterator[str]:
+def _entry(name: _Name, public: list[object], described: _Described) -> Iterator[str]:
     if isinstance(name.statement, ast.ClassDef):
         assert isinstance(name.value, type)
-        yield from _class(name, name.value, public)
+        yield from _class(name, name.value, public, described)
     elif isinstance(name.statement, Function):
         yield from (fence(_signature(name.written, name.statement)), *paragraphs(name.docstring))
     else:
         yield from (fence(ast.unparse(name.statement)), *paragraphs(name.docstring))
 
 
-def _class(name: _Name, kind: type, public: list[object]) -> Iterator[str]:
+def _class(name: _Name, kind: type, public: list[object], described: _Described) -> Iterator[str]:
     parent = next((base for base in kind.__mro__[1:] if base in public or _is_builtin_error(base)), object)
     by_name: dict[str, tuple[ast.stmt, str]] = {}
     for base in reversed(kind.__mro__):
@@ -109,10 +114,22 @@ def _class(name: _Name, kind: type, public: list[object]) -> Iterator[str]:
         yield f"A subclass of `{parent.__name__}`."
     if kind is birdhouse.Spec:
         yield "Its fields are [the keys of a spec](spec.md#top-level)."
+    yield from _members(name, kind, parent, by_name, described)
+
+
+def _members(
+    name: _Name, kind: type, parent: type, by_name: dict[str, tuple[ast.stmt, str]], described: _Described
+) -> Iterator[str]:
     fields, methods = [], []
+    shared: dict[str, list[str]] = {}
     for member, (statement, docstring) in by_name.items():
         if member.startswith("_") or (hasattr(parent, member) and not docstring):
             continue
+        if isinstance(statement, Function) and any(hasattr(base, member) for base in kind.__bases__):
+            first = described.setdefault((_signature(member, statement), docstring), name)
+            if first is not name:
+                shared.setdefault(link(f"`{first.written}`", first.heading), []).append(f"`{member}`")
+                continue
         if isinstance(statement, Function) and not _is_property(statement):
             methods += [fence(_signature(f"{kind.__name__}.{member}", statement)), *paragraphs(docstring)]
         elif isinstance(statement, Function) and statement.returns:
@@ -120,6 +137,8 @@ def _class(name: _Name, kind: type, public: list[object]) -> Iterator[str]:
         elif isinstance(statement, ast.AnnAssign):
             fields += _field(member, statement, docstring, kind)
     yield from (bullets(fields), *methods)
+    for other, same in shared.items():
+        yield f"As in {other}: {', '.join(same)}."
 
 
 def _is_builtin_error(kind: type) -> bool:

@@ -23,6 +23,8 @@ table says what applies. A table that several keys share is described once. A *d
 It has the bounds of the number."""
 _WORDS = {"string": "text", "number": "number", "integer": "integer", "boolean": "boolean"}
 _BOUNDS = {"minimum": "≥", "exclusiveMinimum": ">", "maximum": "≤", "exclusiveMaximum": "&lt;"}
+_REPEATED_KEYS_MAX = 20
+"""A table up to this size is shown whole, even if an earlier one has the same keys."""
 
 
 def page() -> Iterator[str]:
@@ -40,6 +42,7 @@ class _Tables:
     def __init__(self, definitions: dict[str, Schema]) -> None:
         self._definitions = definitions
         self.headings = {"Spec": "Top level"}
+        self._first_with_keys: dict[frozenset[str], str] = {}
 
     def sections(self, name: str, path: str) -> Iterator[str]:
         definition = self._definitions[name]
@@ -55,6 +58,12 @@ class _Tables:
         yield text(required(definition.get("description"), f"the table {path}"))
         needed = definition.get("required", ())
         rows = [self._row(key, value, key.rpartition(".")[2] in needed) for key, value in keys.items()]
+        own = definition["properties"]
+        first = self._first_with_keys.setdefault(frozenset(own), name)
+        if first != name and len(own) > _REPEATED_KEYS_MAX:
+            earlier, heading = self._definitions[first]["properties"], self.headings[first]
+            rows = [row for key, row in zip(own, rows, strict=True) if own[key] != earlier[key]]
+            yield f"It has the same keys as {link(heading, heading)}. Only the differences are listed here."
         yield table(("Key", "Type", "Default", "Unit", "Meaning"), rows)
         for table_name, place in inner:
             yield from self.sections(table_name, place)
