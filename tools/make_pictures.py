@@ -3,6 +3,7 @@
 The specs are the manual's own. All pictures but `tutorial-network` and `woodland-map` need Chromium,
 and `dashboard` needs root.
 The pictures of docs/start/course.md come from `tools.make_course`.
+The first program in docs/start/python.md writes `study.svg`.
 """
 
 from __future__ import annotations
