@@ -90,6 +90,9 @@ nav:
       - Trace events: reference/events.md
       - Python API: reference/python.md
       - HTTP API: reference/http-api.md
+      - Network rules: reference/network-rules.md
+      - Fault rules: reference/fault-rules.md
+      - Analysis rules: reference/analysis-rules.md
       - Table reference: reference/table-reference.md
       - Stability and formats: formats.md
       - Dependencies: reference/dependencies.md

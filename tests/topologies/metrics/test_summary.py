@@ -38,6 +38,7 @@ def test_every_field_is_documented() -> None:
     pages = (
         DOCS / "reference/results.md",
         DOCS / "failures/why.md",
+        DOCS / "reference/analysis-rules.md",
         DOCS / "compare/energy.md",
         DOCS / "failures/clients.md",
         DOCS / "compare/traffic.md",
