@@ -57,17 +57,17 @@ class FolderSender:
         self._zone = zone
         self._again = again
         self._unreadable_paths: set[str] = set()
+        self._has_noted_zone = False
         self._scan_s = 0.0
         self._unread: list[_File] = []
         self._batch: dict[str, _Picture] = {}
         """The pictures that are being sent, by path. Each stays until it is refused or has its receipt."""
 
     def send_all(self) -> None:
-        """Send the files that are there now. Raises Outage only if the service does not answer at first."""
+        """Send the files that are there now."""
         waiting = self._scan()
         if not waiting:
             raise InputError("holds no .jpg or .jpeg files", file=self._folder)
-        self._uplink.offer([])
         for _ in range(_SCANS_MAX):
             self._uplink.idle(SETTLE_S)
             paths = {file.path for file in waiting}
@@ -89,7 +89,9 @@ class FolderSender:
         while True:
             current = self._scan()
             settled = current & previous
-            self._send(settled - handled)
+            if settled - handled:
+                self._send(settled - handled)
+                self._tally.log(str(self._tally))
             previous, handled = current, settled
             self._uplink.idle(max(SETTLE_S, _PAUSE_PER_SCAN * self._scan_s))
 
@@ -155,7 +157,8 @@ class FolderSender:
                 published = {}
                 confirmed_s = time.monotonic()
         self._confirm(published)
-        self._tally.show(len(self._unread))
+        if self._unread:
+            self._tally.show(len(self._unread))
 
     def _offer_batch(self) -> dict[str, Offer]:
         """Return the pictures to publish, with their final times. The others leave the batch."""
@@ -166,12 +169,20 @@ class FolderSender:
                 self._tally.refuse(path, receipt.problem)
             elif receipt.sent and not self._again:
                 self._tally.known += 1
+                if picture.has_exif_time and picture.offer.t_event != receipt.t_event:
+                    self._note_other_zone(path)
             elif picture.has_exif_time and not receipt.sent:
                 wanted[path] = picture.offer  # The user may have corrected the zone since the first offer.
             else:
                 wanted[path] = replace(picture.offer, t_event=receipt.t_event)
         self._batch = {path: self._batch[path] for path in wanted}
         return wanted
+
+    def _note_other_zone(self, path: str) -> None:
+        if not self._has_noted_zone:
+            self._has_noted_zone = True
+            hint = "to correct their times, remove them with `birdhouse delete` and send them again"
+            self._tally.log(f"pictures such as {path} were sent before with another time zone; {hint}")
 
     def _publish(self, path: str, offer: Offer) -> None:
         data = read_jpeg(path)

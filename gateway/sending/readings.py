@@ -24,6 +24,9 @@ from underlay.support.files import create_folder, writing
 READINGS_MAX = 1_000_000
 LINE_BYTES_MAX = 16 * 1024
 _POLL_S = 0.2
+_LINE_GAP_S = 0.001
+"""The store takes equal readings within one millisecond for a retry, so lines are read this far apart."""
+_FORM = 'a line looks like {"kind": "door", "payload": {"value": "open"}}, and may have a "t_event"'
 
 
 class ReadingQueue:
@@ -114,11 +117,12 @@ def _enqueue(lines: BinaryIO, queue: ReadingQueue, device: str, tally: Tally) ->
         try:
             reading = _parse(line, device)
         except Malformed as error:
-            tally.refuse(f"line {number}", str(error))
+            tally.refuse(f"line {number}", f"{error} ({_FORM})")
             while line and not line.endswith(b"\n"):  # the rest of a line that is too long
                 line = read_line()
             continue
         queue.append(reading)
+        time.sleep(_LINE_GAP_S)
         if len(queue) >= READINGS_MAX:
             tally.log(f"the queue is full with {READINGS_MAX:,} readings; the input waits")
             while len(queue) > 0.99 * READINGS_MAX:
@@ -130,7 +134,9 @@ def _parse(line: bytes, device: str) -> Observation:
     if len(line) > LINE_BYTES_MAX:
         raise Malformed(f"is longer than {LINE_BYTES_MAX} bytes")
     now = time.time()
-    document = {"sequence": UNNUMBERED} | parse_json(line, dict[str, Any])
+    document: dict[str, Any] = {"sequence": UNNUMBERED} | parse_json(line, dict[str, Any])
+    if isinstance(document.get("payload"), str):  # The gateway would decode a word such as "open" as base64.
+        raise Malformed("the payload must not be a bare string")
     (reading,) = from_documents(document, {"device": device}, now, now)
     if reading.id.device != device:
         raise Malformed(f"names another device than {device}")

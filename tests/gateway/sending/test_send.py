@@ -127,6 +127,7 @@ def test_a_picture_without_its_receipt_keeps_its_time(service, tmp_path, monkeyp
 def test_what_the_owner_deleted_is_sent_again(service, tmp_path):
     write(tmp_path / "a.jpg", DATED)
     run(service, "send", tmp_path, "--device", "zone", "--timezone", "UTC")
+    assert "another time zone" in send(service, tmp_path, "zone")
     run(service, "delete", "zone", "--yes")
     assert "1 stored" in send(service, tmp_path, "zone")
     assert stored(service, "zone") == [(NOON, DATED)]
@@ -196,7 +197,7 @@ def test_watch_follows_a_reused_name_in_the_machines_zone_without_heavy_imports(
         write(file, DATED + b"1")
         until(lambda: gallery(service, "watch"), 0.2)
         write(file, DATED + b"2")
-        until(lambda: len(gallery(service, "watch")) == 2, 0.2)
+        until(lambda: "2 stored" in log.read_text(), 0.2)
     assert stored(service, "watch") == [(NOON, DATED + b"1"), (NOON, DATED + b"2")]
     imported = set(log.read_text().split())
     assert "paho" in imported
@@ -224,16 +225,28 @@ def test_readings_keep_their_times_through_an_outage_and_sigkill(service, tmp_pa
 def test_bad_lines_and_a_full_queue_lose_no_other_reading(service, tmp_path, monkeypatch):
     monkeypatch.setattr(readings, "READINGS_MAX", 1)
     monkeypatch.setattr(readings, "_POLL_S", 0.01)
-    bad = ["{", level(0, kind="Level"), level(0, device="other"), level([0] * 20_000)]
+    bad = ["{", level("open"), level(0, kind="Level"), level(0, device="other"), level([0] * 20_000)]
     # The service disconnects for this one.
     above_retention = level(["x" * 6000], kind="note")
     lines = [*bad, "", level(1), above_retention, level(2)]
     log, rows = send_lines(service, tmp_path / "queue", "tank", lines)
     assert [row["payload"] for row in rows] == [1, 2]
-    assert log.count("line ") == len(bad)
+    assert log.count("a line looks like") == len(bad)
     for words in ("the queue is full", "trying again", "keep_bytes"):
         assert words in log
     assert json.loads(service.request("/api/v1/dead-letters")) == []
+
+
+def test_equal_lines_get_different_keys_however_fast_the_disk_is():
+    queue = []
+    readings._enqueue(BytesIO(f"{level(1)}\n".encode() * 50), queue, "gate", Tally(print, print))
+    assert len({reading.key() for reading in queue}) == 50
+
+
+def test_a_card_waits_for_a_service_that_is_down(tmp_path):
+    write(tmp_path / "a.jpg", DATED)
+    with sending(tmp_path / "log", tmp_path, "--device", "early", "--at", f"http://127.0.0.1:{free_port()}"):
+        until(lambda: "trying again" in (tmp_path / "log").read_text(), 0.2)
 
 
 def test_import_points_to_send(service, tmp_path):
