@@ -90,7 +90,7 @@ class PahoClient(paho.Client):
 
     def is_sending(self) -> bool:
         """Whether TCP has advanced an unfinished transfer since the last call (see `last_progress_s`)."""
-        if self._sock is None or not hasattr(socket, "TCP_INFO"):
+        if self.socket() is None or not hasattr(socket, "TCP_INFO"):
             return False
         info = self.ready.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size)
         segments, acknowledged_bytes, unsent_bytes = _TCP_INFO.unpack(info.ljust(_TCP_INFO.size, b"\0"))
@@ -182,7 +182,7 @@ class PahoClient(paho.Client):
         return self._chosen_mid or super()._mid_generate()
 
     def _handle_publish(self) -> MQTTErrorCode:
-        if self._protocol == paho.MQTTv5:
+        if self.protocol == paho.MQTTv5:
             message = _plain_publish(self._in_packet["command"], self._in_packet["packet"])
             if message:
                 self._handle_on_message(message)
@@ -198,11 +198,11 @@ class PahoClient(paho.Client):
         return MQTTErrorCode.MQTT_ERR_SUCCESS  # `ack` sends it
 
     def _handle_pubrel(self) -> MQTTErrorCode:
-        pubrel = _packet.decode_pubrel(self._in_packet["command"], self._in_packet["packet"], self._protocol)
+        pubrel = _packet.decode_pubrel(self._in_packet["command"], self._in_packet["packet"], self.protocol)
         return self._send_pubcomp(pubrel.mid)
 
     def _handle_pubrec(self) -> MQTTErrorCode:
-        pubrec = _packet.decode_pubrec(self._in_packet["command"], self._in_packet["packet"], self._protocol)
+        pubrec = _packet.decode_pubrec(self._in_packet["command"], self._in_packet["packet"], self.protocol)
         if pubrec.reason.is_failure and pubrec.mid in self._out_messages:
             return self._do_on_publish(pubrec.mid, pubrec.reason, pubrec.properties)
         return super()._handle_pubrec()
