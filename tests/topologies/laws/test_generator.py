@@ -1,4 +1,4 @@
-"""The generator knows every table and fault kind, and covers every pair. Nothing is simulated here."""
+"""The generator knows every table, shape and fault kind, and covers every pair. Nothing is simulated here."""
 
 from itertools import combinations
 
@@ -9,12 +9,19 @@ import topologies
 from tests.topologies.laws.features import FEATURES, INCOMPATIBLE
 from tests.topologies.laws.generator import ROUND, Case, compatible_pairs, completions, random_case
 from topologies.spec.model import Spec
+from topologies.spec.shapes import SHAPES
 from underlay.errors import InputError
 
 NOT_GENERATED = {
     "program": "runs only on Mininet",
     "expect": "only compares the figures afterwards",
     "question": "a run ignores it",
+}
+SHAPES_NOT_GENERATED = {
+    "geometric": "needs a range that connects its random positions",
+    "graphml": "another name for `file`",
+    "custom": "has no links of its own",
+    "plain": "has no sensors",
 }
 
 
@@ -57,6 +64,10 @@ def test_only_alternatives_and_refused_pairs_never_meet():
 def test_every_table_of_a_spec_is_generated():
     tables = {key for key, kind in keys_of(inspect.type_info(Spec)).items() if is_table(kind)}
     assert tables.difference(*specs()) == set(NOT_GENERATED)
+
+
+def test_every_shape_is_generated():
+    assert set(SHAPES) - {spec["network"]["shape"] for spec in specs()} == set(SHAPES_NOT_GENERATED)
 
 
 @pytest.mark.parametrize("table", ["fault", "change"])

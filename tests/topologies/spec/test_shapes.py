@@ -16,7 +16,9 @@ from topologies.network.topology import Topology, build_topology
 from topologies.spec.graph import hops_from
 from topologies.spec.model import ExplicitChannel, ExplicitLink, Links, RadioLinks, Spec
 from topologies.spec.shapes import (
+    SHAPES,
     Custom,
+    GeneratedShape,
     Geometric,
     GraphML,
     Grid,
@@ -29,13 +31,15 @@ from topologies.spec.shapes import (
 from underlay.errors import InputError
 
 COUNTS: dict[str, Any] = {"birdhouses": st.integers(1, 40), "relays": st.integers(0, 6)}
-SHAPES = st.one_of(
-    st.builds(Star, **COUNTS),
-    st.builds(Tree, **COUNTS, branching=st.integers(1, 5), uplinks=st.integers(1, 3), ring=st.booleans()),
-    st.builds(Line, **COUNTS),
-    st.builds(Ring, **COUNTS),
-    st.builds(Grid, **COUNTS, columns=st.integers(0, 9)),
-    st.builds(Geometric, **COUNTS, range_m=st.just(150.0)),
+OWN_KEYS = {
+    "tree": {"branching": st.integers(1, 5), "uplinks": st.integers(1, 3), "ring": st.booleans()},
+    "grid": {"columns": st.integers(0, 9)},
+    "geometric": {"range_m": st.just(150.0)},
+}
+GENERATED = st.one_of(
+    st.builds(shape, **COUNTS, **OWN_KEYS.get(name, {}))
+    for name, shape in SHAPES.items()
+    if issubclass(shape, GeneratedShape) and shape is not Custom  # Custom has no edges of its own.
 )
 
 
@@ -47,7 +51,7 @@ def graph_of(topology: Topology) -> Any:
     return nx.Graph(list(topology.network.edges()))
 
 
-@given(shape=SHAPES, seed=st.integers(0, 1000))
+@given(shape=GENERATED, seed=st.integers(0, 1000))
 @settings(max_examples=60)
 def test_every_shape_has_all_roles(shape: Any, seed: int) -> None:
     """Birdhouses, relays, one hub and one sink, each at a place of its own within the picture."""
@@ -63,7 +67,7 @@ def test_every_shape_has_all_roles(shape: Any, seed: int) -> None:
     assert len(pairs) == len(set(pairs))
 
 
-@given(shape=SHAPES, seed=st.integers(0, 1000))
+@given(shape=GENERATED, seed=st.integers(0, 1000))
 @settings(max_examples=60)
 def test_only_the_hub_and_relays_on_the_backhaul_are_wired_to_the_sink(shape: Shape, seed: int) -> None:
     topology = build_topology(Spec(network=shape, seed=seed))  # type: ignore[arg-type]
@@ -74,7 +78,7 @@ def test_only_the_hub_and_relays_on_the_backhaul_are_wired_to_the_sink(shape: Sh
         assert set(graph[device]) & {topology.hub, *topology.relays}
 
 
-@given(shape=SHAPES, seed=st.integers(0, 1000))
+@given(shape=GENERATED, seed=st.integers(0, 1000))
 @settings(max_examples=60)
 def test_a_note_names_a_device_on_all_paths_to_the_sink(shape: Shape, seed: int) -> None:
     """Held against taking each machine out in turn."""
@@ -95,7 +99,7 @@ def test_a_note_names_a_device_on_all_paths_to_the_sink(shape: Shape, seed: int)
     assert set(named) <= set(fatal)
 
 
-@given(shape=SHAPES, seed=st.integers(0, 1000))
+@given(shape=GENERATED, seed=st.integers(0, 1000))
 @settings(max_examples=60)
 def test_links_point_towards_the_sink(shape: Shape, seed: int) -> None:
     """So that the forward direction of a profile is the uplink."""
@@ -104,7 +108,7 @@ def test_links_point_towards_the_sink(shape: Shape, seed: int) -> None:
     assert all(hops[edge.a] >= hops[edge.b] for edge in layout.edges)
 
 
-@given(shape=SHAPES, seed=st.integers(0, 1000))
+@given(shape=GENERATED, seed=st.integers(0, 1000))
 @settings(max_examples=40)
 def test_single_points_of_failure_are_those_that_cut_birdhouses_off(shape: Shape, seed: int) -> None:
     """Held against taking each machine out in turn."""
@@ -139,6 +143,13 @@ def test_geometric_links_are_exactly_those_in_range(seed: int, count: int, range
         if a < b and hypot(at[a][0] - at[b][0], at[a][1] - at[b][1]) <= range_m
     }
     assert {frozenset((e.a, e.b)) for e in layout.edges if "sink" not in (e.a, e.b)} == near
+
+
+def test_the_manual_has_a_row_for_every_shape() -> None:
+    manual = (Path(__file__).parents[3] / "docs/compare/networks.md").read_text(encoding="utf-8")
+    first_cells = " ".join(line.split("|")[1] for line in manual.splitlines() if line.startswith("| `"))
+    aliases = {"graphml"}
+    assert {name for name in SHAPES if f"`{name}`" not in first_cells} <= aliases
 
 
 def test_the_same_seed_places_birdhouses_alike() -> None:

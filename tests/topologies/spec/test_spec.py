@@ -14,7 +14,7 @@ from topologies.network.topology import build_topology
 from topologies.spec.model import LinkSettings, Spec, Variant
 from topologies.spec.reader import load_spec, parse_spec, to_toml
 from topologies.spec.schema import field_docs, schema_text
-from topologies.spec.shapes import Grid, Tree
+from topologies.spec.shapes import SHAPES, Grid, Tree
 from topologies.spec_source import source_of
 from underlay.errors import InputError
 
@@ -51,8 +51,7 @@ BAD_SPECS = {
     ),
     "a network without a shape": (
         "[network]\nbirdhouses = 4",
-        "s.toml: network.shape: is missing "
-        "(one of star, tree, line, ring, grid, geometric, graphml, file, custom, plain)",
+        "s.toml: network.shape: is missing (one of " + ", ".join(SHAPES) + ")",
     ),
     "an unknown link profile": (
         '[links.radio]\nprofile = "wifi-egde"',

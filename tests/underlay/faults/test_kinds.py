@@ -6,6 +6,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
+import birdhouse
 from tests.underlay.faults.support import LINE
 from underlay.faults import (
     KINDS,
@@ -66,6 +67,10 @@ def test_degrading_replaces_the_named_parameters_only() -> None:
     assert Degrade("a", "b", {}).applied_to(spec) == spec
     with pytest.raises(ValueError, match="loss_ratio"):
         Degrade("a", "b", {"loss_ratio": 7.0}).applied_to(spec)
+
+
+def test_every_kind_is_public():
+    assert [name for name, kind in KINDS.items() if not hasattr(birdhouse, kind.__name__)] == []
 
 
 @pytest.mark.parametrize("fabric", ["simulation", "emulation"])

@@ -23,7 +23,7 @@ from topologies.spec.tables.motion import SignalSettings
 from topologies.spec.tables.route_repair import DEFAULT_REPAIR_S, repair_s
 from topologies.spec.variants import options_of
 from topologies.spec_source import SpecSource
-from underlay.faults import Crash, LinkDown, OneWayCut, Partition
+from underlay.faults import Crash
 from underlay.links.duty_cycle import PERIOD_S
 from underlay.links.link import LinkSpec
 from underlay.network import Network
@@ -54,7 +54,6 @@ _SENSING_HOPS = {
 }
 _COAP_TIMERS = {"ack_timeout_s": 2, "max_retransmit": 4, "renewal": "rfc7641"}
 """The options of caching with the values of RFC 7252 §4.8 and RFC 7641 §3.3.1."""
-_CHANGE_ROUTES = (Crash, LinkDown, OneWayCut, Partition)
 
 
 class Alternative(NamedTuple):
@@ -399,7 +398,7 @@ class _Variant:
         if some_device_moves:
             return True
         faults = timeline(self._spec, self._topology)
-        return any(isinstance(planned.fault, _CHANGE_ROUTES) for planned in faults)
+        return any(planned.fault.cuts or isinstance(planned.fault, Crash) for planned in faults)
 
 
 def _has_key(tables: Mapping[str, Any], key: str) -> bool:

@@ -21,7 +21,7 @@ from underlay.emulation.run import sync_delay
 from underlay.emulation.run.program_clock import WOULD_HANG, installed_library
 from underlay.emulation.run.program_faults import ProgramFaults
 from underlay.emulation.run.programs import Program
-from underlay.faults import AnyFault, Crash, DeviceFault, FailDisk, Partition, SkewClock, SlowDisk
+from underlay.faults import KINDS, AnyFault, Crash, DeviceFault, FailDisk, Partition, SkewClock, SlowDisk
 from underlay.kernel import disk_image
 from underlay.kernel.executables import preload_obstacle, uses_jemalloc
 from underlay.paths.routes import path, shortest_paths
@@ -247,6 +247,9 @@ def _written_files(pid: int) -> Iterator[tuple[Path, int]]:
                     yield link.readlink(), flags
 
 
+_NETWORK_FAULTS = [
+    name for name, kind in KINDS.items() if kind.cuts or (kind.graded and kind.takes == "between")
+]
 _PACKETS = Reach("Their packets are affected", "The same")
 _POWER = Reach("Killed, and started again at the end", "Killed", _power_cut_gaps)
 _FILES = "Only through a program's `{dir}`"
@@ -266,12 +269,7 @@ REACH: dict[str, Reach] = {
     "fail-disk": Reach("`{dir}` gives I/O errors; at the end they are restarted", _FILES, _failed_disk_gaps),
     "lose-disk": Reach("`{dir}` is empty at the next start", _FILES, _missing_data_gaps),
     "rot-disk": Reach("One bit flips in a file of each `{dir}`", _FILES, _missing_data_gaps),
-    "link-down": _PACKETS,
-    "one-way-cut": _PACKETS,
+    **dict.fromkeys(_NETWORK_FAULTS, _PACKETS),
     "partition": _PACKETS._replace(gaps=_partition_gaps),
-    "degrade": _PACKETS,
-    "duplicate-frames": _PACKETS,
-    "reorder-frames": _PACKETS,
-    "corrupt-frames": _PACKETS,
 }
 """A test compares this with the kinds, and with the table in docs/failures/own-program.md."""
