@@ -17,6 +17,7 @@ import topologies
 
 ROOT = Path(__file__).parents[2]
 GUIDE = (ROOT / "CONTRIBUTING.md").read_text(encoding="utf-8")
+RECIPES = dict(section.split("\n", 1) for section in GUIDE.split("\n## Recipes\n")[1].split("\n### ")[1:])
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
@@ -30,13 +31,13 @@ def checkout(tmp_path):
 
 
 def follow(title, checkout):
-    """Make a recipe's edits, run its command, and return the output."""
-    section = GUIDE.split(f"\n### {title}\n")[1].split("\n### ")[0]
-    *edits, (_, command) = re.findall(r"```(\w+)\n(.*?)```", section, re.DOTALL)
+    """Make a recipe's edits, run its `birdhouse` command, and return the output."""
+    *edits, (_, command), _tests = re.findall(r"```(\w+)\n(.*?)```", RECIPES[title], re.DOTALL)
     for language, block in edits:
         name, _, body = block.removeprefix("# ").partition("\n")
-        path = checkout / name
-        text = path.read_text(encoding="utf-8") if path.exists() else ""
+        original, path = ROOT / name, checkout / name
+        text = original.read_text(encoding="utf-8") if original.exists() else ""
+        path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(patched(text, body) if language == "diff" else f"{text}\n\n{body}", encoding="utf-8")
     return birdhouse(checkout, *shlex.split(command.removeprefix("birdhouse ")))
 
@@ -67,8 +68,13 @@ def patched(text, diff):
 def test_a_new_architecture_delivers_and_obeys_its_options(checkout):
     follow("Add an architecture", checkout)
     near, far = topologies.load(checkout / "runs/my-1").table()
-    assert far["architecture"] == "flooding"
+    assert far["architecture"] == "repeater"
     assert 0 < near["delivery_ratio"] < 0.9 < far["delivery_ratio"]
+
+
+def test_a_new_shape_is_accepted_and_gets_the_note_on_its_cables(checkout):
+    output = " ".join(follow("Add a shape", checkout).split())
+    assert "links.backhaul.profile: not set" in output
 
 
 def test_a_new_profile_limits_its_links(checkout):
@@ -154,8 +160,12 @@ def test_a_new_fault_that_cuts_one_direction_is_named_as_the_cause(checkout):
     assert "on time: cam3 was deaf" in " ".join(output.split())
 
 
+def test_every_recipe_ends_with_its_pytest_command():
+    assert [title for title, text in RECIPES.items() if not re.search(r"\npytest [^`]+```\s*$", text)] == []
+
+
 def test_the_files_that_the_guide_names_exist():
-    paths = re.findall(r"[`(]((?:tests|docs|edge|underlay)/[\w./]+)[`)]", GUIDE)
+    paths = re.findall(r"[`( ]((?:tests|docs|edge|underlay)/[\w./-]+)", GUIDE)
     assert paths
     assert [path for path in paths if not (ROOT / path).exists()] == []
 
