@@ -38,7 +38,7 @@ dev: ## install that, and what all tests and the checks need
 demo: setup ## compare star, caching and gossip on Mininet, or else in the simulation, and write the report
 	@$(BIN)/python -B -m tools.demo
 
-test: ## run one case of each unit test, and each component end to end, also on Mininet; about three minutes
+test: ## run the core's quick tests with one seed, each component end to end (also on Mininet), and only the first case of other unit tests, if not randomised
 	@tools/setup.sh test
 	@$(BIN)/python -B -m tools.run_tests short-mininet short
 

@@ -8,7 +8,7 @@ A test of seeded behaviour takes the argument ``seed`` and says how many to try:
 ``@pytest.mark.sweep(20, fresh=5)`` tries five more that nobody has tried before, from a base that the header
 shows. ``pytest --seeds 1000`` tries more (``make soak`` does), ``--first-seed 417 --seeds 1`` tries just one,
 and a failing seed prints the command that replays it. Hypothesis tests get the same number of examples.
-``make test`` runs no sweep (`stages`). All seeds after the first have the mark ``slow``.
+``make test`` runs the first seed of the core's sweeps (`stages`). All later seeds have the mark ``slow``.
 A test that takes minutes has ``sweep(1, cost=50)``, and tries one seed for every 50 of ``--seeds``.
 With ``sweep(0)`` it runs only under ``--seeds``.
 

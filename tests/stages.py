@@ -13,6 +13,29 @@ import pytest
 
 STAGES = ("short-mininet", "short", "user", "root", "compute", "alone", "netem")
 
+CORE = (
+    # Star, caching and gossip.
+    "tests/edge/test_star",
+    "tests/edge/caching/",
+    "tests/edge/gossip/",
+    # Primary/backup, Paxos and sharding, with the state machine and expiry.
+    "tests/kv/machine/",
+    "tests/kv/paxos/",
+    "tests/kv/primary_backup/",
+    "tests/kv/sharding/",
+    "tests/kv/state/",
+    "tests/kv/test_",
+    # MapReduce.
+    "tests/gateway/mapreduce/aggregates/",
+    "tests/gateway/mapreduce/engine/",
+    # The spool.
+    "tests/gateway/delivery/test_",
+    "tests/gateway/test_acknowledgement_rules.py",
+    # The link model.
+    "tests/underlay/links/",
+)
+"""Path prefixes of the tests that `make test` runs with every quick case, and one seed of each sweep."""
+
 _NOT_SHORT = {"emulation", "experiment", "integration", "needs", "netem", "root", "slow"}
 _END_TO_END = Path(__file__).with_name("end_to_end")
 _FILE_MARKS = re.compile(r"^pytestmark = (?:\[.*?\]|[^\n]*)", re.MULTILINE | re.DOTALL)
@@ -23,14 +46,16 @@ _COMPUTE_TIMEOUT_S = 900
 def divide(items: list[pytest.Item]) -> dict[str, list[pytest.Item]]:
     """The tests of each stage. The first two stages are `make test`.
 
-    `short` keeps all end-to-end tests, and the first case of each other test that is not randomised. The rest
-    goes to `user` and not to `compute`, because a unit test may use real sockets and needs normal priority.
+    `short` keeps all end-to-end tests and all unit tests of the core. Of each other unit test it keeps the
+    first case, unless the test is randomised. The rest goes to `user` and not to `compute`, because a unit
+    test may use real sockets and needs normal priority.
     """
     by_stage: dict[str, list[pytest.Item]] = {stage: [] for stage in STAGES}
     seen: set[str] = set()
     for item in items:
         stage = stage_of(item)
-        if stage == "short" and not item.path.is_relative_to(_END_TO_END):
+        keeps_all_cases = item.nodeid.startswith(CORE) or item.path.is_relative_to(_END_TO_END)
+        if stage == "short" and not keeps_all_cases:
             function = item.nodeid.partition("[")[0]
             if function in seen or is_randomised(item):
                 stage = "user"

@@ -27,7 +27,7 @@ from gateway.mapreduce.engine.worker import WorkerConfig
 from tests.gateway.mapreduce.scene import BY_KIND, HOURLY, IMPORT, Scene, observations, sequential
 from underlay.faults import Crash, Heal, Partition, Pause, Restart, Resume
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.smoke  # The sequential run forks.
 
 SLOW = WorkerConfig("", record_cost_s=0.02)
 """A record takes so long that faults find the job at work."""
