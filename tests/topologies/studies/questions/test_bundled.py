@@ -145,7 +145,7 @@ def texts(picture):
     return re.findall(r">([^<]+)</text>", picture.read_text(encoding="utf-8"))
 
 
-LONG = ("cascade", "connect", "elasticity", "many-failures", "replication", "unpredictable")
+LONG = ("architecture", "cascade", "connect", "elasticity", "many-failures", "replication", "unpredictable")
 
 
 @pytest.mark.timeout(600)
@@ -172,6 +172,15 @@ def check_answer(name, tmp_path):
     assert "<img" in answer._repr_html_()
     assert_lesson(name, answer)
     globals()[name.replace("-", "_")](answer.means)
+
+
+@pytest.mark.timeout(600)
+def test_the_lessons_on_architectures_hold_with_one_seed(tmp_path):
+    """This checks each lesson's main gap. The remedies need all seeds, which `make soak` runs."""
+    answer = birdhouse.question("architecture", seeds=1, out=tmp_path, workers=1)
+    for lesson in LESSONS["architecture"]:
+        assert lesson in dict(answer.lines)
+        assert_holds(lesson, "one seed", answer.means[lesson])
 
 
 def test_a_cascade_counts_machines_that_come_back(tmp_path):
