@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+from unittest.mock import Mock
+
 import pytest
 
-from edge.mqtt.messages import (
-    Publish,
-)
+from edge.mqtt.messages import Publish, Received
 from edge.mqtt.model_broker import BrokerConfig
 from edge.mqtt.packets import PublishPacket
 from edge.observation import Observation, ObservationId, Observed
 from edge.sink import Busy, Kept, Unreadable
 from edge.star import QOS0_PENDING_MAX, PublishConfig
+from edge.star.config import SubscribeConfig
+from edge.star.subscriber import Subscriber
 from tests.edge.busy_sink import BusySink
 from tests.edge.star_network import Network, ids
 from underlay.messages import Message
@@ -134,6 +136,24 @@ def test_qos_0_messages_are_bounded_while_the_sink_is_busy() -> None:
     assert network.discarded == [(id_, "queue-full") for id_ in beyond]
     network.wire.run(60.0)
     assert network.stored == ids(*range(QOS0_PENDING_MAX))
+
+
+def test_stored_messages_do_not_count_against_the_byte_limit_of_qos_0(monkeypatch) -> None:
+    monkeypatch.setattr("edge.star.subscriber.QOS0_PENDING_BYTES_MAX", 1)
+    network = Network(publish=PublishConfig(qos=0))
+    network.observe(3, every_s=1.0)
+    assert network.stored == ids(0, 1, 2)
+
+
+@pytest.mark.parametrize("retain", [False, True])
+def test_a_retained_message_has_its_own_decoder_and_may_hold_no_reading(retain: bool) -> None:
+    """Any other message without a reading is reported if it was queued for earlier sources."""
+    ctx, live, retained = Mock(), Mock(return_value=[]), Mock(return_value=[])
+    subscriber = Subscriber(SubscribeConfig(identifier=2), decode=live, retained=retained)
+    message = Received("hub", 1, "a/b", b"21", qos=1, retain=retain, duplicate=False, subscriptions=(1,))
+    subscriber.on_message(ctx, message)
+    assert (live.called, retained.called) == (not retain, retain)
+    assert [type(call.args[0]) for call in ctx.emit.call_args_list] == ([] if retain else [Malformed])
 
 
 def test_each_reading_under_one_number_waits_for_its_own_kept() -> None:

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from edge.observation import Observation, ObservationId
 from gateway.delivery.device_queue import Entry
-from gateway.delivery.routing.routes import Route
+from gateway.delivery.routing.routes import URGENT, Route
 from gateway.delivery.spool import Bounds, Spool
 from underlay.store import OrderedMap
 
@@ -97,6 +97,15 @@ def test_recovery_preserves_order() -> None:
     assert make_observation("a", 7).key() in after
 
 
+def test_new_entries_overwrite_none_from_before_a_restart() -> None:
+    store = OrderedMap()
+    for sequence in range(3):
+        spool = Spool()
+        spool.load(store, 0.0)
+        spooled(store, spool, make_observation("a", sequence))
+    assert [Observation.decode(data).id.sequence for _, data in store.scan()] == [0, 1, 2]
+
+
 def test_a_device_with_more_than_its_share_is_refused_before_the_others() -> None:
     size_bytes = len(make_observation("a", 1).encode())
     store, spool = OrderedMap(), Spool(Bounds(bytes_max=100 * size_bytes))
@@ -170,6 +179,23 @@ def test_earlier_entries_inherit_a_higher_priority() -> None:
     spool_by_route(store, spool, "calm", make_observation("c", 3))
     spool.done(store, "a")
     assert ids(spool.batch(0.0)) == ["c:3"]
+
+
+def test_an_urgent_entry_overtakes_those_of_its_own_device() -> None:
+    routes = [Route("store", "calm"), Route("store", "alarm", priority=URGENT)]
+    store, spool = OrderedMap(), Spool(routes=routes)
+    spool_by_route(store, spool, "calm", make_observation("a", 1))
+    spool_by_route(store, spool, "alarm", make_observation("a", 2))
+    assert [ids(spool.batch(0.0)) for _ in range(2)] == [["a:2"], ["a:1"]]
+
+
+def test_a_blocking_route_needs_no_rate_limit() -> None:
+    store, spool = OrderedMap(), Spool(routes=[Route("store", "pushed", overflow="block")])
+    assert not refused(spool, "a", route="pushed")
+    spool_by_route(store, spool, "pushed", make_observation("a", 1))
+    assert ids(spool.batch(0.0)) == ["a:1"]
+    spool.done(store, "a")
+    assert spool.waiting_of("pushed") == 0
 
 
 def test_the_highest_priority_has_room_when_the_others_have_none_left() -> None:

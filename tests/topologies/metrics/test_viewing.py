@@ -5,6 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from topologies.metrics.checks.viewers import viewers_unanswered
+from topologies.metrics.records.viewers import ViewerRecords
 from topologies.metrics.timeliness.viewers import viewing
 
 
@@ -55,3 +56,10 @@ def test_several_requests():
     assert (result.wait_mean_s, result.wait_p50_s, result.wait_p99_s) == (3, 2, 5)
     assert result.age_mean_s == (3 + 9 + 10 + 20) / 4
     assert (result.source_load_kbps, result.source_load_max_kbps) == (20, 30)
+
+
+def test_the_load_adds_up_all_links_of_a_device_within_the_window():
+    records = ViewerRecords(SimpleNamespace(warmup_s=1, stop_s=3))
+    for t_s in (1, 2, 2, 3, 4):
+        records._on_link_usage({"source": "cam", "t": t_s, "bytes_on_air": 100})
+    assert records.sent_bytes == {"cam": {2: 200, 3: 100}}

@@ -184,6 +184,22 @@ def test_the_share_of_packets_that_arrive_whole_is_known_beforehand(burst_frames
     assert spec.arrival_ratio(1080) == pytest.approx(arrived, abs=0.02)
 
 
+@pytest.mark.parametrize("gap_s", [0.0, 1.0], ids=["queued", "on an idle link"])
+def test_a_link_can_lose_each_fragment_of_a_packet(gap_s: float) -> None:
+    link = model(rate_kbps=800.0, loss_ratio=0.1, mtu_bytes=100, queue_bytes=1 << 30)
+    fates = [link.arrival_of(number * gap_s, 450) for number in range(2000)]
+    assert fates.count(LOST) / 2000 == pytest.approx(1.0 - 0.9**5, abs=0.03)
+
+
+def test_packets_that_wait_for_the_duty_cycle_are_counted_when_they_start() -> None:
+    link = model(rate_kbps=8.0, duty_cycle_ratio=0.1, duty_cycle_period_s=0.0)
+    for _ in range(3):
+        link.arrival_of(0.0, 100)
+    assert (link.frames, link.next_uncounted_s(), link.uncounted_until_s()) == pytest.approx((1, 1.0, 2.0))
+    link.settle(2.5)
+    assert (link.frames, link.next_uncounted_s(), link.uncounted_until_s()) == (3, inf, 0.0)
+
+
 def test_jitter_is_uniform_around_the_delay() -> None:
     link = model(delay_ms=50.0, jitter_ms=20.0)
     delays_ms = [(link.arrival_of(at_s, 100) - at_s) * 1e3 for at_s in range(5000)]
