@@ -37,11 +37,13 @@ def compare_on_mininet(machine: Machine) -> None:
     """Run the command of `make demo` on a small spec.
 
     An emulated processor is too slow for accurate delays, so a late run is accepted if it delivers readings.
+    Without dilation, gossip can saturate that processor and deliver nothing.
     """
     machine.run("cat >~/small.toml", stdin=SPEC)
     machine.run(f"""
         cd {FOLDER}
-        sudo .venv/bin/birdhouse compare ~/small.toml --fabric mininet --no-repeat-late --out runs/small
+        sudo .venv/bin/birdhouse compare ~/small.toml --fabric mininet --no-repeat-late \
+            --dilation 8 --out runs/small
     """)
 
 
