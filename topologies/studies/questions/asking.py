@@ -42,7 +42,7 @@ from topologies.studies.questions.findings import criteria, deciding, rankings, 
 from topologies.studies.questions.plan import AS_WRITTEN, QuestionPlan, plan_question
 from topologies.studies.questions.tables import table
 from underlay.diagnostics import Diagnostic
-from underlay.errors import RunFailed
+from underlay.errors import InputError, RunFailed
 from underlay.support.files import write_whole, writing
 
 TEXT = "answer.txt"
@@ -148,6 +148,10 @@ def question(
     if is_unchanged and isinstance(name, str) and name in lessons.LESSONS:
         lesson_names = lessons.LESSONS[name]
         cases = ()
+    for lesson in lessons.LESSONS.get(str(name), ()):
+        if lesson in (cases or ()):
+            hint = f"run `birdhouse question {lessons.lesson_file(lesson)}`"
+            raise InputError(f"{lesson} is a lesson, which has its own spec", key="--case", hint=hint)
     seeds = whole(seeds, "seeds")
     plan = plan_question(
         file_of(name),

@@ -174,6 +174,11 @@ def check_answer(name, tmp_path):
     globals()[name.replace("-", "_")](answer.means)
 
 
+def test_a_lesson_that_is_given_as_a_case_gets_its_command():
+    with pytest.raises(birdhouse.InputError, match=r"birdhouse question .*lessons/hub-fails\.toml"):
+        birdhouse.question("architecture", cases=["hub-fails"])
+
+
 @pytest.mark.timeout(600)
 def test_the_lessons_on_architectures_hold_with_one_seed(tmp_path):
     """This checks each lesson's main gap. The remedies need all seeds, which `make soak` runs."""
