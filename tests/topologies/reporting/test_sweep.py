@@ -137,7 +137,8 @@ def test_bad_chart_options_are_refused_before_any_run(options, message, tmp_path
 
 
 @pytest.mark.experiment
-def test_one_call_gives_one_report_and_the_chosen_chart(tmp_path):
+def test_one_call_gives_one_report_and_the_chosen_chart(tmp_path, monkeypatch):
+    monkeypatch.setenv("SOURCE_DATE_EPOCH", "1")  # A PDF records when it was written.
     spec = {"duration_s": 14, "deadline_s": 2, "network": {"shape": "line", "birdhouses": 2, "relays": 0}}
     comparison = topologies.compare(
         spec, architectures=["star", "gossip"], fabric="simulation", workers=1, out=tmp_path / "out",
