@@ -62,6 +62,25 @@ def test_a_transaction_has_the_level_of_its_newest_part():
     assert without_ranges(WITH_RANGES) == Transaction((SET,)).command(b"a")
 
 
+@pytest.mark.parametrize(
+    ("level", "allowed"),
+    [
+        (Level.FIRST, 1),
+        (Level.BLOCKS, 2),
+        (Level.ANNOUNCED, 2),
+        (Level.STEADY_TIME, 3),
+        (Level.FINAL_EXPIRY, 4),
+    ],
+)
+def test_a_command_is_allowed_from_its_own_level_on(level, allowed, monkeypatch):
+    monkeypatch.setattr(Features, "level", level)
+    monkeypatch.setattr(Features, "levels", lambda _: Levels(level, {"shed": level}))
+    commands = (SET, WITH_RANGES, (b"@LEAD", b"0"), (b"@FINAL",))
+    codes = [Features().refusal(command).partition(" ")[0] for command in commands]
+    assert codes == [""] * allowed + ["TRYAGAIN"] * (len(commands) - allowed)
+    assert Features().levels().obstacle(level) == ""
+
+
 def test_a_client_does_not_send_a_command_above_the_level():
     client = Client(Static(("barn/g1",)), features=OneOldHost())
     ctx = Mock(now=0.0, rng=Random(1))

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import pytest
+
 from kv.machine import KeyValueMachine
 from kv.operations import Operation, Outcome
+from kv.transactions import Transaction
 from tests.kv.stored import records_of, restore
 
 TICK = Operation((b"@tick",))
@@ -99,3 +102,33 @@ def test_500_large_keys_expire_in_one_revision_as_in_the_logs_of_the_first_relea
         machine.execute(Operation((b"SET", b"%4096d" % number, bytes(32 * 1024), b"EX", b"1")), 1.0)
     machine.execute(Operation((b"@tick",)), 3.0)
     assert (machine.revision, machine.query((b"DBSIZE",)).value) == (502, 1)
+
+
+@pytest.mark.parametrize("command", [b"EXPIRE k 5", b"SET k 2 EX 5", b"GETEX k EX 5"])
+def test_a_permanent_key_that_gets_a_deadline_is_deleted_then(command):
+    machine = KeyValueMachine()
+    machine.execute(Operation((b"SET", b"k", b"1")), 0.0)
+    machine.execute(Operation(tuple(command.split())), 0.0)
+    assert wakes_at_s(machine) == 5.0
+    machine.execute(TICK, 5.0)
+    assert (machine.revision, machine.query((b"DBSIZE",)).value) == (3, 0)
+
+
+@pytest.mark.parametrize("watch", [{"watched": ((b"k", 2),)}, {"watched_ranges": ((b"k", b"l", 2),)}])
+@pytest.mark.parametrize(("at_s", "commits"), [(1.999, True), (2.0, False)])
+def test_a_watch_notices_an_expired_key_that_is_not_yet_deleted(watch, at_s, commits, monkeypatch):
+    monkeypatch.setattr("kv.machine.keyspace.EXPIRE_BATCH_MAX", 1)
+    machine = KeyValueMachine()
+    machine.execute(Operation((b"SET", b"first", b"1", b"EX", b"1")), 0.0)
+    machine.execute(Operation((b"SET", b"k", b"1", b"EX", b"2")), 0.0)
+    outcome = machine.execute(Operation(Transaction((), **watch).command(b"k")), at_s)
+    assert (outcome.value is not None, machine.query((b"DBSIZE",)).value) == (commits, 1)
+
+
+def test_a_key_of_a_slot_that_is_being_dropped_expires_without_a_revision():
+    """Another replica may have dropped the key already."""
+    machine = KeyValueMachine()
+    machine.execute(Operation((b"SET", b"k", b"1", b"EX", b"1")), 0.0)
+    machine.set_slot_filters(serves=lambda slot: False, drops=lambda slot: True, served_ranges=list)
+    machine.execute(TICK, 1.0)
+    assert (machine.revision, wakes_at_s(machine)) == (1, None)

@@ -61,3 +61,21 @@ def test_reads_of_the_present_do_not_step_over_deleted_keys(read):
         return sum(machine.query_steps(tuple(read.encode().split())))
 
     assert work(200) == work(0) > 0
+
+
+def test_a_watch_has_the_same_result_before_and_after_its_tombstone_is_compacted():
+    """Replicas may compact at different times. After a slot has arrived, an absent key may have changed."""
+    machine = KeyValueMachine(history=3)
+    tell(machine, "SET k 1; DEL k")
+    machine.install((), revision=5)
+    for has_tombstone in (True, False):
+        assert (machine._space.newest(slot_of(b"k"), b"k") is not None) == has_tombstone
+        assert machine._space.changed_since(slot_of(b"k"), b"k", 2)
+        tell(machine, "@tick")
+
+
+def test_compacting_deletes_a_bounded_batch_and_says_whether_more_is_left(monkeypatch):
+    monkeypatch.setattr("kv.machine.reading.COMPACTED_RECORDS_MAX", 2)
+    machine = KeyValueMachine()
+    tell(machine, f"SET k {'v' * 5000};" * 6)
+    assert [tell(machine, "BH.COMPACT 6").value for _ in range(3)] == [1, 1, 0]

@@ -201,6 +201,18 @@ def test_the_transferred_state_includes_the_writes_proposed_in_earlier_views():
     assert backup.value == b"ab"
 
 
+def test_entries_continue_just_after_a_state_that_changed_during_its_transfer():
+    primary, backup = transferring_many_chunks(), Replica(BACKUP)
+    backup.enter(2, primary.member, backup.member)
+    primary.write(b"b")
+    primary.wait(0.0)
+    for _ in range(20):
+        primary.deliver(Chunk, backup)
+        backup.deliver(ChunkStored, primary)
+    primary.write(b"c")
+    assert (backup.value, sent_positions(primary)) == (b"ab", [3])
+
+
 def test_writes_wait_for_a_backup_that_is_catching_up():
     primary = transferring()
     primary.receive(BACKUP, ChunkStored(2, next=1, complete=False))
