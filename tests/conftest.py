@@ -63,6 +63,7 @@ def pytest_configure(config: pytest.Config) -> None:
     gc.set_threshold(20_000)  # With the default of 700, a quarter of the start-up is garbage collection.
     os.environ["COLUMNS"] = ""  # readline sets it for child processes, unseen by os.environ
     del os.environ["COLUMNS"]
+    os.environ.pop("PYTEST_ADDOPTS", None)  # These options are not meant for a pytest that a test starts.
     workerinput = getattr(config, "workerinput", {})
     config.stash[FRESH] = workerinput.get("fresh") or random.SystemRandom().randrange(10**6, 10**9)
     seeds = config.getoption("--seeds")
