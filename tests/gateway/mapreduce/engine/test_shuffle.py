@@ -59,6 +59,7 @@ def test_a_piece_that_was_requested_twice_is_stored_once():
     reducer.serve(b"abcdef")
     reducer.serve(b"abcdef")
     assert reducer.copies() == [b"abcdef"]
+    assert reducer.fetcher.fetched_bytes == 6
 
 
 @pytest.mark.parametrize("is_local", [False, True])
