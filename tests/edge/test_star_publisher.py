@@ -16,11 +16,14 @@ from edge.mqtt.messages import (
     Disconnect,
     Disconnected,
     Forget,
+    Ping,
+    Pinged,
     Publish,
     Published,
     Release,
     Released,
 )
+from edge.mqtt.session import SessionConfig
 from edge.observation import Observation, ObservationId, Observed
 from edge.star import PublishConfig, Star, StarConfig
 from tests.edge.mqtt.wire import Wire
@@ -36,9 +39,9 @@ class Client(Node):
 class Scripted:
     """A publishing star node. The test plays its MQTT client."""
 
-    def __init__(self, publish: PublishConfig, *brokers: str) -> None:
+    def __init__(self, publish: PublishConfig, *brokers: str, session: SessionConfig = SESSION) -> None:
         self.wire = Wire()
-        self._config = StarConfig(brokers or ("hub",), publish=publish, session=SESSION)
+        self._config = StarConfig(brokers or ("hub",), publish=publish, session=session)
         self.wire.add("cam/@mqtt", Client)
         self.wire.add("cam/star", partial(Star, self._config))
 
@@ -170,3 +173,21 @@ def test_messages_in_flight_to_a_failed_standby_are_republished_at_the_hub() -> 
     star.observe(0)
     star.hear(CONNECTED, Disconnected("standby", "closed"))
     assert star.published() == [("standby", 1), ("hub", 1)]
+
+
+def test_on_return_an_idle_standby_is_left_at_once() -> None:
+    star = Scripted(PublishConfig(failover_after=1), "hub", "standby")
+    star.hear(CONNECTED, LOST, Connected("standby", session_present=False, receive_maximum=20), CONNECTED)
+    assert star.said(Disconnect) == [Disconnect("standby")]
+
+
+def test_qos_0_tests_a_connection_that_was_silent_before_it_publishes() -> None:
+    star = Scripted(PublishConfig(qos=0), session=SessionConfig(reply_timeout_s=2.0))
+    star.wire.run(10.0)
+    star.hear(CONNECTED)
+    star.observe(0)
+    star.wire.run(3.0)
+    star.observe(1, 2)
+    assert (star.published(), star.said(Ping)) == ([("hub", 1)], [Ping("hub")])
+    star.hear(Pinged("hub"))
+    assert star.published()[1:] == [("hub", 2), ("hub", 3)]

@@ -54,3 +54,9 @@ def test_metrics_have_numbers_and_ages_even_with_a_clock_that_is_ahead():
         'birdhouse_reading_age_seconds{device="nest",kind="species"} 10.0',
         'birdhouse_reading_age_seconds{device="nest",kind="photograph"} 90.0',
     ]
+
+
+def test_a_picture_meets_no_condition_on_a_value():
+    picture = Observation(ObservationId("nest", 1), "photograph", 0.0, 0.0, b"\xff\xd8\xff\xe0")
+    table = Table((Route("alarms", where={"value": Condition(above=30)}),))
+    assert [route.to for route in table.match(picture, 50, 0.0)] == ["store"]

@@ -7,10 +7,11 @@ import pytest
 
 from kv.integrity.comparison import Collection
 from kv.integrity.messages import Findings
+from kv.integrity.replica import CheckedReplica
 from kv.integrity.settings import Settings
 from kv.integrity.snapshot_check import SnapshotCheck
 from kv.messages import AskStatus
-from tests.kv.integrity.group import RECORD, CheckedGroup
+from tests.kv.integrity.group import RECORD, CheckedGroup, OldReplica
 from underlay.faults import OneWayCut, inverse_of
 
 pytestmark = pytest.mark.usefixtures("short_log")
@@ -191,3 +192,14 @@ def test_a_server_that_is_cut_off_during_a_dispute_keeps_a_copy(wrong, right, in
         pair.start(right)
     assert pair.verdicts() == ["equal"] * 2
     assert_kept_the_right_value(pair)
+
+
+def test_the_disk_of_an_earlier_release_is_no_copy(group):
+    group.replica_type = OldReplica
+    group.replace_disk("s3")
+    group.run(4.0)
+    group.stop(*group.names)
+    group.replica_type = CheckedReplica
+    group.start("s3", run_s=1.0)
+    assert group.holds("s3", b"k7") == b"right"
+    assert not Findings.of(group.ask("s3", AskStatus(0))).is_copy

@@ -130,3 +130,19 @@ def test_a_full_queue_is_blamed_on_the_budget_only_if_that_is_used_up():
     for now_s, is_used_up in ((0.0, False), (1.0, True)):
         assert QUEUE_FULL in [model.arrival_of(now_s, 400) for _ in range(3)]
         assert model.waits_for_duty_cycle(now_s) == is_used_up
+
+
+def test_frames_of_one_slot_are_refunded_a_period_after_the_later_one():
+    for starts_s in ((0.001, 0.005), (0.005, 0.001)):
+        duty = DutyCycle()
+        for start_s in starts_s:
+            duty.charge(start_s, 0.002, 0.1, 10)
+        assert duty.earliest_s(1.0, airtime_s=1.0, ratio=0.1, period_s=10) == pytest.approx(10.007)
+
+
+def test_without_a_period_a_pause_follows_each_fragment():
+    model, edges_s = LinkModel(replace(SPEC, duty_cycle_period_s=0), Random(0)), []
+    model.on_busy = lambda *frame: edges_s.extend(frame)
+    model.arrival_of(5.0, 250)
+    model.arrival_of(5.0, 100)
+    assert edges_s == pytest.approx([5, 5.1, 6, 6.1, 7, 7.05, 7.5, 7.6])

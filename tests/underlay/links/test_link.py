@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from underlay.links.link import LOST, QUEUE_FULL, LinkModel, LinkSpec, LossProcess
+from underlay.links.link import LOST, QUEUE_FULL, LinkModel, LinkSpec, LossProcess, SendQueue
 from underlay.network import seeded
 
 OFFERS = st.lists(st.tuples(st.floats(0.0, 0.05), st.integers(20, 4000)), min_size=1, max_size=60)
@@ -228,3 +228,12 @@ def test_degrading_a_model_changes_what_comes_and_keeps_what_is_counted() -> Non
 def test_an_unlimited_link_has_no_airtime() -> None:
     assert LinkSpec().rate_kbps == inf
     assert LinkSpec().airtime_s(1500) == 0.0
+
+
+def test_only_packets_that_wait_set_the_peak_of_a_queue() -> None:
+    queue = SendQueue()
+    for start_s, size_bytes, peak_bytes in ((0.0, 500, 0), (1.0, 30, 30), (2.0, 40, 70)):
+        assert queue.has_room(0.0, size_bytes, limit_bytes=70)
+        queue.add(0.0, start_s, size_bytes)
+        assert queue.take_peak_bytes() == peak_bytes
+    assert queue.take_peak_bytes() == 0

@@ -3,11 +3,12 @@
 from itertools import groupby
 from random import Random
 from statistics import fmean
+from types import SimpleNamespace
 
 import pytest
 
 from underlay.links.link import LinkSpec
-from underlay.links.loss import LossProcess, loss_process
+from underlay.links.loss import LossProcess, MeasuredLoss, loss_process
 
 MIXED = LinkSpec(loss_ratio=0.3, fade_s=0.1, outage_ratio=0.4, outage_s=5)
 
@@ -83,3 +84,16 @@ def test_burst_frames_take_precedence_and_keep_their_draws():
     chain = LossProcess(0.2, 4, Random(1))
     spec = LinkSpec(loss_ratio=0.2, burst_frames=4, fade_s=1)
     assert fates(spec, every(1, 500)) == [chain.lost(1) for _ in range(500)]
+
+
+@pytest.mark.parametrize("keys", [{}, {"fade_s": 1}, {"outage_ratio": 1}], ids=str)
+def test_no_fragmented_packet_arrives_over_a_dead_link(keys):
+    assert LinkSpec(loss_ratio=1.0, mtu_bytes=100, **keys).arrival_ratio(500) == 0
+
+
+def test_a_packet_must_survive_both_the_measured_loss_and_the_other():
+    dead_from_5_s = SimpleNamespace(loss_ratio=lambda time_s, fragments: float(time_s >= 5))
+    at_2_s = SimpleNamespace(lost=lambda fragments, time_s: time_s == 2)
+    for other, expected in ((None, [5, 6]), (at_2_s, [2, 5, 6])):
+        loss = MeasuredLoss(dead_from_5_s, Random(0), other)
+        assert [time_s for time_s in range(7) if loss.lost(1, time_s)] == expected
