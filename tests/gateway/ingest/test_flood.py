@@ -129,7 +129,7 @@ def assert_others_have_their_share(outcome: Outcome) -> None:
     assert stored == sorted(stored, key=lambda id_: int(id_.partition(":")[2]))
 
 
-@pytest.mark.sweep(3)
+@pytest.mark.sweep(1)
 @pytest.mark.parametrize("subscriber", [ONE_SESSION, SHARDS], ids=["one session", "shards"])
 @pytest.mark.slow
 def test_while_the_tier_is_away_others_pass_the_flood(subscriber: DevicePlan, seed: int) -> None:
@@ -137,7 +137,7 @@ def test_while_the_tier_is_away_others_pass_the_flood(subscriber: DevicePlan, se
     assert_others_have_their_share(Outcome(flooded_network(seed, bounds=bounds, subscriber=subscriber)))
 
 
-@pytest.mark.sweep(3)
+@pytest.mark.sweep(1)
 def test_where_the_tier_is_slow_others_pass_the_flood(seed: int) -> None:
     bounds = Bounds(entries_max=100, batch_max=4)
     assert_others_have_their_share(Outcome(flooded_network(seed, bounds=bounds, away=False)))

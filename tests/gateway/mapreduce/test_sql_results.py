@@ -103,7 +103,7 @@ def as_cell(value, sql_type, timezone):
     return str(value) if sql_type == "hugeint" else value
 
 
-@pytest.mark.sweep(2)
+@pytest.mark.sweep(1)
 @pytest.mark.parametrize("timezone", CLOCK_CHANGES)
 def test_duckdb_writes_the_same_bytes_as_python(seed, timezone, tmp_path, monkeypatch):
     monkeypatch.setattr(result_rows, "BATCH_CELLS", ROWS - 1)

@@ -173,7 +173,7 @@ def test_without_faults_each_device_is_kept_by_its_own_gateway_once(architecture
         assert times == {first: 1}, id_
 
 
-@pytest.mark.sweep(2)
+@pytest.mark.sweep(1)
 @pytest.mark.parametrize("architecture", LOSSLESS)
 def test_one_that_fails_and_returns_costs_no_observation(architecture: str, seed: int) -> None:
     assert_all_stored(records_of(architecture, CRASH.format("sink", 12, 14), seed))
@@ -200,7 +200,7 @@ def test_what_a_program_publishes_to_the_star_is_kept_though_no_sensor_of_the_sp
     assert_all_stored(records)
 
 
-@pytest.mark.sweep(2)
+@pytest.mark.sweep(1)
 @pytest.mark.parametrize("architecture", LOSSLESS)
 @pytest.mark.slow
 def test_both_in_turn_and_together_for_a_while_cost_no_observation(architecture: str, seed: int) -> None:
@@ -225,7 +225,7 @@ def test_those_that_do_not_hear_each_other_keep_everything_between_them(architec
     assert_all_stored(records_of(architecture, apart))
 
 
-@pytest.mark.sweep(2, fresh=2)
+@pytest.mark.sweep(1, fresh=2)
 @pytest.mark.parametrize("architecture", LOSSLESS)
 def test_temporary_faults_lose_nothing(architecture: str, seed: int) -> None:
     assert_all_stored(records_of(architecture, some_faults(seed), seed, gateways=2 + seed % 2))

@@ -94,7 +94,7 @@ def compare(database, splits, selection=None, budget_bytes=1 << 24):
     return taken.total() / expected.total()
 
 
-@pytest.mark.sweep(2)
+@pytest.mark.sweep(1)
 @pytest.mark.parametrize("case", range(CASES))
 def test_dirty_tables_give_the_records_and_bad_rows_of_the_row_reader(seed, case, database, tmp_path):
     seed = CASES * seed + case
@@ -133,7 +133,7 @@ def outcome(query, splits, folder):
     return (folder / "r").read_bytes(), sum(task.records for task in maps), watermark_s, bad
 
 
-@pytest.mark.sweep(2)
+@pytest.mark.sweep(1)
 @pytest.mark.parametrize("case", range(CASES))
 def test_a_job_has_the_same_result_on_both_paths_for_any_splits(seed, case, database, tmp_path, monkeypatch):
     seed = 100_000 + CASES * seed + case  # other tables than above

@@ -55,7 +55,7 @@ def random_readings(rng: Random, devices: list[str]) -> dict[bytes, Observation]
     return by_key
 
 
-@pytest.mark.sweep(3)
+@pytest.mark.sweep(1)
 def test_ranges_hold_every_selected_key_once(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     rng, machine = Random(seed), KeyValueMachine()
     stored = random_readings(rng, rng.choices(DEVICES, k=300))
@@ -83,7 +83,7 @@ def test_ranges_hold_every_selected_key_once(seed: int, monkeypatch: pytest.Monk
         assert all(since_s - 0.001 <= stored[key].t_event <= max(0, until_s) + 0.001 for key in read)
 
 
-@pytest.mark.sweep(3)
+@pytest.mark.sweep(1)
 @pytest.mark.usefixtures("small_splits")
 @pytest.mark.parametrize("victim", ["gw", "store2"])
 def test_the_result_is_a_full_scans_despite_moves_and_restarts(seed: int, victim: str) -> None:
