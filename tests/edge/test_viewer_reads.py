@@ -1,6 +1,5 @@
 """Which observation the viewers of each architecture get, against scripted brokers, caches and sinks."""
 
-from random import Random
 from unittest.mock import Mock
 
 import pytest
@@ -26,6 +25,7 @@ from edge.viewers.caching import CachingViewers
 from edge.viewers.gossip import GetNewer, GossipViewers, Newer
 from edge.viewers.node import Request, Series
 from edge.viewers.star import StarViewers, SubscribedViewers
+from tests.scripted import ScriptedContext
 
 SERIES = Series("cam", "photograph")
 BROKERS = ("hub", "standby")
@@ -33,36 +33,25 @@ FIRST_MIRROR = ("first", "latest", "photograph")
 SECOND_MIRROR = ("second", "latest", "photograph")
 
 
-class Device:
+class Device(ScriptedContext):
     """Its viewers have a deadline of 8 s. Its clock stands still, so the test fires the timers."""
 
     def __init__(self, viewers_type, *arguments):
-        self.viewers = viewers_type([Request(10.0, SERIES)] * 3, 8.0, *arguments)
-        self.timers = {}
-        self.ctx = Mock(now=10.0, rng=Random(0), set_timer=self.timers.__setitem__)
-        self.ctx.cancel_timer = lambda timer: self.timers.pop(timer, None)
-        self.viewers.on_start(self.ctx)
+        super().__init__(viewers_type([Request(10.0, SERIES)] * 3, 8.0, *arguments))
+        self.now = 10.0
 
     def fire(self, name):
         """Return the delay that the timer had."""
         (timer,) = [timer for timer in self.timers if timer[0] == name]
-        delay_s = self.timers.pop(timer)
-        self.viewers.on_timer(self.ctx, timer)
+        delay_s = self.timers.pop(timer) - self.now
+        self.node.on_timer(self, timer)
         return delay_s
 
-    def hear(self, *messages):
-        for message in messages:
-            self.viewers.on_message(self.ctx, "peer", message)
-
-    def sent(self, kind):
-        return [call.args[1] for call in self.ctx.send.call_args_list if isinstance(call.args[1], kind)]
-
     def brokers_sent(self, kind):
-        return [message.broker for message in self.sent(kind)]
+        return [message.broker for _, message in self.sent if isinstance(message, kind)]
 
     def answers(self):
-        events = [call.args[0] for call in self.ctx.emit.call_args_list]
-        return [event.id for event in events if isinstance(event, ViewerAnswered)]
+        return [event.id for event in self.events(ViewerAnswered)]
 
 
 def picture(sequence):
@@ -79,7 +68,7 @@ def retained(broker, sequence):
 
 def asking_brokers(viewers_type):
     device = Device(viewers_type, BROKERS, SessionConfig())
-    device.hear(*map(connected, BROKERS))
+    device.tell(*map(connected, BROKERS))
     device.fire("request")
     return device
 
@@ -88,10 +77,10 @@ def test_if_one_broker_retains_nothing_the_other_is_read():
     device = asking_brokers(StarViewers)
     device.fire("slow")
     assert device.brokers_sent(Ping) == ["hub"]
-    device.hear(Pinged("hub"))
+    device.tell(Pinged("hub"))
     assert device.fire("retry") == 0
     assert device.brokers_sent(Subscribe) == device.brokers_sent(Unsubscribe) == ["hub", "standby"]
-    device.hear(retained("standby", 4))
+    device.tell(retained("standby", 4))
     assert device.answers() == ["cam:4"]
     assert list(device.timers) == [("request", 1)]
 
@@ -99,7 +88,7 @@ def test_if_one_broker_retains_nothing_the_other_is_read():
 def test_viewers_connect_to_all_brokers_and_again_after_a_failure():
     for viewers_type in (StarViewers, SubscribedViewers):
         device = asking_brokers(viewers_type)
-        device.hear(Disconnected("hub", "closed"))
+        device.tell(Disconnected("hub", "closed"))
         device.fire("connect")
         assert device.brokers_sent(Connect) == ["hub", "standby", "hub"]
 
@@ -107,15 +96,15 @@ def test_viewers_connect_to_all_brokers_and_again_after_a_failure():
 def test_neither_an_earlier_ping_nor_another_brokers_failure_repeats_a_read():
     device = asking_brokers(StarViewers)
     device.fire("slow")
-    device.hear(retained("hub", 4))
+    device.tell(retained("hub", 4))
     device.fire("request")
-    device.hear(Pinged("hub"), Disconnected("standby", "closed"))
+    device.tell(Pinged("hub"), Disconnected("standby", "closed"))
     assert ("retry", SERIES) not in device.timers
 
 
 def test_a_read_moves_on_when_its_broker_fails():
     device = asking_brokers(StarViewers)
-    device.hear(Disconnected("hub", "closed"))
+    device.tell(Disconnected("hub", "closed"))
     assert device.fire("retry") == 0
     assert device.brokers_sent(Subscribe) == ["hub", "standby"]
 
@@ -123,7 +112,7 @@ def test_a_read_moves_on_when_its_broker_fails():
 def test_subscribed_viewers_get_the_newest_message_of_all_brokers():
     for at_hub, at_standby in ((1, 2), (2, 1)):
         device = asking_brokers(SubscribedViewers)
-        device.hear(
+        device.tell(
             retained("hub", at_hub), Pinged("hub"), retained("standby", at_standby), Pinged("standby")
         )
         assert device.answers() == ["cam:2"]
@@ -134,16 +123,16 @@ def test_subscribed_viewers_get_the_newest_message_of_all_brokers():
 
 def test_subscribed_viewers_wait_one_second_for_a_silent_broker():
     device = asking_brokers(SubscribedViewers)
-    device.hear(retained("hub", 1), Pinged("hub"))
+    device.tell(retained("hub", 1), Pinged("hub"))
     assert device.fire("retry") == 1
     assert device.answers() == ["cam:1"]
 
 
 def test_subscribed_viewers_do_not_wait_for_a_failed_broker_and_subscribe_again_later():
     device = asking_brokers(SubscribedViewers)
-    device.hear(retained("hub", 1), Pinged("hub"), Disconnected("standby", "closed"))
+    device.tell(retained("hub", 1), Pinged("hub"), Disconnected("standby", "closed"))
     assert device.answers() == ["cam:1"]
-    device.hear(connected("standby"))
+    device.tell(connected("standby"))
     assert device.brokers_sent(Subscribe) == ["hub", "standby", "standby"]
 
 
@@ -151,26 +140,26 @@ def test_subscribed_viewers_do_not_wait_for_a_failed_broker_and_subscribe_again_
 def gossip():
     """A device that got pictures 2 and 1, and has asked the sink for a newer one."""
     device = Device(GossipViewers, [SERIES], "sink")
-    device.hear(Observed(picture(2)), Observed(picture(1)))
+    device.tell(Observed(picture(2)), Observed(picture(1)))
     device.fire("request")
     return device
 
 
 def test_each_request_asks_the_sink_for_a_newer_picture(gossip):
-    gossip.hear(Newer(SERIES, picture(3)))
+    gossip.tell(Newer(SERIES, picture(3)))
     gossip.fire("request")
-    gossip.hear(Newer(SERIES, None))
-    assert gossip.sent(GetNewer) == [GetNewer(SERIES, 2), GetNewer(SERIES, 3)]
+    gossip.tell(Newer(SERIES, None))
+    assert gossip.take(GetNewer) == [GetNewer(SERIES, 2), GetNewer(SERIES, 3)]
     assert gossip.answers() == ["cam:3"] * 2
 
 
 def test_a_picture_is_sent_only_if_it_is_newer(gossip):
-    gossip.hear(GetNewer(SERIES, 1), GetNewer(SERIES, 2))
-    assert gossip.sent(Newer) == [Newer(SERIES, picture(2)), Newer(SERIES, None)]
+    gossip.tell(GetNewer(SERIES, 1), GetNewer(SERIES, 2))
+    assert gossip.take(Newer) == [Newer(SERIES, picture(2)), Newer(SERIES, None)]
 
 
 def test_the_own_copy_answers_when_the_sink_fails_or_after_half_of_the_deadline(gossip):
-    gossip.viewers.on_peer_down(gossip.ctx, "sink/viewers")
+    gossip.node.on_peer_down(gossip, "sink/viewers")
     gossip.fire("request")
     assert gossip.answers() == ["cam:2"]
     assert gossip.fire("retry") == 4
@@ -197,50 +186,50 @@ def latest(path, sequence, max_age_s=2):
 
 
 def test_after_an_expiring_answer_the_newer_of_both_mirrors_wins(caching):
-    caching.hear(latest(FIRST_MIRROR, 1, max_age_s=1), latest(SECOND_MIRROR, 2))
+    caching.tell(latest(FIRST_MIRROR, 1, max_age_s=1), latest(SECOND_MIRROR, 2))
     caching.fire("request")
-    caching.hear(latest(FIRST_MIRROR, 3, max_age_s=1), latest(SECOND_MIRROR, 2))
+    caching.tell(latest(FIRST_MIRROR, 3, max_age_s=1), latest(SECOND_MIRROR, 2))
     assert caching.answers() == ["cam:2", "cam:3"]
 
 
 def test_a_dead_second_mirror_costs_a_quarter_of_the_remaining_time(caching):
-    caching.hear(latest(FIRST_MIRROR, 1, max_age_s=1))
+    caching.tell(latest(FIRST_MIRROR, 1, max_age_s=1))
     assert caching.fire("settle") == 2
     assert caching.answers() == ["cam:1"]
 
 
 def test_if_all_mirrors_fail_the_first_is_read_again_after_a_second(caching):
-    caching.hear(Reply(FIRST_MIRROR, Representation(NOT_FOUND), observed=False), content(SECOND_MIRROR, b"?"))
+    caching.tell(Reply(FIRST_MIRROR, Representation(NOT_FOUND), observed=False), content(SECOND_MIRROR, b"?"))
     assert caching.fire("retry") == 1
-    caching.hear(latest(FIRST_MIRROR, 1))
+    caching.tell(latest(FIRST_MIRROR, 1))
     assert caching.answers() == ["cam:1"]
 
 
 def test_a_large_picture_is_an_answer_only_with_all_its_parts(caching):
-    caching.hear(content(FIRST_MIRROR, Entry(7, 0, None).encode()))
+    caching.tell(content(FIRST_MIRROR, Entry(7, 0, None).encode()))
     for number in (0, 2, 1, 3):
         assert caching.answers() == []
         part = part_of(Entry(7, 0, picture(7)), number, part_bytes=1)
-        caching.hear(content(("first", "log", "7", str(number)), part))
+        caching.tell(content(("first", "log", "7", str(number)), part))
     assert caching.answers() == ["cam:7"]
 
 
 def test_a_missing_entry_costs_one_read_of_the_next_mirror(caching):
-    caching.hear(Reply(FIRST_MIRROR, Representation(NOT_FOUND), observed=False))
-    assert [call.args[2] for call in caching.viewers._proxy.ask.call_args_list] == [
+    caching.tell(Reply(FIRST_MIRROR, Representation(NOT_FOUND), observed=False))
+    assert [call.args[2] for call in caching.node._proxy.ask.call_args_list] == [
         FIRST_MIRROR,
         SECOND_MIRROR,
     ]
 
 
 def test_a_late_reply_to_an_earlier_read_answers_no_later_request(caching):
-    caching.hear(latest(FIRST_MIRROR, 2, max_age_s=1))
+    caching.tell(latest(FIRST_MIRROR, 2, max_age_s=1))
     caching.fire("settle")
     caching.fire("request")
-    caching.hear(latest(SECOND_MIRROR, 1), latest(FIRST_MIRROR, 3))
+    caching.tell(latest(SECOND_MIRROR, 1), latest(FIRST_MIRROR, 3))
     assert caching.answers() == ["cam:2", "cam:3"]
 
 
 def test_the_proxy_gets_the_timers_with_which_it_leaves_a_dead_cache(caching):
-    caching.viewers.on_timer(caching.ctx, ("patience", 7))
-    caching.viewers._proxy.on_timer.assert_called_once_with(caching.ctx, "patience", 7)
+    caching.node.on_timer(caching, ("patience", 7))
+    caching.node._proxy.on_timer.assert_called_once_with(caching, "patience", 7)
