@@ -104,6 +104,25 @@ def enter_weighted(run: str, weight: int, record: Callable[[Path], None]) -> Non
         raise OSError(errno.EOPNOTSUPP, "the CPU controller is not enabled")
 
 
+def has_cpu_quota() -> bool:
+    """Whether this process's control group, or one above it, limits CPU time."""
+    listing = Path("/proc/self/cgroup")
+    if not listing.exists():
+        return False
+    for line in listing.read_text().splitlines():
+        _, controllers, path = line.split(":", 2)
+        # Only cgroup v1 names its controllers. "No limit" is -1 there, and `max` in v2.
+        file_name = "cpu.cfs_quota_us" if controllers else "cpu.max"
+        process_group = Path(path.lstrip("/"))
+        for group in (process_group, *process_group.parents):
+            file = ROOT / controllers / group / file_name
+            with suppress(OSError):
+                quota = file.read_text().split()[0]
+                if quota not in ("max", "-1"):
+                    return True
+    return False
+
+
 def _enter(hierarchy: Path, run: str, record: Callable[[Path], None]) -> Path:
     parent = hierarchy / f"birdhouse-{run}"
     leaf = parent / ".supervisor"  # A group with limited children may hold no process itself.

@@ -12,7 +12,7 @@ Start at `fabric`, which starts the `supervisor` and waits for its `messages`.
 - Who may write to its folder? `program_access`, `ownership`
 - How do users connect to a live network, and how is its owner recognised? `control`, `forwarding`
 - How does a device reach a service of the user's? `outward`
-- Why is an idle virtual machine late? `awake`. How does a run keep time on a busy one? `priority`
+- How does a run keep time on a busy machine? `priority`
 - Which files does a run have, and who removes what it leaves? `layout`, `cleanup`
 - Can this machine emulate? `doctor`
 """

@@ -16,9 +16,9 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from underlay.emulation.run.awake import has_cpu_quota
 from underlay.emulation.run.machine import Machine
 from underlay.kernel import cgroups
+from underlay.kernel.cgroups import has_cpu_quota
 
 WEIGHT = 10
 """When the cores are contended, a run gets as much CPU time as this many ordinary processes or sessions."""

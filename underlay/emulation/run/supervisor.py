@@ -35,7 +35,6 @@ from underlay.emulation.mininet.unnumbered import (
     silence_routers,
 )
 from underlay.emulation.run.assembly import Assembly
-from underlay.emulation.run.awake import cores_to_keep_awake, kept_awake
 from underlay.emulation.run.cleanup import Journal
 from underlay.emulation.run.control import Answer, ControlServer, Request, namespaces_of
 from underlay.emulation.run.failures import Failures
@@ -132,13 +131,8 @@ class Supervisor:
         """Build the network, run the plan and write the results. Raises RunFailed or InputError."""
         self._channel.setblocking(False)
         self._reactor.watch(self._channel.fileno(), self._on_runner_message)
-        if self._options.verify and self._plan.duration_s < inf:
-            cores = cores_to_keep_awake()
-        else:
-            cores = []
-        awake = kept_awake(cores, self._journal.run, partial(self._journal.record, "cgroup"))
         network = self._build()
-        with network, awake, trace_file(self._layout.run_shard, self._layout.shard_bytes_max) as shard:
+        with network, trace_file(self._layout.run_shard, self._layout.shard_bytes_max) as shard:
             self._trace = TraceWriter(shard)
             try:
                 link_check = self._prepare(network)

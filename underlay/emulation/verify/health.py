@@ -151,7 +151,7 @@ _RUN_KEYS = {"status": "run_status", "reason": "run_reason"}
 
 
 class CpuMonitor:
-    """Samples /proc/stat every second. Work at low priority, such as that of `run.awake`, counts as idle."""
+    """Samples /proc/stat every second."""
 
     def __init__(self) -> None:
         self._first = self._last = _CpuTicks(busy=0, total=0)
@@ -197,8 +197,8 @@ def _read_ticks() -> _CpuTicks:
     _label, *ticks = all_cores.split()
     # The remaining fields are guest time, which is part of user time (proc(5)).
     user, nice, system, idle, iowait, irq, softirq, steal, *_ = map(int, ticks)
-    busy = user + system + irq + softirq + steal
-    return _CpuTicks(busy, total=busy + nice + idle + iowait)
+    busy = user + nice + system + irq + softirq + steal
+    return _CpuTicks(busy, total=busy + idle + iowait)
 
 
 def _ratio(before: _CpuTicks, after: _CpuTicks) -> float:
