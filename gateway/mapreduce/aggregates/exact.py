@@ -9,7 +9,7 @@ values of similar magnitude. Only the final result is rounded.
 from __future__ import annotations
 
 from fractions import Fraction
-from math import inf
+from math import inf, ldexp, sqrt
 from typing import Any
 
 import numpy as np
@@ -110,6 +110,17 @@ def rounded(exact: Fraction) -> float:
         return float(exact)
     except OverflowError:
         return inf if exact > 0 else -inf
+
+
+def square_root(exact: Fraction) -> float:
+    """Return the square root, even if the square itself is too large or too small for a double."""
+    # Dividing by a power of 4 changes only the exponent, of the square and of its root.
+    exponent = (exact.numerator.bit_length() - exact.denominator.bit_length()) // 2
+    scaled = (exact.numerator << max(0, -2 * exponent)) / (exact.denominator << max(0, 2 * exponent))
+    try:
+        return ldexp(sqrt(scaled), exponent)
+    except OverflowError:
+        return inf
 
 
 def common_fractions(values: NDArray[np.float64]) -> tuple[NDArray[np.object_], int]:

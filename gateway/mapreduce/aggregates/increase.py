@@ -119,7 +119,7 @@ class _HeldCounter(HeldValue):
         if starts_in_outage or self._is_outage(period) or self._read_s == inf:
             return None
         if covered_s and self._read_s > period.start_s:
-            self.coverage = rounded(covered_s / Fraction(period.window_s))
+            self.coverage = period.share(covered_s)
         if rise is None and not covered_s:
             return None
         return rounded(Fraction(rise or 0))

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 from fractions import Fraction
-from math import sqrt
 from typing import Any
 
 import numpy as np
@@ -21,7 +20,7 @@ from gateway.mapreduce.aggregates.aggregate import (
     integer_of,
     number,
 )
-from gateway.mapreduce.aggregates.exact import Exact, as_finite_doubles, rounded
+from gateway.mapreduce.aggregates.exact import Exact, as_finite_doubles, rounded, square_root
 
 _PACKED_SUM = Decoder(tuple[int, bytes, int])
 _PACKED_SQUARES = Decoder(tuple[int, bytes, int, bytes, int])
@@ -146,4 +145,4 @@ class Variance(_Moments):
         total = state.sum.fraction()
         squared_deviations = state.squares.fraction() - total * total / state.count
         variance = squared_deviations / Fraction(state.count - 1)
-        return sqrt(rounded(variance)) if self.deviation else rounded(variance)
+        return square_root(variance) if self.deviation else rounded(variance)

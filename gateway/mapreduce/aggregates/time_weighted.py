@@ -40,6 +40,13 @@ class Period(NamedTuple):
     skipped_s: float = 0.0
     """How much of the window lies before `start_s`."""
 
+    def share(self, covered_s: Fraction) -> float:
+        """The share of the whole window that is covered."""
+        if self.window_s == self.end_s - self.start_s:
+            # As a double, this difference may be rounded or even infinite.
+            return rounded(covered_s / (Fraction(self.end_s) - Fraction(self.start_s)))
+        return rounded(covered_s / Fraction(self.window_s))
+
 
 class Incident(NamedTuple):
     """Something in a series that the job reports."""
@@ -245,7 +252,7 @@ class HeldValue:
         self.coverage = 0.0
         if not covered_s:
             return None
-        self.coverage = rounded(covered_s / Fraction(period.window_s))
+        self.coverage = period.share(covered_s)
         return rounded(integral / self._aggregate.divisor_s(covered_s))
 
     def _integrate(self, period: Period, packed_span: Any) -> tuple[Fraction, Fraction]:

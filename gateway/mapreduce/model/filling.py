@@ -262,7 +262,9 @@ def _filled(method: str | float, left: Any, right: Any, share: float) -> Any:
         return left
     numeric = [type(side) in (int, float) for side in (left, right)]
     if method == "linear" and all(numeric):
-        return left + (right - left) * share
+        if isfinite(right - left):
+            return left + (right - left) * share
+        return left * (1 - share) + right * share  # This rounds more often, but does not overflow.
     fills_with_number = not isinstance(method, str)
     if fills_with_number and any(numeric):
         return method
