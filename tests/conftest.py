@@ -5,10 +5,10 @@ A test of seeded behaviour takes the argument ``seed`` and says how many to try:
     @pytest.mark.sweep(20)
     def test_everyone_hears_everything(seed: int) -> None: ...
 
-``@pytest.mark.sweep(20, fresh=5)`` tries five more that nobody has tried before, from a base that the header
-shows. ``pytest --seeds 1000`` tries more (``make soak`` does), ``--first-seed 417 --seeds 1`` tries just one,
-and a failing seed prints the command that replays it. Hypothesis tests get the same number of examples.
-``make test`` runs the first seed of the core's sweeps (`stages`). All later seeds have the mark ``slow``.
+Every run tries the same seeds and examples, unless it explores. ``pytest --seeds 1000`` does (``make soak``):
+a sweep then tries seed 0 and 999 fresh ones, and a Hypothesis test 1,000 fresh examples.
+``--first-seed 417 --seeds 1`` tries just that seed, and a failing seed prints this command.
+``make test`` runs the first seed of the core's sweeps (`stages`). Later fixed seeds have the mark ``slow``.
 A test that takes minutes has ``sweep(1, cost=50)``, and tries one seed for every 50 of ``--seeds``.
 With ``sweep(0)`` it runs only under ``--seeds``.
 
@@ -26,10 +26,10 @@ from functools import cache
 from pathlib import Path
 from typing import Any, NoReturn
 
-import hypothesis
 import pytest
 from typer.main import get_command
 
+from tests.hypothesis_examples import Examples
 from tests.missing_marks import MissingMarks
 from tests.needs import IN_CI, skip_or_fail
 from tests.processes import OWNER, end_processes_of, reset_signals
@@ -37,22 +37,18 @@ from tests.stages import STAGES, Selection, marks_of, marks_of_file, stage_of
 from tools.mininet_access import find_access
 from underlay.kernel.system import LINUX, find_program
 
-# A slow machine is no failure: nothing here asserts timing, Hypothesis' deadline included.
-hypothesis.settings.register_profile("birdhouse", deadline=None, print_blob=True, derandomize=IN_CI)
-hypothesis.settings.load_profile("birdhouse")
-
-FRESH = pytest.StashKey[int]()
-"""The first of the seeds that are tried in this run only."""
+FRESH = pytest.StashKey[int | None]()
+"""The first of the seeds that are tried in this run only. None unless the run explores."""
 FAILED = pytest.StashKey[bool]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     group = parser.getgroup("birdhouse")
     group.addoption(
-        "--seeds", type=int, metavar="N", help="seeds a sweep tries (default: each test's own number)"
+        "--seeds", type=int, metavar="N", help="explore: try N fresh seeds or examples in each test"
     )
     group.addoption(
-        "--first-seed", type=int, default=0, metavar="K", help="the first seed of a sweep (default: 0)"
+        "--first-seed", type=int, metavar="K", help="start each sweep at seed K, and try nothing fresh"
     )
     group.addoption("--stage", choices=STAGES, help="run only this stage's tests (tests/stages.py)")
     group.addoption("--stage-index", type=Path, metavar="FILE", help="with --stage: list each stage's files")
@@ -63,25 +59,36 @@ def pytest_configure(config: pytest.Config) -> None:
     gc.set_threshold(20_000)  # With the default of 700, a quarter of the start-up is garbage collection.
     os.environ["COLUMNS"] = ""  # readline sets it for child processes, unseen by os.environ
     del os.environ["COLUMNS"]
+    # With any of these, Typer colours the text that tests read.
+    for name in ("GITHUB_ACTIONS", "FORCE_COLOR", "PY_COLORS"):
+        os.environ.pop(name, None)
     os.environ.pop("PYTEST_ADDOPTS", None)  # These options are not meant for a pytest that a test starts.
-    workerinput = getattr(config, "workerinput", {})
-    config.stash[FRESH] = workerinput.get("fresh") or random.SystemRandom().randrange(10**6, 10**9)
-    seeds = config.getoption("--seeds")
-    if seeds:
-        hypothesis.settings.register_profile("soak", hypothesis.settings(), max_examples=seeds)
-        hypothesis.settings.load_profile("soak")
+    patch = pytest.MonkeyPatch()
+    config.add_cleanup(patch.undo)
+    fresh = config.stash[FRESH] = first_fresh_seed(config)
+    config.pluginmanager.register(Examples(patch, config.getoption("--seeds"), explores=fresh is not None))
+    # This fixes the order of sets in the workers of pytest-xdist, and in the processes that tests start.
+    os.environ.setdefault("PYTHONHASHSEED", str(fresh or 0))
     if config.getoption("--stage"):
         config.pluginmanager.register(
             Selection(config.getoption("--stage"), config.getoption("--stage-index"))
         )
     if IN_CI:  # On another kind of machine, the product may start other processes.
-        patch = pytest.MonkeyPatch()
-        config.add_cleanup(patch.undo)
         config.pluginmanager.register(MissingMarks(patch))
 
 
+def first_fresh_seed(config: pytest.Config) -> int | None:
+    if not config.getoption("--seeds") or config.getoption("--first-seed") is not None:
+        return None
+    if hasattr(config, "workerinput"):
+        return config.workerinput["fresh"]
+    return random.SystemRandom().randrange(10**6, 10**9)
+
+
 def pytest_report_header(config: pytest.Config) -> str:
-    return "fixed seeds only" if IN_CI else f"fresh seeds: from {config.stash[FRESH]} on"
+    if config.stash[FRESH] is None:
+        return "fixed seeds and examples"
+    return f"exploring: fresh examples, and fresh seeds from {config.stash[FRESH]} on"
 
 
 @pytest.hookimpl(optionalhook=True)
@@ -108,16 +115,16 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if sweep is None:
         return
     (default,) = sweep.args
-    first = metafunc.config.getoption("--first-seed")
-    count = metafunc.config.getoption("--seeds")
-    if count:
-        count = max(1, count // sweep.kwargs.get("cost", 1))
-    seeds = list(range(first, first + (count or default)))
-    if not count and not IN_CI:  # In CI a commit must always get the same result.
-        base = metafunc.config.stash[FRESH]
-        seeds += range(base, base + sweep.kwargs.get("fresh", 0))
-    extra = [pytest.param(seed, marks=pytest.mark.slow) for seed in seeds[1:]]
-    metafunc.parametrize("seed", [*seeds[:1], *extra], ids=lambda seed: f"seed {seed}")
+    first = metafunc.config.getoption("--first-seed") or 0
+    requested = metafunc.config.getoption("--seeds")
+    count = max(1, requested // sweep.kwargs.get("cost", 1)) if requested else default
+    seeds: list[Any] = list(range(first, first + count))
+    fresh = metafunc.config.stash[FRESH]
+    if fresh is not None:  # Seed 0 stays, because some sweeps have their largest case there.
+        seeds[1:] = range(fresh, fresh + count - 1)
+    if not requested:
+        seeds[1:] = [pytest.param(seed, marks=pytest.mark.slow) for seed in seeds[1:]]
+    metafunc.parametrize("seed", seeds, ids=lambda seed: f"seed {seed}")
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

@@ -17,32 +17,32 @@ def test_a_group_of_one_is_linearizable(seed: int) -> None:
     Cluster("solo", seed).check()
 
 
-@pytest.mark.sweep(10, fresh=10)
+@pytest.mark.sweep(10)
 def test_paxos_is_linearizable(seed: int) -> None:
     Cluster("paxos", seed).check()
 
 
-@pytest.mark.sweep(5, fresh=5)
+@pytest.mark.sweep(5)
 def test_paxos_of_five_is_linearizable(seed: int) -> None:
     Cluster("paxos", seed, hosts=5).check()
 
 
-@pytest.mark.sweep(10, fresh=10)
+@pytest.mark.sweep(10)
 def test_paxos_is_linearizable_though_requests_and_replies_are_lost(seed: int) -> None:
     Cluster("paxos", seed, lossy=True).check()
 
 
-@pytest.mark.sweep(10, fresh=10)
+@pytest.mark.sweep(10)
 def test_primary_and_backup_are_linearizable(seed: int) -> None:
     Cluster("primary-backup", seed).check()
 
 
-@pytest.mark.sweep(10, fresh=10)
+@pytest.mark.sweep(10)
 def test_primary_and_backup_are_linearizable_though_requests_and_replies_are_lost(seed: int) -> None:
     Cluster("primary-backup", seed, lossy=True).check()
 
 
-@pytest.mark.sweep(10, fresh=10)
+@pytest.mark.sweep(10)
 def test_shards_that_move_are_linearizable(seed: int) -> None:
     cluster = Cluster("sharded", seed, hosts=5)
     cluster.check()
@@ -51,7 +51,7 @@ def test_shards_that_move_are_linearizable(seed: int) -> None:
     assert mover.moves > 0
 
 
-@pytest.mark.sweep(10, fresh=10)
+@pytest.mark.sweep(10)
 def test_shards_that_move_are_linearizable_though_requests_and_replies_are_lost(seed: int) -> None:
     Cluster("sharded", seed, hosts=5, lossy=True).check()
 
@@ -75,7 +75,7 @@ def quick_expiry(slow_steps, monkeypatch) -> None:
     monkeypatch.setattr(comparing, "FREQUENT", replace(comparing.FREQUENT, period_s=0.3))
 
 
-@pytest.mark.sweep(1, fresh=2)
+@pytest.mark.sweep(1)
 @pytest.mark.parametrize("kind", ["paxos", "primary-backup", "sharded"])
 def test_replicas_stay_equal_while_keys_expire_and_are_compacted(kind, seed, quick_expiry) -> None:
     cluster = Cluster(kind, seed, hosts=5 if kind == "sharded" else 3, draw=churn, history=8)
@@ -98,7 +98,7 @@ def power_cuts(rng, hosts, clients, disks) -> list[FaultWindow]:
     return windows
 
 
-@pytest.mark.sweep(5, fresh=2)
+@pytest.mark.sweep(5)
 @pytest.mark.parametrize("hosts", [2, 3])
 @pytest.mark.parametrize("draw", [mixed, churn])
 def test_power_cuts_cause_no_dispute_in_primary_backup(hosts, draw, seed, request, monkeypatch) -> None:

@@ -76,7 +76,7 @@ class DamagedGroup(CheckedGroup):
             self.work()
 
 
-@pytest.mark.sweep(4, fresh=2)
+@pytest.mark.sweep(4)
 @pytest.mark.parametrize(
     ("protocol", "spare"), [("paxos", False), ("primary-backup", False), ("primary-backup", True)]
 )

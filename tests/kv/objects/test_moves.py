@@ -119,7 +119,7 @@ def test_leaders_that_die_in_between_lose_no_content(seed: int) -> None:
     tier = Tier()
     assert tier.do(TIER.groups["g2"], b"SET", KEY, PHOTOGRAPH) == OK
     tier.begin_move()
-    tier.run(0.3 + 0.15 * seed)
+    tier.run(0.3 + 0.15 * (seed % 20))
     receiver = device_of(tier.leader(TIER.groups["g1"]))
     others = [host for host in HOSTS if host != receiver]
     for other in others:

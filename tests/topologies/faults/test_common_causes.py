@@ -37,7 +37,7 @@ LONG_S = 20_000
 """Some hundred lives, so that the first one hardly counts."""
 
 
-@pytest.mark.sweep(1, fresh=1)
+@pytest.mark.sweep(1)
 @pytest.mark.parametrize("law", LAWS)
 def test_beta_keeps_the_rate_and_the_time_down_and_is_the_common_share(law, seed):
     beta = 0.5 if seed == 0 else seeded(seed, law).choice((0.1, 0.3, 0.7, 0.9, 1))

@@ -30,7 +30,7 @@ def crash(device, at_s, **keys):
 HUB_AWAY = small_case("star", fault=[crash("hub", 24, for_s=15)])
 
 
-@pytest.mark.sweep(10, fresh=2)
+@pytest.mark.sweep(10)
 @pytest.mark.parametrize("law", laws.LAWS)
 def test_a_law_holds(law, seed, runs):
     case = random_case(seed)

@@ -45,7 +45,7 @@ def test_a_session_that_the_other_gateway_left_empty_is_subscribed_again():
     assert undelivered(OVERLAPPING_PAUSES, made_from_s=14) == []
 
 
-@pytest.mark.sweep(6, fresh=2)
+@pytest.mark.sweep(6)
 def test_everything_made_after_the_last_fault_is_delivered(seed):
     assert undelivered(f"seed = {seed}" + RANDOM_FAULTS, made_from_s=13) == []
 

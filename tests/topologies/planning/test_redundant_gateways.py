@@ -225,7 +225,7 @@ def test_those_that_do_not_hear_each_other_keep_everything_between_them(architec
     assert_all_stored(records_of(architecture, apart))
 
 
-@pytest.mark.sweep(1, fresh=2)
+@pytest.mark.sweep(1)
 @pytest.mark.parametrize("architecture", LOSSLESS)
 def test_temporary_faults_lose_nothing(architecture: str, seed: int) -> None:
     assert_all_stored(records_of(architecture, some_faults(seed), seed, gateways=2 + seed % 2))

@@ -96,7 +96,7 @@ def reduced(job, maps, scratch):
     return parts, watermark_s, sum(task.records for task in maps), sum(task.bad_count for task in maps)
 
 
-@pytest.mark.sweep(4, fresh=1)
+@pytest.mark.sweep(4)
 @pytest.mark.parametrize("case", range(len(AGGREGATES)))
 def test_any_mix_of_paths_and_splits_gives_the_bytes_of_the_row_path(case, seed, tmp_path, monkeypatch):
     seed = seed * len(AGGREGATES) + case

@@ -265,7 +265,7 @@ def exact_row(changes, start_s, end_s, hold_s):
     return row | {"mean": float(integral / covered_s), "joules": float(integral), "on": float(on_s)}
 
 
-@pytest.mark.sweep(2, fresh=0)
+@pytest.mark.sweep(2)
 def test_any_splits_and_order_give_the_exact_result(seed, tmp_path, monkeypatch):
     rng, gap_max = Random(seed), [None, 1000][seed % 2]
     since_s, until_s = MIDNIGHT_S + rng.randrange(9 * HOUR_S), MIDNIGHT_S + 20 * HOUR_S + rng.randrange(9999)
@@ -341,7 +341,7 @@ def test_mistakes_are_named(query, problem):
         combinable(job(query))
 
 
-@pytest.mark.sweep(2, fresh=0)
+@pytest.mark.sweep(2)
 def test_times_that_end_intervals_equal_times_that_start_them(seed, tmp_path, monkeypatch):
     rng = Random(seed)
     if seed % 2:
