@@ -9,7 +9,7 @@ from edge.mqtt.model_broker import BrokerConfig
 from edge.mqtt.mosquitto import mosquitto
 from underlay.emulation.mininet import tcp_timers
 from underlay.hosting.dilated_loop import new_loop
-from underlay.kernel import cgroups, dilation
+from underlay.kernel import dilation
 from underlay.kernel.reactor import Reactor
 
 
@@ -55,15 +55,6 @@ def test_no_wait_ends_before_its_dilated_time(wait):
     )
     assert real_s >= 0.19
     assert 0.019 <= min(own_s, unix_s) <= max(own_s, unix_s) <= real_s / 10 + 1e-4
-
-
-@pytest.mark.usefixtures("by_ten")
-def test_a_share_keeps_its_quota_in_a_longer_period(tmp_path, monkeypatch):
-    monkeypatch.setattr(cgroups, "ROOT", tmp_path)
-    monkeypatch.setattr(cgroups, "is_root", lambda: True)
-    (tmp_path / "cgroup.controllers").touch()
-    cgroups.limit("run", "cam1", 0.25, None, lambda _: None)
-    assert (tmp_path / "birdhouse-run/cam1/cpu.max").read_text() == "25000 1000000"
 
 
 @pytest.mark.usefixtures("by_ten")

@@ -164,8 +164,7 @@ def test_the_kernel_throttles_a_slow_device(tmp_path):
             if "cannot create a control group" not in str(error):
                 raise
             skip_or_fail("writable control groups")
-        groups = (Path(top, f"birdhouse-{live.run}/b") for top in ("/sys/fs/cgroup", "/sys/fs/cgroup/cpu"))
-        group = next(filter(Path.exists, groups))
+        (group,) = Path("/sys/fs/cgroup").glob(f"**/birdhouse-{live.run}/b")
         live.until(lambda: "nr_throttled 0" not in (group / "cpu.stat").read_text())
         count = len(live.find(event="device-usage", device="b")) + 1
         # Unscaled, its CPU time would need 100 s to reach this.

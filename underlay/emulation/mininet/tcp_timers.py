@@ -10,11 +10,10 @@ A *dilated* run takes `dilation.factor()` real seconds for each second of the ex
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from math import ceil
-from pathlib import Path
 
-from underlay.kernel import cgroups, dilation
+from underlay.kernel import dilation
+from underlay.kernel.cgroups import RunGroups
 from underlay.kernel.syn_timeout import TIMEOUT_S_MAX, set_syn_timeout
 from underlay.paths.tcp import PATIENT_HANDSHAKE_S, PATIENT_RETRIES
 
@@ -58,12 +57,12 @@ def sysctls(*, patient_handshakes: bool = False) -> dict[str, int]:
     return {f"ipv4/{name}": value for name, value in settings.items()}
 
 
-def slow_down_handshakes(run: str, record: Callable[[Path], None]) -> list[str]:
+def slow_down_handshakes(groups: RunGroups) -> list[str]:
     """Lengthen the initial SYN timeout for future child processes. Returns a finding if that fails."""
     if dilation.factor() == 1:
         return []
     try:
-        set_syn_timeout(cgroups.enter_run(run, record), dilation.real_s(SYN_TIMEOUT_S))
+        groups.enter_with(lambda group: set_syn_timeout(group, dilation.real_s(SYN_TIMEOUT_S)))
     except OSError as error:
         return [
             f"TCP resends a SYN after {SYN_TIMEOUT_S / dilation.factor():.2g} s instead of 1 s, "

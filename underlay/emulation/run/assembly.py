@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from functools import cached_property, partial
+from functools import cached_property
 from math import inf
 
 from underlay.emulation.mininet.multicast import enable_multicast
@@ -20,7 +20,7 @@ from underlay.emulation.run.programs import Program
 from underlay.faults import SkewClock
 from underlay.hosting.incarnation import Incarnation
 from underlay.kernel import disk_image
-from underlay.kernel.cgroups import limit
+from underlay.kernel.cgroups import Cgroup, RunGroups
 from underlay.kernel.reactor import Reactor
 from underlay.network import Device
 from underlay.plan import DevicePlan, Plan, ProgramPlan
@@ -40,12 +40,14 @@ class Assembly:
         plan: Plan,
         layout: Layout,
         journal: Journal,
+        groups: RunGroups,
         addresses: Mapping[str, str],
         hops: Callable[[], Hops],
     ) -> None:
         self._plan = plan
         self._layout = layout
         self._journal = journal
+        self._groups = groups
         self._addresses = addresses
         self._hops = hops
         self._ports = plan.ports()
@@ -157,15 +159,17 @@ class Assembly:
         return not disk_image.obstacle()
 
     def _processor(self, device: Device, findings: list[str]) -> Processor:
-        run = self._journal.run
-        record = partial(self._journal.record, "cgroup")
+        def limit(share: float | None, required: bool) -> Cgroup | None:
+            required = required or device.memory_mb is not None
+            return self._groups.limit(device.name, share, device.memory_mb, required=required)
+
         device_plan = self._plan.devices.get(device.name)
         programs = device_plan.programs if device_plan else ()
         nodes = device_plan.nodes if device_plan else ()
         has_user_program = any(program.dilated is None for program in programs)
         processor = Processor(
             device.cpu_share,
-            lambda share: limit(run, device.name, share, device.memory_mb, record),
+            limit,
             has_user_code=has_user_program or any(node.runs_user_code for node in nodes),
         )
         if device.cpu_share or device.memory_mb:

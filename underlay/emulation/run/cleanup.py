@@ -23,6 +23,7 @@ import msgspec
 
 from underlay.emulation.run.ownership import chown_entry_to_sudo_user
 from underlay.errors import InputError
+from underlay.kernel import cgroups
 from underlay.kernel.processes import Identity
 from underlay.kernel.users import sudo_caller
 
@@ -32,10 +33,14 @@ FAILED = "FAILED"
 TEMPORARY = "TEMPORARY"
 """A file of this name marks a `temporary` folder. It holds the name of the journal that may remove it."""
 
-Kind = Literal["runner", "cgroup", "scratch", "temporary", "output", "log", "folder", "location", "finished"]
+Kind = Literal[
+    "runner", "cgroup", "controller", "scratch", "temporary", "output", "log", "folder", "location",
+    "finished",
+]  # fmt: skip
 """The kinds of journal entry, and what cleanup does with their paths.
 
 - `scratch`, `cgroup`: always removed.
+- `controller`: a marker of `kernel.cgroups`. If it exists, it is released once no run needs it.
 - `output`: kept if the run finished.
 - `log`: kept if the run finished or failed.
 - `folder`: removed if it is empty and the run did not finish.
@@ -208,6 +213,7 @@ def remove(directory: Path, *, keep_logs: bool = False) -> list[str]:
             chown_to_sudo_user(path)
         if gone:
             removed.append(str(path))
+    removed += _release_controllers(entries)
     shutil.rmtree(directory, ignore_errors=True)
     return removed
 
@@ -250,6 +256,16 @@ def _remove_dead_cgroups(root: Path) -> None:
                 for entry in reversed(entries):
                     if entry.kind == "cgroup":
                         _remove_empty(Path(entry.path))
+                _release_controllers(entries)
+
+
+def _release_controllers(entries: list[Entry]) -> list[str]:
+    """Disable the controllers that runs have enabled, and return the removed markers.
+
+    The run's groups must be gone. The newest entry comes first, because the kernel disables from below.
+    """
+    markers = [entry.path for entry in reversed(entries) if entry.kind == "controller"]
+    return [marker for marker in markers if cgroups.release(Path(marker))]
 
 
 def _pid_namespace() -> str:

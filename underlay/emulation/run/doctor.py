@@ -19,8 +19,7 @@ from msgspec.structs import replace
 from underlay.emulation.run import sync_delay
 from underlay.emulation.run.program_clock import installed_library
 from underlay.errors import BirdhouseError, Unavailable
-from underlay.kernel import disk_image
-from underlay.kernel.cgroups import ROOT as CGROUPS
+from underlay.kernel import cgroups, disk_image
 from underlay.kernel.namespace import Namespace
 from underlay.kernel.processes import FORBIDDEN_HINT, end_init, fork, fork_init, open_pidfd, wait_for_exit
 from underlay.kernel.realtime import become_realtime
@@ -268,13 +267,6 @@ def _mnexec() -> Finding:
 
 
 def _control_groups() -> Finding:
-    # Version 1 has a hierarchy for each controller. Version 2 has a single one.
-    hierarchies = [CGROUPS / name for name in ("cpu", "memory") if (CGROUPS / name).is_dir()] or [CGROUPS]
-    good = all(os.access(path, os.W_OK) for path in hierarchies)
-    if good:
-        detail = "CPU and memory limits are available"
-    else:
-        detail = "control groups are read-only here"
     if not is_root():
         remedy = (
             "use sudo for cpu_share, memory_mb, slow devices, and to dilate processors and TCP's SYN timer"
@@ -286,7 +278,10 @@ def _control_groups() -> Finding:
             need="extra",
             remedy=remedy,
         )
-    return Finding("control groups", good, detail, "extra", "mount them writable to enable limits")
+    problem = cgroups.obstacle()
+    detail = problem or "CPU and memory limits are available"
+    remedy = "limits need writable control groups; in a container, also move its processes to a child group"
+    return Finding("control groups", not problem, detail, "extra", remedy)
 
 
 def _disk_images() -> Finding:

@@ -18,7 +18,7 @@ from underlay.power.device_usage import DeviceUsage
 class Processor:
     """Limits and measures the CPU time of one device.
 
-    `limit(share)` creates or changes the device's control group; see `cgroups.limit`.
+    `limit(share, required)` creates or changes the device's control group; see `RunGroups.limit`.
 
     In a dilated run, a device with a user's code gets one core by default. Otherwise a dilation of 10
     would let that code do ten times as much work per second of the experiment. Other devices have no
@@ -26,7 +26,11 @@ class Processor:
     """
 
     def __init__(
-        self, planned: float | None, limit: Callable[[float | None], Cgroup | None], *, has_user_code: bool
+        self,
+        planned: float | None,
+        limit: Callable[[float | None, bool], Cgroup | None],
+        *,
+        has_user_code: bool,
     ) -> None:
         if dilation.factor() > 1 and planned is None:
             # Without a limit, the control group still keeps hundreds of nodes from starving the supervisor.
@@ -35,7 +39,7 @@ class Processor:
         else:
             quota = planned
         self.planned = self._share = planned
-        self.cgroup = limit(quota)
+        self.cgroup = limit(quota, planned is not None)
         self._limit = limit
         self._adjustable = quota is not None and self.cgroup is not None
         self._has_user_code = has_user_code
@@ -59,7 +63,7 @@ class Processor:
         """Make the share adjustable, which takes some milliseconds. Return False if that is impossible."""
         if self._adjustable:
             return True
-        cgroup = self._limit(self._share or inf)
+        cgroup = self._limit(self._share or inf, True)
         if cgroup is None:
             return False
         self._read_clocks()
@@ -85,7 +89,7 @@ class Processor:
                 self._past_limits.append((self._share_since_s, now_s))
             self._share_since_s = now_s
             self._share = share
-            self._limit(share or inf)
+            self._limit(share or inf, True)
 
     def was_limited(self, from_s: float, to_s: float) -> bool:
         """Whether a share or a user's code may have slowed the device between these monotonic times."""

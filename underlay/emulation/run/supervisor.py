@@ -17,7 +17,6 @@ import sys
 import traceback
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
-from functools import partial
 from math import inf
 from pathlib import Path
 from typing import Any
@@ -60,6 +59,7 @@ from underlay.faults.watching import WatchedRun
 from underlay.hosting.logs import rotate_logs
 from underlay.hosting.preload import one_of_each_kind, preload
 from underlay.hosting.trace_file import trace_file
+from underlay.kernel.cgroups import RunGroups
 from underlay.kernel.dilation import monotonic
 from underlay.kernel.processes import default_signals, fork, open_pidfd, prepare_log
 from underlay.kernel.reactor import Reactor
@@ -88,7 +88,7 @@ class Options(msgspec.Struct, frozen=True):
     pcap: bool = False
     cli: bool = False
     forwards: tuple[PortForward, ...] = ()
-    stop_if_late: bool | Callable[[float], bool] = False
+    stop_if_late: bool | Callable[[float, float], bool] = False
     warmup_s: float = 0.0
     outward: tuple[OutwardPort, ...] = ()
 
@@ -108,6 +108,7 @@ class Supervisor:
         self._plan = plan
         self._layout = layout
         self._journal = journal
+        self._groups = RunGroups(journal.run, journal.record)
         self._channel = channel
         self._supplier = supplier
         self._options = options
@@ -169,9 +170,7 @@ class Supervisor:
 
     def _build(self) -> Network:
         graph = self._plan.network
-        self._findings += tcp_timers.slow_down_handshakes(
-            self._journal.run, partial(self._journal.record, "cgroup")
-        )
+        self._findings += tcp_timers.slow_down_handshakes(self._groups)
         self._state = NetworkState(graph, self._plan.faults)
         self._routing = Routing(self._plan, self._state)
         routes = shortest_paths(graph, cut=self._routing.cut, moving=self._routing.moving)
@@ -185,7 +184,9 @@ class Supervisor:
             add_neighbour_routes(network, self._plan.devices, media)
             if self._plan.duration_s < inf:
                 silence_routers(network)
-            assembly = Assembly(self._plan, self._layout, self._journal, self._addresses, lambda: self._hops)
+            assembly = Assembly(
+                self._plan, self._layout, self._journal, self._groups, self._addresses, lambda: self._hops
+            )
             self._machines = assembly.machines(network, self._reactor, self, self._findings)
             self._add_outward_relays()
             self._attach_emulator(network, routes)
@@ -231,8 +232,7 @@ class Supervisor:
         if self._options.verify:
             link_check = self._emulator.verify_links(self._plan.network, network)
         if self._plan.duration_s < inf:
-            record = partial(self._journal.record, "cgroup")
-            raise_priority(self._journal.run, self._machines.values(), record)
+            raise_priority(self._groups)
         self._boot_nodes()
         return link_check
 
@@ -323,7 +323,9 @@ class Supervisor:
         self._cpu.start(self._reactor)
         self.at(self._options.warmup_s, self._watch_lateness)
         if link_check is not None and link_check.late:
-            self._give_up_if_wanted((link_check.delay_error_ms_p99 or 0.0) / DELAY_ERROR_MAX_MS)
+            # No node has run yet, so the lateness is the machine's own.
+            late_ratio = (link_check.delay_error_ms_p99 or 0.0) / DELAY_ERROR_MAX_MS
+            self._give_up_if_wanted(late_ratio, pause_ratio=late_ratio)
 
     def _watch_lateness(self) -> None:
         """Start to measure lag. The warm-up is skipped: nodes that start together are harmlessly late."""
@@ -338,25 +340,27 @@ class Supervisor:
         """Stop the run if the lag so far makes it invalid whatever follows. Check again every second."""
         if self.t() >= NEARLY_FINISHED_RATIO * self._plan.duration_s:
             return
-        if self._lag_is_beyond_repair():
-            frame_ratio = summarize(self._emulator.lags()).p99_ms / DELAY_ERROR_MAX_MS
-            self._give_up_if_wanted(max(frame_ratio, self._wake_lag.summary().p99_ms / WAKE_LAG_MAX_MS))
+        lags = self._emulator.lags()
+        if self._lag_is_beyond_repair(lags.counts):
+            frame_ratio = summarize(lags.counts).p99_ms / DELAY_ERROR_MAX_MS
+            late_ratio = max(frame_ratio, self._wake_lag.summary().p99_ms / WAKE_LAG_MAX_MS)
+            self._give_up_if_wanted(late_ratio, lags.pause_ms / DELAY_ERROR_MAX_MS)
         self.at(self.t() + 1.0, self._give_up_if_late)
 
-    def _give_up_if_wanted(self, late_ratio: float) -> None:
+    def _give_up_if_wanted(self, late_ratio: float, pause_ratio: float) -> None:
         stop = self._options.stop_if_late
         if callable(stop):
-            stop = stop(late_ratio)
+            stop = stop(late_ratio, pause_ratio)
         if stop:
             self._stopped = True
             self._given_up_s = self.t()
 
-    def _lag_is_beyond_repair(self) -> bool:
+    def _lag_is_beyond_repair(self, frame_lags: dict[int, int]) -> bool:
         t_s = self.t()
         duration_s = self._plan.duration_s
         warmup_s = self._options.warmup_s
         done_ratio = (t_s - warmup_s) / (duration_s - warmup_s)
-        if beyond_repair(self._emulator.lags(), DELAY_ERROR_MAX_MS, t_s / duration_s):
+        if beyond_repair(frame_lags, DELAY_ERROR_MAX_MS, t_s / duration_s):
             return True
         return beyond_repair(self._wake_lag.counts, WAKE_LAG_MAX_MS, done_ratio)
 

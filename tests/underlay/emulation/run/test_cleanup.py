@@ -180,7 +180,7 @@ class Traces:
                 if _world(path.parent.name) in self._worlds
             ),
             *(name for name in interfaces if name.endswith(("-eth0", "-eth1"))),
-            *(str(path) for path in Path("/sys/fs/cgroup").glob(f"*/birdhouse-{self._runner}-*")),
+            *(str(path) for path in Path("/sys/fs/cgroup").glob(f"**/birdhouse-{self._runner}-*")),
             *(str(path) for path in cleanup.state_directory().glob(f"{self._runner}-*")),
         ]
 
@@ -293,14 +293,13 @@ def test_what_the_run_did_not_make_is_not_touched(tmp_path: Path) -> None:
 def test_a_device_gets_its_share_of_cpu_and_memory(tmp_path: Path) -> None:
     with running(tmp_path / "run") as pid:
         wait_for(tmp_path / "run" / "shards" / "2-a.1.jsonl")
-        groups = {path.parent.name: path for path in Path("/sys/fs/cgroup").glob(f"*/birdhouse-{pid}-*/a")}
         limits = [
             (path / name).read_text().strip()
             for path in Path("/sys/fs/cgroup").glob(f"**/birdhouse-{pid}-*/a")
             for name in ("cpu.max", "cpu.cfs_quota_us", "memory.max", "memory.limit_in_bytes")
             if (path / name).exists()
         ]
-        if not groups and not limits:
+        if not limits:
             skip_or_fail("writable control groups")
         assert sorted(limit.split()[0] for limit in limits) == ["209715200", "50000"]
     clean_after(pid)

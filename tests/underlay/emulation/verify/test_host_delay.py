@@ -93,7 +93,7 @@ def test_dilation_limits_a_users_program_to_one_core(monkeypatch):
     monkeypatch.setattr(dilation, "factor", lambda: 4)
     limit = Mock()
     assert Processor(None, limit, has_user_code=True).was_limited(0, 1)
-    limit.assert_called_once_with(1.0)
+    limit.assert_called_once_with(1.0, True)
 
 
 @pytest.mark.parametrize(("period_s", "delay_s"), [(0.0025, 99 * 3 * 0.0002), (0.01, 0)])
