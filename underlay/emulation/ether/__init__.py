@@ -6,5 +6,5 @@ Start at `loop`, which reads frames and writes them when they are due.
 - How does the supervisor control the ether? `emulator`, `process`, `messages`
 - How are TCP's segment size and window limited? `tcp_clamp`
 - How are the copies of a LoRaWAN uplink recognised? `duplicates`
-- What is recorded? `drops`, `lag`, `pcap`
+- What is recorded? `drops`, `lag`, `pauses`, `pcap`
 """

@@ -17,7 +17,7 @@ from typing import Self, TypeVar, TypeVarTuple, cast
 import msgspec
 
 from underlay.emulation.ether.hops import FrameClass, Media, Port
-from underlay.emulation.ether.messages import Answer, Failed, FrameOutcome, Totals
+from underlay.emulation.ether.messages import Answer, Failed, FrameOutcome, Lags, Totals
 from underlay.emulation.ether.process import EtherProcess, become_ether
 from underlay.emulation.ether.tcp_clamp import TcpClamp
 from underlay.errors import RunFailed
@@ -116,8 +116,8 @@ class Ether:
         """Return the current counters, or the final ones after `stop`."""
         return self._totals or self._ask(EtherProcess.totals)
 
-    def lags(self) -> dict[int, int]:
-        return self._ask(EtherProcess.lags).counts
+    def lags(self) -> Lags:
+        return self._ask(EtherProcess.lags)
 
     def log_probes(self) -> None:
         """Start logging the outcome of every frame, probe or not."""

@@ -35,6 +35,7 @@ from underlay.emulation.ether.drops import FrameDrops
 from underlay.emulation.ether.duplicates import Duplicates
 from underlay.emulation.ether.hops import ETHERNET_BYTES, FrameClass, Hop, LinkHop, Outcome, Tap
 from underlay.emulation.ether.lag import BUCKETS_PER_S, LagHistogram
+from underlay.emulation.ether.pauses import PAUSE_S_MIN, Pauses
 from underlay.emulation.ether.tcp_clamp import TcpClamp
 from underlay.event_queue import EventQueue
 from underlay.kernel.dilation import factor, monotonic
@@ -82,6 +83,7 @@ class EtherLoop:
         self.drops: FrameDrops | None = None
         self.tcp_clamp: TcpClamp | None = None
         self.lag = LagHistogram()
+        self.pauses = Pauses()
         self._taps = {tap.fd: tap for tap in taps}
         self._frame_class = frame_class
         self._on_readable: dict[int, Callable[[], None]] = {}
@@ -146,6 +148,9 @@ class EtherLoop:
             earliest_s = now_s if now_s - before_s > slept_s else polled_s
             polled_s = now_s
             if heap and heap[0][0] <= now_s:
+                overslept_s = now_s - max(heap[0][0], before_s)
+                if overslept_s > PAUSE_S_MIN:
+                    self.pauses.add(overslept_s)
                 self._deliver()
             for fd, _ in ready:
                 tap = taps.get(fd)

@@ -23,6 +23,8 @@ class Totals(msgspec.Struct, frozen=True, tag=True):
     """Since the run's start."""
     cpu_ratio: float
     """Share of one core, since the run's start."""
+    pause_ms: float = 0.0
+    """The p99 lag that recurring pauses of the machine alone would cause."""
 
 
 class FrameOutcome(msgspec.Struct, frozen=True, array_like=True):
@@ -51,6 +53,8 @@ class Lags(msgspec.Struct, frozen=True, tag=True):
     """The histogram of lags since the run's start."""
 
     counts: dict[int, int]
+    pause_ms: float = 0.0
+    """The p99 lag that all pauses of the machine so far would cause."""
 
 
 Answer = Failed | Totals | Lags | ProbeLog | None

@@ -22,10 +22,11 @@ from underlay.emulation.ether.hops import ETHERNET_BYTES, FrameClass, Media, Out
 from underlay.emulation.ether.lag import EtherLag
 from underlay.emulation.ether.loop import EtherLoop
 from underlay.emulation.ether.messages import Answer, Failed, FrameOutcome, Lags, ProbeLog, Totals
+from underlay.emulation.ether.pauses import SAMPLE_INTERVAL_S, Pauses
 from underlay.emulation.ether.pcap import FrameCapture
 from underlay.emulation.ether.tcp_clamp import TcpClamp
 from underlay.faults import AnyFrameFault
-from underlay.kernel.dilation import monotonic, real_s
+from underlay.kernel.dilation import factor, monotonic, real_s
 from underlay.kernel.processes import close_all_but, die_with_parent
 from underlay.kernel.realtime import ETHER_PRIORITY, become_realtime
 from underlay.links.spec import LinkSpec
@@ -154,15 +155,17 @@ class EtherProcess:
         return self.totals()
 
     def lags(self) -> Lags:
-        return Lags(self._loop.lag.counts())
+        return Lags(self._loop.lag.counts(), self._loop.pauses.lag_p99_ms(monotonic() - self._started_s))
 
     def totals(self) -> Totals:
-        wall_s = max(1e-9, real_s(monotonic() - self._started_s))
+        elapsed_s = monotonic() - self._started_s
+        wall_s = max(1e-9, real_s(elapsed_s))
         return Totals(
             hops=self._media.hop_totals(),
             ports=self._media.port_totals(),
             lag=self._loop.lag.total(),
             cpu_ratio=(process_time() - self._started_cpu_s) / wall_s,
+            pause_ms=self._loop.pauses.recurring().lag_p99_ms(elapsed_s),
         )
 
     def _on_command(self) -> None:
@@ -193,10 +196,16 @@ class EtherProcess:
                 at=lambda t_s, call: self._loop.at(t0_s + t_s, call),
             )
         self._loop.lag.clear()
+        self._loop.pauses = Pauses()
         self._started_cpu_s = self._reported_cpu_s = process_time()
         self._started_s = self._reported_s = monotonic()
         interval_end_s = t0_s + self._interval_s
         self._loop.at(interval_end_s, lambda: self._end_interval(interval_end_s))
+        if not self._live:
+            self._sample_pauses()
+
+    def _sample_pauses(self) -> None:
+        self._loop.at(monotonic() + SAMPLE_INTERVAL_S / factor(), self._sample_pauses)
 
     # ------------------------------------------------------------------------------------------------ records
 

@@ -59,7 +59,7 @@ class Emulation:
         on_notice: Callable[[str], None] | None = None,
         persistent: bool = False,
         dilation: float = 1.0,
-        stop_if_late: bool | Callable[[float], bool] = False,
+        stop_if_late: bool | Callable[[float, float], bool] = False,
         warmup_s: float = 0.0,
     ) -> None:
         """Run `plan` and write `trace.jsonl`, `verdict.json`, `logs` and `devices` to `folder`.
@@ -78,8 +78,8 @@ class Emulation:
             persistent: the caller owns `folder`. Devices start from the disks in it, and nothing is removed.
             dilation: run this many times slower than real time (`underlay.kernel.dilation`). Needs the ether.
             stop_if_late: end the run, as invalid, as soon as its lag rules out a valid result, unless it
-                is nearly finished. A function decides from the lag as a multiple of its limit. It is called
-                in a forked process.
+                is nearly finished. A function decides from `late_ratio` and `pause_ratio` (`verify.health`)
+                so far. It is called in a forked process.
             warmup_s: nodes may be late until then.
 
         Raises:

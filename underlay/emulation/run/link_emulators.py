@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import ClassVar, Literal, Protocol, Self
 
 from underlay.emulation.ether.emulator import Ether
+from underlay.emulation.ether.messages import Lags
 from underlay.emulation.ether.tcp_clamp import TcpClamp
 from underlay.emulation.mininet.links import TapLink
 from underlay.emulation.mininet.net import Network
@@ -76,8 +77,8 @@ class LinkEmulator(Protocol):
     def disturb(self, a: str, b: str, faults: tuple[AnyFrameFault, ...]) -> None:
         """Set the frame faults between two neighbours. Raises InputError if they are not supported."""
 
-    def lags(self) -> dict[int, int]:
-        """How late frames were since the start, as a histogram (`ether.lag`). Empty if that is unknown."""
+    def lags(self) -> Lags:
+        """How late frames were since the start. The histogram is empty if that is unknown."""
 
     def finish(self, network: Network) -> RunVerification:
         """Stop all traffic, complete the trace and check the frame counters."""
@@ -161,8 +162,8 @@ class NetemEmulator(Netem):
     def verify_links(self, graph: Graph, network: Network) -> LinkVerification:
         return netem_verification.verify_links(self, graph)
 
-    def lags(self) -> dict[int, int]:
-        return {}
+    def lags(self) -> Lags:
+        return Lags({})
 
     def finish(self, network: Network) -> RunVerification:
         self.stop()

@@ -49,7 +49,9 @@ class ValidityReport(msgspec.Struct, frozen=True):
     health: dict[str, Any]
     """`lag_p50_ms`, `lag_p99_ms`, `lag_max_ms`, `ether_cpu_ratio`; `wake_lag_p99_ms`, `wake_lag_max_ms`;
     `host_delay_ms`; `late_ratio`, the worst of those over its limit; `host_delay_ratio`, the last over its
-    limit; `core_wait_ms`, `cpu_ratio`, `cpu`; `findings`; and `stopped_s` if the run was given up."""
+    limit; `pause_ratio`, the same for the frames' lag that pauses alone would cause; `core_wait_ms`,
+    `cpu_ratio`, `cpu`; `findings`; `stopped_s` if the run was given up; and `late_max_ms`, the longest of
+    all those delays, if lateness alone makes the run invalid."""
     late: bool
     """Whether a timing check failed. A busy machine causes that, so a second run may be valid."""
 
@@ -93,7 +95,11 @@ def assess_validity(
     }
     if not after.lag.frames:  # The lag is unknown with netem, or if no frame was carried.
         frame_lag = dict.fromkeys(frame_lag)
-    stop = {} if stopped_s is None else {"stopped_s": stopped_s}
+    if_invalid = {}
+    if stopped_s is not None:
+        if_invalid["stopped_s"] = stopped_s
+    elif validity == "invalid" and not unenforced and not _has_faulty_links(before, after):
+        if_invalid["late_max_ms"] = round(max(after.lag.max_ms, wake_lag.max_ms, 1e3 * host.delay_s), 2)
     return ValidityReport(
         validity=validity,
         reason=reason,
@@ -107,13 +113,21 @@ def assess_validity(
             "host_delay_ms": round(1e3 * host.delay_s, 2),
             "host_delay_ratio": round(host.late_ratio, 2),
             "late_ratio": round(max(lateness), 2),
+            "pause_ratio": round(after.pause_ms / DELAY_ERROR_MAX_MS, 2),
             "cpu_ratio": cpu.mean_ratio,
             "cpu": msgspec.to_builtins(cpu),
             "findings": findings,
-            **stop,
+            **if_invalid,
         },
         late=bool(late_findings) or after.late or probes_were_late,
     )
+
+
+def _has_faulty_links(before: LinkVerification | None, after: RunVerification) -> bool:
+    """Whether a link failed a check that is not about timing, such as the count of its frames."""
+    if before and any(probed.status == "invalid" and not probed.late for probed in before.directions):
+        return True
+    return any(counted.status == "invalid" for counted in after.directions)
 
 
 def _lateness_findings(

@@ -95,6 +95,8 @@ class RunVerification(msgspec.Struct, frozen=True):
     directions: list[DirectionCount]
     late: bool = False
     """Whether the lag exceeded the tolerance on delay."""
+    pause_ms: float = 0.0
+    """The p99 lag that recurring pauses of the machine alone would cause."""
 
 
 # --------------------------------------------------------------------------------------------- before the run
@@ -181,7 +183,8 @@ def verify_run(totals: Totals, kernels: Mapping[tuple[str, str], LinkState]) -> 
             ("not verified", f"{totals.lag.frames} frames are too few to measure the ether's lag")
         )
     validity, reason = overall(statuses)
-    return RunVerification(validity, reason, totals.lag, round(totals.cpu_ratio, 3), directions, late)
+    cpu_ratio = round(totals.cpu_ratio, 3)
+    return RunVerification(validity, reason, totals.lag, cpu_ratio, directions, late, totals.pause_ms)
 
 
 def _count(hop: HopTotals, port_problems: Mapping[tuple[str, str], Sequence[str]]) -> DirectionCount:

@@ -70,5 +70,5 @@ def test_delays_timers_faults_and_tcp_follow_the_factor(tmp_path):
 def test_a_late_run_is_stopped_only_early_and_on_request(tmp_path, monkeypatch, late_from_s, wanted, stopped):
     monkeypatch.setattr("underlay.emulation.run.supervisor.beyond_repair", lambda *_: True)
     run_plan = plan(line("ab", LinkSpec()), {}, 3.0)
-    Emulation().run(run_plan, tmp_path, verify=False, stop_if_late=lambda _: wanted, warmup_s=late_from_s)
+    Emulation().run(run_plan, tmp_path, verify=False, stop_if_late=lambda *_: wanted, warmup_s=late_from_s)
     assert ("stopped_s" in json.loads((tmp_path / "verdict.json").read_text())["health"]) == stopped

@@ -114,6 +114,28 @@ def test_a_slow_host_and_a_run_that_was_stopped_are_late(delay_s, stopped_s, lat
     assert (report.validity, report.late) == (LATE if late else VALID)
 
 
+@pytest.mark.parametrize(
+    ("changes", "late_max_ms"),
+    [
+        ({"wake_lag": LagSummary(200, 0.1, 6.0, 70.0)}, 70.0),
+        ({"host": HostDelay("motion", 0.3, 1)}, 300.0),
+        ({}, 20.0),
+        ({"lag": LAG}, None),
+        ({"hop": msgspec.structs.replace(LEDGER, refused=1)}, None),
+        ({"unenforced": "a memory limit"}, None),
+        ({"stopped_s": 3.0}, None),
+    ],
+    ids=["a wake-up", "the host", "a frame", "valid", "a frame was refused", "a limit is missing", "stopped"],
+)
+def test_the_worst_delay_is_recorded_if_lateness_is_the_only_flaw(changes, late_max_ms):
+    run = {"hop": LEDGER, "lag": SLOW, "wake_lag": LAG} | changes
+    after = verification.verify_run(Totals([run.pop("hop")], [], run.pop("lag"), 0.1, pause_ms=8.5), {})
+    report = assess_validity(
+        on_ether(observed(200)), after, CpuSummary(2, 0.5, 0.5, 9, 0), findings=[], **run
+    )
+    assert (report.health.get("late_max_ms"), report.health["pause_ratio"]) == (late_max_ms, 8.5)
+
+
 def test_a_narrow_miss_does_not_read_like_its_limit():
     after = verification.verify_run(Totals([LEDGER], [], LAG, 0.1), {})
     wake_lag, host = LagSummary(200, 0.1, 5.01, 6.0), HostDelay("motion", 0.00501, 0.02)
