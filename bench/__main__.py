@@ -16,6 +16,7 @@ BENCHMARKS = {
     "processes": "devices' processes with their real protocol engines",
     "ether": "lateness and throughput of the ether",
     "dilation": "the largest valid emulations and their factors, and the demo on a busy machine",
+    "late_runs": "the demo's figures on a machine that pauses or is overloaded, beside the simulation's",
     "simulation": "message deliveries a second, beside SimPy",
     "start": "the whole commands check, run, report and compare on small specs",
     "ns3": "whole simulated runs of TCP, Wi-Fi and 802.15.4, beside ns-3",

@@ -156,6 +156,8 @@ class Run(Section, title="The run"):
     """Whether it fell back to the simulation."""
     validity = Figure("run.validity", one_of("valid", "not verified", "invalid"))
     """Whether the emulator was accurate enough."""
+    tolerated_lateness_s = Figure("run.tolerated_lateness_s", NOTE)
+    """How late the machine was at worst, in an `invalid` run that still counts. Otherwise empty."""
     dilation = Figure("run.dilation", NOTE)
     """How many times slower than real time the emulation ran."""
     subscribers = Figure("run.subscribers", NOTE)
@@ -610,6 +612,11 @@ def row_of(summary: object) -> dict[str, Any]:
         for column in columns:
             row[column.name] = column.of(summary)
     return row
+
+
+def is_unreliable(row: Mapping[str, Any]) -> bool:
+    """Whether the run is invalid and does not count (`Manifest.is_unreliable`)."""
+    return row.get("validity") == "invalid" and row.get("tolerated_lateness_s") is None
 
 
 def lost_in_storage(row: Mapping[str, Any]) -> int | None:

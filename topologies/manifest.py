@@ -23,6 +23,11 @@ JOBS_FILE = "jobs.json"
 SCHEMA_VERSION = 1
 
 Validity = Literal["valid", "not verified", "invalid"]
+LATENESS_MAX_RATIO = 0.1
+"""A late run still counts if its worst delay is at most this part of the deadline.
+
+docs/design/validation.md compares such runs with others.
+"""
 
 
 class DeviceInfo(msgspec.Struct, frozen=True):
@@ -159,6 +164,24 @@ class EmulationValidity(msgspec.Struct, frozen=True):
         return float(self.health.get("late_ratio", 1.0))
 
     @property
+    def pause_ratio(self) -> float:
+        """The lag that recurring pauses of the machine would cause, as a multiple of its limit."""
+        return float(self.health.get("pause_ratio", 0.0))
+
+    @property
+    def may_be_valid_if_repeated(self) -> bool:
+        """Whether the run was late, and another with the same dilation factor may not be."""
+        return self.machine_was_late and self.pause_ratio <= 1
+
+    @property
+    def step_min(self) -> float:
+        """The dilation factor must grow at least this many times to make the run valid.
+
+        Pauses of the machine and the host's delay shrink only in proportion to the factor.
+        """
+        return max(self.pause_ratio, float(self.health.get("host_delay_ratio", 0.0)))
+
+    @property
     def stopped_early(self) -> bool:
         """Whether the attempt was given up because of its lag. A stored run never was."""
         return "stopped_s" in self.health
@@ -247,6 +270,24 @@ class Manifest(msgspec.Struct, frozen=True):
             raise unknown("device", name, list(names), key)
         return names[name]
 
+    @property
+    def tolerated_lateness_s(self) -> float | None:
+        """How late the machine was at worst, if the run is invalid but still counts. Otherwise None.
+
+        A run that is invalid only because it was late still counts, if its worst delay is small beside the
+        deadline. Without sensors there is no deadline, and the result is a latency or a throughput.
+        """
+        late_max_ms = self.verdict.health.get("late_max_ms")
+        if late_max_ms is None or not self.has_sensors:
+            return None
+        late_s = round(float(late_max_ms) / 1e3, 6)
+        return late_s if late_s <= LATENESS_MAX_RATIO * self.deadline_s else None
+
+    @property
+    def is_unreliable(self) -> bool:
+        """Whether the figures may describe this machine more than the experiment."""
+        return self.verdict.validity == "invalid" and self.tolerated_lateness_s is None
+
     def validity_diagnostics(self) -> list[Diagnostic]:
         """A warning if the run is invalid or not verified."""
         if self.verdict.validity == "valid":
@@ -255,7 +296,10 @@ class Manifest(msgspec.Struct, frozen=True):
             rule = rules.INVALID_RUN
         else:
             rule = rules.UNVERIFIED_RUN
-        message = f"the run is {self.verdict.validity.upper()}: {self.verdict.reason}"
+        if self.tolerated_lateness_s is None:
+            message = f"the run is {self.verdict.validity.upper()}: {self.verdict.reason}"
+        else:
+            message = f"the run counts, but its timing is inexact: {self.verdict.reason}"
         subject = f"{self.architecture}, seed {self.seed}"
         return [rule(message, subjects=[subject], magnitude=self.verdict.late_ratio)]
 

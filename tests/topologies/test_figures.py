@@ -42,6 +42,7 @@ def test_every_column_that_measures_something_can_be_expected(tmp_path):
             refused.add(name)
     about_the_run = {
         "dilation",
+        "tolerated_lateness_s",
         "name",
         "architecture",
         "seed",

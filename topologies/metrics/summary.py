@@ -79,6 +79,13 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
     dilation: float = 1.0
     """How many times slower than real time the emulation ran."""
     has_sensors: bool = True
+    tolerated_lateness_s: float | None = None
+    """How late the machine was at worst, if the run is invalid but still counts."""
+
+    @property
+    def is_unreliable(self) -> bool:
+        """Whether the run is invalid and does not count."""
+        return self.validity == "invalid" and self.tolerated_lateness_s is None
 
     @property
     def to_all(self) -> bool:
@@ -439,4 +446,5 @@ def _run(manifest: Manifest) -> Run:
         set_aside=manifest.set_aside,
         dilation=manifest.dilation,
         has_sensors=manifest.has_sensors,
+        tolerated_lateness_s=manifest.tolerated_lateness_s,
     )

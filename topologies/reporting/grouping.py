@@ -13,12 +13,12 @@ from topologies.metrics.summary import Summary
 
 
 def counted(summaries: Sequence[Summary]) -> list[Summary]:
-    """The runs that enter means and charts. INVALID runs do so only if their architecture has no others."""
-    names_with_valid_runs = {run.run.architecture for run in summaries if run.run.validity != "invalid"}
+    """The runs that enter means and charts. Unreliable ones do only if their architecture has no others."""
+    names_with_valid_runs = {run.run.architecture for run in summaries if not run.run.is_unreliable}
     return [
         run
         for run in summaries
-        if run.run.validity != "invalid" or run.run.architecture not in names_with_valid_runs
+        if not run.run.is_unreliable or run.run.architecture not in names_with_valid_runs
     ]
 
 

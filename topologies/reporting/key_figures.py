@@ -26,6 +26,7 @@ from topologies.reporting.answer.contenders import (
     compared,
     departure,
     differing_kinds,
+    late_runs_of,
     ranked,
 )
 from topologies.reporting.answer.decision import decide, deciding_criteria
@@ -246,8 +247,9 @@ def headings(contenders: Sequence[Contender]) -> list[str]:
 
 
 def heading(contender: Contender) -> str:
-    """The contender's column heading, with an asterisk if it has an INVALID run."""
-    return f"{contender.name} *" if any(run.invalid for run in contender.runs) else contender.name
+    """The contender's column heading, with an asterisk if it has an INVALID or late run."""
+    is_marked = any(run.row.get("validity") == "invalid" for run in contender.runs)
+    return f"{contender.name} *" if is_marked else contender.name
 
 
 def footnotes(rows: Sequence[Entry]) -> list[str]:
@@ -283,7 +285,12 @@ def _entry(
 
 
 def _best_positions(contenders: Sequence[Contender], figure: Criterion) -> list[int]:
-    """The positions of the best valid contenders. Empty if all are tied."""
+    """The positions of the best valid contenders. Empty if all are tied.
+
+    A late run is exact enough only for a share.
+    """
+    if not figure.share and late_runs_of(contenders):
+        return []
     valid = [contender for contender in contenders if not any(run.invalid for run in contender.runs)]
     ranks = ranked(valid, figure)
     leaders = [rank.name for rank in tied(ranks, figure)]

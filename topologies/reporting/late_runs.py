@@ -22,8 +22,18 @@ class Remedy(NamedTuple):
     command: str
 
 
+def caution(manifests: Sequence[Manifest]) -> str:
+    """What not to trust. Empty if all late runs count, because the answer then says that itself."""
+    if any(manifest.verdict.machine_was_late and manifest.is_unreliable for manifest in manifests):
+        return CAUTION
+    return ""
+
+
 def remedies(manifests: Sequence[Manifest]) -> list[Remedy]:
-    """The commands for valid runs and for the simulation. Empty if no run was late."""
+    """The commands for the simulation and, since those can take hours, then for valid runs.
+
+    Empty if no run was late.
+    """
     late = [manifest for manifest in manifests if manifest.verdict.machine_was_late]
     if not late:
         return []
@@ -39,11 +49,11 @@ def remedies(manifests: Sequence[Manifest]) -> list[Remedy]:
     time = seconds(round(sum(SETUP_S + factor * run.duration_s for run in runs)))
     machine = "" if all(run.dilation_needed for run in late) else " on a less busy machine"
     return [
+        Remedy(f"to simulate instead{place}", f"{command.removeprefix('sudo ')} --fabric simulation"),
         Remedy(
             f"for a valid run{machine} (about {time}){place}",
             f"{command} --fabric mininet --dilation {factor:g}",
         ),
-        Remedy(f"to simulate instead{place}", f"{command.removeprefix('sudo ')} --fabric simulation"),
     ]
 
 

@@ -131,7 +131,7 @@ def limit_text(limit: Limit) -> str:
 
 def severity(run: Summary) -> tuple[int, bool, float]:
     """A sort key that is highest for the worst run, and lowest for INVALID runs."""
-    state_rank = -1 if run.run.validity == "invalid" else STATES.index(run.verdict.state)
+    state_rank = -1 if run.run.is_unreliable else STATES.index(run.verdict.state)
     broke_promise = not run.verdict.promises_kept
     on_time_rate = run.ledger.fates.ratio or 0.0
     return state_rank, broke_promise, -on_time_rate

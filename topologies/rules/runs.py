@@ -2,7 +2,9 @@
 
 from underlay.diagnostics import Rule
 
-INVALID_RUN = Rule("invalid-run", "warning", "The emulation was inaccurate, so its figures are unreliable.")
+INVALID_RUN = Rule(
+    "invalid-run", "warning", "The emulation was inaccurate, so some or all figures are unreliable."
+)
 UNVERIFIED_RUN = Rule("unverified-run", "warning", "The accuracy of the emulated links is unknown.")
 RUN_REPEATED = Rule("run-repeated", "note", "The machine fell behind, so an attempt was discarded.")
 EMULATOR_LIMIT = Rule("emulator-limit", "warning", "The emulator could not enforce or verify a setting.")

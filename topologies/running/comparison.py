@@ -336,7 +336,7 @@ class _Runner(msgspec.Struct, frozen=True):
                 experiment, self.chosen, folder, say, pauses, repeat_late=self.repeat_late, **fields
             )
         validity = manifest.verdict
-        if self.repeat_late and validity.machine_was_late and has_fixed_factor(experiment):
+        if self.repeat_late and validity.may_be_valid_if_repeated and has_fixed_factor(experiment):
             say(f"{label}: the machine fell behind; moving the run to {SET_ASIDE}/ and repeating it once")
             (self.partial / SET_ASIDE).mkdir(exist_ok=True)
             folder.rename(self.partial / SET_ASIDE / label)

@@ -1,5 +1,8 @@
 """Repeats an emulation that falls behind, with a larger dilation factor, as long as the time budget allows.
 
+A run is repeated only if a factor that the budget can pay for may make it valid. Otherwise it goes on, and
+the later runs keep its factor: a late run still has a result (`Manifest.tolerated_lateness_s`).
+
 Two rules make sure that there is always a result. An attempt is stopped early only if another one follows.
 An attempt that ran to its end stays on disk until a better one exists.
 """
@@ -29,8 +32,8 @@ _BEST = "best-attempt"
 """The subfolder in which the best finished attempt waits while another one runs."""
 _FAILED = "failed-attempt"
 
-StopRule = Callable[[float], bool]
-"""Whether to stop an attempt that cannot become valid, given its lag as a multiple of the limit."""
+StopRule = Callable[[float, float], bool]
+"""Whether to stop an attempt that cannot become valid, given its `late_ratio` and `pause_ratio` so far."""
 Attempt = Callable[[float, StopRule], EmulationValidity]
 """Runs with a factor."""
 
@@ -99,24 +102,25 @@ class Attempts:
                 # Later runs go faster again if this one had time to spare.
                 self._budget.learn(min(factor, MARGIN * outcome.needed_factor))
                 return
-            lateness = validity.late_ratio, validity.health.get("host_delay_ratio", 0.0)
+            lateness = validity.late_ratio, validity.step_min
+            if not validity.stopped_early and not self._is_worth_repeating(factor, *lateness):
+                self._budget.learn(factor)
+                self._say("this machine was late; a run that is slow enough to hide that would take too long")
+                return
             wanted = _wanted_factor(factor, *lateness)
             self._budget.learn(wanted)
-            if not validity.stopped_early and not self._is_worth_repeating(factor, *lateness):
-                self._say("the run was late, and counts as INVALID: a slower attempt would take too long")
-                return
             # The time may have run out since the decision to stop. The next attempt then runs to its end.
             factor = max(factor, self._budget.affordable(wanted, instead_of=factor))
             self._repeat = factor > outcome.factor
             why = f"starting again, because {outcome}"
 
-    def _is_worth_repeating(self, factor: float, late_ratio: float, host_delay_ratio: float = 0.0) -> bool:
+    def _is_worth_repeating(self, factor: float, late_ratio: float, step_min: float) -> bool:
         """Whether the budget has time for a factor that may be valid."""
-        wanted = _wanted_factor(factor, late_ratio, host_delay_ratio)
+        wanted = _wanted_factor(factor, late_ratio, step_min)
         affordable = self._budget.affordable(wanted, instead_of=factor)
-        step_min = max(min(STEP_MAX, late_ratio), host_delay_ratio)
-        least = at_least(step_min * factor, self._budget.current.factors)
-        return self._repeat and affordable > factor and affordable >= least
+        # The lag of an overloaded run overstates its need, so the largest factor is always worth a try.
+        for_lag = at_least(min(STEP_MAX, late_ratio) * factor, self._budget.current.factors)
+        return self._repeat and affordable > factor and affordable >= max(for_lag, step_min * factor)
 
     def _keep_if_best(self, outcome: Outcome) -> None:
         """Clear the folder for another attempt."""
@@ -153,11 +157,10 @@ class Attempts:
                 path.unlink()
 
 
-def _wanted_factor(factor: float, late_ratio: float, host_delay_ratio: float) -> float:
+def _wanted_factor(factor: float, late_ratio: float, step_min: float) -> float:
     """Raise the factor in proportion to the lateness, but at least double it."""
     step = min(STEP_MAX, max(2.0, MARGIN * late_ratio))
-    # The host's delay needs no cap: it is at most the whole latency, which is ten times its limit.
-    return factor * max(step, host_delay_ratio)
+    return factor * max(step, step_min)
 
 
 def _badness(outcome: Outcome) -> tuple[bool, float]:

@@ -216,9 +216,9 @@ def _describe_run(
         from underlay.support.launcher import launcher
 
         fields["launcher"] = launcher()
-        fields["dilation_needed"] = larger_factor(
-            experiment.spec, plan, outcome.factor, outcome.needed_factor
-        )
+        larger = larger_factor(experiment.spec, plan, outcome.factor, outcome.needed_factor)
+        if larger and larger >= outcome.factor * outcome.validity.step_min:
+            fields["dilation_needed"] = larger
         if experiment.spec.fabric.dilation == "auto" and has_own_clocks(plan):
             diagnostics.append(_REAL_TIME)
     if outcome.factor > 1 and experiment.architecture == "star":

@@ -19,12 +19,12 @@ class Machine:
         self.now_s = 0.0
         self.counted = []
 
-    def compare(self, needs, duration_s=44, *, host=False, repeat=True, noise=lambda: 1):
+    def compare(self, needs, duration_s=44, *, host=False, paused=False, repeat=True, noise=lambda: 1):
         """The factors tried for each run. `needs` has the factor at which each becomes valid."""
         budget = TimeBudget(PlannedRun(f"run{n}", duration_s, FACTORS) for n in range(len(needs)))
-        return [self._run(budget, needed, host, repeat, noise) for needed in needs]
+        return [self._run(budget, needed, host, paused, repeat, noise) for needed in needs]
 
-    def _run(self, budget, needed, host, repeat, noise):
+    def _run(self, budget, needed, host, paused, repeat, noise):
         folder = self.folder / str(len(self.counted))
         folder.mkdir()
         (folder / "spec.toml").touch()
@@ -35,11 +35,12 @@ class Machine:
             tried.append(factor)
             ratio = noise() * needed / factor
             health = {"late_ratio": ratio, "host_delay_ratio": ratio if host else 0}
+            health["pause_ratio"] = ratio if paused else 0
             (folder / "trace").write_text(str(ratio))
             self.now_s += SETUP_S
             budget.clock_started(factor, SETUP_S)
             self.now_s += 0.1 * factor * budget.current.duration_s
-            if ratio > 1 and not host and stop_rule(ratio):
+            if ratio > 1 and not host and stop_rule(ratio, health["pause_ratio"]):
                 return EmulationValidity("invalid", "late", health=health | {"stopped_s": 1}, late=True)
             self.now_s += 0.9 * factor * budget.current.duration_s
             finished.append(ratio)
@@ -67,8 +68,8 @@ def machine(tmp_path, monkeypatch):
         pytest.param([0.5] * 3, [[1], [1], [1]], 3, id="an idle machine"),
         pytest.param([1.8] * 3, [[1, 3], [3], [3]], 3, id="later runs start with what was learned"),
         pytest.param([3, 0.2, 0.2], [[1, 4], [4], [1]], 3, id="the machine becomes idle again"),
-        pytest.param([4.2] * 3, [[1, 4], [8], [4]], 1, id="no run takes the time that later ones need"),
-        pytest.param([99] * 3, [[1, 4], [6], [6]], 0, id="hopeless runs share the time"),
+        pytest.param([4.2] * 3, [[1, 4], [4], [4, 6]], 1, id="no run takes the time that later ones need"),
+        pytest.param([99] * 3, [[1, 4], [4], [4]], 0, id="overloaded runs get one try at a small factor"),
     ],
 )
 def test_the_factors_of_a_comparison(machine, needs, tried, valid):
@@ -95,6 +96,16 @@ def test_a_run_is_not_repeated_with_a_factor_that_is_known_to_be_too_small(machi
     assert machine.compare([7], duration_s=120, host=True) == [[1]]
 
 
+@pytest.mark.parametrize("duration_s", [44, 9, 1])
+def test_long_pauses_leave_all_runs_in_real_time(machine, duration_s):
+    assert machine.compare([85] * 3, duration_s, paused=True) == [[1], [1], [1]]
+
+
+def test_short_pauses_give_the_next_factor_in_one_step(machine):
+    assert machine.compare([7], paused=True) == [[1, 8]]
+    assert machine.counted == ["valid"]
+
+
 def test_a_long_command_gets_more_extra_time(machine):
     assert machine.compare([1.2, 0.1, 0.1], duration_s=3600) == [[1, 2], [2], [1]]
 
@@ -108,6 +119,7 @@ def test_every_run_ends_within_the_budget_with_its_best_attempt(machine, case):
     rng = random.Random(case)
     needs = [2 ** rng.uniform(-1, 6) for _ in range(rng.randint(1, 8))]
     duration_s = rng.choice([5, 20, 44, 120, 900])
-    machine.compare(needs, duration_s, host=rng.random() < 0.5, noise=lambda: 2 ** rng.uniform(-2, 2))
+    causes = {"host": rng.random() < 0.5, "paused": rng.random() < 0.3}
+    machine.compare(needs, duration_s, **causes, noise=lambda: 2 ** rng.uniform(-2, 2))
     estimate_s = len(needs) * (SETUP_S + duration_s)
     assert round(machine.now_s) <= estimate_s + max(600, estimate_s)

@@ -58,7 +58,7 @@ class Diff(Displayed, msgspec.Struct, frozen=True):
     warnings: tuple[str, ...] = ()
     """The texts of `diagnostics`."""
     diagnostics: tuple[Diagnostic, ...] = ()
-    """One for each run that is INVALID."""
+    """One for each run that is INVALID and does not count."""
 
     def _view(self) -> View:
         changes = [change for change in self.changes if change.a != change.b or change.within is not None]
@@ -90,7 +90,7 @@ def diff(a: Path, b: Path) -> Diff:
     invalid = tuple(
         rules.INVALID_RUN("the run is INVALID, so its figures are unreliable", file=folder)
         for folder, manifest in ((a, manifest_a), (b, manifest_b))
-        if manifest.verdict.validity == "invalid"
+        if manifest.is_unreliable
     )
     return Diff(
         a=str(a),

@@ -68,7 +68,7 @@ def judge(
         quoted = ("unanswered", "not_linearizable") if use.clients else ("flow_loss", "died")
         sentence = " ".join(checks[name].sentence for name in quoted if name in checks)
     overload = coverage.bottleneck(analysis.growing_backlog) if analysis.growing_backlog else ""
-    if trace.manifest.verdict.validity == "invalid":
+    if trace.manifest.is_unreliable:
         overload = ""
         _discard_timed_checks(checks)
         broken = [check.sentence for check in checks.values() if check.result == "broken"]

@@ -101,7 +101,13 @@ class RunRow(NamedTuple):
 
     @property
     def invalid(self) -> bool:
-        return bool(self.row.get("validity") == "invalid")
+        """Whether the run is INVALID and does not count."""
+        return figures.is_unreliable(self.row)
+
+    @property
+    def tolerated_lateness_s(self) -> float | None:
+        """How late the machine was at worst, if the run counts in spite of that."""
+        return self.row.get("tolerated_lateness_s")
 
     @property
     def storage_reason(self) -> str:
@@ -354,6 +360,11 @@ def contenders_of(runs: Sequence[RunRow]) -> list[Contender]:
 
 def runs_of(field: Sequence[Contender]) -> list[RunRow]:
     return [run for contender in field for run in contender.runs]
+
+
+def late_runs_of(field: Sequence[Contender]) -> list[RunRow]:
+    """The runs that count although the machine was late."""
+    return [run for run in runs_of(field) if run.tolerated_lateness_s is not None]
 
 
 def naming(runs: Sequence[RunRow]) -> Callable[[RunRow], str]:

@@ -143,10 +143,14 @@ def seeds_for_all_victims(won: Winner) -> int | None:
 
 
 def _against_deadline(latency: Criterion, field: Sequence[Contender]) -> Criterion:
-    """The criterion, changed so that a difference within `DEADLINE_TIE` of the deadline is a tie."""
+    """The criterion, changed so that a difference within `DEADLINE_TIE` of the deadline is a tie.
+
+    So is one within the machine's own lateness.
+    """
     runs = [run for contender in field for run in contender.runs]
     deadline_s = min((run.row.get("deadline_s") or 0.0 for run in runs), default=0.0)
-    return latency._replace(floor=DEADLINE_TIE * deadline_s)
+    late_s = max((run.tolerated_lateness_s or 0.0 for run in runs), default=0.0)
+    return latency._replace(floor=max(DEADLINE_TIE * deadline_s, late_s))
 
 
 def _shares(field: Sequence[Contender], rate: Criterion) -> list[Criterion]:
@@ -169,7 +173,7 @@ def _tie_breakers(field: Sequence[Contender], rate: Criterion) -> Iterator[Crite
     if any(run.facts.battery_life_s or _sleeps(run) for contender in field for run in contender.runs):
         # Energy alone ignores capacity and panels, and counts a larger battery's self-discharge against it.
         yield from (by.BATTERY_LIFE, by.ENERGY)
-    if _storage_may_differ(field):
+    if _storage_may_differ(field) and not by.late_runs_of(field):
         yield by.STORAGE_DOWN
 
 

@@ -47,7 +47,7 @@ Values = dict[str, Any]
 """Variables of the template."""
 
 _OPENING_CHART_PX = 680
-_VALIDITIES_BEST_FIRST = ("valid", "not verified", "invalid")
+_VALIDITIES_BEST_FIRST = ("valid", "not verified", "late", "invalid")
 
 
 def render(
@@ -207,12 +207,14 @@ def _verification(shown: Sequence[ShownRun]) -> Values:
         analysis = read_analysis(run.folder)
         if analysis is not None:
             captures[run.name] = analysis
-    validities = [run.summary.run.validity for run in shown]
+    validities = [
+        run.summary.run.validity if run.summary.run.tolerated_lateness_s is None else "late" for run in shown
+    ]
     return {
         # The page shows the worst validity of any run.
         "validity": max(validities, key=_VALIDITIES_BEST_FIRST.index),
         "set_aside": [(summary.run, reason) for _, summary in runs for reason in summary.run.set_aside],
-        "late_caution": late_runs.CAUTION,
+        "late_caution": late_runs.caution([run.manifest for run in shown]),
         "late_remedies": late_runs.remedies([run.manifest for run in shown]),
         "runs_by_validity": _runs_by_validity(runs),
         "links": [verification(manifest) for manifest, _ in runs if manifest.verdict.links],

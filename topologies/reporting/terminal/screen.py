@@ -96,6 +96,7 @@ class _Content:
         self._hidden_notes = 0
         self._notes = [
             *_notes(_failures(runs), priority=0),
+            *_notes(_lateness(runs), priority=1),
             *_notes(_causes(contenders), priority=3),
             *_notes(_assumed_loss(runs), priority=3),
             *_notes(_power(hardest_hit), priority=4),
@@ -176,11 +177,12 @@ def footer(runs: Sequence[ShownRun], folder: Path, *, folded: bool) -> list[Text
 
 
 def _advice_on_late_runs(runs: Sequence[ShownRun]) -> list[Text]:
-    remedies = late_runs.remedies([run.manifest for run in runs])
-    if not remedies:
-        return []
-    commands = [Text(printable(f"{purpose}: {command}")) for purpose, command in remedies]
-    return [*wrapped(late_runs.CAUTION), *commands]
+    manifests = [run.manifest for run in runs]
+    caution = late_runs.caution(manifests)
+    commands = [
+        Text(printable(f"{purpose}: {command}")) for purpose, command in late_runs.remedies(manifests)
+    ]
+    return [*wrapped(caution), *commands] if caution else commands
 
 
 def _title(runs: Sequence[ShownRun], contenders: Sequence[Contender]) -> list[Text]:
@@ -249,6 +251,12 @@ def _failures(runs: Sequence[ShownRun]) -> Iterable[str]:
     broken = [run for run in runs if run.summary.verdict.state == "broken"]
     if broken:
         yield f"BROKEN: {among(broken)}: {broken[0].summary.verdict.sentence}"
+
+
+def _lateness(runs: Sequence[ShownRun]) -> Iterable[str]:
+    """Explain the asterisk of late runs that count. The `invalid-run` warning has the measurements."""
+    if any(run.row.tolerated_lateness_s is not None for run in runs):
+        yield "* late: a run's timing was outside the limits, but its figures count"
 
 
 def _causes(contenders: Sequence[Contender]) -> Iterable[str]:

@@ -117,11 +117,12 @@ def _title(summaries: Sequence[Summary]) -> str:
 
 def _validity_footnotes(summaries: Sequence[Summary]) -> list[str]:
     runs = [summary.run for summary in summaries]
-    return [
-        f"* {run.architecture}, seed {run.seed}: {run.validity.upper()}, {run.reason}"
-        for run in runs
-        if run.validity != "valid"
-    ]
+    footnotes = []
+    for run in runs:
+        if run.validity != "valid":
+            state = run.validity.upper() if run.tolerated_lateness_s is None else "late, but counted"
+            footnotes.append(f"* {run.architecture}, seed {run.seed}: {state}, {run.reason}")
+    return footnotes
 
 
 def _agreement(analyses: Mapping[str, CaptureAnalysis]) -> str:

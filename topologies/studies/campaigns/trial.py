@@ -13,6 +13,7 @@ import msgspec
 from msgspec.structs import replace
 
 from topologies.faults.explicit import explicit_faults, recorded_faults
+from topologies.figures import is_unreliable
 from topologies.metrics.records.trace_data import TraceData
 from topologies.metrics.summary import Summary, summary_of
 from topologies.network.topology import build_topology
@@ -99,8 +100,8 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     @property
     def invalid(self) -> bool:
-        """Whether the links did not behave as specified. The figures then describe the machine."""
-        return self.row.get("validity") == "invalid"
+        """Whether the run is invalid and does not count. The figures then describe the machine."""
+        return is_unreliable(self.row)
 
     @property
     def predates_ledger(self) -> bool:
@@ -131,8 +132,8 @@ def run_trial(
     experiment = build_experiment(trial.spec, trial.spec.architectures[0])
     attempt = partial(_attempt, scratch, trial, experiment, budget)
     if trial.spec.fabric.default == "mininet":  # its duration is known, so it needs no limit
-        outcome, machine_was_late = attempt()
-        if machine_was_late and has_fixed_factor(experiment):
+        outcome, is_worth_repeating = attempt()
+        if is_worth_repeating and has_fixed_factor(experiment):
             outcome, _ = attempt()
         return outcome
     try:
@@ -146,10 +147,10 @@ def run_trial(
 def _attempt(
     scratch: Path | None, trial: Trial, experiment: Experiment, budget: TimeBudget | None
 ) -> tuple[Outcome, bool]:
-    """The outcome, and whether it is invalid because the machine was late."""
+    """The outcome, and whether the machine was late in a way that may not recur."""
     with tempfile.TemporaryDirectory(prefix="birdhouse-", dir=scratch) as name:
         folder = Path(name)
-        machine_was_late = False
+        is_worth_repeating = False
         try:
             plan = build_plan(experiment)
             fabric = choose_fabric(trial.spec)
@@ -164,7 +165,7 @@ def _attempt(
                 private_links=has_private_radios(experiment.topology.diagnostics),
                 lost_sources=lost_sources(summary),
             )
-            machine_was_late = manifest.verdict.machine_was_late
+            is_worth_repeating = manifest.verdict.may_be_valid_if_repeated
         except (InputError, OSError, MemoryError):
             raise
         except Exception as error:
@@ -173,7 +174,7 @@ def _attempt(
             outcome = _raised(trial, error)
         if outcome.failures and (folder / "trace.jsonl").exists():
             outcome = replace(outcome, schedule=_tables(recorded_faults(folder / "trace.jsonl")))
-    return outcome, machine_was_late
+    return outcome, is_worth_repeating
 
 
 def planned_schedule(spec: Spec) -> Schedule:

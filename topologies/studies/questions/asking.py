@@ -17,7 +17,9 @@ import msgspec
 
 from topologies.arguments import single, whole
 from topologies.notebook_view import Chart, View
-from topologies.reporting.answer.contenders import Contender, RunRow
+from topologies.reporting.answer.contenders import Contender, RunRow, runs_of
+from topologies.reporting.answer.lateness import lateness_clauses
+from topologies.reporting.answer.phrases import sentence
 from topologies.reporting.site import Site
 from topologies.results import Comparison, Run
 from topologies.running.comparison import run_comparison
@@ -345,7 +347,8 @@ def _notes(plan: QuestionPlan, cases: wording.Cases, comparison: Comparison) -> 
         yield "The runs cover a weighted sample of the possible victims."
     if any(name.startswith("propagation") for name in figures):
         yield from _unpropagated(plan, comparison)
-    invalid = sum(run.summary.run.validity == "invalid" for run in comparison.runs)
+    yield from map(sentence, lateness_clauses([run for field in cases.values() for run in runs_of(field)]))
+    invalid = sum(run.summary.run.is_unreliable for run in comparison.runs)
     if invalid:
         yield f"{invalid} of {len(comparison.runs)} runs were INVALID and are excluded."
 

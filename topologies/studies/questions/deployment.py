@@ -22,7 +22,7 @@ def sites(plan: QuestionPlan, comparison: Comparison) -> dict[str, Site]:
     """The site of each choice that has one."""
     site_by_choice = {}
     for choice, indexes in plan.cells[AS_WRITTEN].items():
-        valid = [n for n in indexes if comparison.runs[n].summary.run.validity != "invalid"]
+        valid = [n for n in indexes if not comparison.runs[n].summary.run.is_unreliable]
         runs = [comparison.runs[n].summary for n in valid]
         weights = [plan.victims[n].weight for n in valid]
         site = site_of(comparison.runs[indexes[0]].folder, runs, weights)
