@@ -24,6 +24,7 @@ import birdhouse as api
 from tests.compat import paused_store, small_records
 from tests.compat.interface import INPUTS, PARTS, RELEASED, birdhouse, keys, released
 from tests.compat.packed_service import record_packed_service
+from tests.compat.sender import record_sender
 from tests.compat.service import record_cluster
 from tests.kv.command_line import done, serving
 from tests.ports import free_port
@@ -64,7 +65,8 @@ def main(release):
         record_kept(Path("kept").absolute())
         record_packed_service(Path("packed").absolute())
         record_cluster(Path("cluster").absolute())
-        for name in (*STORES, *STUDIES, "backup", "kept", "packed", "cluster"):
+        record_sender(Path("sender").absolute())
+        for name in (*STORES, *STUDIES, "backup", "kept", "packed", "cluster", "sender"):
             make_paths_relative(Path(name))
             with tarfile.open(target / f"{name}.tar.xz", "w:xz") as archive:
                 archive.add(name, filter=only_data)

@@ -23,6 +23,7 @@ pytestmark = [*map(pytest.mark.needs, ("curl", "redis-cli", "mosquitto")), pytes
         pytest.param("ff4af002/cluster", marks=pytest.mark.slow),
         pytest.param("655defdc/cluster", marks=pytest.mark.slow),
         pytest.param("bbeac72e/cluster", marks=pytest.mark.slow),
+        pytest.param("dbc936d1/cluster", marks=pytest.mark.slow),
     ],
 )
 def test_a_folder_is_served_whole_and_takes_readings(stored, name):

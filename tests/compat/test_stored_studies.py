@@ -66,7 +66,15 @@ def test_a_lifetime_study_reads_as_it_did(stored, release):
 def test_a_run_gives_its_stored_summary(stored, release, read):
     folder = stored(f"{release}/walk")
     then = json.loads((folder / "summary.json").read_text())
-    revisions = {"ba9c77e": 2, "f252d00": 6, "9b1b428f": 10, "ff4af002": 13, "655defdc": 14, "bbeac72e": 15}
+    revisions = {
+        "ba9c77e": 2,
+        "f252d00": 6,
+        "9b1b428f": 10,
+        "ff4af002": 13,
+        "655defdc": 14,
+        "bbeac72e": 15,
+        "dbc936d1": 16,
+    }
     assert then.pop("revision") == revisions[release]
     assert changed(then, plain(read(folder))) == []
 
@@ -89,7 +97,7 @@ def test_a_report_is_written(stored, release, name, word, tmp_path):
     assert word in (tmp_path / "page.html").read_text(encoding="utf-8")
 
 
-@pytest.mark.parametrize("release", ["9b1b428f", "ff4af002", "655defdc", "bbeac72e"])
+@pytest.mark.parametrize("release", ["9b1b428f", "ff4af002", "655defdc", "bbeac72e", "dbc936d1"])
 def test_a_run_with_sleeping_devices_reads_as_it_did(stored, release):
     folder = stored(f"{release}/sleepers")
     summary = json.loads((folder / "summary.json").read_text())
@@ -100,8 +108,9 @@ def test_a_run_with_sleeping_devices_reads_as_it_did(stored, release):
     birdhouse("report", folder)
 
 
-def test_a_tuned_comparison_keeps_its_settings_and_runs(stored):
-    folder = stored("bbeac72e/tuning")
+@pytest.mark.parametrize("release", ["bbeac72e", "dbc936d1"])
+def test_a_tuned_comparison_keeps_its_settings_and_runs(stored, release):
+    folder = stored(f"{release}/tuning")
     comparison = api.load(folder)
     assert changed(json.loads((folder / "tuning.json").read_bytes()), plain(comparison.tuning)) == []
     assert len(comparison.tuned.table()) == 6
