@@ -10,6 +10,7 @@ from gateway.sending import pictures, readings, star_connection, uplink
 from tests.gateway.sending.fake_service import FakeService, Fault
 
 DEVICE = "nest"
+_PAUSES_MAX = 1000
 
 
 class Board:
@@ -66,6 +67,7 @@ class Board:
         return closing(uplink.Uplink(self.service, DEVICE, self.log.append))
 
     def _pause(self, duration_s):
+        assert len(self.pauses_s) < _PAUSES_MAX, "the sender makes no progress"
         if duration_s:
             self.pauses_s.append(duration_s)
 
