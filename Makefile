@@ -50,7 +50,8 @@ test-full: dev ## run all tests, with real clients, a browser, extra seeds, the 
 
 netem: dev ## test the netem enforcer under a kernel that has netem, in QEMU (docs/failures/emulation.md)
 	tools/in_qemu.py --install -- env CI=true $(BIN)/python -m pytest -m netem -p no:cacheprovider -rA \
-		tests/underlay/emulation/netem/test_netem_kernel.py tests/underlay/test_syn_timeout.py
+		tests/underlay/emulation/netem/test_netem_kernel.py tests/underlay/test_syn_timeout.py \
+		tests/underlay/emulation/run/test_control_groups.py
 
 rootless: dev ## test Mininet as an ordinary user, in QEMU (docs/failures/emulation.md#without-root)
 	tools/in_qemu.py --install --memory-mb 2048 -- env CI=true $(BIN)/python -m pytest -m netem \
