@@ -42,7 +42,7 @@ class Stage:
 # Each worker holds all tests in memory, and takes the same time to collect them.
 _WORKERS = min(cores(), 8)
 STAGES = {
-    "short-mininet": Stage("each architecture on Mininet", "mininet", 3, "tests/end_to_end"),
+    "short-mininet": Stage("each architecture and `up` on Mininet", "mininet", 3, "tests/end_to_end"),
     "short": Stage("unit tests, and each component end to end", "user", _WORKERS),
     # Tests of real processes wait for a third of their time.
     "user": Stage("further cases, real processes and clients, and the manual", "user", _WORKERS * 3 // 2),
