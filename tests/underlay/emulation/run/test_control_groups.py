@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 from contextlib import ExitStack, contextmanager
+from importlib import import_module
 from math import inf
 from pathlib import Path
 
@@ -28,6 +29,8 @@ from underlay.faults import SlowDevice
 from underlay.kernel.cgroups import ROOT
 from underlay.kernel.processes import bind_mount, die_with_parent, fork, unshare_mounts, wait_for_exit
 from underlay.network import Network
+
+pytestmark = pytest.mark.timeout(900)  # In QEMU, a run may need minutes to start.
 
 IS_VERSION_2 = (ROOT / "cgroup.controllers").exists()
 CLONE_NEWCGROUP = 0x0200_0000
@@ -89,6 +92,7 @@ def started(folder, callers, *, limits=None, duration_s=1000.0, dilation=1.0, in
     graph = Network((replace(graph.devices[0], **(limits or {})), graph.devices[1]), graph.links)
     given = plan(graph, {}, duration_s, programs={"b": (replace(TALKER, dilated=lambda _: TALKER),)})
     reader, writer = os.pipe()
+    import_module("underlay.emulation.run.supervisor")  # Once for all runners: it is slow in QEMU.
 
     def main():
         die_with_parent()
