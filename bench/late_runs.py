@@ -37,6 +37,7 @@ CONDITIONS = {
     "long-pauses": Condition(seeds=(3,), pause_s=0.4, interval_s=4.0),
     "busy": Condition(seeds=(1, 2), busy_processes=4),
     "very-busy": Condition(seeds=(3, 4), busy_processes=16),
+    "slow": Condition(seeds=(5,), pause_s=0.006, interval_s=0.01),
 }
 
 
