@@ -68,7 +68,7 @@ class DirectionCheck(msgspec.Struct, frozen=True):
     rate_kbps_asked: float | None
     rate_kbps_achieved: float | None
     late: bool
-    """Whether it is invalid and exceeded the tolerance on delay."""
+    """Whether it is invalid, and exceeded the tolerance on delay or missed its rate during a stall."""
 
 
 Condition = tuple[object, str]
@@ -132,7 +132,7 @@ def check_probes(
         for place, stream in enumerate(streams)
         for target in stream.targets
     ]
-    return checks, stalls.error_ms_p99()
+    return checks, stalls.error_ms_p99
 
 
 Decided = Mapping[tuple[bytes, str], FrameOutcome]
@@ -214,6 +214,8 @@ class _Stalls:
                 if outcome is not None and outcome.due_s >= 0.0:
                     self._arrivals.append((outcome.due_s, at_s, stream.medium))
         self._arrivals.sort()
+        self.error_ms_p99 = percentile([abs(at_s - due_s) * 1e3 for due_s, at_s, _ in self._arrivals], 0.99)
+        """The p99 delay error over all probes, including stalls."""
 
     def held_all(self, medium: str, due_s: float, received_s: float) -> bool:
         """Whether enough other media had frames due after `due_s`, and all waited until `received_s`."""
@@ -226,10 +228,6 @@ class _Stalls:
         if len(other_media) < _STALLED_MEDIA_MIN:
             return False
         return all(at_s > received_s - moment_s for at_s, _ in others)
-
-    def error_ms_p99(self) -> float | None:
-        """Return the p99 delay error over all probes, including stalls."""
-        return percentile([abs(at_s - due_s) * 1e3 for due_s, at_s, _ in self._arrivals], 0.99)
 
 
 def _check_direction(
@@ -297,7 +295,10 @@ def _check_direction(
     if rate is not None and rate.window_s >= _rate_window_s(stream.probe_spec):
         rate_error = abs(rate.kbps / rate.kbps_asked - 1.0)
         problem = f"rate {rate.kbps:.4g} kbit/s instead of {rate.kbps_asked:.4g}"
-        wrong.append((rate_error > RATE_ERROR_MAX_RATIO, problem))
+        wrong_rate = rate_error > RATE_ERROR_MAX_RATIO, problem
+        wrong.append(wrong_rate)
+        if (stalls.error_ms_p99 or 0.0) > DELAY_ERROR_MAX_MS:
+            timing.append(wrong_rate)  # A link carries nothing while the machine stands still.
     elif stream.limited:
         unclear.append((True, "the link was not saturated long enough to measure its rate"))
     status, reason = direction_status(seen, len(errors_ms), wrong, unclear)

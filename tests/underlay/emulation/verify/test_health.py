@@ -89,6 +89,23 @@ def test_a_stall_of_all_links_during_probing(monkeypatch):
     assert outcome(before) == LATE
 
 
+@pytest.mark.parametrize("stalled", [True, False], ids=["all links stall", "the links are too slow"])
+def test_a_rate_that_is_missed_during_a_stall_is_lateness(stalled):
+    streams = plan_streams(line("abcd", LinkSpec(rate_kbps=100.0)))
+    gap_s = streams[0].probe_spec.airtime_s(1000)
+    sent_s = [number * gap_s * 1.25 for number in range(200)]
+    pause_s = sent_s[100], sent_s[120]
+    arrivals_s = [pause_s[1] if stalled and pause_s[0] <= at_s < pause_s[1] else at_s for at_s in sent_s]
+    log = [
+        FrameOutcome(stream.medium, stream.source, stream.targets[0], key(place, number), 1000, at_s, at_s)
+        for place, stream in enumerate(streams)
+        for number, at_s in enumerate(sent_s)
+    ]
+    received_s = [{(n, stream.targets[0]): at_s for n, at_s in enumerate(arrivals_s)} for stream in streams]
+    checks, _ = check_probes(streams, log, Observations([sent_s] * 6, received_s, 0.0, 0))
+    assert {(check.reason.split()[0], check.late) for check in checks} == {("rate", stalled)}
+
+
 @pytest.mark.parametrize("before", [None, on_ether(observed(200))], ids=["not probed", "probed"])
 @pytest.mark.parametrize(
     ("run", "expected"),
