@@ -7,7 +7,7 @@ import birdhouse
 from tests.topologies.made_up_runs import arrived, made, manifest, stored, write_run
 from tests.topologies.reporting.terminal import row
 from topologies.manifest import EmulationValidity
-from topologies.reporting.answer.contenders import RunRow
+from topologies.reporting.answer.contenders import Facts, RunRow
 from topologies.reporting.answer.decision import winner
 from topologies.reporting.answer.sentences import answer
 from topologies.reporting.shown_runs import shown_runs
@@ -89,6 +89,21 @@ def test_a_latency_within_the_lateness_breaks_no_tie(late_s, leaders):
         for seed in range(3)
     ]
     assert [leader.name for leader in winner(rows).leaders] == leaders
+
+
+@pytest.mark.parametrize(("late_s", "opening"), [(0.4, "Caching wins"), (None, "Storage was available only")])
+def test_a_failover_that_the_machine_may_have_prolonged_does_not_lead(late_s, opening):
+    common = {"scheduled": 100, "deadline_s": 5.0, "tolerated_lateness_s": late_s, "tier_kind": "paxos"}
+    down = {"scheduled_ratio": 0.6, "storage_availability": 0.5, "tier_unavailable_s": 8.5}
+    facts = Facts(store_was_hit=True, network_was_hit=True)
+    rows = [
+        RunRow("caching", {}, 1, 1.0, common | {"scheduled_ratio": 1.0}, facts=facts),
+        RunRow("gossip", {}, 1, 1.0, common | down, facts=facts),
+    ]
+    text = " ".join(answer(rows))
+    assert text.startswith(opening)
+    assert "8.5 s" in text
+    assert ("the store's downtime if the nodes were short of CPU" in text) == bool(late_s)
 
 
 @pytest.mark.integration

@@ -179,6 +179,8 @@ def _harms(contender: Contender, victim_count: int, rate: Criterion) -> Iterator
     """
     compared = contender.with_victims(victim_count)
     for harm in Harm:
+        if harm is Harm.UNAVAILABLE and any(run.facts.store_was_hit for run in by.late_runs_of([compared])):
+            continue  # The machine may have prolonged the failover. The clause on the store gives its length.
         if harm in OUTAGES:
             availability = compared.mean(harm.value)
             threshold = GOOD_RATE
