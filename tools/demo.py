@@ -17,7 +17,7 @@ from underlay.kernel.system import is_root
 COMPARE = (str(Path(sys.executable).with_name("birdhouse")), "compare")
 MININET_S_MAX = 320.0
 """With the checks before it, `time_limit.GRACE_S` and the table after it, Mininet takes under six minutes."""
-GAP_POINTS_MAX = 15
+GAP_POINTS_MAX = 10
 """More is a disagreement. Chance alone moves a run by several points (docs/design/validation.md)."""
 _INTERRUPTED = 130
 _ON_TIME = "scheduled_ratio"
