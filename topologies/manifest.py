@@ -28,6 +28,7 @@ LATENESS_MAX_RATIO = 0.1
 
 docs/design/validation.md compares such runs with others.
 """
+LATE_BUT_COUNTED = "the run counts, but this machine was late, so its times are inexact"
 
 
 class DeviceInfo(msgspec.Struct, frozen=True):
@@ -292,16 +293,25 @@ class Manifest(msgspec.Struct, frozen=True):
         """A warning if the run is invalid or not verified."""
         if self.verdict.validity == "valid":
             return []
+        subjects = [f"{self.architecture}, seed {self.seed}"]
+        if self.tolerated_lateness_s is not None:
+            # Without a magnitude, this is not merged into the warning about a run that does not count.
+            return [rules.INVALID_RUN(LATE_BUT_COUNTED, subjects=subjects)]
         if self.verdict.validity == "invalid":
             rule = rules.INVALID_RUN
         else:
             rule = rules.UNVERIFIED_RUN
-        if self.tolerated_lateness_s is None:
-            message = f"the run is {self.verdict.validity.upper()}: {self.verdict.reason}"
-        else:
-            message = f"the run counts, but its timing is inexact: {self.verdict.reason}"
-        subject = f"{self.architecture}, seed {self.seed}"
-        return [rule(message, subjects=[subject], magnitude=self.verdict.late_ratio)]
+        message = f"the run is {self.verdict.validity.upper()}: {self.validity_reason}"
+        return [rule(message, subjects=subjects, magnitude=self.verdict.late_ratio)]
+
+    @property
+    def validity_reason(self) -> str:
+        """Why the run is not valid. If it was too late to count, that comes first."""
+        late_max_ms = self.verdict.health.get("late_max_ms")
+        if late_max_ms is None or not self.has_sensors or not self.is_unreliable:
+            return self.verdict.reason
+        excess = f"its worst delay, {late_max_ms:,.0f} ms, is over a tenth of the deadline"
+        return f"{excess}; {self.verdict.reason}"
 
     def write(self, folder: Path) -> None:
         """Write `manifest.json` into the run's folder."""

@@ -14,6 +14,7 @@ from topologies.reporting.shown_runs import shown_runs
 from topologies.reporting.terminal.screen import screen
 from topologies.running.runner import write_page
 from topologies.studies.campaigns.trial import Outcome
+from underlay.diagnostics import grouped
 
 
 def late(late_max_ms):
@@ -62,7 +63,7 @@ def test_all_readers_agree_on_whether_a_run_counts(tmp_path, late_max_ms, counts
     assert (values["verdict"] != "not judged") == counts
     assert Outcome(number=0, seed=1, state="safe", sentence="", figures={}, row=values).invalid != counts
     assert ("figures are unreliable" in answer([shown.row])[0]) != counts
-    assert bool(birdhouse.diff(folder, folder).diagnostics) != counts
+    assert ("the run counts" in birdhouse.diff(folder, folder).warnings[0]) == counts
     assert "invalid-run" in [diagnostic.code for diagnostic in shown.summary.diagnostics]
 
 
@@ -70,8 +71,15 @@ def test_an_unreliable_run_is_excluded_beside_a_late_one(tmp_path):
     folders = [run(tmp_path, "star", 1.0, 4000), run(tmp_path, "caching", 1.0, 100)]
     text = " ".join(words(folders).split())
     assert text.startswith("Excluded as INVALID: 1 of 2 runs (star)")
-    assert "up to 100 ms late" in text
+    assert "In the runs that count, this machine was up to 100 ms late" in text
+    assert "its worst delay, 4,000 ms, is over a tenth of the deadline" in text
+    assert "* late, but counted: caching" in text
     assert "Do not trust" in text
+    warnings = grouped(warning for run in shown_runs(folders) for warning in run.summary.diagnostics)
+    assert [(warning.message[:14], warning.subjects[0][:4]) for warning in warnings] == [
+        ("the run is INV", "star"),
+        ("the run counts", "cach"),
+    ]
 
 
 def test_without_sensors_there_is_no_deadline_to_compare_with():

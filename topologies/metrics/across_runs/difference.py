@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 
 from topologies.formats import cell_text
-from topologies.manifest import Manifest
+from topologies.manifest import LATE_BUT_COUNTED, Manifest
 from topologies.metrics.summary import Summary, read_summary
 from topologies.notebook_view import Displayed, View
 from topologies.rules import runs as rules
@@ -20,6 +20,7 @@ from underlay.diagnostics import Diagnostic, texts
 
 _UNCOMPARED = ("schema", "command", "verdict", "has_own_protocol", "diagnostics", "ignore")
 _PARITY = {True: "within", False: "OUTSIDE", None: ""}
+_UNRELIABLE = "the run is INVALID, so its figures are unreliable"
 _FILE = " (SHA-256)"
 
 
@@ -58,7 +59,7 @@ class Diff(Displayed, msgspec.Struct, frozen=True):
     warnings: tuple[str, ...] = ()
     """The texts of `diagnostics`."""
     diagnostics: tuple[Diagnostic, ...] = ()
-    """One for each run that is INVALID and does not count."""
+    """One for each run that is invalid."""
 
     def _view(self) -> View:
         changes = [change for change in self.changes if change.a != change.b or change.within is not None]
@@ -88,9 +89,9 @@ def diff(a: Path, b: Path) -> Diff:
     across = manifest_a.chosen.fabric != manifest_b.chosen.fabric
     line = _first_difference(a / "trace.jsonl", b / "trace.jsonl")
     invalid = tuple(
-        rules.INVALID_RUN("the run is INVALID, so its figures are unreliable", file=folder)
+        rules.INVALID_RUN(_UNRELIABLE if manifest.is_unreliable else LATE_BUT_COUNTED, file=folder)
         for folder, manifest in ((a, manifest_a), (b, manifest_b))
-        if manifest.is_unreliable
+        if manifest.verdict.validity == "invalid"
     )
     return Diff(
         a=str(a),

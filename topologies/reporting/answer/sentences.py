@@ -79,7 +79,7 @@ def answer(rows: Sequence[RunRow]) -> list[str]:
             _add_without_repeating(news, clause)
         details += scope.ended_early(runs)
     details += [*_details(headline), *scope.limits(runs, headline.rate)]
-    caveat = lateness_clauses(runs)
+    caveat = lateness_clauses(rows)
     opening = " ".join(map(sentence, news[:HEADLINE_SENTENCES]))
     return [opening, *map(sentence, [*caveat, *news[HEADLINE_SENTENCES:], *details])]
 

@@ -239,7 +239,7 @@ def _failures(runs: Sequence[ShownRun]) -> Iterable[str]:
         worst = max(invalid, key=lambda run: run.manifest.verdict.late_ratio)
         if len(invalid) > 1:
             which += "at worst, "
-        yield f"* INVALID: {which}{worst.summary.run.reason}"
+        yield f"* INVALID: {which}{worst.manifest.validity_reason}"
     losing = [run for run in runs if run.summary.tier.lost]
     if losing:
         lost = sum(run.summary.tier.lost or 0 for run in losing)
@@ -254,9 +254,10 @@ def _failures(runs: Sequence[ShownRun]) -> Iterable[str]:
 
 
 def _lateness(runs: Sequence[ShownRun]) -> Iterable[str]:
-    """Explain the asterisk of late runs that count. The `invalid-run` warning has the measurements."""
-    if any(run.row.tolerated_lateness_s is not None for run in runs):
-        yield "* late: a run's timing was outside the limits, but its figures count"
+    """Explain the asterisk of late runs that count. `--details` has the measurements."""
+    names = dict.fromkeys(run.name for run in runs if run.row.tolerated_lateness_s is not None)
+    if names:
+        yield f"* late, but counted: {listed(list(names), 3)}"
 
 
 def _causes(contenders: Sequence[Contender]) -> Iterable[str]:
