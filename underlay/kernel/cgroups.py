@@ -215,7 +215,7 @@ class RunGroups:
         tried = {0}  # Version 2 lists the processes of other PID namespaces as 0.
         while pids := _members(source) - tried:  # A process may fork before it is moved.
             tried |= pids
-            for pid in pids:
+            for pid in sorted(pids):
                 # It may have ended. Some kernels also refuse to move a real-time process.
                 with suppress(OSError):
                     members.write_text(str(pid))
