@@ -8,5 +8,5 @@ Start with `decision`, which decides what matters most. `sentences` puts that in
 - When is a difference only noise? `ties`
 - Which reason for misses stands for several runs? `main_reasons`
 - Which figure breaks a tie? `contest`
-- When is a comparison unfair or uncertain? `scope`. How late was the machine? `lateness`
+- When is a comparison unfair or uncertain? `scope`
 """

@@ -1,4 +1,4 @@
-"""States the limits of a comparison: unequal conditions, excluded runs, and too few seeds.
+"""States the limits of a comparison: unequal conditions, excluded or late runs, and too few seeds.
 
 A contender is an architecture, a combination of swept settings, or both (see `contenders`). Victims are the
 machines that `--kill` crashes.
@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterator, Sequence
 
 from topologies.checks.site_wording import ground_sentences
-from topologies.formats import run_time
+from topologies.formats import exact_seconds, run_time, seconds
 from topologies.reporting.answer.contenders import (
     Criterion,
     RunRow,
@@ -122,3 +122,21 @@ def _window_keys(runs: Sequence[RunRow]) -> list[str]:
         counts.setdefault(case, set()).add(run.row.get("scheduled"))
     window_moved = any(len(scheduled) > 1 for scheduled in counts.values())
     return keys if window_moved else []
+
+
+def lateness_clauses(runs: Sequence[RunRow]) -> Iterator[str]:
+    """How late the machine was in the runs that count, and what that can distort. `runs` has all runs."""
+    late = [run for run in runs if run.tolerated_lateness_s is not None]
+    if not late:
+        return
+    worst = max(late, key=lambda run: run.tolerated_lateness_s or 0.0)
+    text = f"this machine was up to {seconds(worst.tolerated_lateness_s or 0.0)} late"
+    if any(run.invalid for run in runs):
+        text = f"in the runs that count, {text}"
+    elif len(late) < len(runs):
+        text += f" in {len(late)} of {len(runs)} runs"
+    text += f", which is small beside the deadline of {exact_seconds(worst.row['deadline_s'])}"
+    text += ". That can distort short latencies"
+    if any(run.facts.store_was_hit or run.row.get("tier_unavailable_s") for run in late):
+        text += ", and the store's downtime if the nodes were short of CPU"
+    yield text

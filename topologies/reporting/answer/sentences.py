@@ -33,7 +33,6 @@ from topologies.reporting.answer.failures import (
     worst_failure,
 )
 from topologies.reporting.answer.harms import harms_and_exclusions
-from topologies.reporting.answer.lateness import lateness_clauses
 from topologies.reporting.answer.main_reasons import main_limit, typical_run
 from topologies.reporting.answer.phrases import (
     in_contenders,
@@ -79,7 +78,7 @@ def answer(rows: Sequence[RunRow]) -> list[str]:
             _add_without_repeating(news, clause)
         details += scope.ended_early(runs)
     details += [*_details(headline), *scope.limits(runs, headline.rate)]
-    caveat = lateness_clauses(rows)
+    caveat = scope.lateness_clauses(rows)
     opening = " ".join(map(sentence, news[:HEADLINE_SENTENCES]))
     return [opening, *map(sentence, [*caveat, *news[HEADLINE_SENTENCES:], *details])]
 
