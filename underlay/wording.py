@@ -69,3 +69,9 @@ def _escaped_character(character: str) -> str:
     if character.isprintable():
         return character
     return ascii(character).strip("'")
+
+
+def printable(text: str) -> str:
+    """Text from a file as one line without control characters."""
+    cleaned_text = "".join(character if character.isprintable() else " " for character in text)
+    return " ".join(cleaned_text.split())

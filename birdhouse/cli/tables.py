@@ -15,7 +15,7 @@ from rich.measure import measure_renderables
 from rich.table import Table
 from rich.text import Text
 
-from topologies.reporting.network_sketch import printable
+from underlay.wording import printable
 
 if TYPE_CHECKING:
     from topologies.checks.checked import Checked

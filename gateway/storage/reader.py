@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -15,9 +16,11 @@ from gateway.storage.large_observations import (
     stored_observation,
     try_s_of,
 )
-from kv.client import Client, Reply
 from kv.operations import Command
 from underlay.node import Context
+
+if TYPE_CHECKING:
+    from kv.client import Client, Reply
 
 DEADLINE_S = 10.0
 """Timeout of a storage read."""

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Generator
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from gateway.storage.large_observations import Call
 from gateway.storage.reader import DEADLINE_S, PAGE_KEYS, problem_of
-from kv.client import Client, Reply
 from kv.operations import Command
 from underlay.node import Context
+
+if TYPE_CHECKING:
+    from kv.client import Client, Reply
 
 T = TypeVar("T")
 Script = Generator[tuple[Command, str], Any, T]

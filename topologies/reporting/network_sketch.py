@@ -8,6 +8,7 @@ from math import sqrt
 from topologies.network.topology import Topology
 from topologies.reporting.link_paths import path_around
 from topologies.spec.layout import Role
+from underlay.wording import printable
 
 Point = tuple[float, float]
 Positions = Mapping[str, Point]
@@ -35,12 +36,6 @@ def labels_by_rank(topology: Topology, count_max: int) -> dict[str, str]:
             label = f"{label[: LABEL_CHARACTERS_MAX - 3]}..."
         labels[name] = label
     return labels
-
-
-def printable(text: str) -> str:
-    """Text from a file as one line without control characters."""
-    cleaned_text = "".join(character if character.isprintable() else " " for character in text)
-    return " ".join(cleaned_text.split())
 
 
 def link_path(at: Positions, a: str, b: str) -> list[Point]:

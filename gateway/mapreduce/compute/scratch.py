@@ -16,7 +16,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from io import BytesIO
 from pathlib import Path
-from typing import BinaryIO, ClassVar, Protocol
+from typing import TYPE_CHECKING, BinaryIO, ClassVar, Protocol
 
 from gateway.mapreduce.compute.isolation import drop_privileges, job_user
 from underlay.kernel.system import is_root
@@ -24,8 +24,10 @@ from underlay.kernel.users import User, is_mapped
 from underlay.messages import Message
 from underlay.messages import Protocol as MessageProtocol
 from underlay.node import Address, Context, Node
-from underlay.plan import BindingHost, BindingPlan
 from underlay.support.files import replacing
+
+if TYPE_CHECKING:
+    from underlay.plan import BindingHost, BindingPlan
 
 NAME = "@scratch"
 PORT = 7095
@@ -284,4 +286,6 @@ class ScratchBinding:
 
 def scratch_binding(*, allow_root: bool = True) -> BindingPlan:
     """Plan the binding for a device that runs a worker or the coordinator. See also `job_user`."""
+    from underlay.plan import BindingPlan  # noqa: PLC0415 - a job over files needs no plan
+
     return BindingPlan(NAME, ScratchModel, partial(ScratchBinding, allow_root), PORT)
