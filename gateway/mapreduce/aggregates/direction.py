@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from math import atan2, cos, degrees, hypot, radians, sin
 from typing import Any, NamedTuple
 
@@ -14,6 +15,12 @@ _DIGITS = 9
 _MEAN = Mean()
 _Components = tuple[Moments, Moments, Moments]
 """East, north, and the values of `MeanOfRadians`."""
+_MAY_BE_DIRECTION = re.compile(rb"wind|gust|wave|wd|vind|tuulen|wiatru|vi?ent")
+
+
+def may_name_direction(key: bytes) -> bool:
+    """A quick test of a packed key. A pattern that ignores case is several times slower."""
+    return bool(_MAY_BE_DIRECTION.search(key.lower()))
 
 
 class MeanDirection(Aggregate[_Components, Number | str, "float | None"]):

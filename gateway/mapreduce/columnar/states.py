@@ -22,10 +22,11 @@ import numpy as np
 from numpy.typing import NDArray
 
 from gateway.mapreduce.aggregates import Count, Max, Mean, Min, MinMax, Sum, Variance
+from gateway.mapreduce.aggregates.direction import may_name_direction
 from gateway.mapreduce.aggregates.exact import Exact
 from gateway.mapreduce.aggregates.moments import Moments
 from gateway.mapreduce.data.sorted_runs import Pair
-from gateway.mapreduce.model.operators import Column, Grouping, Operator, pack_row
+from gateway.mapreduce.model.operators import SPREAD, Column, Grouping, Operator, pack_row
 
 DIGIT_BITS = 32
 MEASURES: dict[type, tuple[str, ...]] = {
@@ -101,6 +102,10 @@ class States:
             measure: np.frombuffer(data, measure.dtype)
             for measure, data in zip(measures, columns, strict=True)
         }
+        if grouping.spread:  # a worker of an earlier release omits it
+            source = grouping.source_of(grouping.spread)
+            arrays.setdefault(Measure("min", source), np.full(len(keys), inf))
+            arrays.setdefault(Measure("max", source), np.full(len(keys), -inf))
         return cls(grouping, np.array(keys, object), arrays)
 
     def take(self, rows: NDArray[Any] | slice) -> States:
@@ -117,7 +122,7 @@ class States:
     def pairs(self) -> Iterator[Pair]:
         """The pairs that the row path makes of the same values."""
         if len(self.keys):
-            states = zip(*map(self.of_column, self.grouping.columns), strict=True)
+            states = zip(*map(self.of_column, self.grouping.stateful), strict=True)
             yield from zip(self.keys, map(self.grouping.pack, states), strict=True)
 
     def rows(self) -> list[Pair]:
@@ -126,7 +131,14 @@ class States:
             return []
         names = [column.name for column in self.grouping.columns]
         results = zip(*map(self._results, self.grouping.columns), strict=True)
-        rows = map(dict, map(zip, repeat(names), results))  # a fast `dict(zip(names, result))` for each key
+        # A fast `dict(zip(names, result))` for each key.
+        rows: Iterable[dict[str, Any]] = map(dict, map(zip, repeat(names), results))
+        if self.grouping.spread and any(map(may_name_direction, self.keys)):
+            spreads = self._results(self.grouping.spread)
+            rows = (
+                row | {SPREAD: spread} if may_name_direction(key) else row
+                for key, row, spread in zip(self.keys, rows, spreads, strict=True)
+            )
         return list(zip(self.keys.tolist(), map(pack_row, rows), strict=True))
 
     def of_column(self, column: Column) -> Iterable[Any]:

@@ -16,12 +16,12 @@ from unicodedata import normalize
 
 from gateway import rules
 from gateway.mapreduce.aggregates import Mean, TimeWeightedMean
-from gateway.mapreduce.aggregates.direction import MeanOfRadians
+from gateway.mapreduce.aggregates.direction import MeanOfRadians, may_name_direction
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.data.sorted_runs import Pair
 from gateway.mapreduce.inputs.units import UnitReport
 from gateway.mapreduce.model.job import Job, JobSource
-from gateway.mapreduce.model.operators import Grouping, pack_value, unpack_value
+from gateway.mapreduce.model.operators import SPREAD, Grouping, pack_value, unpack_value
 from underlay.diagnostics import Diagnostic
 
 _DIRECTION = re.compile(
@@ -30,8 +30,6 @@ _DIRECTION = re.compile(
     r"|dir(ection|eccion|ezione|ec?cao)? ?(du |del? |do )?(vent|viento|vento))"
     r"( (avg|mean|deg|degt|degrees|rad|radians?|\d+ ?m?))*"
 )
-_MAY_BE_DIRECTION = re.compile(rb"wind|gust|wave|wd|vind|tuulen|wiatru|vi?ent")
-"""A quick test of a packed key in lower case. A pattern that ignores case is several times slower."""
 _PLAIN = "a plain mean or percentile of directions is wrong if they cross north"
 _DEGREES = {"°", "deg", "degt", "degree", "degrees"}
 _UNNAMED_KINDS = ("value", "state", "sensor")
@@ -80,23 +78,30 @@ def noting_directions(
     assert isinstance(job.operator, Grouping)
     columns = job.operator.columns
     means = [column.name for column in columns if isinstance(column.aggregate, Mean | TimeWeightedMean)]
+    problem = f"{_PLAIN}, so such means are left empty" if means else _PLAIN
+    interpolates = job.filling is not None and job.filling.method == "linear"
     for key, row in rows:
+        if not (chosen_column or may_name_direction(key)):
+            yield key, row
+            continue
         choice = chosen_column or _choice_of_direction(key)
+        cells = unpack_value(row)
+        spread = cells.pop(SPREAD, None) or cells
         if choice:
-            warnings[f"{_PLAIN}; use `job run resample --set how=mean_direction --set {quote(choice)}`"] = 1
-            cells = unpack_value(row)
-            if not names_radians(choice) and _may_cross_north(cells):
-                row = pack_value(cells | dict.fromkeys(means))
-        yield key, row
+            is_doubtful = (interpolates and not cells.get("n")) or _may_cross_north(cells, spread)
+            if is_doubtful and not names_radians(choice):
+                cells |= dict.fromkeys(means)
+            warnings[f"{problem}; use `job run resample --set how=mean_direction --set {quote(choice)}`"] = 1
+        yield key, pack_value(cells)
 
 
-def _may_cross_north(row: dict[str, Any]) -> bool:
-    """False if a row shows that its readings lie within half a circle that excludes north."""
+def _may_cross_north(row: dict[str, Any], spread: dict[str, Any]) -> bool:
+    """False if a row's readings are known to lie within half a circle that excludes north."""
     if row.get("n") == 1 and "coverage" not in row:
         return False
-    if not row.get("n") or row.get("min") is None or row.get("max") is None:
+    if spread.get("min") is None or spread.get("max") is None:
         return True
-    return bool(row["max"] - row["min"] >= 180)
+    return bool(spread["max"] - spread["min"] >= 180)
 
 
 def about_degrees(job: Job, units: UnitReport | None) -> Iterator[Diagnostic]:
@@ -128,8 +133,6 @@ def _has_plain_statistics(job: Job) -> bool:
 
 def _choice_of_direction(key: bytes) -> str:
     """The parameter that selects a key's series if that is a direction, or else an empty string."""
-    if not _MAY_BE_DIRECTION.search(key.lower()):
-        return ""
     parts = keys.unpack(key)
     assert isinstance(parts, tuple)
     *others, kind = (part for part in parts if isinstance(part, str))

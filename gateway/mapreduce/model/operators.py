@@ -19,8 +19,8 @@ from typing import Any, Protocol
 
 import msgspec
 
-from gateway.mapreduce.aggregates import Aggregate, Last, is_built_in, takes_numbers
-from gateway.mapreduce.aggregates.direction import MeanOfRadians
+from gateway.mapreduce.aggregates import Aggregate, Last, Mean, MinMax, is_built_in, takes_numbers
+from gateway.mapreduce.aggregates.direction import MeanOfRadians, may_name_direction
 from gateway.mapreduce.aggregates.exact import Exact
 from gateway.mapreduce.aggregates.gaps import SharedGaps
 from gateway.mapreduce.aggregates.ordered import OrderedAggregate, SortedPoints
@@ -50,6 +50,8 @@ VALUE_OVERHEAD_BYTES = 88
 """Approximate memory overhead per packed value in a list."""
 PAIR_BYTES = 120
 """Approximate memory overhead per pair."""
+SPREAD = "\0spread"
+"""A cell with the `min` and `max` of a row that may be a direction. `directions` removes it."""
 LAST_READINGS = "\0last"
 """A cell that `Filling` takes out of a row: the window's last reading, by the name of the column."""
 
@@ -392,6 +394,15 @@ def _state_owner(column: Column, columns: Sequence[Column]) -> Column:
     return next(candidate for candidate in columns if candidate.shares_state(column))
 
 
+def _spread_column(columns: Sequence[Column]) -> Column | None:
+    """The extremes that show whether a plain mean of directions is right, if the result lacks them."""
+    if not any(isinstance(column.aggregate, MinMax) for column in columns):
+        for column in columns:
+            if column.skips_directions and type(column.aggregate) is Mean:
+                return Column(SPREAD, MinMax(), column.value)
+    return None
+
+
 class Grouping:
     """The operator that aggregates records by key and window.
 
@@ -422,6 +433,12 @@ class Grouping:
             if column.carries_last:
                 self._last_indexes[column.name] = len(self.stateful)
                 self.stateful.append(Column(column.name, Last(), column.value, takes_times=True))
+        self.spread = _spread_column(columns)
+        """If there is one, it is the last of `stateful`. Workers of earlier releases ignore or omit it."""
+        self._omitted_states: list[bytes] = []
+        if self.spread:
+            self.stateful.append(self.spread)
+            self._omitted_states.append(self.spread.aggregate.pack(None))
         self.time_weighted = {
             column.name: column.aggregate for column in columns if isinstance(column.aggregate, TimeWeighted)
         }
@@ -456,6 +473,8 @@ class Grouping:
                 row[column.name] = carrier.summarize(states[at])
             else:
                 row[column.name] = column.aggregate.finish(states[at])
+        if self.spread and may_name_direction(key):
+            row[SPREAD] = self.spread.aggregate.finish(states[-1])
         if self._last_indexes:
             row[LAST_READINGS] = {name: Last().finish(states[at]) for name, at in self._last_indexes.items()}
         if self.time_weighted:  # `Filling` replaces the summaries, and then checks the row's size
@@ -510,9 +529,9 @@ class Grouping:
 
     def _merged(self, values: Iterator[bytes]) -> list[Any]:
         # Each value holds one state for each column. `map(call, ...)` applies each column's own function.
-        merged = list(map(call, self._unpackers, _decode(next(values))))
+        merged = list(map(call, self._unpackers, [*_decode(next(values)), *self._omitted_states]))
         for value in values:
-            states = map(call, self._unpackers, _decode(value))
+            states = map(call, self._unpackers, [*_decode(value), *self._omitted_states])
             merged = list(map(call, self._mergers, merged, states))
         return merged
 

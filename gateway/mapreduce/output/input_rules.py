@@ -33,6 +33,7 @@ from underlay.data.tables.checking.series_rules import AS_EVENTS, as_device, dev
 from underlay.data.tables.columns.devices import may_name_devices
 from underlay.data.tables.detecting.headers import first_rows
 from underlay.data.tables.parsing.rows import time_cell
+from underlay.data.tables.parsing.times import PER_SECOND, moment_of
 from underlay.data.tables.survey import about_outliers
 from underlay.diagnostics import Diagnostic
 from underlay.wording import abridged_list, counted
@@ -114,7 +115,12 @@ def _about_conflicts(source: JobSource, findings: Findings, keep_flag: str) -> D
     )
     hint = _candidates(one, other, pinned=bool(job.table.schema))
     if not hint:
-        return CONFLICTS(problem, "No column separates the rows, so all count. The times may be too coarse.")
+        is_weighted = isinstance(job.operator, Grouping) and job.operator.time_weighted
+        effect = "the largest value holds" if is_weighted else "all count"
+        hint = f"No column separates the rows, so {effect}. The times may be too coarse."
+        if _may_be_local_time(other):
+            hint += " If the clocks were put back then, state the zone with --timezone."
+        return CONFLICTS(problem, hint)
     if "fields" in usage_of(source).attributes:  # the job's own code may separate the rows
         return CONFLICTS(problem, hint)
     remedy = f"To count all values, use {keep_flag}"
@@ -127,6 +133,18 @@ def _about_conflicts(source: JobSource, findings: Findings, keep_flag: str) -> D
     columns = [] if job.table.schema else _differing_columns(one, other)
     choices = [as_device(layout, [layout.names.index(name)]) for name in columns[:_CHOICES_MAX]]
     raise AmbiguousFile(f"{problem}\n{hint} {remedy}", [*choices, AS_EVENTS])
+
+
+def _may_be_local_time(place: Place) -> bool:
+    """Whether a row's time is read as UTC only because neither it nor the user names a zone."""
+    layout = place.split.layout
+    if not layout or layout.timezone or not place.cells:
+        return False
+    cell = " ".join(place.cells.get(layout.names[at], "") for at in layout.time)
+    try:
+        return layout.time_format not in PER_SECOND and moment_of(cell, layout.time_format).tzinfo is None
+    except ValueError:
+        return False
 
 
 def _ignores_kinds(job: Job, usage: Usage) -> bool:

@@ -130,7 +130,7 @@ class Result(msgspec.Struct, frozen=True, dict=True):
         """Yield the rows in key order as one or more tables, which have the same columns."""
         width = len(self.key_names)
         if not any(self.parts):
-            yield Table(self.key_names or tuple(self.column_types), rows=(), keys=width)
+            yield Table(tuple(dict.fromkeys([*self.key_names, *self.column_types])), rows=(), keys=width)
             return
         names = (*self.key_names, *self._shape.value_names)
         for columns in self._column_batches():

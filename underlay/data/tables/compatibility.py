@@ -24,7 +24,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from underlay.data import rules
-from underlay.data.meaning import QUANTITIES, base_unit, is_one_of, key_of, unit_name
+from underlay.data.meaning import QUANTITIES, base_unit, is_one_of, key_of, temperature_unit, unit_name
 from underlay.data.tables.ambiguity import Question
 from underlay.data.tables.checking.file_rules import apart
 from underlay.data.tables.checking.series_rules import AS_EVENTS, check_series
@@ -272,11 +272,21 @@ def _with_kind_of_column(layout: Layout, kind: str, options: TableOptions) -> La
     if len(places) == 1 and places[0] not in (layout.device, *layout.time):
         return replace(layout, fields=(*layout.fields, replace(layout.columns[places[0]], name=kind)))
     at = by_spelling("value", layout.names, [field.at for field in layout.fields])
+    if at < 0 and kind == _DEFAULT_KIND:
+        with_unit = [
+            field.at for field in layout.fields if field.unit and _is_temperature_in_unit(field.name)
+        ]
+        at = with_unit[0] if len(with_unit) == 1 else -1
     if at < 0:
         return layout
     guess = rules.COLUMN_GUESSED(f"the column {layout.names[at]!r} counts as {kind!r}")
     new_names = {field.name: kind for field in layout.fields if field.at == at}
     return with_kind_names(layout, new_names).noting(guess)
+
+
+def _is_temperature_in_unit(kind: str) -> bool:
+    """Whether a kind is `temperature` followed by its unit, like `temperature_fahrenheit`."""
+    return kind.startswith(_DEFAULT_KIND) and bool(temperature_unit(kind))
 
 
 def _with_value(layout: Layout, named: Field, kind: str) -> Layout:

@@ -29,6 +29,7 @@ Usage = frozenset[tuple[str, str, str]]
 
 The unit is empty for rows with a blank in the column of units.
 """
+_UNITS_LIKE_MARKERS = ("nA", "MM")
 
 
 def units_in(path: Path, layout: Layout) -> Usage:
@@ -45,7 +46,7 @@ def units_in(path: Path, layout: Layout) -> Usage:
         unit = unit_name(cells[layout.unit] or layout.value.unit)
         if unit == heading:  # a repeated header
             continue
-        if is_marker(unit) and not unit.isalpha():  # `nA` and `MM` are units
+        if is_marker(unit) and unit not in _UNITS_LIKE_MARKERS:
             if is_marker(cells[layout.value.at].strip()):
                 continue
             unit = ""
@@ -109,7 +110,10 @@ def with_unit_assigned(layout: Layout, shared: Usage, mixed: dict[str, bool], wa
         # A unit usually follows its value, as in `Usage,Unit,Cost`.
         neighbours = sorted(field.at for field in candidates if abs(field.at - layout.unit) == 1)
         likely = [field for field in read if field.at in neighbours[:1]]
-        must_ask = not handles_units and any(mixed[field.name] for field in likely)
+        if wanted.compared_kinds:
+            likely = [field for field in likely if field.name in wanted.compared_kinds]
+        read = [] if handles_units else likely
+        must_ask = any(mixed[field.name] for field in read)
     if must_ask:
         choices = [_unit_choice(layout, field, wanted) for field in candidates]
         raise Ambiguous(f"{problem}, and several value columns could use them", choices)

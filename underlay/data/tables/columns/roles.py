@@ -45,7 +45,13 @@ from underlay.data.tables.columns.headings import (
 )
 from underlay.data.tables.columns.kinds_and_units import KindsAndUnits, are_units
 from underlay.data.tables.columns.stated_columns import check_kinds, find_column, pop_joined
-from underlay.data.tables.columns.time_columns import Columns, has_dates, time_columns, with_half_day
+from underlay.data.tables.columns.time_columns import (
+    Columns,
+    has_dates,
+    same_instants,
+    time_columns,
+    with_half_day,
+)
 from underlay.data.tables.columns.time_parts import column_with_digits
 from underlay.data.tables.columns.value_column import with_guessed_value, with_value_at
 from underlay.data.tables.layout import Field, Layout
@@ -529,7 +535,8 @@ class _Table:
         time = self.time[0]
         for at in self.guessable:
             is_between = min(places) < at < max(places) and at not in places
-            if is_between and has_dates(self._sample[at]) and self._sample[at] != self._sample[time]:
+            cells = self._sample[at]
+            if is_between and has_dates(cells) and not same_instants(cells, self._sample[time]):
                 hint = f"For those timed by {self._names[at]!r}, use --columns t_event={at + 1},KIND=NUMBER."
                 yield rules.AMBIGUOUS_TIME(f"all values get their time from {self._names[time]!r}", hint)
                 return

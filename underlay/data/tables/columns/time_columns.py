@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 
 from underlay.data.meaning import is_one_of
 from underlay.data.tables.columns.headings import by_spelling, heading_key, listed
@@ -18,7 +19,7 @@ from underlay.data.tables.columns.time_parts import (
     pattern_of_parts,
     without_measurements,
 )
-from underlay.data.tables.parsing.times import PER_SECOND, format_of, is_date
+from underlay.data.tables.parsing.times import PER_SECOND, format_of, is_date, time_parser
 from underlay.errors import InputError, nearest
 
 _TIME_OF_DAY = re.compile(r"\d\d?(:\d|\.\d\d\.\d\d$)")
@@ -31,6 +32,9 @@ _OF_HANDLING = re.compile(
 _UNIX_TIME = re.compile(r"time|epoch|unix|^ts?_", re.IGNORECASE)
 _SMALL_NUMBER = re.compile(r"\d{1,7}([.,]\d*)?")
 """Too short for a Unix time or a date such as 20240501."""
+_NUMBER = re.compile(r"\d+([.,]\d*)?")
+_AGREEMENT_S = 2 * 86_400
+"""Two columns of one time can differ by a zone, and by the time of day if a third column has that."""
 _EXAMINED_CELLS = 9
 
 Columns = Sequence[Sequence[str]]
@@ -45,8 +49,8 @@ def time_columns(
 ) -> tuple[int, ...]:
     """Find the columns that together hold a row's time, among the `free` ones. Raises NoTimeColumn.
 
-    A usual heading wins over the first column of dates, unless it has small numbers, such as durations, and
-    another column has changing timestamps. A date and a time of day are joined.
+    A usual heading wins over the first column of dates. But changing timestamps win over numbers that
+    disagree with them, such as durations or a counter. A date and a time of day are joined.
     """
     free = without_measurements(names, sample, free)
     cells = {at: _filled_cells(sample[at])[:_EXAMINED_CELLS] for at in free}
@@ -57,11 +61,12 @@ def time_columns(
     unix = [at for at in free if _UNIX_TIME.search(names[at]) and _has_unix_times(cells[at])]
 
     best = by_spelling("t_event", names, [at for at in free if at not in clocks])
-    if dates and best >= 0 and names[best] != "t_event" and _may_be_durations(cells[best], time_format):
+    if dates and best >= 0 and names[best] != "t_event" and time_format not in (*PER_SECOND, "excel"):
         for at in dates:
             is_complete = bool(clocks) or not _lacks_time_of_day(cells[at])
             is_constant = len(set(cells[at])) == 1 < len(cells[at])  # such as the start of a recording
-            if is_complete and not is_constant and not _OF_HANDLING.search(names[at]):
+            may_win = is_complete and not is_constant and not _OF_HANDLING.search(names[at])
+            if may_win and (_may_be_durations(cells[best]) or _disagree(sample[best], sample[at])):
                 best = at
                 break
     if best < 0:
@@ -101,11 +106,50 @@ def has_dates(cells: Sequence[str]) -> bool:
     return all(is_date(cell) or _TIME_OF_DAY.match(cell) for cell in first_cells)
 
 
-def _may_be_durations(cells: Sequence[str], time_format: str) -> bool:
-    """Whether the cells are small numbers, and neither a spreadsheet's days nor stated to be times."""
-    if time_format in (*PER_SECOND, "excel") or not all(map(_SMALL_NUMBER.fullmatch, cells)):
+def same_instants(one: Sequence[str], other: Sequence[str]) -> bool:
+    """Whether two columns have the same times, in whatever notation and zone."""
+    distances_s = _distances_s(one, other)
+    return list(one) == list(other) or (bool(distances_s) and max(distances_s) < 1)
+
+
+def _may_be_durations(cells: Sequence[str]) -> bool:
+    """Whether the cells are small numbers, and not a spreadsheet's days."""
+    return all(map(_SMALL_NUMBER.fullmatch, cells)) and format_of(cells, unix=False) != "excel"
+
+
+def _disagree(numbers: Sequence[str], dates: Sequence[str]) -> bool:
+    """Whether a column has plain numbers that, read as times, are mostly days away from the dates."""
+    cells = _filled_cells(numbers)[:_EXAMINED_CELLS]
+    if not all(map(_NUMBER.fullmatch, cells)) or _has_compact_dates(cells):
         return False
-    return format_of(cells, unix=False) != "excel"
+    distances_s = _distances_s(numbers, dates)
+    return sum(distance_s > _AGREEMENT_S for distance_s in distances_s) > len(distances_s) / 2
+
+
+def _distances_s(one: Sequence[str], other: Sequence[str]) -> list[float]:
+    """How far apart the times of two columns are in the first rows that have both.
+
+    If the order of day and month is open, the nearer reading counts.
+    """
+    rows = [(a.strip(), b.strip()) for a, b in zip(one, other, strict=True) if a.strip() and b.strip()]
+    columns = zip(*rows[:_EXAMINED_CELLS], strict=True)
+    return [
+        min(abs(a_s - b_s) for a_s in a_times_s for b_s in b_times_s)
+        for a_times_s, b_times_s in zip(*map(_possible_times_s, columns), strict=True)
+        if a_times_s and b_times_s
+    ]
+
+
+def _possible_times_s(cells: Sequence[str]) -> list[list[float]]:
+    """The times that each cell can mean."""
+    times_s: list[list[float]] = [[] for _ in cells]
+    with suppress(InputError):
+        form = format_of(cells, unix=False)
+        for parse in map(time_parser, [form] if form else ["dmy", "mdy"]):
+            for cell, readings_s in zip(cells, times_s, strict=True):
+                with suppress(ValueError):
+                    readings_s.append(parse(cell))
+    return times_s
 
 
 def _filled_cells(cells: Sequence[str]) -> list[str]:

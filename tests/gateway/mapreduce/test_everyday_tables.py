@@ -1,0 +1,129 @@
+"""Small tables with a misleading time, unit or direction, and results that were worked out by hand."""
+
+import pytest
+
+from gateway.mapreduce.api import job_runs, job_sql
+from gateway.mapreduce.compute import map_attempt
+from gateway.mapreduce.loading.job_loading import load
+from gateway.mapreduce.model.operators import unpack_value
+from underlay.data.tables.options import TableOptions
+
+pytestmark = pytest.mark.integration
+
+
+@pytest.fixture
+def files(tmp_path):
+    def write(*texts):
+        paths = [tmp_path / f"site{letter}.csv" for letter in "ab"[: len(texts)]]
+        for path, text in zip(paths, texts, strict=True):
+            path.write_text(text.replace(";", "\n"))
+        return paths
+
+    return write
+
+
+def run(job, paths, **parameters):
+    return job_runs.run(job_runs.source_of(job, parameters), "local", paths)
+
+
+def column(outcome, name):
+    table = outcome.result.table()
+    return [row[table.columns.index(name)] for row in table.rows]
+
+
+def warnings(outcome):
+    return {found.code: found for found in outcome.diagnostics if found.severity == "warning"}
+
+
+@pytest.mark.parametrize("heading", ["Timestamp", "time", "epoch"])
+@pytest.mark.parametrize("day", ["2024-03-05", "05.03.2024"])
+def test_written_dates_win_over_a_counter(files, heading, day):
+    rows = f"{day} 10:00,1911976398,-110;{day} 10:20,3111976398,-112;{day} 10:40,1017009102,-114"
+    outcome = run("hourly", files(f"Logged,{heading},RSSI;{rows}"), value="RSSI")
+    assert [window[:13] for window in column(outcome, "window")] == ["2024-03-05T10"]
+    assert column(outcome, "mean") == [-112]
+
+
+def test_unix_times_win_over_local_dates_that_agree(files):
+    rows = "2024-03-05 11:00,1709632800,1;2024-03-05 11:20,1709634000,3"
+    outcome = run("hourly", files(f"Logged,timestamp,temperature;{rows}"))
+    assert [window[:13] for window in column(outcome, "window")] == ["2024-03-05T10"]
+
+
+@pytest.mark.parametrize(("offset", "warns"), [("+01:00", False), ("+02:00", True)])
+def test_only_other_instants_are_an_ambiguity(files, offset, warns):
+    rows = ";".join(f"2024-03-05T10:{m}0Z,{m},2024-03-05T11:{m}0{offset},5{m}" for m in range(3))
+    outcome = run("hourly", files(f"time,temperature,local,humidity;{rows}"))
+    assert ("ambiguous-time" in warnings(outcome)) == warns
+
+
+@pytest.mark.parametrize("columnar", [False, True])
+@pytest.mark.parametrize(
+    ("fill", "means"), [("empty", [210, None, None]), ("previous", [210, 220, None]), ("0", [210, 0, None])]
+)
+def test_a_plain_mean_of_directions_stays_where_it_is_right(files, monkeypatch, columnar, fill, means):
+    if columnar:
+        monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+    degrees = {"00:00": 200, "00:30": 220, "02:00": 350, "02:30": 10}
+    rows = ";".join(f"2025-05-01T{clock}Z,{value},{value}" for clock, value in degrees.items())
+    outcome = run("resample", files(f"time,wind_direction,wind_speed;{rows}"), fill=fill)
+    assert outcome.result.table().columns == ("device", "kind", "window", "n", "value")
+    assert column(outcome, "value") == [*means, *means[:2], 180]
+    assert "left empty" in warnings(outcome)["suspect-series"].message
+
+
+def test_a_reducer_takes_the_states_of_an_earlier_release():
+    grouping = load(job_runs.source_of("resample")).operator
+    count, mean, _ = (column.aggregate for column in grouping.stateful)
+    earlier = grouping.join([count.pack(1), mean.pack(mean.add(mean.zero(), 4))])
+    (row,) = grouping.finish(b"key", iter([earlier, earlier]), watermark_s=0)
+    assert unpack_value(row) == {"n": 2, "value": 4}
+
+
+COSTS = "time,Usage,Unit,Cost;2025-05-01T00:00Z,5,kWh,1.5;2025-05-02T00:00Z,6,kWh,2"
+
+
+def test_sql_for_a_cost_ignores_the_units_of_the_usage(files):
+    paths = files(COSTS, COSTS.replace("kWh", "Wh").replace("-05-", "-06-"))
+    query = "select sum(value) as total from readings where kind = 'cost'"
+    assert column(job_sql.run_sql(query, paths, TableOptions()), "total") == [7]
+
+
+def test_a_job_for_a_cost_does_not_warn_of_those_units(files):
+    paths = files(COSTS, COSTS.replace("kWh", "m3").replace(",2", ",4"))
+    outcome = run("resample", paths, value="Cost", how="sum", window="1y")
+    assert column(outcome, "value") == [3.5, 5.5]
+    assert not warnings(outcome)
+
+
+@pytest.mark.parametrize(("zone", "names_option"), [("", True), ("Z", False)])
+def test_a_repeated_hour_may_need_a_zone(files, zone, names_option):
+    rows = ";".join(f"2024-10-27 0{hour}:00{zone},{n}" for n, hour in enumerate([1, 2, 2, 3]))
+    outcome = run("resample", files(f"time,power;{rows}"), how="integral", window="1d")
+    (hint,) = (found.hint for found in warnings(outcome).values() if "two values" in found.message)
+    assert "the largest value holds" in hint
+    assert ("--timezone" in hint) == names_option
+
+
+@pytest.mark.parametrize("marker", ["NA", "N/A", "null", "NaN"])
+def test_a_marker_is_no_unit(files, marker):
+    rows = f"2025-04-01,0.5,m;2025-04-02,{marker},{marker};2025-04-03,1.5,m"
+    outcome = run("hourly", files(f"date,Height,Units;{rows}"), value="Height", window="1mo")
+    assert column(outcome, "mean") == [1]
+
+
+ROOM = "time,Temperature_Fahrenheit,Relative_Humidity;2025-10-01T00:00Z,70,50;2025-10-01T00:30Z,72,52"
+
+
+def test_a_temperature_is_found_with_its_unit_in_the_name(files):
+    outcome = run("hourly", files(ROOM))
+    assert column(outcome, "mean") == [71]
+    assert outcome.result.units["mean"] == "°F"
+
+
+def test_an_empty_result_has_all_columns(files):
+    paths = files(ROOM)
+    assert (
+        run("hourly", paths, kind="rain").result.table().columns
+        == run("hourly", paths).result.table().columns
+    )
