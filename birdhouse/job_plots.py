@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from gateway import rules
 from gateway.mapreduce.api.job_outputs import check_folder
@@ -15,6 +16,9 @@ from gateway.mapreduce.model.query import TIMED, VALUE
 from underlay.diagnostics import report
 from underlay.errors import InputError
 from underlay.support.files import writing
+
+if TYPE_CHECKING:
+    from matplotlib.figure import Figure
 
 PLOTS = (".svg", ".png")
 
@@ -36,7 +40,18 @@ def check_plot(path: Path | None, columns: Sequence[str] | None = None, unit: st
 def draw(outcome: Outcome, path: Path, columns: Sequence[str] = (), unit: str = "") -> None:
     """Plot a result as lines over time or bars by key."""
     check_plot(path)
-    from topologies.reporting.charts.job_chart import job_figure, save_figure
+    from topologies.reporting.charts.job_chart import save_figure
+
+    figure = figure_of(outcome, columns, unit, path)
+    with writing(path):
+        problem = save_figure(figure, path)
+        if problem:
+            report([rules.MISSING_FONT(problem)])
+
+
+def figure_of(outcome: Outcome, columns: Sequence[str], unit: str, path: Path | None = None) -> Figure:
+    """The plot of a result. Unless it is meant for a file at `path`, pyplot manages it."""
+    from topologies.reporting.charts.job_chart import job_figure
 
     result = outcome.result
     heading = ""
@@ -53,13 +68,11 @@ def draw(outcome: Outcome, path: Path, columns: Sequence[str] = (), unit: str = 
         unit=unit,
         timezone=result.timezone,
         heading=heading,
+        for_display=path is None,
     )
     if figure is None:
         raise InputError(f"the result of {outcome.name} has no numbers to plot", file=path)
-    with writing(path):
-        problem = save_figure(figure, path)
-        if problem:
-            report([rules.MISSING_FONT(problem)])
+    return figure
 
 
 def _reading_columns(outcome: Outcome) -> list[str]:

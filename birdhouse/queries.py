@@ -15,6 +15,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from birdhouse import job_plots
+from birdhouse.job_progress import showing_stages
 from birdhouse.run_inputs import with_run_exported
 from gateway.api_client import ApiClient
 from gateway.mapreduce.api import job_frames, job_outputs, job_runs
@@ -33,6 +34,7 @@ from underlay.kernel.temporary import temporary_folder
 from underlay.security.credentials import Role
 from underlay.support.packages import explaining_imports
 from underlay.support.pool import process_pool, send_note
+from underlay.support.stages import Stage, listener, listening
 
 _TYPES = {"BIGINT": int, "UBIGINT": int, "DOUBLE": float, "BOOLEAN": bool, "VARCHAR": str}
 _TIMES: dict[str, type[date]] = {"DATE": date, "TIMESTAMP": datetime, "TIMESTAMPTZ": datetime}
@@ -104,7 +106,8 @@ def query(
                 executor = "birdhouse"  # without files, the gateway runs the job by default
             run = partial(job_runs.run, source, executor, file_names, workers=workers, scheduler=scheduler)
         gateway = client or ""
-        outcome = _in_new_process(run, folder) if file_names else run(at=gateway)
+        with showing_stages():
+            outcome = _in_new_process(run, folder) if file_names else run(at=gateway)
     report(outcome.diagnostics)
     return QueryResult(outcome)
 
@@ -156,10 +159,16 @@ class QueryResult(Displayed):
         job_outputs.check_output(Path(path), "table", self._outcome.inputs)
         job_outputs.write(self._outcome, Path(path), "table")
 
-    def plot(self, path: str | Path, columns: str | Iterable[str] = (), unit: str = "") -> None:
-        """Draw an .svg or .png file, as `--plot`, `--plot-column` and `--plot-unit` do."""
+    def plot(self, path: str | Path | None = None, columns: str | Iterable[str] = (), unit: str = "") -> Any:
+        """Draw an .svg or .png file, as `--plot`, `--plot-column` and `--plot-unit` do.
+
+        Without a path, return a matplotlib figure, which a notebook draws in the cell.
+        """
         column_names = [columns] if isinstance(columns, str) else list(columns)
+        if path is None:
+            return job_plots.figure_of(self._outcome, column_names, unit)
         job_plots.draw(self._outcome, Path(path), column_names, unit)
+        return None
 
     @cached_property
     def _columns(self) -> job_frames.Columns:
@@ -255,7 +264,15 @@ def _in_new_process(run: Callable[[], Outcome], folder: str) -> Outcome:
     """
     # The child reports the id of its process group, so that its workers can be killed with it.
     groups: list[int] = []
-    with process_pool(1, on_note=groups.append) as pool:
+    on_stage = listener()
+
+    def on_note(note: int | Stage | None) -> None:
+        if isinstance(note, int):
+            groups.append(note)
+        else:
+            on_stage(note)
+
+    with process_pool(1, on_note=on_note) as pool:
         try:
             (outcome,) = pool.map(partial(_run_as_group, folder), [run])
         except BaseException:  # an interrupted notebook must not leave tasks running
@@ -279,7 +296,7 @@ def _run_as_group(folder: str, run: Callable[[], Outcome]) -> Outcome | Birdhous
         os.setpgrp()
         send_note(os.getpgrp())
     try:
-        with explaining_imports(), collecting(lambda _: None) as reported:
+        with explaining_imports(), collecting(lambda _: None) as reported, listening(send_note):
             outcome = run()
         return replace(outcome, diagnostics=(*reported.diagnostics, *outcome.diagnostics))
     except BirdhouseError as error:

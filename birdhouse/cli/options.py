@@ -5,17 +5,15 @@ from __future__ import annotations
 import functools
 import os
 import shlex
-import shutil
 import sys
-import threading
 from collections.abc import Callable
-from contextlib import suppress
 from enum import StrEnum
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from birdhouse.status_lines import Terminal, is_terminal
 from underlay.errors import InputError
 
 EXIT_UNMET = 3
@@ -144,37 +142,9 @@ def log_once() -> Callable[[str], None]:
 
     On a terminal, the result is also a `topologies.running.progress.StatusLine`.
     """
-    if sys.stderr.isatty() and os.environ.get("TERM") != "dumb":
-        return _Terminal(functools.cache(log))
+    if is_terminal():
+        return Terminal(functools.cache(log))
     return functools.cache(log)
-
-
-class _Terminal:
-    """Prints messages above a status line that is updated in place."""
-
-    def __init__(self, say: Callable[[str], None]) -> None:
-        self._say = say
-        self._status = ""
-        self._lock = threading.RLock()
-
-    def __call__(self, text: str) -> None:
-        with self._lock:
-            status = self._status
-            self.status("")
-            self._say(text)
-            self.status(status)
-
-    def status(self, text: str) -> None:
-        with self._lock, suppress(OSError):  # after SIGHUP the terminal is gone
-            if text != self._status:
-                self._status = text
-                line = ""
-                if text:
-                    # Truncate the status, because a wrapped line cannot be erased.
-                    width = shutil.get_terminal_size().columns - 1
-                    line = f"birdhouse: {text}"[:width]
-                # `\r` returns to the start of the line, and `\x1b[K` erases the rest of the old status.
-                print(f"\r{line}\x1b[K", end="", file=sys.stderr, flush=True)
 
 
 def with_dilation(settings: list[str] | None, dilation: str | None) -> list[str]:

@@ -13,7 +13,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from concurrent.futures import Future
+from concurrent.futures import Future, wait
 from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
@@ -22,6 +22,7 @@ from uuid import uuid4
 from underlay.errors import RunFailed, Unavailable
 from underlay.support.dask_release import Installation, guarded, own_installation, probe
 from underlay.support.pool import dask_client
+from underlay.support.stages import announce
 
 if TYPE_CHECKING:
     from distributed import Client
@@ -104,9 +105,13 @@ class DaskCluster:
                 raise
             raise self._scheduler_lost() from error
 
-    def gather(self, tasks: Sequence[Task[Any]]) -> list[Any]:
-        """Wait for the results of tasks."""
-        return asyncio.run_coroutine_threadsafe(self._results(tasks), self._loop).result()
+    def gather(self, tasks: Sequence[Task[Any]], stage: str = "") -> list[Any]:
+        """Wait for the results of tasks. With a `stage`, announce how many are done."""
+        results = asyncio.run_coroutine_threadsafe(self._results(tasks), self._loop)
+        while stage and not results.done():
+            announce(stage, sum(task.done() for task in tasks), len(tasks))
+            wait([results], timeout=0.25)
+        return results.result()
 
     def submit(self, function: Callable[..., Any], *arguments: Any, **options: Any) -> Future[Any]:
         """Start a call and fetch its result, like `Executor.submit`. The `options` are those of `start`."""

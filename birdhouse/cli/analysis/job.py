@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from contextlib import nullcontext
 from enum import StrEnum
 from pathlib import Path
 from typing import Annotated, Any
@@ -162,6 +163,7 @@ def run(
         from birdhouse import job_plots
         from birdhouse.cli.analysis.job_tables import live_progress, output, save_plot
         from birdhouse.cli.analysis.other_percentiles import check_percentile
+        from birdhouse.job_progress import showing_stages
         from gateway.mapreduce.api import job_outputs, job_runs
         from gateway.mapreduce.loading.job_input import expected_input
         from underlay.data.tables.opening.locations import input_files
@@ -183,7 +185,7 @@ def run(
     on_gateway = executor is Executor.birdhouse
     api = api_client(at, directory, token, token_file, ca, Role.ADMIN) if on_gateway else _NO_GATEWAY
     show_progress = bool(api) and sys.stderr.isatty()
-    with live_progress(quiet=not show_progress) as on_progress:
+    with live_progress(quiet=not show_progress) as on_progress, nullcontext() if api else showing_stages():
         outcome = job_runs.run(
             source,
             executor.value,
@@ -246,6 +248,7 @@ def sql(
     with loading():
         from birdhouse import job_plots
         from birdhouse.cli.analysis.job_tables import output, save_plot
+        from birdhouse.job_progress import showing_stages
         from gateway.mapreduce.api import job_outputs, job_sql
         from underlay.data.tables.opening.locations import input_files
 
@@ -254,9 +257,10 @@ def sql(
     job_plots.check_plot(plot, plot_column, plot_unit)
     is_local = paths or not job_sql.needs_data(query)
     api = _NO_GATEWAY if is_local else api_client(at, directory, token, token_file, ca, Role.ADMIN)
-    outcome = job_sql.run_sql(
-        query, paths, table, since=since, until=until, at=api, parameters={**_parameters(settings)}
-    )
+    with showing_stages():
+        outcome = job_sql.run_sql(
+            query, paths, table, since=since, until=until, at=api, parameters={**_parameters(settings)}
+        )
     output(outcome, form, out, rows)
     save_plot(outcome, plot, plot_column, plot_unit)
 

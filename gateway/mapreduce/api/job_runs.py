@@ -35,6 +35,7 @@ from underlay.data.tables.schema import embedded
 from underlay.data.tables.series import summary
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
+from underlay.support.stages import announce
 
 if TYPE_CHECKING:
     from gateway.api_client import ApiClient
@@ -107,6 +108,13 @@ def gateway(at: str | ApiClient) -> JobApiClient:
     return JobApiClient(at)
 
 
+def _announce_tasks(state: JobState) -> None:
+    if state.maps_done < state.maps or not state.maps:
+        announce("map tasks", state.maps_done, state.maps)
+    else:
+        announce("reduce tasks", state.reduces_done, state.reduces)
+
+
 def run(
     source: JobSource,
     executor: str,
@@ -115,7 +123,7 @@ def run(
     at: str | ApiClient = "",
     workers: int = 2,
     scheduler: str = "",
-    on_progress: Callable[[JobState], None] = lambda _: None,
+    on_progress: Callable[[JobState], None] = _announce_tasks,
 ) -> Outcome:
     """Run a job and wait for its result. Raises InputError or JobFailed.
 

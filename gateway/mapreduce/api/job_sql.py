@@ -46,6 +46,7 @@ from underlay.data.tables.schema import embedded
 from underlay.data.times import zone_of
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
+from underlay.support.stages import announce
 
 _CHANGED_BY_COPIES = ("count", "sum", "fsum", "avg", "favg", "mean", "median", "quantile", "stddev", "var_")
 """The name prefixes of SQL aggregates whose result changes if a reading is counted twice."""
@@ -106,6 +107,7 @@ def run_sql(
         plan = replace(plan, files_are_devices=True)
     plan = mark_copies(plan)
 
+    announce("loading the data")
     outcome = Outcome("sql", Result((), 0.0, ()), from_files=True, inputs=plan.paths)
     with open_database(table.timezone) as (database, folder):
         if needs_source and not paths:
@@ -155,6 +157,7 @@ def run_sql(
         if needs_source:  # its columns have the units of their headings, not those of the readings
             loaded = replace(loaded, facts=replace(loaded.facts, units=None))
         diagnostics += about_levels(database, usage, plan)
+        announce("running the query")
         result = run_query(database, query, loaded, table.timezone, _headings(plan))
     diagnostics += _about_query(usage, plan, loaded, table.timezone)
     return replace(outcome, result=result, diagnostics=tuple(diagnostics), source=None)

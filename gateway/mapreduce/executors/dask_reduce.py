@@ -62,7 +62,9 @@ def reduce_on_dask(
     count = reducer_count(job, sum(sum(mapped.sizes) for mapped in maps))
     watermark_s = max((mapped.watermark_s for mapped in maps), default=-inf)
     reducers = _start_reducers(cluster, source, map_tasks, count, watermark_s)
-    summaries = cluster.gather([cluster.start(_summary, inputs=[reducer]) for reducer in reducers])
+    summaries = cluster.gather(
+        [cluster.start(_summary, inputs=[reducer]) for reducer in reducers], stage="reduce tasks"
+    )
     reduces = [reduced for reduced, _ in summaries]
     for reduced in reduces:
         check_outcome(reduced)

@@ -35,7 +35,8 @@ from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import JobSource
 from underlay.data.tables.opening.s3 import S3Path
 from underlay.kernel.system import DEADLINE_STATUS, cores, limit_memory, set_deadline
-from underlay.support.pool import WorkerDied, process_pool
+from underlay.support.pool import WorkerDied, process_pool, send_note
+from underlay.support.stages import announce, listener
 
 Order = TypeVar("Order", MapRequest, ReduceRequest)
 Done = TypeVar("Done", Mapped, Reduced)
@@ -58,6 +59,8 @@ def run_limited(
     outcomes: list[Done] = []
     if not orders:
         return outcomes
+    stage = "map tasks" if isinstance(orders[0], MapRequest) else "reduce tasks"
+    announce(stage, 0, len(orders))
     if isinstance(orders[0], MapRequest):
         _import_libraries(orders[0])
     deaths: Counter[str] = Counter()
@@ -66,10 +69,11 @@ def run_limited(
         processes = min(len(remaining), processes_max)
         _flush()
         try:
-            with process_pool(processes, after_fork=partial(_prepare, scratch)) as pool:
+            with process_pool(processes, after_fork=partial(_prepare, scratch), on_note=listener()) as pool:
                 for outcome in pool.map(partial(_run, task, scratch), remaining):
                     check_outcome(outcome)
                     outcomes.append(outcome)
+                    announce(stage, len(outcomes), len(orders))
         except WorkerDied as died:
             # Outcomes arrive in order, so the failed task is the first one without an outcome.
             order = orders[len(outcomes)]
@@ -180,6 +184,7 @@ def _on_audit(scratch: Scratch, event: str, arguments: tuple[Any, ...]) -> None:
         import fcntl  # only forks get here, so not Windows
 
         set_deadline(0)
+        send_note(None)  # the progress line would overwrite the debugger's prompt
         fcntl.lockf(_open_terminal_lock(scratch), fcntl.LOCK_EX)
 
 

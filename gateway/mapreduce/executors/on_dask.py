@@ -116,7 +116,9 @@ class DaskExecutor:
                 if early_split != splits[number]:
                     task = self._start_map(source, splits[number], number, units)
                 map_tasks[number] = task
-            outcomes = self._cluster.gather(self._field("outcome", [map_tasks[number] for number in numbers]))
+            outcomes = self._cluster.gather(
+                self._field("outcome", [map_tasks[number] for number in numbers]), stage="map tasks"
+            )
             for outcome in outcomes:
                 check_outcome(outcome)
             return outcomes
@@ -139,7 +141,7 @@ class DaskExecutor:
                 survey = partial(in_child, function, tasks)
                 self._early_maps[number] = split, self._start_map(source, split, number, (), survey)
         surveyed = self._cluster.gather(
-            self._field("surveyed", [task for _, task in self._early_maps.values()])
+            self._field("surveyed", [task for _, task in self._early_maps.values()]), stage="map tasks"
         )
         return [result for results in surveyed for result in results]
 

@@ -17,5 +17,6 @@ What they share:
 - Colours and line styles: `palette`
 - How do equal values stay visible? `overlaps`
 - Text on axes, above faults and beside points: `ticks`, `outage_labels` and `point_labels`
+- A figure for a notebook: `cell_figure`
 - File formats and fonts: `images`
 """

@@ -10,7 +10,7 @@ and more keys than there are colours, becomes a heat map with a row for each key
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import tzinfo
 from itertools import pairwise
 from math import isfinite, isnan, nan
@@ -73,6 +73,7 @@ def job_figure(
     unit: str = "",
     timezone: str = "",
     heading: str = "",
+    for_display: bool = False,
 ) -> Figure | None:
     """Plot a result. Returns None if it has no numbers. Raises InputError if one of `columns` has none.
 
@@ -83,6 +84,7 @@ def job_figure(
         reading_columns: the columns that have the unit of the readings. Known for ready-made jobs.
         unit: overrides all units.
         heading: the input column that was aggregated. It labels the axis if there is only one kind.
+        for_display: whether to make a `cell_figure`.
     """
     layout = Layout(table, window_s, zone_of(timezone or ""), columns)
     if not layout.drawn:
@@ -91,7 +93,7 @@ def job_figure(
     notes = []
     if len(layout.panels) > PANELS_MAX:
         notes.append(f"{PANELS_MAX} of {len(layout.panels)} panels")
-    figure = _empty_figure(layout, len(panels))
+    figure = _empty_figure(layout, len(panels), for_display=for_display)
     reading_columns = reading_columns or _READING_COLUMNS.get(name, ())
     panels_by_unit: dict[str, list[Axes]] = {}
     for axes, (kind, index) in zip(figure.axes, panels, strict=True):
@@ -171,9 +173,14 @@ def _title(name: str, layout: Layout, notes: Sequence[str]) -> str:
     return title
 
 
-def _empty_figure(layout: Layout, panels: int) -> Figure:
+def _empty_figure(layout: Layout, panels: int, *, for_display: bool) -> Figure:
     from matplotlib.figure import Figure
 
+    new_figure: Callable[..., Figure] = Figure
+    if for_display:
+        from topologies.reporting.charts.cell_figure import cell_figure  # imports pyplot
+
+        new_figure = cell_figure
     panel_inches = 2.0
     if layout.time is None:
         rows_max = max(len(rows) for rows in layout.rows.values())
@@ -183,7 +190,7 @@ def _empty_figure(layout: Layout, panels: int) -> Figure:
         heat_map_rows = _heat_map_rows(layout)
         if heat_map_rows:
             panel_inches = 0.8 + 0.15 * heat_map_rows
-    figure = Figure(figsize=(8, max(4.5, 0.8 + panel_inches * panels)), dpi=120, layout="constrained")
+    figure = new_figure(figsize=(8, max(4.5, 0.8 + panel_inches * panels)), dpi=120, layout="constrained")
     figure.subplots(panels, sharex=layout.time is not None)
     return figure
 

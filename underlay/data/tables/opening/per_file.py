@@ -14,6 +14,8 @@ from functools import partial, wraps
 from pathlib import Path
 from typing import Any, ParamSpec, TypeVar
 
+from underlay.support.stages import in_stage
+
 T = TypeVar("T")
 P = ParamSpec("P")
 FileMap = Callable[..., Iterator[Any]]
@@ -23,7 +25,8 @@ _file_map: ContextVar[FileMap] = ContextVar("file_map", default=map)
 
 def each_file(function: Callable[..., T], paths: Iterable[Path], *arguments: Iterable[Any]) -> Iterator[T]:
     """Like `map`. The calls may run in parallel, but results and errors come in the order of `paths`."""
-    return _file_map.get()(function, paths, *arguments)
+    paths = list(paths)
+    return in_stage("inspecting files", _file_map.get()(function, paths, *arguments), len(paths))
 
 
 def reads_file(function: Callable[P, T]) -> Callable[P, T]:

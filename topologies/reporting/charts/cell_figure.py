@@ -1,0 +1,27 @@
+"""A figure that pyplot manages, so that a notebook draws it and `pyplot.show` opens it."""
+
+from __future__ import annotations
+
+import sys
+from io import BytesIO
+from typing import Any
+
+from matplotlib import pyplot
+from matplotlib.figure import Figure
+
+from topologies.reporting.charts.images import save
+
+
+class CellFigure(Figure):
+    def _ipython_display_(self) -> None:
+        """Close the figure, or one that is a cell's value would be drawn again at the end of the cell."""
+        pyplot.close(self)
+        image = BytesIO()
+        save(self, image, salt="job", format="png")
+        content = {"image/png": image.getvalue(), "text/plain": repr(self)}
+        sys.modules["IPython.display"].display(content, raw=True)
+
+
+def cell_figure(**options: Any) -> Figure:
+    """Takes the arguments of `Figure`."""
+    return pyplot.figure(FigureClass=CellFigure, **options)
