@@ -6,6 +6,8 @@ from gateway.mapreduce.api import job_runs, job_sql
 from gateway.mapreduce.compute import map_attempt
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.operators import unpack_value
+from underlay.data.tables.detecting.styles import grouped
+from underlay.data.tables.opening.blocks import BLOCK_BYTES
 from underlay.data.tables.options import TableOptions
 
 pytestmark = pytest.mark.integration
@@ -127,3 +129,13 @@ def test_an_empty_result_has_all_columns(files):
         run("hourly", paths, kind="rain").result.table().columns
         == run("hourly", paths).result.table().columns
     )
+
+
+def test_many_files_of_several_blocks_are_grouped_by_the_style_of_all_their_rows(tmp_path):
+    rows = "2025-05-01T00:00Z;20\n" * (BLOCK_BYTES // 20)
+    paths = [tmp_path / f"{n}.csv" for n in range(18)]
+    for n, path in enumerate(paths):
+        late_row = "2025-05-01T00:00Z;20,5\n" if n == 7 else ""
+        path.write_text(f"time;temperature\n{rows}{late_row}2025-05-01T00:00Z;21\n")
+    ((usual, with_comma),) = grouped(paths, TableOptions())
+    assert (len(usual.paths), with_comma.paths) == (17, [paths[7]])

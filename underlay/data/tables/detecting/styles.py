@@ -27,7 +27,7 @@ from underlay.data.tables.detecting.sniffing import (
 )
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import BLOCK_BYTES, json_value
-from underlay.data.tables.opening.containers import flattened
+from underlay.data.tables.opening.containers import flattened, unpacked
 from underlay.data.tables.opening.encodings import disputed, foreign_cells
 from underlay.data.tables.opening.per_file import each_file, reads_file
 from underlay.data.tables.opening.row_repairs import COMMA_IN_TIME
@@ -38,12 +38,16 @@ from underlay.data.tables.parsing.rows import cells_of
 from underlay.data.tables.parsing.short_years import SHORT_DATE
 from underlay.data.tables.parsing.times import NUMERIC_DATE, day_order
 
+_FEW_FILES = 16
+"""Among this many files, only those of one block get a style. Examining the others is affordable."""
+_STYLED_BYTES_MAX = 4 << 20
+"""Examining a larger file takes less time than reading its rows."""
 _LAST_ROWS = 20
 """A file's last cell may be truncated if it is shorter than all others in this many final rows."""
 
 
 class Style(NamedTuple):
-    """How a small file writes its cells."""
+    """How a file writes its cells."""
 
     signs: frozenset[tuple[int, str]]
     """Which columns have points and commas, in any row."""
@@ -71,7 +75,7 @@ def grouped(paths: Sequence[Path], options: TableOptions) -> list[list[Alike]]:
 
     The layouts have only formats and headings so far.
     """
-    outlines = _Outlines(options, has_several=len(paths) > 1)
+    outlines = _Outlines(options, file_count=len(paths))
     by_path: dict[Path, _Outline] = {}
     if paths:
         by_path[paths[0]], outlines = _learn(paths[0], outlines)
@@ -122,9 +126,10 @@ def _with_pooled_encoding(outlines: _Outlines, code_pages: dict[Path, str]) -> d
 class _Outlines:
     """Finds the formats, headings and styles of files, and recognises the headers that it has seen."""
 
-    def __init__(self, options: TableOptions, *, has_several: bool) -> None:
+    def __init__(self, options: TableOptions, *, file_count: int) -> None:
         self._options = options
-        self._has_several = has_several
+        self._has_several = file_count > 1
+        self._has_many = file_count > _FEW_FILES
         self._known: dict[int, dict[Hashable, Layout]] = {}
         """The layouts seen so far, by `first_line` and then by the text above that line."""
 
@@ -150,6 +155,11 @@ class _Outlines:
                 layout = with_sheet(path, layout, self._options)
                 return with_names(path, layout, self._options), None
             is_whole = len(head) < BLOCK_BYTES
+            if self._has_many and not is_whole:
+                with unpacked(path, packing) as file:
+                    data = file.read(_STYLED_BYTES_MAX)
+                if len(data) < _STYLED_BYTES_MAX:
+                    head, is_whole = data, True
             head = head.decode(layout.encoding, "replace").removeprefix("\ufeff").encode()
             if layout.container == "jsonl":
                 layout = with_names(path, layout, self._options)
