@@ -133,8 +133,9 @@ class States:
         results = zip(*map(self._results, self.grouping.columns), strict=True)
         # A fast `dict(zip(names, result))` for each key.
         rows: Iterable[dict[str, Any]] = map(dict, map(zip, repeat(names), results))
-        if self.grouping.spread and any(map(may_name_direction, self.keys)):
-            spreads = self._results(self.grouping.spread)
+        if self.grouping.skips_directions and any(map(may_name_direction, self.keys)):
+            extremes = next(each for each in self.grouping.stateful if isinstance(each.aggregate, MinMax))
+            spreads = map(MinMax().finish, self.of_column(extremes))
             rows = (
                 row | {SPREAD: spread} if may_name_direction(key) else row
                 for key, row, spread in zip(self.keys, rows, spreads, strict=True)

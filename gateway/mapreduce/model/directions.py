@@ -79,17 +79,15 @@ def noting_directions(
     columns = job.operator.columns
     means = [column.name for column in columns if isinstance(column.aggregate, Mean | TimeWeightedMean)]
     problem = f"{_PLAIN}, so such means are left empty" if means else _PLAIN
-    interpolates = job.filling is not None and job.filling.method == "linear"
     for key, row in rows:
         if not (chosen_column or may_name_direction(key)):
             yield key, row
             continue
         choice = chosen_column or _choice_of_direction(key)
         cells = unpack_value(row)
-        spread = cells.pop(SPREAD, None) or cells
+        spread = cells.pop(SPREAD, None) or {}
         if choice:
-            is_doubtful = (interpolates and not cells.get("n")) or _may_cross_north(cells, spread)
-            if is_doubtful and not names_radians(choice):
+            if _may_cross_north(cells, spread) and not names_radians(choice):
                 cells |= dict.fromkeys(means)
             warnings[f"{problem}; use `job run resample --set how=mean_direction --set {quote(choice)}`"] = 1
         yield key, pack_value(cells)

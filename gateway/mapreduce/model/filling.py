@@ -27,7 +27,7 @@ from gateway.mapreduce.aggregates.windows import EARLIER, LATER, Windows
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.data.sorted_runs import Pair
 from gateway.mapreduce.facts import Tally
-from gateway.mapreduce.model.operators import LAST_READINGS, BadValue, pack_value, unpack_value
+from gateway.mapreduce.model.operators import LAST_READINGS, SPREAD, BadValue, pack_value, unpack_value
 
 METHODS = ("empty", "previous", "last", "linear")
 GAP_WINDOWS_MAX = 1_000_000
@@ -176,9 +176,16 @@ class Filling:
         coverages = [name for name, aggregate in self.time_weighted if isinstance(aggregate, Coverage)]
         counters = [name for name, aggregate in self.time_weighted if isinstance(aggregate, Increase)]
         has_only_counters = bool(counters) and len(counters) + len(coverages) == len(carriers)
+        held: Row = {}
         for start, row, continues, _ in windows:
             if start == LATER or self.windows.is_open(start, watermark_s):
                 return
+            spread = {}
+            if SPREAD in row:
+                own = row[SPREAD] or {}
+                spread = {SPREAD: _united(held, own)}
+                if own:
+                    held = {"min": own["last"], "max": own["last"]}
             if start == EARLIER:
                 period = Period(self.since_s, self.since_s, self.windows.size_s, ends_data=False)
             else:
@@ -204,7 +211,7 @@ class Filling:
                 last_s = min(carrier.last_s for carrier in carriers.values())
                 if period.end_s - last_s > period.window_s / 2:
                     incidents.append(Incident("partial", start, "last value held"))
-            yield _Window(start, row | results, continues, tuple(incidents))
+            yield _Window(start, row | results | spread, continues, tuple(incidents))
 
     def _gap(
         self,
@@ -231,7 +238,11 @@ class Filling:
                 f"{GAP_WINDOWS_MAX:,} are filled); use longer windows, or set since and until"
             )
         method = self.method if right_s - start <= windows.gap_max_s else "empty"
-        unfilled = dict.fromkeys(self.counts, 0) | {name: None for name, _ in self.time_weighted}
+        unfilled: Row = dict.fromkeys(self.counts, 0) | {name: None for name, _ in self.time_weighted}
+        if self.time_weighted and SPREAD in (left or right or ()):
+            unfilled[SPREAD] = None
+        elif method == "linear" and left and right and SPREAD in left:
+            unfilled[SPREAD] = _united(left[SPREAD], right[SPREAD])
         while start < right_s and not windows.is_open(start, watermark_s):
             share = 0.0
             if left and right:
@@ -250,6 +261,13 @@ class Filling:
 def _series_of(keyed_row: tuple[Any, Row]) -> Any:
     key, _ = keyed_row
     return key[:-1]
+
+
+def _united(*spreads: Row | None) -> Row:
+    """The `min` and `max` of several `SPREAD` cells."""
+    ends = [spread.get(end) for spread in spreads if spread for end in ("min", "max")]
+    known = [end for end in ends if end is not None]
+    return {"min": min(known, default=None), "max": max(known, default=None)}
 
 
 def _filled(method: str | float, left: Any, right: Any, share: float) -> Any:

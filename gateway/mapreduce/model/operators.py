@@ -25,7 +25,7 @@ from gateway.mapreduce.aggregates.exact import Exact
 from gateway.mapreduce.aggregates.gaps import SharedGaps
 from gateway.mapreduce.aggregates.ordered import OrderedAggregate, SortedPoints
 from gateway.mapreduce.aggregates.quantile_sketch import QuantileSketch
-from gateway.mapreduce.aggregates.time_weighted import TimeWeighted, carrier_of
+from gateway.mapreduce.aggregates.time_weighted import TimeWeighted, carrier_of, extremes_of
 from gateway.mapreduce.aggregates.windows import Windows
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.data.counters import Counters, report_misuse
@@ -51,7 +51,7 @@ VALUE_OVERHEAD_BYTES = 88
 PAIR_BYTES = 120
 """Approximate memory overhead per pair."""
 SPREAD = "\0spread"
-"""A cell with the `min` and `max` of a row that may be a direction. `directions` removes it."""
+"""A cell with the `min` and `max` of the readings behind a possible direction. `directions` removes it."""
 LAST_READINGS = "\0last"
 """A cell that `Filling` takes out of a row: the window's last reading, by the name of the column."""
 
@@ -433,6 +433,7 @@ class Grouping:
             if column.carries_last:
                 self._last_indexes[column.name] = len(self.stateful)
                 self.stateful.append(Column(column.name, Last(), column.value, takes_times=True))
+        self.skips_directions = any(column.skips_directions for column in columns)
         self.spread = _spread_column(columns)
         """If there is one, it is the last of `stateful`. Workers of earlier releases ignore or omit it."""
         self._omitted_states: list[bytes] = []
@@ -473,13 +474,21 @@ class Grouping:
                 row[column.name] = carrier.summarize(states[at])
             else:
                 row[column.name] = column.aggregate.finish(states[at])
-        if self.spread and may_name_direction(key):
-            row[SPREAD] = self.spread.aggregate.finish(states[-1])
+        if self.skips_directions and may_name_direction(key):
+            row[SPREAD] = self._extremes(states)
         if self._last_indexes:
             row[LAST_READINGS] = {name: Last().finish(states[at]) for name, at in self._last_indexes.items()}
         if self.time_weighted:  # `Filling` replaces the summaries, and then checks the row's size
             return (_encode(_with_doubles(row)),)
         return (pack_row(row),)
+
+    def _extremes(self, states: list[Any]) -> Any:
+        for column, state in zip(self.stateful, states, strict=True):
+            if isinstance(column.aggregate, MinMax):
+                return MinMax().finish(state)
+            if isinstance(column.aggregate, TimeWeighted):
+                return extremes_of(state)
+        return None
 
     def is_open(self, key: bytes, watermark_s: float) -> bool:
         """Whether the key's window still waits for late records, and so has no row.

@@ -74,6 +74,27 @@ def test_a_plain_mean_of_directions_stays_where_it_is_right(files, monkeypatch, 
     assert "left empty" in warnings(outcome)["suspect-series"].message
 
 
+@pytest.mark.parametrize("columnar", [False, True])
+@pytest.mark.parametrize(
+    ("job", "parameters", "means"),
+    [
+        ("resample", {"fill": "linear"}, [210, 230, 250, None, 10, 30]),
+        ("hourly", {"fill": "linear", "kind": "*"}, [210, 230, 250, None, 10, 30]),
+        ("resample", {"how": "time_weighted_mean"}, [210, 220, 250, 260, None, 15]),
+        ("resample", {"how": "time_weighted_mean", "since": "2025-05-01T04:00Z"}, [None, 15]),
+    ],
+)
+def test_readings_of_other_windows_count_for_a_direction(
+    files, monkeypatch, columnar, job, parameters, means
+):
+    if columnar:
+        monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+    degrees = {"00:00": 200, "00:30": 220, "02:00": 240, "02:30": 260, "04:30": 10, "05:15": 30, "05:20": 30}
+    rows = ";".join(f"2025-05-01T{clock}Z,{value}" for clock, value in degrees.items())
+    outcome = run(job, files(f"time,wind_direction;{rows}"), **parameters)
+    assert column(outcome, "mean" if job == "hourly" else "value") == means
+
+
 def test_a_reducer_takes_the_states_of_an_earlier_release():
     grouping = load(job_runs.source_of("resample")).operator
     count, mean, _ = (column.aggregate for column in grouping.stateful)
