@@ -141,9 +141,9 @@ def test_once_merges_equal_readings_of_the_store() -> None:
     assert [engine.finished(job).records for job in jobs] == [2, 1]
 
 
-def test_an_empty_result_has_only_its_key_columns_as_released(tmp_path: Path) -> None:
+def test_an_empty_result_has_all_its_columns(tmp_path: Path) -> None:
     outcome = run(source_of("count", {"by": "place"}), "local", [export(tmp_path / "a.csv", [])])
-    assert outcome.result.table().csv() == "place\r\n"
+    assert outcome.result.table().csv() == "place,n\r\n"
 
 
 def test_devices_named_after_dates_are_reported_once(tmp_path: Path) -> None:

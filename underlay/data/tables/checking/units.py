@@ -110,6 +110,11 @@ def with_unit_assigned(layout: Layout, shared: Usage, mixed: dict[str, bool], wa
         # A unit usually follows its value, as in `Usage,Unit,Cost`.
         neighbours = sorted(field.at for field in candidates if abs(field.at - layout.unit) == 1)
         likely = [field for field in read if field.at in neighbours[:1]]
+        unconverted = [field for field in read if field not in likely and mixed[field.name]]
+        if unconverted and not handles_units:
+            names = ", ".join(repr(layout.names[field.at]) for field in unconverted)
+            hint = "If they are the units of such a column, name it with --columns value=NAME."
+            layout = layout.noting(rules.COLUMN_GUESSED(f"{problem}, which do not convert {names}", hint))
         if wanted.compared_kinds:
             likely = [field for field in likely if field.name in wanted.compared_kinds]
         read = [] if handles_units else likely
