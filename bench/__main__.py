@@ -41,6 +41,7 @@ BENCHMARKS = {
     "dashboard": "how soon the page shows a system that is up, and what showing it costs its gateway",
     "mapreduce": "jobs beside DuckDB and Dask, on thin links, with slow and lost workers",
     "mapreduce_commands": "whole job commands on 15 forms of input, beside DuckDB's whole command",
+    "many_files": "a job over 100 and 1,000 files, beside the same rows in one file; a small job's start",
     "mapreduce_dask": "what four Dask workers fetch from S3, and the client's memory for a large result",
     "sql": "a large SQL result, and queries after several imports and over 20 million rows, beside DuckDB",
     "gossip": "messages and latency of a broadcast, crashes, ten thousand birdhouses",

@@ -15,8 +15,7 @@ import msgspec
 
 from topologies.formats import seconds
 from topologies.replay.model import Step, Story, Transmission
-from topologies.reporting.network_sketch import printable
-from underlay.wording import abridged_list, escaped
+from underlay.wording import abridged_list, escaped, printable
 
 MERMAID_CHARACTERS_MAX = 40_000
 """By default, Mermaid refuses a diagram of more than 50,000 characters."""

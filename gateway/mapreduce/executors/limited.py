@@ -59,10 +59,11 @@ def run_limited(
     outcomes: list[Done] = []
     if not orders:
         return outcomes
-    stage = "map tasks" if isinstance(orders[0], MapRequest) else "reduce tasks"
-    announce(stage, 0, len(orders))
+    stage = "reduce tasks"
     if isinstance(orders[0], MapRequest):
+        stage = "map tasks"
         _import_libraries(orders[0])
+    announce(stage, 0, len(orders))
     deaths: Counter[str] = Counter()
     while len(outcomes) < len(orders):
         remaining = orders[len(outcomes) :]

@@ -156,10 +156,11 @@ def _about_tables(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[Di
     The files are subjects, so that a problem of many files is shown once.
     """
     sampled_paths = {table.path for table in _sample_files(tables)}
+    shared_by = SAMPLE_FILES if len(tables) > SAMPLE_FILES * len(sampled_paths) else 1
     for table, layout in zip(tables, layouts_as_read(source, tables), strict=True):
         diagnostics = list(layout.diagnostics)
         if table.path in sampled_paths and not layout.has_payloads:
-            sample, _ = sample_blocks(table.file, table.layout or layout)
+            sample, _ = sample_blocks(table.file, table.layout or layout, shared_by)
             # A value column that is declared as text needs no warning about words.
             value_is_text = layout.value and layout.value.text and not layout.wide
             for diagnostic in survey(layout, sample).diagnostics:

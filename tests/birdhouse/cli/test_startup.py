@@ -24,7 +24,7 @@ PACKAGES = {"birdhouse", "edge", "gateway", "kv", "topologies", "underlay"}
 COMMANDS = [
     # The command, the most modules of ours that it may load, and what else it does not need.
     ("check small.toml", 483, {"numpy", "topologies.metrics", "underlay.simulation"}),
-    ("run small.toml --fabric simulation --no-report --out run", 708, set()),
+    ("run small.toml --fabric simulation --no-report --out run", 709, set()),
     ("why run", 489, {"topologies.network", "topologies.planning.plan", "underlay.simulation"}),
 ]
 
@@ -55,6 +55,14 @@ def test_a_command_imports_only_what_it_needs(tmp_path):
         assert loaded & (LIBRARIES | OPTIONAL_PARTS | needless) == set(), advice
         own_modules = sum(name.partition(".")[0] in PACKAGES for name in loaded)
         assert own_modules <= modules_max, advice
+
+
+@pytest.mark.integration
+def test_a_small_job_imports_neither_the_spec_model_nor_the_store(tmp_path):
+    (tmp_path / "day.csv").write_text("time,temperature\n2025-05-01T00:00Z,4\n", encoding="utf-8")
+    loaded = modules_loaded_by("job run hourly --input day.csv", tmp_path)
+    assert "gateway.mapreduce.compute.tasks" in loaded
+    assert loaded & (LIBRARIES - {"asyncio"} | {"topologies.spec.reader", "kv.machine"}) == set()
 
 
 @pytest.mark.integration

@@ -18,10 +18,11 @@ from topologies.reporting.charts.images import drawable_labels, image_bytes
 from topologies.reporting.charts.palette import INK, MUTED, PAPER, SERIES_COLOURS, Palette
 from topologies.reporting.charts.point_labels import PointLabels
 from topologies.reporting.link_paths import link_paths
-from topologies.reporting.network_sketch import LABEL_CHARACTERS_MAX, printable
+from topologies.reporting.network_sketch import LABEL_CHARACTERS_MAX
 from topologies.reporting.site import Site
 from topologies.schedule import Relief
 from underlay.radio.motion import Point
+from underlay.wording import printable
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes

@@ -34,7 +34,6 @@ from topologies.reporting.answer.phrases import in_some, listed
 from topologies.reporting.answer.sentences import answer
 from topologies.reporting.grouping import architectures, counted, fabric_label
 from topologies.reporting.key_figures import entries, footnotes, headings
-from topologies.reporting.network_sketch import printable
 from topologies.reporting.power import first_empty, is_about_batteries, main_parts, shortest_life
 from topologies.reporting.shown_runs import ShownRun
 from topologies.reporting.sweep import chosen_figure
@@ -43,7 +42,7 @@ from topologies.reporting.tuning import is_worth_tuning
 from topologies.reporting.verdicts import severity
 from topologies.reporting.without_sensors import answer_to, only_traffic
 from underlay.diagnostics import visible
-from underlay.wording import abridged_list
+from underlay.wording import abridged_list, printable
 
 WIDTH = 80
 HEIGHT = 39

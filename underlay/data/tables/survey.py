@@ -46,6 +46,8 @@ PROBES = 64
 PROBE_BYTES_PER_COLUMN = 512
 _FIRST_BLOCKS = 5
 """A file with fewer blocks is sampled as a whole."""
+_SMALL_BYTES = 32 << 10
+"""So is a smaller one among many files."""
 
 
 class Series(msgspec.Struct, frozen=True):
@@ -190,17 +192,22 @@ def without_zone(layout: Layout, found: Iterable[Block]) -> Iterator[Diagnostic]
 
 
 @reads_file
-def sample_blocks(path: Path, layout: Layout) -> tuple[list[Block], bool]:
-    """Return sample blocks, spread over the file if possible, and whether they are the whole file."""
+def sample_blocks(path: Path, layout: Layout, shared_by: int = 1) -> tuple[list[Block], bool]:
+    """Return sample blocks, spread over the file if possible, and whether they are the whole file.
+
+    If the sample is one of `shared_by` that stand for many files, it is that much smaller.
+    """
     first_blocks = list(islice(blocks(path, layout), _FIRST_BLOCKS))
     is_whole = len(first_blocks) < _FIRST_BLOCKS
-    if is_whole or not layout.in_place or layout.container != "text":
+    is_small = is_whole and (shared_by == 1 or sum(len(data) for _, data in first_blocks) < _SMALL_BYTES)
+    if is_small or not layout.in_place or layout.container != "text":
         return first_blocks, is_whole
     size_bytes = path.stat().st_size
     sampled = []
-    probe_bytes = min(BLOCK_BYTES, PROBE_BYTES_PER_COLUMN * len(layout.names))
-    for n in range(PROBES):
-        start = (size_bytes - probe_bytes) * n // (PROBES - 1)
+    probe_bytes = min(BLOCK_BYTES, size_bytes, PROBE_BYTES_PER_COLUMN * len(layout.names))
+    probes = PROBES // shared_by
+    for n in range(probes):
+        start = (size_bytes - probe_bytes) * n // (probes - 1)
         for line, data in islice(blocks(path, layout, start, start + probe_bytes, layout.first_line), 1):
             _incomplete_line, _, whole_lines = data.partition(b"\n")
             sampled.append((line, whole_lines))
