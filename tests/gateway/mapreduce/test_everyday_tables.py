@@ -4,6 +4,7 @@ import pytest
 
 from gateway.mapreduce.api import job_runs, job_sql
 from gateway.mapreduce.compute import map_attempt
+from gateway.mapreduce.data import keys
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.operators import unpack_value
 from underlay.data.tables.detecting.styles import grouped
@@ -93,6 +94,19 @@ def test_readings_of_other_windows_count_for_a_direction(
     rows = ";".join(f"2025-05-01T{clock}Z,{value}" for clock, value in degrees.items())
     outcome = run(job, files(f"time,wind_direction;{rows}"), **parameters)
     assert column(outcome, "mean" if job == "hourly" else "value") == means
+
+
+@pytest.mark.parametrize("kind", ["temperature", "wind_direction"])
+@pytest.mark.parametrize(
+    "parameters", [{"fill": "linear"}, {"fill": "previous"}, {"how": "time_weighted_mean"}]
+)
+def test_a_window_whose_bytes_spell_a_direction_is_filled_like_any_other(files, kind, parameters):
+    hours = range(379_000, 380_000, 3)  # in 2013
+    assert any(b"wd" in keys.pack((hour * 3600,)).lower() for hour in hours)
+    rows = ";".join(f"{hour * 3600},20" for hour in hours)
+    outcome = run("resample", files(f"time,{kind};{rows}"), **parameters)
+    assert set(outcome.result.table().columns) <= {"device", "kind", "window", "n", "value", "coverage"}
+    assert set(column(outcome, "value")[:-1]) == {20}
 
 
 def test_a_reducer_takes_the_states_of_an_earlier_release():

@@ -17,7 +17,7 @@ from math import isfinite, isnan, nan
 from pathlib import Path
 from re import split
 from statistics import median_low
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal
 
 from edge.sensors.datasets import SENSOR_UNITS
 from gateway.mapreduce.output.results import Table
@@ -117,8 +117,9 @@ def job_figure(
     else:
         time_label = "start of window" if window_s else table.columns[layout.time]
         _time_axis(figure.axes[-1], time_label, layout.zone)
+    place: Literal["center", "left"] = "center" if for_display else "left"  # where `set_title` replaces it
     figure.axes[0].set_title(
-        _title(name, layout, notes), loc="left", color=INK, fontsize=11, fontweight="bold"
+        _title(name, layout, notes), loc=place, color=INK, fontsize=11, fontweight="bold"
     )
     _add_fallback_fonts(figure)
     return figure
