@@ -33,6 +33,7 @@ BENCHMARKS = {
     "kv_faults": "the storage tier without its leader, after a million writes, while keys move",
     "kv_links": "the storage tier on slow links",
     "planted_bugs": "how many of ten bugs in Raft, Paxos and primary/backup `kv test` finds",
+    "lab_bugs": "how many of twelve bugs in Paxos and primary/backup the lab finds",
     "gateway": "ingest by HTTP, CoAP and MQTT into the sharded store, beside mosquitto alone",
     "gateway_broker": "what it costs that the broker of `up` saves before it acknowledges",
     "serve": "import, a one-hour job, memory and the cost of TLS, at 200,000 and 2 million readings",

@@ -5,6 +5,7 @@ module writes. Start at `api`, which builds the `Story` that `model` defines.
 
 - Where does the message log come from, and when is a run simulated again? `recording`
 - How are the log and the trace read? `messages` and `history`
+- How is the recording of `kv test` read? `stages`
 - Which time and which entries are shown? `window` and `excerpt`
 - Who voted for a leader, and how long is each replica's log? `elections` and `progress`
 - How is it written? `page` as HTML, and `exports` as text, Mermaid or Perfetto

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import html
 from collections.abc import Callable, Iterator, Sequence
-from math import isfinite
+from math import inf, isfinite
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -23,6 +23,7 @@ from topologies.replay.model import Election, Selection, Step, Story, Transmissi
 from topologies.replay.page import page
 from topologies.replay.progress import Progress
 from topologies.replay.recording import recording
+from topologies.replay.stages import StageStory, find_stage, read_stage
 from topologies.replay.terminal import brief_text
 from topologies.replay.window import WINDOW_S, windowed
 from topologies.results import Comparison, Run, load
@@ -34,8 +35,8 @@ from underlay.errors import InputError, unknown
 from underlay.support.files import write_whole, writing
 from underlay.wording import abridged_list
 
-FORMATS: dict[str, Callable[[Story], str]] = {
-    "html": page,
+FORMATS: dict[str, Callable[[Story | StageStory], str]] = {
+    "html": lambda story: page(story) if isinstance(story, Story) else story.page(),
     "text": exports.text,
     "mermaid": exports.mermaid,
     "perfetto": exports.perfetto,
@@ -50,7 +51,7 @@ _LEAD_S = 0.1
 class Replay:
     """A run with its messages. `str` gives the text export, and a notebook shows the page."""
 
-    def __init__(self, folder: Path, story: Story) -> None:
+    def __init__(self, folder: Path, story: Story | StageStory) -> None:
         self.folder = folder
         self._story = story
 
@@ -125,6 +126,7 @@ def replay(
     """Read a run with its messages. A simulated run is repeated for that. Raises InputError.
 
     Args:
+        run: a run or its folder, or the folder of `birdhouse kv test` or of one of its stages.
         observation: keep only the messages that concern it, such as `cam3:17`.
         key: keep only the storage commands on this key, and their replies. `*` matches any text.
         election: keep only the messages of a group during this election. They count from 1.
@@ -133,6 +135,14 @@ def replay(
         trust: repeat the run even if that executes its protocol or other Python files that it names.
         say: receives progress messages and warnings.
     """
+    selection = Selection(observation, key, election, device, from_s, to_s)
+    stage = find_stage(Path(run)) if isinstance(run, Path | str) else None
+    if stage:
+        _check_range(selection, inf)
+        recorded = read_stage(stage, selection)
+        with warnings_to(say):
+            report(recorded.diagnostics)
+        return Replay(stage, recorded)
     loaded = run if isinstance(run, Run) else load(run)
     if isinstance(loaded, Comparison):
         inside = abridged_list([str(member.folder) for member in loaded.runs], 3)
@@ -140,7 +150,7 @@ def replay(
     folder, manifest = loaded.folder, loaded.manifest
     if not (folder / "trace.jsonl").is_file():
         raise InputError("has no trace.jsonl, which a replay needs", file=folder)
-    selection = _checked(Selection(observation, key, election, device, from_s, to_s), manifest)
+    selection = _checked(selection, manifest)
     with warnings_to(say):
         story = _story(loaded, selection, say, trust=trust)
         report(story.diagnostics)
@@ -254,16 +264,20 @@ def _gaps(excerpt: Excerpt, steps: list[Step], selection: Selection, run: Manife
         )
 
 
-def _checked(selection: Selection, manifest: Manifest) -> Selection:
-    """The selection with devices by their names in the trace."""
+def _check_range(selection: Selection, duration_s: float) -> None:
     for flag, t_s in (("--since", selection.from_s), ("--until", selection.to_s)):
         if t_s is not None and not (isfinite(t_s) and t_s >= 0):
             raise InputError(f"{t_s:g} is not a time of the run", key=flag, hint="give seconds from 0 on")
-    end_s = manifest.duration_s if selection.to_s is None else min(selection.to_s, manifest.duration_s)
+    end_s = duration_s if selection.to_s is None else min(selection.to_s, duration_s)
     if (selection.from_s or 0.0) > end_s:
         raise InputError(f"{selection.from_s:g} s is after the end, which is at {end_s:g} s", key="--since")
     if selection.key == "":
         raise InputError("is empty", key="--key", hint="give a key, or a pattern such as 'obs:{cam3}:*'")
+
+
+def _checked(selection: Selection, manifest: Manifest) -> Selection:
+    """The selection with devices by their names in the trace."""
+    _check_range(selection, manifest.duration_s)
     if selection.device is not None:
         selection = replace(selection, device=manifest.device_named(selection.device, "--device"))
     if selection.observation is not None:

@@ -1,7 +1,7 @@
 """Writes a replay as text, as a Mermaid sequence diagram, and as the JSON trace that Perfetto opens.
 
-A `Story` is the selected part of a run. Its entries are messages and steps, and a step is a fault or an event
-on a device (see `model`).
+A `Transcript` is the selected part of a run. Its entries are messages and steps, and a step is a fault or an
+event on a device (see `model`).
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Any
 import msgspec
 
 from topologies.formats import seconds
-from topologies.replay.model import Step, Story, Transmission
+from topologies.replay.model import Step, Transcript, Transmission
 from underlay.wording import abridged_list, escaped, printable
 
 MERMAID_CHARACTERS_MAX = 40_000
@@ -24,7 +24,7 @@ _MERMAID_LABEL_MAX = 70
 _RECEIVERS_MAX = 6
 
 
-def text(story: Story) -> str:
+def text(story: Transcript) -> str:
     """One line for each message or step, after comments that begin with `#`."""
     lines = [f"# {line}" for line in preface(story)]
     width = max((len(pair_of(entry)) for entry in story.messages), default=0)
@@ -37,7 +37,7 @@ def text(story: Story) -> str:
     return "".join(escaped(line) + "\n" for line in lines)
 
 
-def mermaid(story: Story) -> str:
+def mermaid(story: Transcript) -> str:
     """The first entries that Mermaid can draw, with a note on the rest."""
     lanes: dict[str, str] = {}
 
@@ -59,7 +59,7 @@ def mermaid(story: Story) -> str:
         characters += sum(map(len, lines))
 
     if not lanes:
-        lane(story.manifest.sink)  # a note needs a participant
+        lane(story.noted_device)  # a note needs a participant
     all_lanes = f"d0,d{len(lanes) - 1}" if len(lanes) > 1 else "d0"
     lines = [f"participant {lane_id} as {_mermaid_text(device)}" for device, lane_id in lanes.items()]
     lines += body
@@ -87,12 +87,12 @@ def _mermaid_lines(entry: Transmission | Step, lane: Callable[[str], str]) -> li
     return [f"{source}{arrow}{target}: {label} ({fate_of(entry)})"]
 
 
-def perfetto(story: Story) -> str:
+def perfetto(story: Transcript) -> str:
     """A process for each device. A message is a slice of 1 µs at each end, joined by a flow."""
-    trace = _PerfettoTrace([device.name for device in story.manifest.devices])
+    trace = _PerfettoTrace(story.devices)
     for note in story.diagnostics:
         start_s, _ = story.periods[0]
-        trace.add_event("i", story.manifest.sink, "notes", start_s, str(note), s="g")
+        trace.add_event("i", story.noted_device, "notes", start_s, str(note), s="g")
     for term in story.terms:
         trace.add_slice(term.device, f"leads {term.group}", term.start_s, term.end_s, f"ballot {term.ballot}")
     for entry in story.entries:
@@ -174,7 +174,7 @@ class _PerfettoTrace:
         return direction if self._slices[key] == 1 else f"{direction} ({self._slices[key]})"
 
 
-def preface(story: Story) -> list[str]:
+def preface(story: Transcript) -> list[str]:
     only = f"Only {story.selection}." if str(story.selection) else ""
     lines = [story.title, story.source, only, *map(str, story.diagnostics)]
     # Only elections in the time of the entries are described. A fault may have begun before that time.

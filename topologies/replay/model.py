@@ -134,11 +134,9 @@ class Selection(msgspec.Struct, frozen=True):
         return ", ".join(parts)
 
 
-class Story(msgspec.Struct, frozen=True, kw_only=True):
-    """A run, or the selected part of it."""
+class Transcript(msgspec.Struct, frozen=True, kw_only=True):
+    """Messages and steps, with what the exports say about them."""
 
-    manifest: Manifest
-    summary: Summary
     selection: Selection
     source: str
     """A sentence that says where the messages come from."""
@@ -148,10 +146,34 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
     """In order of time."""
     periods: tuple[tuple[float, float], ...]
     """The times for which `entries` is complete."""
+    terms: tuple[Term, ...] = ()
+    elections: tuple[Election, ...] = ()
+
+    @property
+    def messages(self) -> list[Transmission]:
+        return [entry for entry in self.entries if isinstance(entry, Transmission)]
+
+    @property
+    def title(self) -> str:
+        raise NotImplementedError
+
+    @property
+    def devices(self) -> list[str]:
+        raise NotImplementedError
+
+    @property
+    def noted_device(self) -> str:
+        """The device at which a diagram shows notes."""
+        return self.devices[0]
+
+
+class Story(Transcript, frozen=True, kw_only=True):
+    """A run, or the selected part of it."""
+
+    manifest: Manifest
+    summary: Summary
     abridged: bool
     """Whether entries that the selection asks for are left out."""
-    terms: tuple[Term, ...]
-    elections: tuple[Election, ...]
     load: Load
     window: tuple[float, float]
     """The time that the page covers."""
@@ -162,8 +184,12 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
     """By replica, each time at which it reported another position in its log."""
 
     @property
-    def messages(self) -> list[Transmission]:
-        return [entry for entry in self.entries if isinstance(entry, Transmission)]
+    def devices(self) -> list[str]:
+        return [device.name for device in self.manifest.devices]
+
+    @property
+    def noted_device(self) -> str:
+        return self.manifest.sink
 
     @property
     def title(self) -> str:

@@ -6,7 +6,7 @@ import textwrap
 
 from topologies.replay import exports
 from topologies.replay.essentials import main_fields, without_heartbeats
-from topologies.replay.model import Step, Story, Transmission
+from topologies.replay.model import Step, Transcript, Transmission
 from underlay.wording import counted, escaped
 
 LABEL_MAX = 100
@@ -15,7 +15,7 @@ SLOW_S = 1.0
 """The arrival of a message for one receiver is mentioned only if it took this long."""
 
 
-def brief_text(story: Story, width: int) -> str:
+def brief_text(story: Transcript, width: int) -> str:
     """A row that is longer than `width` continues on an indented line."""
     entries = list(without_heartbeats(story.entries))
     pairs = [exports.pair_of(entry) for entry in entries if isinstance(entry, Transmission)]

@@ -5,6 +5,7 @@ Source: `doc/protocol.md` and `doc/services.md` of github.com/jepsen-io/maelstro
 
 from __future__ import annotations
 
+import re
 from collections import OrderedDict
 from itertools import islice
 from typing import Any
@@ -25,8 +26,11 @@ DEFINITE_CODES = (1, 10, 11, 12, 14, 20, 21, 22, 30)
 
 LINE_BYTES_MAX = 16 << 20
 _KEPT_BYTES_MAX = 4 * LINE_BYTES_MAX
-_LOGGED_FIELDS_MAX = 12
-_LOGGED_FIELD_BYTES_MAX = 60
+_LOGGED_FIELDS_MAX = 32
+_LOGGED_BYTES_MAX = 2000
+"""A longer message, such as a snapshot, is abridged. Each of its fields keeps `_LOGGED_FIELD_BYTES_MIN`."""
+_LOGGED_FIELD_BYTES_MIN = 60
+_KEY = re.compile(rb'"key"\s*:\s*"?(-?\d{1,19})')
 _REPLY_LENGTH_MAX = 200
 _QUOTED_BYTES_MAX = 160
 
@@ -185,13 +189,19 @@ def _envelope(source: str, destination: str, body: dict[str, object]) -> Envelop
 
 
 def _contents(envelope: Envelope) -> Contents:
+    """A log entry or a forwarded request has its key further down, so keys count at any depth."""
     fields = {}
-    for name in ("type", *islice(envelope.body, _LOGGED_FIELDS_MAX)):
+    keys: list[bytes] = []
+    room_bytes = _LOGGED_BYTES_MAX
+    for name in dict.fromkeys(("type", *islice(envelope.body, _LOGGED_FIELDS_MAX))):
         if name in envelope.body:
             value = bytes(envelope.body[name]).strip(b'"')
-            fields[name[:_LOGGED_FIELD_BYTES_MAX]] = _abridged(value, _LOGGED_FIELD_BYTES_MAX)
-    keys = (fields["key"],) if "key" in fields else ()
-    return Contents(fields, keys=keys)
+            shown_name = name[:_LOGGED_FIELD_BYTES_MIN]
+            fields[shown_name] = _abridged(value, max(room_bytes, _LOGGED_FIELD_BYTES_MIN))
+            room_bytes -= len(value)
+            keys += [value[:_LOGGED_FIELD_BYTES_MIN]] if name == "key" else _KEY.findall(value)
+    distinct_keys = islice(dict.fromkeys(keys), _LOGGED_BYTES_MAX)
+    return Contents(fields, keys=tuple(key.decode(errors="replace") for key in distinct_keys))
 
 
 def _abridged(text: bytes, bytes_max: int) -> str:

@@ -25,7 +25,9 @@ class Format(StrEnum):
 
 @with_diagnostics
 def replay(
-    run: Annotated[Path, typer.Argument(metavar="RUN", help="The folder of a run.")],
+    run: Annotated[
+        Path, typer.Argument(metavar="RUN", help="The folder of a run, of kv test, or of its stage.")
+    ],
     observation: Annotated[
         str | None, typer.Option(metavar="ID", help="Follow one observation, such as cam3:17.")
     ] = None,
@@ -91,6 +93,6 @@ def replay(
     if out is None and kind in (Format.text, Format.mermaid):
         sys.stdout.write(result.export(kind))
         return
-    target = out or api.default_path(run, kind)
+    target = out or api.default_path(result.folder, kind)
     with owned_by_caller(target):
         print(result.write(target, kind))

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import msgspec
 
+from topologies.replay.stages import CALLS, PAGE, RESULT
 from topologies.store_testing.evidence import words
 from topologies.store_testing.evidence.page import report_page
 from topologies.store_testing.evidence.replay import replay_page
@@ -16,7 +17,6 @@ from underlay.support.files import replacing, writing
 from underlay.tracing import message_log
 
 FORMAT = 1
-RESULT = "result.json"
 REPORT = "report.html"
 
 
@@ -35,8 +35,8 @@ def write_evidence(result: StoreResult, plans: dict[str, Plan], folder: Path) ->
 def write_stage(stage: StageResult, nodes: tuple[str, ...], plan: Plan, folder: Path) -> str:
     """Write a stage's calls and replay. Returns the replay's path within the test's folder."""
     calls = msgspec.json.Encoder().encode_lines(stage.calls)
-    _write(folder / stage.name / "calls.jsonl", calls.decode())
-    replay = f"{stage.name}/replay.html"
+    _write(folder / stage.name / CALLS, calls.decode())
+    replay = f"{stage.name}/{PAGE}"
     log = folder / stage.name / message_log.FILE
     _write(folder / replay, replay_page(stage, nodes, plan.network, log))
     return replay

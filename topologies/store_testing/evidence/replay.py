@@ -1,7 +1,5 @@
 """Puts a stage's recorded messages on the page of `birdhouse replay`.
 
-That command simulates a run again. Real processes would then behave differently, so a stage is recorded.
-
 A stage is one part of the test, with new processes. Its proof is a few calls on one key that no order
 explains, and the culprit is the call whose reply is impossible (see `StageResult`).
 """
@@ -15,9 +13,9 @@ from pathlib import Path
 from typing import Any
 
 from topologies.replay.excerpt import ANCHORS_MAX, Excerpt
-from topologies.replay.messages import read_messages
-from topologies.replay.model import Load, Selection, Step, Transmission
+from topologies.replay.model import Load, Selection, Transmission
 from topologies.replay.page import Scene, scene_page
+from topologies.replay.stages import fault_steps, read_recording
 from topologies.store_testing.evidence import words
 from topologies.store_testing.results import FaultSpan, StageResult
 from underlay.faults.state import NetworkState
@@ -58,7 +56,9 @@ def replay_page(stage: StageResult, nodes: tuple[str, ...], network: Network, lo
             }
             for label, call in proof.items()
         ],
-        entries=sorted([*_steps(stage), *messages], key=lambda entry: entry.t_s),
+        entries=sorted(
+            [*fault_steps(stage.faults, stage.duration_s), *messages], key=lambda entry: entry.t_s
+        ),
         periods=excerpt.periods(),
         abridged=bool(omitted),
         is_store_test=True,
@@ -84,22 +84,16 @@ def _playback_start_s(stage: StageResult) -> float:
 
 
 def _read(log: Path, stage: StageResult, excerpt: Excerpt) -> Load:
-    """Pass each logged message to `excerpt`, named by its `type` field. Return the bytes on each link."""
+    """Pass each logged message to `excerpt`. Return the bytes on each link."""
     intervals = int(stage.duration_s / _LOAD_INTERVAL_S) + 1
     load = Load(_LOAD_INTERVAL_S, links=defaultdict(lambda: [0] * intervals), senders={})
-    # Each call's key by client and message id, so that both its request and its reply get that key.
-    keys = {(call.client, str(call.number)): (str(call.key),) for call in stage.calls}
 
     def offer(message: Transmission) -> bool:
-        message.message = message.fields.pop("type", "") or "(no type)"
-        request = (message.source, message.fields.get("msg_id", ""))
-        reply = (message.target, message.fields.get("in_reply_to", ""))
-        message.keys = keys.get(request) or keys.get(reply) or message.keys
         interval = min(intervals - 1, int(message.t_s / _LOAD_INTERVAL_S))
         load.links[_link_name(message.source, message.target)][interval] += message.size_bytes or 0
         return excerpt.offer(message)
 
-    read_messages(log, (), offer)
+    read_recording(log, stage.calls, offer)
     return load
 
 
@@ -142,10 +136,3 @@ def _outage(span: FaultSpan, network: Network, pairs: list[tuple[str, str]]) -> 
         "start_s": span.from_s,
         "end_s": span.to_s,
     }
-
-
-def _steps(stage: StageResult) -> Iterator[Step]:
-    for fault in stage.faults:
-        yield Step(fault.from_s, "fault", fault.nodes, fault.description, until_s=fault.to_s)
-        if fault.to_s < stage.duration_s:
-            yield Step(fault.to_s, "repair", fault.nodes, f"ended: {fault.description}")

@@ -1,0 +1,61 @@
+"""How many planted bugs the lab and `kv test` find, and their CPU time: `python -m bench.lab_bugs TOOL`.
+
+Both get the same stores, and stop at their first failure. `kv test` runs all its stages, because some bugs
+need a restart. Once the lab's schedules have been tuned on these bugs, new ones are needed.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import re
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from tests.examples.lab import LAB, STORES, planted
+from tests.examples.lab.bugs import BUGS
+
+_RIGHT = ("paxos", "primary_backup")
+
+
+def finds(tool: str, name: str) -> tuple[bool, float]:
+    """Whether the tool fails a store, and its CPU seconds. Prints one line."""
+    with TemporaryDirectory() as folder:
+        store = STORES / f"{name}.py" if name in _RIGHT else planted(name, Path(folder))
+        if tool == "lab":
+            command = [sys.executable, "-m", "pytest", "-qx", str(LAB), f"--store={store}"]
+        else:
+            command = [str(Path(sys.executable).with_name("birdhouse")), "kv", "test", "--stage", "all"]
+            command += ["--require-failover", "--out", str(Path(folder, "test"))]
+            command += ["--", sys.executable, "-m", "bench.stores.lab_node", str(store)]
+        with subprocess.Popen(
+            command, cwd=LAB.parents[1], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True
+        ) as process:
+            assert process.stdout
+            output = process.stdout.read()
+            _, status, usage = os.wait4(process.pid, 0)
+    found = re.findall(r"^(?:Failed in stage|Not linearizable|No progress|To repeat it).*", output, re.M)
+    is_found = bool(found) and os.waitstatus_to_exitcode(status) in ((1,) if tool == "lab" else (3, 4))
+    cpu_s = usage.ru_utime + usage.ru_stime
+    detail = " ".join(found) or output.partition("\n")[0]
+    print(f"{name:26}{'found' if is_found else 'not found':10}{cpu_s:5.0f} CPU s  {detail}", flush=True)
+    return is_found, cpu_s
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("tool", nargs="?", choices=("lab", "kv-test"), default="lab")
+    parser.add_argument("--correct", action="store_true", help="test the stores without their bugs")
+    parser.add_argument("--jobs", type=int, default=1, help="tests that run at once")
+    options = parser.parse_args()
+    with ThreadPoolExecutor(options.jobs) as pool:
+        results = list(pool.map(lambda name: finds(options.tool, name), _RIGHT if options.correct else BUGS))
+    total_s = sum(cpu_s for _, cpu_s in results)
+    print(f"{sum(is_found for is_found, _ in results)} of {len(results)} failed, in {total_s:.0f} CPU s")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,1 @@
+"""Tests of the folders in `examples/` that are products of their own."""
