@@ -28,6 +28,7 @@ nav:
       - Tutorial: start/tutorial.md
       - Use Python: start/python.md
       - Teach a course: start/course.md
+      - "Lab: write a replicated store": start/lab.md
   - Learn the algorithms:
       - Star: algorithms/star.md
       - Caching: algorithms/caching.md

@@ -26,7 +26,7 @@ def finds(tool: str, name: str) -> tuple[bool, float]:
     with TemporaryDirectory() as folder:
         store = STORES / f"{name}.py" if name in _RIGHT else planted(name, Path(folder))
         if tool == "lab":
-            command = [sys.executable, "-m", "pytest", "-qx", str(LAB), f"--store={store}"]
+            command = [sys.executable, "-m", "pytest", "-qx", "--timeout=0", str(LAB), f"--store={store}"]
         else:
             command = [str(Path(sys.executable).with_name("birdhouse")), "kv", "test", "--stage", "all"]
             command += ["--require-failover", "--out", str(Path(folder, "test"))]

@@ -60,8 +60,8 @@ class Host:
 
     def __init__(self, path: str, device: str, devices: list[str]) -> None:
         sys.path.insert(0, str(LAB))
-        self._interface: Any = import_module("interface")
-        self._interface.execute = execute
+        self._interface = import_module("interface")
+        vars(self._interface)["execute"] = execute
         self._node = runpy.run_path(path)["Store"]([f"{name}/kv" for name in devices])
         self._types = {kind.__name__: kind for kind in self._node.protocol.types}
         self._devices = devices

@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from random import Random
 from typing import Any
 
+from interface import Reply, Request
+
 from birdhouse import Crash, Heal, LinkDown, Message, OneWayCut, Partition, Restart, Rule
 
 FAULTS_END_S = 5.0
@@ -35,6 +37,7 @@ class Schedule:
     crashable: list[str]
     clients: list[str]
     messages: tuple[type[Message], ...]
+    hides_replies: bool = False
 
     def resends(self) -> Iterator[Span]:
         """Only the clients' links fail, so that requests arrive twice, late and at several servers."""
@@ -42,16 +45,20 @@ class Schedule:
             yield _noise(0, FAULTS_END_S, where, lost=0.2, twice=0.2, late=0.2, delay_s=0.6, **pattern)
 
     def loss(self) -> Iterator[Span]:
-        """The first rule that matches a message applies, so the one for a few types comes first."""
+        """One type of message may be nearly always lost, and another often, so that rounds end half done."""
         choice = self.rng.choice
-        for from_s, to_s in self._periods(0.5, 3.0, gap_s=0):
-            if self.rng.random() < 0.7:
-                types = tuple(self.rng.sample(self.messages, min(choice([1, 2]), len(self.messages))))
-                names = " and ".join(kind.__name__ for kind in types)
-                lost, late = choice([(0.7, 0), (0.4, 0.4), (0, 0.7)])
-                yield _noise(from_s, to_s, names, lost, 0.1, late, choice([0.1, 0.4, 1]), messages=types)
-            lost, twice, late = choice([0, 0.05, 0.15, 0.3]), choice([0, 0.2]), choice([0.1, 0.3])
-            yield _noise(from_s, to_s, "all messages", lost, twice, late, choice([0.03, 0.1, 0.5]))
+        self.hides_replies = self.rng.random() < 0.6
+        if self.hides_replies:
+            yield Span(0, FAULTS_END_S, "what a server sent to others just before a reply is lost")
+        own = [kind for kind in self.messages if kind not in (Request, Reply)]
+        for from_s, to_s in self._periods(1.5, FAULTS_END_S, gap_s=0):
+            delay_s = choice([0.1, 0.3, 0.3, 0.6])
+            victims = self.rng.sample(own, min(len(own), choice([0, 1, 2, 2])))
+            # The first rule that matches a message applies.
+            for kind, (lost, late) in zip(victims, [(0.4, 0.4), (0.9, 0)], strict=False):
+                yield _noise(from_s, to_s, kind.__name__, lost, 0.1, late, delay_s, messages=(kind,))
+            lost, late = choice([(0.05, 0.1), (0.1, 0.3), (0.1, 0.3), (0.2, 0.2)])
+            yield _noise(from_s, to_s, "other messages", lost, choice([0, 0.2]), late, delay_s)
 
     def partitions(self) -> Iterator[Span]:
         rng = self.rng
@@ -78,7 +85,9 @@ class Schedule:
     def restarts(self) -> Iterator[Span]:
         """A short outage loses a server's memory while its peers still count on its last answers."""
         rng = self.rng
-        for from_s, to_s in self._periods(0.002, rng.choice([0.02, 0.2, 1.5]), rng.choice([0.1, 0.6])):
+        for from_s, to_s in self._periods(
+            0.002, rng.choice([0.005, 0.02, 0.2, 1.5]), rng.choice([0.03, 0.1, 0.6])
+        ):
             count = min(len(self.crashable), rng.choice([1, 1, 1, 2, len(self.crashable)]))
             down = sorted(rng.sample(self.crashable, count))
             text = f"{', '.join(down)} crashed, and restarted at the end"

@@ -6,6 +6,7 @@ import runpy
 from collections import Counter
 from dataclasses import dataclass, field
 from functools import cache, partial
+from itertools import takewhile
 from math import inf
 from random import Random
 from typing import Any
@@ -40,6 +41,7 @@ class Sent:
     receiver: Address
     message: Message
     arrivals_s: list[float] = field(default_factory=list)
+    is_lost: bool = False
 
 
 @cache
@@ -58,12 +60,12 @@ class Trial:
         self.protocol = store.protocol
         self.addresses = {device: f"{device}/kv" for device in self.servers + CLIENTS}
         self.keys = ["x", "y"][: rng.choice([1, 2])]
-        self.think_s = rng.choice([0.02, 0.1, 0.2])
+        self.think_s = rng.choice([0.02, 0.05, 0.2])
         self.calls: list[Call] = []
         self.stuck: list[Call] = []
         self.sent: dict[int, Sent] = {}
 
-        schedule = Schedule(rng, self.servers, self.crashable, CLIENTS, self.protocol.types)
+        schedule = self._schedule = Schedule(rng, self.servers, self.crashable, CLIENTS, self.protocol.types)
         kinds = [kind for kind in faults if kind != "crash"]
         if len(kinds) > 2 and rng.random() < 0.6:
             kinds.remove(rng.choice(kinds))
@@ -91,27 +93,37 @@ class Trial:
         self.world.run_until(FAULTS_END_S if self.spans else 1 + self.rng.random())
         self._await_replies()
         if self._ends_with_crash and not self.stuck:
-            think_s, self.think_s = self.think_s, 0.5
-            self.world.run_until(self.world.now + SETTLE_S - 0.5)
+            think_s, self.think_s = self.think_s, 1.0  # calls without faults cost much, and find little
+            self.world.run_until(self.world.now + SETTLE_S)
             self.think_s = think_s
-            self.world.run_until(self.world.now + 0.5)
+            self._await_replies(calls=1)
             victim = self.rng.choice(self.crashable)
             self.spans.append(Span(self.world.now, inf, f"{victim} crashed for good"))
             self.world.apply(birdhouse.Crash(victim))
             self._await_replies()
         return self
 
-    def _await_replies(self) -> None:
-        """Run until each client has completed three new calls, or one has waited too long."""
+    def _await_replies(self, calls: int = 3) -> None:
+        """Run until each client has completed that many new calls, or one has waited too long."""
         since_s, first = self.world.now, len(self.calls)
         while not self.stuck:
-            self.world.run_until(self.world.now + 0.1)
+            self.world.run_until(self.world.now + 0.02)
             done = Counter(call.request.client for call in self.calls[first:] if call.returned_s)
-            if all(done[self.addresses[client]] >= 3 for client in CLIENTS):
+            if all(done[self.addresses[client]] >= calls for client in CLIENTS):
                 return
             waiting = [call for call in self.calls if call.returned_s is None]
             if any(self.world.now - max(since_s, call.invoked_s) > PATIENCE_S for call in waiting):
                 self.stuck = waiting
+
+    def record(self, sent: Sent) -> None:
+        """Log a message. A reply may be the last that the other servers hear of a call (`Schedule.loss`)."""
+        self.sent[id(sent.message)] = sent
+        if self._schedule.hides_replies and isinstance(sent.message, Reply) and sent.time_s < FAULTS_END_S:
+            for last in takewhile(
+                lambda each: each.time_s > sent.time_s - 0.01, reversed(self.sent.values())
+            ):
+                if last.sender == sent.sender != last.receiver and not isinstance(last.message, Reply):
+                    last.is_lost = True
 
     def check(self) -> birdhouse.HistoryCheck:
         kinds: dict[str, Any] = {"get": "read", "put": "write", "append": "append"}
@@ -185,8 +197,10 @@ class Observed(Node):
         self.node.on_timer(self, timer)
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
-        self.trial.sent[id(message)].arrivals_s.append(ctx.now)
-        self.node.on_message(self, sender, self._copy(message))
+        sent = self.trial.sent[id(message)]
+        if not sent.is_lost:
+            sent.arrivals_s.append(ctx.now)
+            self.node.on_message(self, sender, self._copy(message))
 
     def send(self, peer: Address, message: Message) -> None:
         __tracebackhide__ = True
@@ -197,7 +211,7 @@ class Observed(Node):
         if len(self.trial.sent) > MESSAGES_MAX:
             raise RuntimeError(f"over {MESSAGES_MAX:,} messages were sent; does each one cause another?")
         message = self._copy(message)
-        self.trial.sent[id(message)] = Sent(self.ctx.now, self.ctx.address, peer, message)
+        self.trial.record(Sent(self.ctx.now, self.ctx.address, peer, message))
         self.ctx.send(peer, message)
 
     def _copy(self, message: Message) -> Message:

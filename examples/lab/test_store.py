@@ -26,4 +26,4 @@ def test_6_restarts(explore):
 
 
 def test_7_everything(explore):
-    explore("loss", "partitions", "restarts", "crash", seeds=150, needs=("crash",))
+    explore("loss", "partitions", "restarts", "crash", seeds=150, needs=("crash", "loss", "partitions"))
