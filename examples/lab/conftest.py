@@ -10,7 +10,7 @@ from multiprocessing import get_context
 from pathlib import Path
 
 import pytest
-from explain import failure, messages, repeated
+from explain import digest, digest_of_repeat, failure, messages
 from harness import Trial, load_store
 
 STORE = str(Path(__file__).with_name("store.py"))
@@ -52,10 +52,12 @@ def explore(request: pytest.FixtureRequest) -> Callable[..., None]:
             if not found:
                 continue
             text, key, until_s = found
-            lines = [*messages(trial, options.messages, until_s), "", text] if options.messages else [text]
+            lines = [text]
+            if options.messages:  # pytest's summary quotes the first line
+                lines = [text.splitlines()[0], *messages(trial, options.messages, until_s), "", text]
             if options.seed is None:  # A single seed may be under a debugger, which a second process lacks.
                 with ProcessPoolExecutor(1, get_context("spawn")) as pool:
-                    if pool.submit(repeated, options.store, faults, seed).result() != found:
+                    if pool.submit(digest_of_repeat, options.store, faults, seed).result() != digest(trial):
                         lines.append(NOT_REPEATABLE)
             lines.append(repeat if options.messages else f"{repeat} --messages {key}")
             pytest.fail("\n".join(lines), pytrace=False)

@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
 from math import inf
+from zlib import crc32
 
 from harness import PATIENCE_S, Call, Trial
 from interface import Reply
 
-from birdhouse import Counterexample, device_of
+from birdhouse import device_of
 
 _REASONS = {
-    "stale-read": "a get returned an old value after a newer one was acknowledged or read",
     "lost-write": "a get lacks a write that was acknowledged before the get began",
     "value-never-written": "a get returned a value that these writes cannot produce",
 }
@@ -26,10 +25,14 @@ def failure(trial: Trial) -> tuple[str, str, float] | None:
     if check.counterexample:
         calls = [trial.calls[int(operation.client)] for operation in check.counterexample.operations]
         culprit = trial.calls[int(check.counterexample.culprit.client)]
-        headline = f"Not linearizable: {_reason(check.counterexample)}."
+        reason = _REASONS.get(check.counterexample.reason, "no order of these calls explains their replies")
+        twice = _written_twice(trial, culprit)
+        if twice:
+            calls, reason = [twice, culprit], f"the write of {twice.request.value!r} took effect twice"
+        headline = f"Not linearizable: {reason}."
     elif trial.stuck:
         calls, culprit = trial.stuck, trial.stuck[0]
-        headline = f"No progress: the network was whole for {PATIENCE_S:g} s, but these calls got no reply."
+        headline = f"No progress: these calls got no reply during {PATIENCE_S:g} s on a good network."
     elif not check:
         return "Undecided: the checker gave up. That is not a pass.", "all", inf
     else:
@@ -48,18 +51,23 @@ def failure(trial: Trial) -> tuple[str, str, float] | None:
     return "\n".join(lines), culprit.request.key if culprit.returned_s else "all", until_s
 
 
-def repeated(path: str, faults: tuple[str, ...], seed: int) -> tuple[str, str, float] | None:
-    """The `failure` of a new trial. None if the store raises an exception this time."""
+def digest(trial: Trial) -> int:
+    """A checksum of all messages with their times."""
+    return crc32(repr(list(trial.sent.values())).encode())
+
+
+def digest_of_repeat(path: str, faults: tuple[str, ...], seed: int) -> int | None:
+    """None if the store raises an exception this time."""
     with suppress(Exception):
-        return failure(Trial(path, faults, seed).run())
+        return digest(Trial(path, faults, seed).run())
     return None
 
 
 def messages(trial: Trial, key: str, until_s: float) -> Iterator[str]:
     """The faults, and the messages that name a key in any field, in the order of their arrival."""
     keys = {(call.request.client, call.request.number): call.request.key for call in trial.calls}
-    events = [(span.from_s, f"-- {span.text}") for span in trial.spans]
-    events += [(span.to_s, f"-- ended: {span.text}") for span in trial.spans]
+    events = [(span.from_s, f"-- begins: {span.text}") for span in trial.spans]
+    events += [(span.to_s, f"-- ends: {span.text}") for span in trial.spans]
     for sent in trial.sent.values():
         is_reply = isinstance(sent.message, Reply) and keys.get((sent.receiver, sent.message.number)) == key
         if key == "all" or is_reply or repr(key) in repr(sent.message):
@@ -74,12 +82,10 @@ def messages(trial: Trial, key: str, until_s: float) -> Iterator[str]:
             yield f"{time_s:7.3f}  {text}"
 
 
-def _reason(proof: Counterexample) -> str:
+def _written_twice(trial: Trial, get: Call) -> Call | None:
     """Each write has a text of its own, such as `A7,` for the seventh call of client A."""
-    for text, count in Counter((proof.culprit.value or "").split(",")[:-1]).items():
-        if count > 1:
-            return f"the write of '{text},' took effect twice"
-    return _REASONS.get(proof.reason, "no order of these calls explains their replies")
+    writes = (call for call in trial.calls if call.request.value)
+    return next((call for call in writes if (get.result or "").count(call.request.value) > 1), None)
 
 
 def _call_line(call: Call) -> str:

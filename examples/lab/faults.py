@@ -90,7 +90,7 @@ class Schedule:
         ):
             count = min(len(self.crashable), rng.choice([1, 1, 1, 2, len(self.crashable)]))
             down = sorted(rng.sample(self.crashable, count))
-            text = f"{', '.join(down)} crashed, and restarted at the end"
+            text = f"{', '.join(down)} down"
             yield Span(from_s, to_s, text, tuple(map(Crash, down)), tuple(map(Restart, down)))
 
     def _periods(self, least_s: float, most_s: float, gap_s: float) -> Iterator[tuple[float, float]]:

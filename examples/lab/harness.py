@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import runpy
 from collections import Counter
 from dataclasses import dataclass, field
@@ -182,25 +183,32 @@ class Client(Node):
 
 
 class Observed(Node):
-    """Wraps a node and its context, to record and copy all messages. Nodes thus never share an object."""
+    """Wraps a node and its context, to record and copy all messages. Nodes thus never share an object.
+
+    Messages leave at the end of a handler, so they wait for all its writes, wherever those stand.
+    """
 
     def __init__(self, trial: Trial, node: Node) -> None:
         self.trial = trial
         self.node = node
+        self.outbox: list[tuple[Address, Message]] = []
         self.protocol = trial.protocol  # type: ignore[misc]
 
     def on_start(self, ctx: Context) -> None:
         self.ctx = ctx
         self.node.on_start(self)
+        self._flush()
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
         self.node.on_timer(self, timer)
+        self._flush()
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         sent = self.trial.sent[id(message)]
         if not sent.is_lost:
             sent.arrivals_s.append(ctx.now)
             self.node.on_message(self, sender, self._copy(message))
+            self._flush()
 
     def send(self, peer: Address, message: Message) -> None:
         __tracebackhide__ = True
@@ -212,14 +220,21 @@ class Observed(Node):
             raise RuntimeError(f"over {MESSAGES_MAX:,} messages were sent; does each one cause another?")
         message = self._copy(message)
         self.trial.record(Sent(self.ctx.now, self.ctx.address, peer, message))
-        self.ctx.send(peer, message)
+        self.outbox.append((peer, message))
+
+    def _flush(self) -> None:
+        for peer, message in self.outbox:
+            self.ctx.send(peer, message)
+        self.outbox.clear()
 
     def _copy(self, message: Message) -> Message:
         __tracebackhide__ = True
         try:
             return self.protocol.decode(self.protocol.encode(message))
         except ValueError as error:
-            raise TypeError(f"{message!r:.300} does not fit its declaration: {error}") from None
+            # The codec numbers the fields from 1.
+            cause = re.sub(r"\$\[(\d+)\]", lambda at: message.__struct_fields__[int(at[1]) - 1], str(error))
+            raise TypeError(f"{message!r:.300} does not fit its declaration ({cause})") from None
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self.ctx, name)

@@ -38,9 +38,8 @@ def outcomes(output):
 
 
 def proof(output):
-    return re.search(r"^(Not linearizable|No progress).*?(?=^To repeat|^This failure)", output, re.M | re.S)[
-        0
-    ]
+    text = output.partition("\nTo repeat")[0]
+    return text[max(text.rfind("\nNot linearizable"), text.rfind("\nNo progress")) :].strip()
 
 
 def repeat_arguments(output):
@@ -106,7 +105,7 @@ def test_a_failure_that_does_not_repeat_says_why(lab, source):
     ("line", "message"),
     [
         ("ctx.send('n2', request)", "'n2' is not the address"),
-        ("ctx.send(request.client, Reply('one'))", "does not fit its declaration"),
+        ("ctx.send(request.client, Reply('one'))", "got `str` - at `number`"),
         ("ctx.send(request.client, Message())", "add Message to Store.protocol"),
         ("self.data['missing']", "KeyError"),
     ],
