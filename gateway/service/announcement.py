@@ -43,7 +43,8 @@ def waiting_for(now: StoreStatus) -> str:
     """Why a starting store does not serve all slots yet."""
     disputed = sorted({replica.group for replica in now.replicas if replica.verdict == "disputed"})
     if disputed:
-        return f'the replicas of {", ".join(disputed)} differ; see "End a dispute" in docs/data/storage.md'
+        groups = ", ".join(disputed)
+        return f'the replicas of {groups} differ; see "End a dispute" in docs/data/store-repair.md'
     if any(replica.role == "candidate" and replica.waits_for for replica in now.replicas):
         return "the replicas are comparing their data"
     silent = sorted({replica.host for replica in now.replicas if replica.role == "silent"})

@@ -1,6 +1,6 @@
 """Redis string commands, and the versioned get and put.
 
-docs/data/storage.md lists the differences from Redis.
+docs/reference/store-commands.md lists the differences from Redis.
 
 `@command` takes the name and Redis's arity: the number of words including the name, or -n for at least n.
 `keys` holds the position of the first key, that of the last, and the step. A large value is stored outside

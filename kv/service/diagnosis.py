@@ -57,7 +57,7 @@ def differences(replicas: Sequence[ReplicaStatus]) -> list[str]:
     for group, hosts in disputed.items():
         reports.append(
             f"{group}: the replicas differ and no majority agrees, so the group serves nothing; compared "
-            f'were {", ".join(hosts)}; see "Replicas that differ" in docs/data/storage.md'
+            f'were {", ".join(hosts)}; see "Replicas that differ" in docs/data/store-repair.md'
         )
     return reports
 
@@ -112,7 +112,7 @@ def _cause(replicas: Sequence[ReplicaStatus]) -> str:
     if not answering:
         return "no replica answers"
     if any(replica.verdict == "disputed" and replica.role == "idle" for replica in replicas):
-        return 'no replica leads while they differ; see "End a dispute" in docs/data/storage.md'
+        return 'no replica leads while they differ; see "End a dispute" in docs/data/store-repair.md'
     for replica in answering:
         if replica.role == "candidate" and replica.waits_for:
             return f"{replica.host} is elected, and waits for {replica.waits_for}"

@@ -346,7 +346,7 @@ def test_a_page_of_a_range_fits_a_message() -> None:
 
 
 def test_the_document_names_every_command() -> None:
-    pages = ("docs/data/storage.md", "docs/design/storage-internals.md")
+    pages = ("docs/reference/store-commands.md", "docs/design/storage-internals.md")
     document = "".join((Path(__file__).parents[3] / page).read_text() for page in pages)
     words = set(re.findall(r"[A-Z.]+", document))
     assert [spec.name for spec in COMMANDS.values() if spec.name not in words and spec.name[0] != "@"] == []

@@ -20,7 +20,8 @@ def cluster(tmp_path):
 
 @pytest.fixture
 def update():
-    (recipe,) = [block.text for block in blocks("docs/data/storage.md") if "def update(" in block.text]
+    page = "docs/reference/store-commands.md"
+    (recipe,) = [block.text for block in blocks(page) if "def update(" in block.text]
     exec(recipe, names := {})
     return names["update"]
 
