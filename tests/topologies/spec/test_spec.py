@@ -221,7 +221,7 @@ def test_a_resolved_spec_reads_back_as_itself(path: Path) -> None:
 MANUAL = (ROOT / "docs/compare/experiments.md").read_text(encoding="utf-8")
 
 
-@pytest.mark.parametrize("text", re.findall(r"```toml\n(.*?)```", MANUAL, re.DOTALL))
+@pytest.mark.parametrize("text", re.findall(r"```toml[^\n]*\n(.*?)```", MANUAL, re.DOTALL))
 def test_what_the_documentation_shows_is_a_spec(text: str) -> None:
     """Each of its blocks can be pasted, and means something."""
     build_topology(parse_spec(text))
