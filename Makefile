@@ -57,7 +57,7 @@ rootless: dev ## test Mininet as an ordinary user, in QEMU (docs/failures/emulat
 	tools/in_qemu.py --install --memory-mb 2048 -- env CI=true $(BIN)/python -m pytest -m netem \
 		--noconftest -p no:cacheprovider --timeout 900 -rA tests/topologies/running/test_rootless.py
 
-vm: ## boot and provision the Vagrantfile's machine with libvirt, and test it (docs/start/virtual-machine.md)
+vm: ## boot and provision the Vagrantfile's machine with libvirt, and test it (CONTRIBUTING.md)
 	python3 -m tools.vm.boot
 
 lowest: dev ## run the tests that need no root with the lowest version of each dependency that pyproject.toml allows

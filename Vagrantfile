@@ -46,7 +46,7 @@ missing_box = Class.new(Vagrant::Errors::VagrantError) do
         vagrant up --provider virtualbox
     - Set BIRDHOUSE_BOX_URL to the URL or path of a box of Debian 12, Ubuntu 22.04 or later.
 
-    See docs/start/virtual-machine.md.
+    See "Vagrant's boxes" in CONTRIBUTING.md.
   TEXT
 end
 

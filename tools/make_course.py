@@ -1,4 +1,7 @@
-"""Writes the answers and pictures of docs/start/course.md: `python -m tools.make_course [NAME ...]`."""
+"""Writes the answers and pictures of docs/reference/questions.md.
+
+Run `python -m tools.make_course [NAME ...]`.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,7 @@ import birdhouse
 from topologies.studies.questions import bundled
 
 DOCS = Path(__file__).parents[1] / "docs"
-PAGE = DOCS / "start/course.md"
+PAGE = DOCS / "reference/questions.md"
 
 
 def picture_of(name: str) -> Path:

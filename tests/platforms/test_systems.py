@@ -1,4 +1,4 @@
-"""The commands as on macOS, on Windows and without some packages (docs/start/install.md#platforms)."""
+"""The commands as on macOS, on Windows and without some packages (docs/reference/platforms.md)."""
 
 import json
 import signal

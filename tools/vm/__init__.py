@@ -1,1 +1,1 @@
-"""The files of the virtual machine, and a test that boots it (docs/start/virtual-machine.md)."""
+"""The files of the virtual machine (docs/start/virtual-machine.md), and a test that boots it."""

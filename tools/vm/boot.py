@@ -1,7 +1,7 @@
 """Tests `vagrant up` with libvirt: provisioning, Mininet, the reports, and a service across a reboot.
 
 Run it as `python3 -m tools.vm.boot`. It uses sudo to build the box. Its files are in build/vm.
-See docs/start/virtual-machine.md#the-boot-test.
+See CONTRIBUTING.md#the-boot-test.
 """
 
 import argparse

@@ -1,6 +1,7 @@
-"""What differs between Linux, macOS and Windows (docs/start/install.md). Every system can import this module.
+"""What differs between Linux, macOS and Windows (docs/reference/platforms.md).
 
-`sockets` and parts of `processes` also serve macOS. The other system calls of this package need Linux.
+Every system can import this module. `sockets` and parts of `processes` also serve macOS. The other system
+calls of this package need Linux.
 """
 
 from __future__ import annotations

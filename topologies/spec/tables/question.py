@@ -1,4 +1,4 @@
-"""The keys of `[question]` (docs/start/course.md)."""
+"""The keys of `[question]` (docs/reference/questions.md#your-own-question)."""
 
 from __future__ import annotations
 

@@ -130,7 +130,7 @@ def question(
     say: OnMessage = quiet,
     robust: bool = False,
 ) -> Answer:
-    """Answer a bundled question, or the one in a spec's `[question]` table (docs/start/course.md).
+    """Answer a bundled question, or the one in a spec's `[question]` table (docs/reference/questions.md).
 
     Args:
         spec: a network to use instead of the question's own.

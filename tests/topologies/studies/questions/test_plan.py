@@ -8,7 +8,7 @@ import pytest
 
 import birdhouse
 from birdhouse.cli.settings import single_settings
-from tests.docs.manual import code_spans
+from tests.docs.manual import code_spans, prose
 from topologies.reporting.charts.palette import SERIES_COLOURS
 from topologies.studies import questions
 from topologies.studies.questions import options
@@ -108,8 +108,13 @@ def test_every_question_can_be_asked_of_the_starter_spec(name, tmp_path):
         assert {run.spec.network for run in plan.runs} == {birdhouse.load_spec(own).network}
 
 
-def test_every_change_that_the_course_suggests_is_valid():
-    commands = [shlex.split(span) for span in code_spans("docs/start/course.md") if " --set " in span]
+def test_the_course_links_to_every_answer():
+    linked = re.findall(r"\[`([\w-]+)`\]\(\.\./reference/questions\.md#\1\)", prose("docs/start/course.md"))
+    assert sorted(linked) == sorted(questions.bundled())
+
+
+def test_every_change_that_the_answers_suggest_is_valid():
+    commands = [shlex.split(span) for span in code_spans("docs/reference/questions.md") if " --set " in span]
     for _, _, name, *arguments in commands:
         plan_question(
             questions.file_of(name), overrides=[*single_settings(arguments[1::2]).items()], seeds=1, cases=[]
