@@ -458,7 +458,7 @@ class MapAttempt:
             with self._scratch.reading(split) as stored:
                 if self._rows:
                     records = self._rows.records(stored, selection, self._units.watched)
-                    records = self._lookups.watched(records, self._affects_other_series)
+                    records = self._lookups.watch_absent_columns(records, self._affects_other_series)
                 else:
                     records = self._view.records(stored, selection)
                 if expects_radians(self._job):

@@ -137,7 +137,7 @@ class _TableView:
                     if "value" in self._wanted.attributes and takes(reading):
                         planned = self._reading(observations[exported], row)
                         if unit_of(planned.fields) != unit_of(reading.fields):
-                            self._lookups.contradict(field.name, "the unit of the values")
+                            self._lookups.note_conflict(field.name, "the unit of the values")
                     reading.add_field(field.name, value)
                     list(watch([reading]))
                     return value
