@@ -27,7 +27,7 @@ from gateway.imports.client.upload import begin, read_history, upload
 from gateway.mapreduce.model.job import BAD_RECORDS_MAX
 from gateway.storage.import_records.catalogue import ImportDescription, ImportedSource, ImportEntry
 from gateway.storage.import_records.tables import REMAINDER_KIND
-from underlay.data.tables.checking.series_tags import tags_in
+from underlay.data.tables.checking.series_tags import read_unused_tags
 from underlay.data.tables.checking.units import units_as_read
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.locations import InputName
@@ -221,7 +221,7 @@ def _units_by_kind(layouts: Iterable[Layout]) -> dict[str, list[str]]:
 def _tags(layouts: dict[Path, Layout]) -> dict[str, list[str]]:
     tags = defaultdict[str, set[str]](set)
     for path, layout in layouts.items():
-        for tag in tags_in(path, layout):
+        for tag in read_unused_tags(path, layout):
             tags[tag.heading].add(_as_unicode(tag.value))
     return {heading: sorted(values) for heading, values in tags.items() if len(values) <= _TAG_VALUES_MAX}
 

@@ -21,7 +21,7 @@ from gateway.observations.formats.reading import device_name, kind_name
 from gateway.storage.import_records.catalogue import ImportedSource, ImportEntry
 from underlay.data.meaning import base_unit, key_of, plain_names
 from underlay.data.tables.ambiguity import Ambiguous, Choice
-from underlay.data.tables.checking.series_tags import other_tag, tags_in
+from underlay.data.tables.checking.series_tags import read_unused_tags, tag_conflict_error
 from underlay.data.tables.checking.units import units_in
 from underlay.data.tables.columns.event_logs import EVENT_KIND
 from underlay.data.tables.copies import EACH_FILE
@@ -163,7 +163,7 @@ class SourceMemory:
         tagged = [earlier for earlier in self._remembered if earlier.source.tags]
         if not tagged or self.options.device or "device" in self.options.column_map():
             return
-        for tag in tags_in(path, layout):
+        for tag in read_unused_tags(path, layout):
             device = device_name(tag.device)
             kind = kind_name(tag.kind)
             imports: dict[str, str] = {}
@@ -172,7 +172,7 @@ class SourceMemory:
                     imports |= dict.fromkeys(earlier.source.tags.get(tag.heading, ()), earlier.import_id)
             if imports and tag.value not in imports:
                 value, import_id = min(imports.items())
-                raise other_tag(path, layout, tag, earlier=f"{value!r} in import {import_id}")
+                raise tag_conflict_error(path, layout, tag, earlier=f"{value!r} in import {import_id}")
 
     def _matching(self, path: Path, names: Sequence[str]) -> list[Remembered]:
         """The earlier imports that are most likely of this file's source, newest first."""

@@ -1,6 +1,15 @@
 """Plans the input of `source`, which also takes tables without clear roles, such as one without times.
 
 `source` is the SQL view of the files' own columns. A column's *role* is its meaning, such as time or device.
+
+The rule: each file is planned as for a job, with its roles. If that fails, the file is read as plain columns
+under its headings. The error stands only if the user has stated roles, with a schema or `--columns`.
+
+For example, `SELECT sum(nests) FROM source` reads both of these files. The first gets a time column, and the
+second gets no roles:
+
+    time,nests                  species,nests
+    2025-05-01T10:00Z,3         robin,4
 """
 
 from __future__ import annotations
@@ -18,21 +27,25 @@ from gateway.mapreduce.inputs.splits import (
     plan_inputs,
 )
 from underlay.data.tables.columns.views import Wanted
-from underlay.data.tables.detecting.headers import below_units
-from underlay.data.tables.detecting.totals import with_total
+from underlay.data.tables.detecting.headers import skip_unit_rows
+from underlay.data.tables.detecting.totals import note_total_rows
 from underlay.data.tables.detecting.untimed import untimed_outline
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.options import TableOptions
 
+_WANTED_BY_SOURCE = Wanted(attributes=("device", "kind"))
+"""The planner asks what a job reads. This omits `value`, so that the user need not choose a value column."""
+
 
 def plan_source(paths: Sequence[Path], options: TableOptions) -> InputPlan:
     """Plan the input of a query that does not use `readings`. Raises BadFile."""
-    # without "value", so that the user need not choose a value column
-    wanted = Wanted(attributes=("device", "kind"))
-    return plan_inputs(paths, _AnyTable(options, records=True, missed_keys="leave", wanted=wanted))
+    # A query tells its rows apart itself. So if a column separates several series of one device, the planner
+    # must "leave" it: neither add it to the device's name, nor ask the user.
+    expected = _InputWithOptionalRoles(options, records=True, missed_keys="leave", wanted=_WANTED_BY_SOURCE)
+    return plan_inputs(paths, expected)
 
 
-class _AnyTable(ExpectedInput, frozen=True):
+class _InputWithOptionalRoles(ExpectedInput, frozen=True):
     def layouts_of(self, paths: Sequence[Path]) -> list[Layout | None]:
         try:
             return ExpectedInput.layouts_of(self, paths)
@@ -42,10 +55,16 @@ class _AnyTable(ExpectedInput, frozen=True):
         # Try each file alone, so that only the unclear ones are read without roles.
         if len(paths) > 1:
             return [self.layouts_of([path])[0] for path in paths]
-        with as_bad_file():
-            layout = below_units(paths[0], untimed_outline(paths[0], self.options))
-            layout = with_total(paths[0], layout)
-        # The types stay open, so that the cells of all files decide them.
-        columns = tuple(Field(name, at, numeric=False) for at, name in enumerate(layout.names))
-        missing = tuple(map(str, self.options.missing))
-        return [replace(layout, columns=columns, missing=missing, timezone=self.options.timezone)]
+        return [_layout_without_roles(paths[0], self.options)]
+
+
+def _layout_without_roles(path: Path, options: TableOptions) -> Layout:
+    """Find only a file's header and its rows of data. Raises BadFile."""
+    with as_bad_file():
+        layout = untimed_outline(path, options)
+        layout = skip_unit_rows(path, layout)
+        layout = note_total_rows(path, layout)
+    # The types stay open, so that the cells of all files decide them.
+    columns = tuple(Field(name, at, numeric=False) for at, name in enumerate(layout.names))
+    missing = tuple(map(str, options.missing))
+    return replace(layout, columns=columns, missing=missing, timezone=options.timezone)

@@ -48,7 +48,7 @@ from underlay.data.tables.detecting.schema_layouts import check_cells, prefix_of
 from underlay.data.tables.detecting.skipped_rows import with_skipped_rows
 from underlay.data.tables.detecting.sniffing import blaming, search
 from underlay.data.tables.detecting.styles import Alike, grouped
-from underlay.data.tables.detecting.totals import with_total
+from underlay.data.tables.detecting.totals import note_total_rows
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import blocks
 from underlay.data.tables.opening.per_file import each_file, reads_file
@@ -331,7 +331,7 @@ def _searched(path: Path, layout: Layout, options: TableOptions) -> tuple[Layout
         for line, width, places in layout.sections:
             if width != len(places) or -1 in places:
                 raise mismatch(f"the header in line {line} has other columns")
-    return with_total(path, with_skipped_rows(path, layout)), quoted
+    return note_total_rows(path, with_skipped_rows(path, layout)), quoted
 
 
 @reads_file

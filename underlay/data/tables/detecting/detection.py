@@ -16,7 +16,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from underlay.data.tables.columns.headings import is_known
-from underlay.data.tables.detecting.headers import SAMPLE_ROWS, below_units, first_rows
+from underlay.data.tables.detecting.headers import SAMPLE_ROWS, first_rows, skip_unit_rows
 from underlay.data.tables.detecting.known_formats import recognised, with_error_codes
 from underlay.data.tables.detecting.notations import Evidence, evidence_in, with_notations
 from underlay.data.tables.detecting.partial_schemas import labelled, matched, options_with, skip_rules_of
@@ -60,7 +60,8 @@ def decided(
             outlines = [alike.layout for alike in files]
             layouts = each_file(partial(pinned, schema), paths, outlines, repeat(options))
         else:
-            layouts = each_file(below_units, paths, _detected(files, options, schema, recognises=recognises))
+            detected = _detected(files, options, schema, recognises=recognises)
+            layouts = each_file(skip_unit_rows, paths, detected)
         return [alike._replace(layout=layout) for alike, layout in zip(files, layouts, strict=True)]
 
     if any(len(alike.paths) > 1 for alike in group):

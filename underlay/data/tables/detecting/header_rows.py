@@ -24,7 +24,7 @@ from underlay.data.tables.parsing.cells import name_of
 from underlay.data.tables.parsing.times import is_date
 
 
-def with_second_row(layout: Layout, rows: Mapping[int, list[str]], options: TableOptions) -> Layout:
+def join_two_level_header(layout: Layout, rows: Mapping[int, list[str]], options: TableOptions) -> Layout:
     """Join the header with the line above or below it, if the headings are distinct only then.
 
     `rows` maps line numbers to cells.
@@ -46,12 +46,12 @@ def with_second_row(layout: Layout, rows: Mapping[int, list[str]], options: Tabl
         first_row = rows.get(candidate.first_line, [])
         if upper[0] and lower[0] and not any(map(is_date, first_row)):
             continue  # in a table without times, a line of words may be the first row
-        if _are_distinct(candidate.names[1:]) and not loses_stated(layout, candidate, options):
+        if _are_distinct(candidate.names[1:]) and not renames_stated_column(layout, candidate, options):
             return candidate
     return layout
 
 
-def loses_stated(layout: Layout, candidate: Layout, options: TableOptions) -> bool:
+def renames_stated_column(layout: Layout, candidate: Layout, options: TableOptions) -> bool:
     """Whether joining the header would rename a column that the user has named."""
     stated = options.column_map().values()
     return any(places_of(name, layout.names) and not places_of(name, candidate.names) for name in stated)
@@ -77,7 +77,7 @@ def joined(layout: Layout, rows: Mapping[int, list[str]], first: int, *, count: 
     return replace(layout, names=tuple(names), first_line=first + count, header_rows=count, unit_lines=0)
 
 
-def stacked(path: Path, layout: Layout, first: int) -> Layout | None:
+def join_aligned_header(path: Path, layout: Layout, first: int) -> Layout | None:
     """Join the lines `first` and `first + 1` of a table that is aligned with blanks.
 
     Each upper word belongs to the heading below it. None if the upper line is not aligned, like a title.
@@ -105,7 +105,7 @@ def stacked(path: Path, layout: Layout, first: int) -> Layout | None:
     return replace(layout, names=names, first_line=first + 2, header_rows=2, unit_lines=0)
 
 
-def below_rule(layout: Layout, rows: Mapping[int, list[str]]) -> Layout:
+def skip_underline(layout: Layout, rows: Mapping[int, list[str]]) -> Layout:
     """Skip a line that underlines the header. In a single column, dashes are a missing value."""
     text = "".join(rows.get(layout.first_line, []))
     if len(layout.names) > 1 and re.fullmatch(r"[-=_+ ]{4,}", text.strip()):

@@ -10,6 +10,14 @@ The header need not be the first line. Loggers write titles, settings and commen
 So each candidate is rated, and headings that we know, such as `time`, count most. After that, the best
 separator gives the most rows the same number of cells, and the best header has the most cells. Here the
 result is `;` and line 3. The columns of a table without a header are named 1, 2 and so on.
+
+`detect_header` takes these steps:
+
+1. Choose the separator (`_detect_separator`).
+2. Choose the header's line (`_find_header_line`), unless the user has stated it.
+3. Explain rows that have a cell too many: they begin with a name, or have a comma in their time.
+4. Join a header of two lines, and skip a line that underlines it (`header_rows`).
+5. Warn if the lines above the header seem to hold data or units.
 """
 
 from __future__ import annotations
@@ -26,7 +34,12 @@ from underlay.data import rules
 from underlay.data.meaning import UNIT_NAMES, is_one_of
 from underlay.data.tables.columns.headings import is_known
 from underlay.data.tables.columns.time_columns import NoTimeColumn
-from underlay.data.tables.detecting.header_rows import below_rule, loses_stated, stacked, with_second_row
+from underlay.data.tables.detecting.header_rows import (
+    join_aligned_header,
+    join_two_level_header,
+    renames_stated_column,
+    skip_underline,
+)
 from underlay.data.tables.detecting.headers import filled_rows, has_data, is_unit
 from underlay.data.tables.detecting.known_formats import known_formats
 from underlay.data.tables.detecting.partial_schemas import fits
@@ -41,26 +54,35 @@ from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
 _SEPARATORS = ("\t", ";", ",", "|", " ")
+_SEARCHED_ROWS = 200
+"""How many rows at the top of a file decide its separator and its header."""
+_DATA_ROWS_MAX = 20
+"""After more data rows of full width than this, no header is expected any more."""
+_KNOWN_HEADER_ROWS = 3
+"""A separator is preferred if it reveals known headings in one of this many first rows."""
+_HEADING_WORDS_MAX = 3
+"""A `#` line with more words in its first cell is a comment. The `#` counts if a blank follows it."""
 _NON_COMMA_BONUS_ROWS = 5
 """Added to the count of regular rows for every other separator, so that the comma loses a near tie."""
 _ABOUT_UNITS = re.compile(r"\bunits?\b|°\s?[CF]\b|celsius|fahrenheit|kelvin", re.IGNORECASE)
 
 Rows = list[tuple[int, list[str]]]
+"""The line number and the cells of each row."""
 
 
-def with_header(path: Path, layout: Layout, options: TableOptions) -> Layout:
+def detect_header(path: Path, layout: Layout, options: TableOptions) -> Layout:
     """Fill in the separator, the headings and the first line of data. Raises InputError."""
     if layout.container == "text":
-        layout = replace(layout, separator=options.separator or _separator(path, layout))
-    rows = list(islice(filled_rows(path, layout), 200 + max(0, options.header_line or 0)))
+        layout = replace(layout, separator=options.separator or _detect_separator(path, layout))
+    rows = list(islice(filled_rows(path, layout), _SEARCHED_ROWS + max(0, options.header_line or 0)))
     if not rows:
         return layout
     if options.header_line is None:
-        line = _below_group_labels(_header_line(rows, options), dict(rows))
+        line = _skip_group_labels(_find_header_line(rows, options), dict(rows))
     else:
         line = options.header_line
     if line == 0:
-        return _with_numbered_columns(layout, rows, options)
+        return _number_columns(layout, rows, options)
     header = dict(rows).get(line)
     if header is None:
         raise InputError(f"line {line} has no column names", key="--header-line")
@@ -72,18 +94,22 @@ def with_header(path: Path, layout: Layout, options: TableOptions) -> Layout:
     breaks_in_headings = "".join(header).count("\n")
     layout = replace(layout, names=tuple(map(name_of, header)), first_line=line + 1 + breaks_in_headings)
     if options.schema:  # which states the header and the units
-        return below_rule(layout, dict(rows))
-    joined_layout = with_second_row(layout, dict(rows), options)
-    stacked_layout = stacked(path, layout, line - 1)
-    if stacked_layout and not options.header_line and not loses_stated(layout, stacked_layout, options):
-        joined_layout = stacked_layout
-    layout = below_rule(joined_layout, dict(rows))
+        return skip_underline(layout, dict(rows))
+    joined_layout = join_two_level_header(layout, dict(rows), options)
+    aligned_layout = join_aligned_header(path, layout, line - 1)
+    if (
+        aligned_layout
+        and not options.header_line
+        and not renames_stated_column(layout, aligned_layout, options)
+    ):
+        joined_layout = aligned_layout
+    layout = skip_underline(joined_layout, dict(rows))
     if layout.header_rows > 1:
         return layout
-    return layout.noting(*_about_lines_above(rows, line, layout.separator, options))
+    return layout.noting(*_warn_about_lines_above(rows, line, layout.separator, options))
 
 
-def _with_numbered_columns(layout: Layout, rows: Rows, options: TableOptions) -> Layout:
+def _number_columns(layout: Layout, rows: Rows, options: TableOptions) -> Layout:
     """Name the columns of a table without a header 1, 2 and so on. Raises InputError if it shows no times."""
     _, first_cells = rows[0]
     last_line, last_cells = rows[-1]
@@ -134,10 +160,13 @@ def _has_comma_in_time(header: list[str], rows: list[list[str]]) -> bool:
 
 
 def _is_time(cell: str) -> bool:
+    """Whether a cell is a date, or a number that is long enough for a Unix time."""
     return times.is_date(cell) or bool(re.fullmatch(r"\d{9}[\d.]*", cell))
 
 
-def _about_lines_above(rows: Rows, line: int, separator: str, options: TableOptions) -> Iterator[Diagnostic]:
+def _warn_about_lines_above(
+    rows: Rows, line: int, separator: str, options: TableOptions
+) -> Iterator[Diagnostic]:
     """Warn if the lines above the header seem to hold more than a title."""
     above = {at: cells for at, cells in rows if at < line}
     timed_rows = [cells for cells in above.values() if len(cells) > 1 and times.is_date(cells[0])]
@@ -186,14 +215,15 @@ def _is_upper_heading(cells: list[str], header: list[str]) -> bool:
     return are_words and len(cells) > len(header) / 2
 
 
-def _separator(path: Path, layout: Layout) -> str:
+def _detect_separator(path: Path, layout: Layout) -> str:
     """The sign that gives the most rows the same number of cells. A comma loses a near tie."""
     block = next(text_blocks(path, layout), (1, b"\n"))
     ratings: dict[str, tuple[bool, int]] = {}
     for sign in _SEPARATORS:
         if sign == " " and ratings:
             continue  # a blank is considered only if no other sign splits a row
-        split_rows = [(line, cells) for line, cells in islice(cells_of(block, sign), 200) if len(cells) > 1]
+        first_rows = islice(cells_of(block, sign), _SEARCHED_ROWS)
+        split_rows = [(line, cells) for line, cells in first_rows if len(cells) > 1]
         if not split_rows:
             continue
         has_known_header = _begins_with_known_header(split_rows)
@@ -210,7 +240,7 @@ def _separator(path: Path, layout: Layout) -> str:
 
 
 def _begins_with_known_header(rows: Rows) -> bool:
-    for _, cells in rows[:3]:
+    for _, cells in rows[:_KNOWN_HEADER_ROWS]:
         known_count = sum(map(is_known, cells))
         if known_count > 1:
             return True
@@ -223,11 +253,14 @@ def _usual_width(rows: Rows) -> tuple[int, int]:
     return Counter(len(cells) for _, cells in reversed(rows)).most_common(1)[0]
 
 
-def _header_line(rows: Rows, options: TableOptions) -> int:
+def _find_header_line(rows: Rows, options: TableOptions) -> int:
     """Find the line of the header, or 0 if there is none.
 
     Loggers write titles and settings above the header. So each row of text is rated, first by its known
     headings and then by its cells. The search ends at a footer, a second table, or a long run of data.
+
+    Invariant: `header` is the best-rated row of text so far, and `has_data_below` says whether it has known
+    headings and a row with a time has followed it. A row of data never becomes the header.
     """
     stated = {name.casefold() for name in options.column_map().values() if not name.isdecimal()}
     width, _ = _usual_width([(line, list(filter(str.strip, cells))) for line, cells in rows])
@@ -240,7 +273,7 @@ def _header_line(rows: Rows, options: TableOptions) -> int:
     has_data_below = False
 
     full_rows = 0  # consecutive data rows of full width
-    for line, cells in _without_comments(rows):
+    for line, cells in _drop_comments(rows):
         filled = [cell for cell in map(name_of, cells) if cell]
         known_count = sum(is_known(cell) or cell.casefold() in stated for cell in filled)
         has_time = any(map(_is_time, filled))
@@ -252,7 +285,7 @@ def _header_line(rows: Rows, options: TableOptions) -> int:
             fits_header = len(header) > 1 and len(filled) > len(header) / 2
             if best_known_count > 0 and has_time and fits_header:
                 has_data_below = True
-            if full_rows > 20:
+            if full_rows > _DATA_ROWS_MAX:
                 break
         elif len(filled) >= headings_min:
             is_last = line == last_line and len(rows) > 1
@@ -273,7 +306,7 @@ def _header_line(rows: Rows, options: TableOptions) -> int:
     return best_line
 
 
-def _below_group_labels(line: int, rows: dict[int, list[str]]) -> int:
+def _skip_group_labels(line: int, rows: dict[int, list[str]]) -> int:
     """Move the header past lines that label groups of columns, such as a device's model and serial number.
 
     One such line alone is the upper level of the header. See `header_rows`.
@@ -293,7 +326,7 @@ def _has_known_format(header: list[str]) -> bool:
     return any(fits(schema, header) for schema in known_formats())
 
 
-def _without_comments(rows: Rows) -> Rows:
+def _drop_comments(rows: Rows) -> Rows:
     """Drop lines of JSON, and `#` lines beside a plain header. A header may begin with `#` too."""
     rows = [(line, cells) for line, cells in rows if not cells[0].startswith('{"')]
     plain_rows = [(line, cells) for line, cells in rows if not cells[0].startswith("#")]
@@ -310,7 +343,7 @@ def _without_comments(rows: Rows) -> Rows:
         """Whether a `#` line may be the header. The line `first` would then be its title or its units."""
         if line > first_line and (any(map(is_known, cells)) or _has_known_format(cells)):
             return True
-        is_prose = len(cells) != len(first) or len(cells[0].split()) > 3
+        is_prose = len(cells) != len(first) or len(cells[0].split()) > _HEADING_WORDS_MAX
         return not is_prose and not any(map(is_known, first))
 
     plain_lines = {line for line, _ in plain_rows}

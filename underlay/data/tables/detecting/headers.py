@@ -54,7 +54,7 @@ def header_line_of(layout: Layout) -> int:
     return layout.first_line - layout.unit_lines - layout.header_rows - breaks_in_headings
 
 
-def below_units(path: Path, layout: Layout) -> Layout:
+def skip_unit_rows(path: Path, layout: Layout) -> Layout:
     """Take the units from the lines between the header and the first row, and skip those lines."""
     if layout.container not in ("text", "workbook") or layout.has_payloads:
         return layout

@@ -18,8 +18,8 @@ from underlay.data.meaning import UNIX_S_MAX, unit_name
 from underlay.data.tables.columns.event_logs import EVENT_KIND
 from underlay.data.tables.columns.headings import distinct_fields, heading_of, released_kind
 from underlay.data.tables.copies import EACH_FILE
-from underlay.data.tables.detecting.header_rows import below_rule, joined, stacked
-from underlay.data.tables.detecting.headers import below_units, filled_rows, first_rows, header_line_of
+from underlay.data.tables.detecting.header_rows import join_aligned_header, joined, skip_underline
+from underlay.data.tables.detecting.headers import filled_rows, first_rows, header_line_of, skip_unit_rows
 from underlay.data.tables.detecting.notations import shown_day_order, shown_decimal, zone_of_times
 from underlay.data.tables.detecting.partial_schemas import skip_rules_of
 from underlay.data.tables.detecting.sniffing import SUFFIXES, blaming, device_of_file, partition_roles
@@ -188,10 +188,10 @@ def _with_header(schema: Schema, path: Path, outline: Layout) -> Layout:
     if schema.header_rows > 1:
         line = header_line_of(outline)
         header = islice(filled_rows(path, replace(outline, first_line=line)), schema.header_rows)
-        outline = stacked(path, outline, line) or joined(
+        outline = join_aligned_header(path, outline, line) or joined(
             outline, dict(header), line, count=schema.header_rows
         )
-        outline = below_rule(outline, dict(islice(filled_rows(path, outline), 1)))
+        outline = skip_underline(outline, dict(islice(filled_rows(path, outline), 1)))
     if is_json:  # an absent key is an empty cell
         optional = (column.heading for column in schema.columns if column.role in OPTIONAL_ROLES)
         outline = replace(outline, names=tuple(dict.fromkeys((*outline.names, *optional))))
@@ -231,7 +231,7 @@ def _with_options(schema: Schema, path: Path, layout: Layout, options: TableOpti
 def _below_checked_units(path: Path, layout: Layout) -> Layout:
     """Skip the file's lines of units. Raises InputError if they contradict the schema."""
     without_units = tuple(replace(field, unit="") for field in layout.fields)
-    detected = below_units(path, replace(layout, fields=without_units))
+    detected = skip_unit_rows(path, replace(layout, fields=without_units))
     for field, detected_field in zip(layout.fields, detected.fields, strict=True):
         _, heading_unit = heading_of(layout.names[field.at])
         if field.numeric and not heading_unit:

@@ -27,8 +27,8 @@ from underlay.data.tables.columns import roles
 from underlay.data.tables.columns.event_logs import EVENT_KIND
 from underlay.data.tables.detecting.distinct import later_values
 from underlay.data.tables.detecting.header_search import (
+    detect_header,
     no_header_error,
-    with_header,
 )
 from underlay.data.tables.detecting.headers import SAMPLE_ROWS, first_rows, header_line_of
 from underlay.data.tables.detecting.notations import evidence_in
@@ -232,7 +232,7 @@ def with_names(path: Path, layout: Layout, options: TableOptions) -> Layout:
     elif layout.container in ("json", "jsonl"):
         layout = _json_header(path, layout, options)
     else:
-        layout = with_header(path, layout, options)
+        layout = detect_header(path, layout, options)
     if not layout.names:
         raise InputError("is empty")
     return layout

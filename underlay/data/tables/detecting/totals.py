@@ -37,7 +37,7 @@ class _Tally(NamedTuple):
     sums: dict[int, float]
 
 
-def with_total(path: Path, layout: Layout) -> Layout:
+def note_total_rows(path: Path, layout: Layout) -> Layout:
     """Leave out lines such as `Total,12`. The word may be a name, so the numbers must confirm it."""
     if layout.time or layout.container not in ("text", "workbook"):
         return layout

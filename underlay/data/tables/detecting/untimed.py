@@ -6,14 +6,14 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from underlay.data.tables.detecting.header_rows import with_second_row
-from underlay.data.tables.detecting.headers import below_units, first_rows, has_data
+from underlay.data.tables.detecting.header_rows import join_two_level_header
+from underlay.data.tables.detecting.headers import first_rows, has_data, skip_unit_rows
 from underlay.data.tables.detecting.known_formats import known_formats
 from underlay.data.tables.detecting.notations import shown_decimal
 from underlay.data.tables.detecting.partial_schemas import fits, matched, skip_rules_of
 from underlay.data.tables.detecting.skipped_rows import with_skipped_rows
 from underlay.data.tables.detecting.sniffing import blaming, outline, with_roles
-from underlay.data.tables.detecting.totals import with_total
+from underlay.data.tables.detecting.totals import note_total_rows
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import blocks
 from underlay.data.tables.opening.per_file import reads_file
@@ -27,7 +27,7 @@ from underlay.data.tables.parsing.times import is_date
 def untimed_layout(path: Path, options: TableOptions) -> Layout:
     """The layout of a file that has no column of times. Raises InputError."""
     with blaming(path):
-        layout = below_units(path, untimed_outline(path, options))
+        layout = skip_unit_rows(path, untimed_outline(path, options))
         rows = first_rows(path, layout)
         layout = with_roles(path, layout, rows, replace(options, shape="events"), longer=(), timed=False)
         decimal, number = shown_decimal(path, layout, rows)
@@ -37,7 +37,8 @@ def untimed_layout(path: Path, options: TableOptions) -> Layout:
                 skip_rules = skip_rules_of(matched(schema, layout.names, rows))
                 layout = with_skipped_rows(path, replace(layout, skip_rules=skip_rules))
                 break
-        return with_total(path, replace(layout, decimal=decimal, missing=tuple(map(str, options.missing))))
+        layout = replace(layout, decimal=decimal, missing=tuple(map(str, options.missing)))
+        return note_total_rows(path, layout)
 
 
 def untimed_outline(path: Path, options: TableOptions) -> Layout:
@@ -66,7 +67,7 @@ def untimed_outline(path: Path, options: TableOptions) -> Layout:
         if is_data:
             return replace(numbered, first_line=line)
         layout = outline(path, replace(options, header_line=line))
-        joined_layout = with_second_row(layout, rows, options)
+        joined_layout = join_two_level_header(layout, rows, options)
         if joined_layout.header_rows > 1 and has_data(rows.get(joined_layout.first_line, [])):
             return replace(joined_layout, diagnostics=numbered.diagnostics)
         return layout
