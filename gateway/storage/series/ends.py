@@ -1,5 +1,12 @@
 """Finds where a stored series ends, by bisecting the times in its keys.
 
+The store lists keys only forwards, and a series may have millions. So the search alternates two steps: read a
+page of keys, and if it is full, jump to the middle of the time that remains. An empty later half is dropped.
+
+For example, a series has a reading each second from 0 to 999 s, and the search ends at 2,000 s. The first
+page reaches 31 s. Nothing follows the middle, 1,015.5 s, which becomes the new end. The next middle is
+523.25 s, so the search jumps to the reading at 524 s and reads the next page there.
+
 A block's key begins with that of its last entry, so the same search works on blocks. Loose keys are always
 searched first: an entry that is packed meanwhile is then found in its block.
 
@@ -24,6 +31,8 @@ from gateway.storage.series.reader import SeriesReader, read_page
 
 PAGE_KEYS = 32
 _SCAN_KEYS = 256
+_FIRST_SPAN_MS = 60_000
+"""How far `reading_before` looks back at first. The span doubles until it holds a reading."""
 END_MS = 10**13
 """Later than every `t_event`."""
 OBSERVATION_KEY = re.compile(rb"(obs:\{[^{}]+\}:[^:]+:)(\d{13})\.(\d{3}):")
@@ -57,7 +66,7 @@ class Series:
         if last < boundary:
             return Ends(last_past=last)
         last_past = yield from self.last_key(future_ms, known.last_past)
-        future = yield from self._keys(boundary, END_MS, count=1, packed=False)
+        future = yield from self._read_keys(boundary, END_MS, count=1, packed=False)
         if self.has_blocks:
             page = yield from read_page(boundary, self._key_at(END_MS), has_blocks=True, limit=1)
             future += page.entries(1)
@@ -77,8 +86,9 @@ class Series:
         """The key and value of the last reading from `first_ms` up to a gap record.
 
         Keys can only be read forwards, so ever longer spans are searched, the latest first.
+        Invariant: there is no reading between `end` and `gap_key`.
         """
-        end, span_ms = gap_key, 60_000
+        end, span_ms = gap_key, _FIRST_SPAN_MS
         while end > self._key_at(first_ms):
             start = after = self._key_at(max(first_ms, time_ms(gap_key) - span_ms))
             reading = None
@@ -97,10 +107,10 @@ class Series:
         return None
 
     def _last_key_after(self, after: bytes, end_ms: int) -> Script[bytes]:
-        last = yield from self._bisect(after, end_ms, packed=False)
+        last = yield from self._search_last_key(after, end_ms, packed=False)
         if not self.has_blocks:
             return last
-        last_packed = yield from self._bisect(last or after, end_ms, packed=True)
+        last_packed = yield from self._search_last_key(last or after, end_ms, packed=True)
         last = max(last, last_packed)
         if end_ms < END_MS:  # a block may reach across that time
             end = self._key_at(end_ms)
@@ -111,28 +121,40 @@ class Series:
                     last = earlier.key(-1)
         return last
 
-    def _bisect(self, after: bytes, end_ms: int, *, packed: bool) -> Script[bytes]:
-        """Find the last observation's key by alternately reading a page and jumping ahead in time."""
+    def _search_last_key(self, after: bytes, end_ms: int, *, packed: bool) -> Script[bytes]:
+        """Find the last observation's key between `after` and `end_ms`, or empty bytes.
+
+        Invariant: `last` is the greatest observation's key up to `after`, or empty if none has been read.
+        Any better answer lies after `after` and before `end_ms`. Each round moves `after` forwards, and
+        `end_ms` never grows. So `last` is the answer once no key is left between them.
+        """
         last = b""
         while True:
-            page = yield from self._keys(after, end_ms, PAGE_KEYS, packed=packed)
+            page = yield from self._read_keys(after, end_ms, PAGE_KEYS, packed=packed)
             if not page:
-                break
+                return last
             after = page[-1]
             last = max(filter(OBSERVATION_KEY.match, page), default=last)  # users have keys there too
             may_jump = len(page) >= PAGE_KEYS and after == last  # a full page that ends with an observation
-            if not may_jump:
-                continue
-            while end_ms - time_ms(last) > 1:
-                middle_ms = (time_ms(last) + end_ms) // 2
-                later = yield from self._keys(self._key_at(middle_ms), end_ms, count=1, packed=packed)
-                if later and OBSERVATION_KEY.match(later[0]):
-                    after = last = later[0]
-                    break
-                end_ms = middle_ms
-        return last
+            if may_jump:
+                last, end_ms = yield from self._jump_ahead(last, end_ms, packed=packed)
+                after = last
 
-    def _keys(self, after: bytes, end_ms: int, count: int, *, packed: bool) -> Script[list[bytes]]:
+    def _jump_ahead(self, last: bytes, end_ms: int, *, packed: bool) -> Script[tuple[bytes, int]]:
+        """Halve the time from `last` to `end_ms` until its later half begins with an observation.
+
+        Return that observation's key, or `last` if there is none, and the lowered `end_ms`. A half that
+        begins with a user's key is taken for empty.
+        """
+        while end_ms - time_ms(last) > 1:
+            middle_ms = (time_ms(last) + end_ms) // 2
+            later = yield from self._read_keys(self._key_at(middle_ms), end_ms, count=1, packed=packed)
+            if later and OBSERVATION_KEY.match(later[0]):
+                return later[0], end_ms
+            end_ms = middle_ms
+        return last, end_ms
+
+    def _read_keys(self, after: bytes, end_ms: int, count: int, *, packed: bool) -> Script[list[bytes]]:
         keys = yield from next_keys(self.group, self.slot, self.prefix, after, count, packed=packed)
         return [key for key in keys if key < self._key_at(end_ms)]
 
