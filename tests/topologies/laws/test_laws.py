@@ -353,7 +353,7 @@ def test_adding_up_distant_senders_looks_saturated(monkeypatch, tmp_path):
     def one_channel(self, medium, source, target):
         yield resources.Resource("channel", resources.ALL_MEMBERS, medium.name)
 
-    monkeypatch.setattr(resources.Resources, "_sender", one_channel)
+    monkeypatch.setattr(resources.Resources, "_sender_resources", one_channel)
     case = small_case(
         "unconfirmed",
         network={"shape": "grid", "birdhouses": 100, "relays": 0},

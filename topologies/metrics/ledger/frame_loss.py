@@ -107,7 +107,7 @@ class FrameLoss:
         medium = self._routes.reachability.media[hop]
         channel = self._overloaded_after(hop)
         if channel:
-            keys = self._routes.resources.keys(channel)
+            keys = self._routes.resources.relieving_keys(channel)
             return Finding("channel", channel.name, keys=keys, devices=channel.devices)
         slowed = self._filled_by_fault(hop, start_s, end_s)
         if slowed:
@@ -133,7 +133,8 @@ class FrameLoss:
                 continue
             faults = tuple(self.slow_pairs(channel).during(start_s, end_s))
             if faults:
-                keys = (*(table for fault in faults for table in fault.tables), *resources.keys(channel))
+                fault_tables = (table for fault in faults for table in fault.tables)
+                keys = (*fault_tables, *resources.relieving_keys(channel))
                 return Finding("channel", channel.name, faults, keys, devices=channel.devices)
         return None
 

@@ -118,7 +118,7 @@ class Obstacles:
         )
         resources = self._routes.resources
         faults = tuple(self._slowing(resource, start_s, end_s))
-        keys = (*(table for fault in faults for table in fault.tables), *resources.keys(resource))
+        keys = (*(table for fault in faults for table in fault.tables), *resources.relieving_keys(resource))
         cause: str = resource.kind
         if cause in ("link", "channel") and resources.cross_traffic_ratio(resource, start_s, end_s) >= 0.5:
             cause = "cross-traffic" if cause == "link" else "channel-traffic"

@@ -7,6 +7,26 @@
 - A *duty cycle* is used up for the airtime divided by its ratio: at 1 %, a frame of 0.2 s takes 20 s.
   If it is a budget, it is saturated only when a whole period has been taken in that way.
 - A *processor* is busy for its time divided by its share, and a *disk* during commits.
+
+The rule is the same for all of them. The trace gives the seconds of work that a resource got in each second.
+`schedule_work` lays that work out in time, as *bursts*. A resource is busy during its bursts. It is saturated
+during those that nearly fill a second (`LIMIT_RATIO`), or that could not start in their own second.
+
+For example, a link gets 2.5 s of work in the first second, and 0.25 s in both the second and the fifth.
+It is saturated until 2.75 s, and then only busy for a moment:
+
+>>> for burst in schedule_work({1: 2.5, 2: 0.25, 5: 0.25}):
+...     print(burst)
+Burst(start_s=0.0, end_s=2.5, work_s=2.5, has_waited=False)
+Burst(start_s=2.5, end_s=2.75, work_s=0.25, has_waited=True)
+Burst(start_s=4.0, end_s=4.25, work_s=0.25, has_waited=False)
+
+`Resources` answers four questions from this:
+
+- What does a packet need? `of_hop` and `senders_at`.
+- How busy was it? `busy_s`, `at_limit`, `most_used` and `limits`.
+- What would the totals hide? `overspending` and `backlog_diagnostics`.
+- What can the user change? `relieving_keys` and `table_of`.
 """
 
 from __future__ import annotations
@@ -38,9 +58,13 @@ from underlay.support.intervals import Period, length, union, within
 from underlay.wording import with_article
 
 PEAK_WINDOW_S = 5
+"""The peak utilisation is the highest mean over a window of this length."""
 _RECORD_INTERVAL_S = 1.0
 _TIE_RATIO = 0.99
+"""A saturated resource is named beside the busiest if it was busy for this share of that one's time."""
+_RATIO_DIGITS = 6
 _PACKET_BYTES = 1500
+"""The largest packet that an airtime budget must have room for."""
 _CANDIDATES = 4
 """How many resources with the most recorded work are examined to find the busiest.
 
@@ -89,6 +113,43 @@ class Overspending(NamedTuple):
     period_s: float
 
 
+class Burst(NamedTuple):
+    """When a resource did the work that was recorded in one second."""
+
+    start_s: float
+    end_s: float
+    work_s: float
+    has_waited: bool
+    """Whether earlier work kept it from starting in its own second."""
+
+
+class _Budget(NamedTuple):
+    """A duty cycle that limits the airtime in a period, and needs no pause after each frame."""
+
+    period_s: float
+    lowest_ratio: float
+
+
+def schedule_work(work_by_second: Series, until_s: float = inf, *, queues: bool = True) -> Iterator[Burst]:
+    """Yield a burst for each second's work. A second is named by its end.
+
+    Most work is recorded when it is queued, so a second can have more than a second of it, and the rest is
+    done later. Frames on a channel with collisions are recorded when they end, so `queues` is false for them.
+    Records after `until_s` are left out, so that a figure does not depend on what happened later.
+    """
+    free_s = 0.0  # Invariant: all queued work of the earlier seconds is done at this time.
+    for second, work_s in sorted(work_by_second.items()):
+        if second > until_s:
+            return
+        if queues:
+            start_s = max(free_s, second - 1.0)
+            free_s = start_s + work_s
+            yield Burst(start_s, free_s, work_s, has_waited=start_s >= second)
+        else:
+            start_s = second - max(1.0, work_s)
+            yield Burst(start_s, start_s + work_s, work_s, has_waited=False)
+
+
 class Resources:
     """The resources of one run."""
 
@@ -102,15 +163,14 @@ class Resources:
         self._medium_of: dict[Resource, LinkInfo] = {}
         self.tightened_by: defaultdict[Resource, list[Outage]] = defaultdict(list)
         """The faults that lowered each duty cycle."""
-        self._budgets: dict[Resource, tuple[float, float]] = {}
-        """The duty cycles that are budgets, each with its period and its lowest ratio."""
-        self._work_s = self._work(trace.series.by_second)
+        self._budgets: dict[Resource, _Budget] = {}
+        self._work_s = self._collect_work(trace.series.by_second)
         """Each resource's work in each second. A long run omits light work here; `_sums_s` includes it."""
-        self._sums_s = self._work(trace.series) if trace.series.starts_s else self._work_s
+        self._sums_s = self._collect_work(trace.series) if trace.series.starts_s else self._work_s
 
     def of_hop(self, medium: LinkInfo, source: str, target: str) -> Iterator[Resource]:
         """What a packet needs to cross one hop."""
-        yield from self._sender(medium, source, target)
+        yield from self._sender_resources(medium, source, target)
         if medium.name in self._trace.series.contended:
             yield Resource("channel", target, medium.name)
 
@@ -130,11 +190,11 @@ class Resources:
         return saturated
 
     def _saturated_periods(self, resource: Resource) -> Iterator[Period]:
-        for start_s, end_s, work_s, waited in self._bursts(resource):
-            if work_s >= LIMIT_RATIO:  # A nearly full second counts as saturated throughout.
-                yield start_s, max(end_s, start_s + 1)
-            elif waited:  # Lighter work counts only if it had to queue.
-                yield start_s, end_s
+        for burst in self._bursts(resource):
+            if burst.work_s >= LIMIT_RATIO:  # A nearly full second counts as saturated throughout.
+                yield burst.start_s, max(burst.end_s, burst.start_s + _RECORD_INTERVAL_S)
+            elif burst.has_waited:  # Lighter work counts only if it had to queue.
+                yield burst.start_s, burst.end_s
 
     def busy_s(self, resource: Resource, periods: Sequence[Period]) -> float:
         """How long a resource was busy in some periods.
@@ -149,7 +209,7 @@ class Resources:
             costs_s = self._work_s[resource].items()
             return sum(cost_s for second, cost_s in costs_s if length(within(periods, second - 1, second)))
         stop_s = self._trace.manifest.stop_s
-        bursts = union((start_s, end_s) for start_s, end_s, _, _ in self._bursts(resource))
+        bursts = union((burst.start_s, burst.end_s) for burst in self._bursts(resource))
         busy = [*within(bursts, 0.0, stop_s), *within(self.at_limit.get(resource, []), stop_s, inf)]
         return sum(length(within(busy, *period)) for period in periods)
 
@@ -162,8 +222,8 @@ class Resources:
         if resource.kind == "disk" or self._trace.schedule.clients:
             return False
         if resource.kind == "channel":  # Devices beside a flow's route hear it too.
-            return all(other.channel != resource.channel for other in self._background)
-        return resource not in self._background
+            return all(other.channel != resource.channel for other in self._background_keys)
+        return resource not in self._background_keys
 
     def overspending(self) -> list[Overspending]:
         """The senders that stay within their airtime budget only because the run is short, worst first."""
@@ -192,10 +252,12 @@ class Resources:
                 continue
             if not device or device in resource.devices:
                 sums[resource.kind].append((self._trace.series.total(series, start_s, stop_s), resource))
-        limits = [self._busiest(candidates, start_s, stop_s) for candidates in sums.values()]
+        limits = [self._find_busiest(candidates, start_s, stop_s) for candidates in sums.values()]
         return tuple(sorted(filter(None, limits), key=lambda limit: -limit.utilisation))
 
-    def _busiest(self, candidates: list[tuple[float, Resource]], start_s: int, stop_s: int) -> Limit | None:
+    def _find_busiest(
+        self, candidates: list[tuple[float, Resource]], start_s: int, stop_s: int
+    ) -> Limit | None:
         """The busiest among resources of one kind, each given with its seconds of work. None if all idled."""
         window_s = stop_s - start_s
         full_s = LIMIT_RATIO * window_s
@@ -204,17 +266,17 @@ class Resources:
         periods = {}
         busy_s = {}
         for _, resource in nlargest(max(_CANDIDATES, saturated), candidates):
-            bursts = union((from_s, until_s) for from_s, until_s, _, _ in self._bursts(resource, stop_s))
+            bursts = union((burst.start_s, burst.end_s) for burst in self._bursts(resource, stop_s))
             periods[resource] = within(bursts, start_s, stop_s)
             if resource in self._budgets:
                 busy_s[resource] = min(1.0, self._demand_ratio(resource, start_s, stop_s)) * window_s
             else:
-                busy_s[resource] = length(periods[resource]) + self._light_s(resource, start_s, stop_s)
+                busy_s[resource] = length(periods[resource]) + self._light_work_s(resource, start_s, stop_s)
 
         busiest = max(busy_s, key=busy_s.__getitem__)
         if not busy_s[busiest]:
             return None
-        limit = self._limit(busiest, periods[busiest], busy_s[busiest], start_s, stop_s)
+        limit = self._describe_limit(busiest, periods[busiest], busy_s[busiest], start_s, stop_s)
         # Also name the other saturated resources that were almost as busy.
         least_s = max(full_s, _TIE_RATIO * busy_s[busiest])
         tied = sorted(other.name for other in busy_s if busy_s[other] >= least_s and other.kind != "channel")
@@ -231,7 +293,7 @@ class Resources:
         backlogs_s: dict[Resource, float] = {}
         for resource in self.at_limit:
             if resource.kind == "link" or resource.name == ALL_MEMBERS:
-                drained_s = max(until_s for _, until_s, _, _ in self._bursts(resource))
+                drained_s = max(burst.end_s for burst in self._bursts(resource))
                 if drained_s - end_s >= _RECORD_INTERVAL_S:
                     backlogs_s[resource] = drained_s - end_s
         if not backlogs_s:
@@ -242,7 +304,7 @@ class Resources:
         message = f"bytes and energy include {backlogs_s[worst]:,.0f} s of traffic still queued at the end"
         return [rules.UNSENT_BACKLOG(message, subjects=where, magnitude=backlogs_s[worst])]
 
-    def keys(self, resource: Resource) -> tuple[str, ...]:
+    def relieving_keys(self, resource: Resource) -> tuple[str, ...]:
         """The spec keys that would relieve a resource."""
         clients = self._trace.schedule.clients
         load_keys: list[str] = []
@@ -258,7 +320,7 @@ class Resources:
             return ("device.disk", *load_keys)
         key = "duty_cycle_ratio" if resource.kind == "duty-cycle" else "rate_kbps"
         table = self.table_of(self._medium_of[resource])
-        traffic_keys = self._background.get(resource, {}).values()
+        traffic_keys = self._background_keys.get(resource, {}).values()
         return (*traffic_keys, f"{table}.{key}", *load_keys)
 
     def most_used(
@@ -276,7 +338,7 @@ class Resources:
         return max(candidates, default=None)
 
     @cached_property
-    def _background(self) -> dict[Resource, dict[int, str]]:
+    def _background_keys(self) -> dict[Resource, dict[int, str]]:
         """The keys of the background traffic that uses each resource in the healthy network."""
         background: defaultdict[Resource, dict[int, str]] = defaultdict(dict)
         bulk = {flow.table for flow in self._trace.schedule.flows if flow.protocol == "tcp"}
@@ -303,7 +365,7 @@ class Resources:
 
     def cross_traffic_ratio(self, resource: Resource, start_s: float, end_s: float) -> float:
         """The share of a link's or channel's rate that `[[traffic]]` asked for in a period."""
-        tables = self._background.get(resource, {})
+        tables = self._background_keys.get(resource, {})
         rate_kbps = self._medium_of[resource].rate_kbps or inf
         ratios: list[float] = []
         for flow in self._trace.schedule.flows:
@@ -335,8 +397,8 @@ class Resources:
         the run.
         """
         schedule = self._trace.schedule
-        period_s, _ = self._budgets[budget]
-        tables = self._background.get(budget, {})
+        period_s = self._budgets[budget].period_s
+        tables = self._background_keys.get(budget, {})
         flows_end_s = max((flow.stop_s for flow in schedule.flows if flow.table in tables), default=inf)
         faults_end_s = max((outage.until(inf) for outage in self.tightened_by[budget]), default=inf)
         if min(flows_end_s, faults_end_s) < self._trace.manifest.stop_s:
@@ -354,7 +416,7 @@ class Resources:
         pairs = (link for link in self._trace.manifest.links if link.name == resource.channel)
         return any(pair.a in devices and pair.b in devices for pair in pairs)
 
-    def _sender(self, medium: LinkInfo, source: str, target: str) -> Iterator[Resource]:
+    def _sender_resources(self, medium: LinkInfo, source: str, target: str) -> Iterator[Resource]:
         if not medium.channel:
             yield Resource("link", source, peer=target)
         elif medium.name in self._trace.series.contended:
@@ -377,7 +439,8 @@ class Resources:
                 ratios.append((outage, verb.changes["duty_cycle_ratio"]))
         return ratios
 
-    def _work(self, series: UsageSeries) -> defaultdict[Resource, Series]:
+    def _collect_work(self, series: UsageSeries) -> defaultdict[Resource, Series]:
+        """Sum each resource's work. This also fills `_medium_of`, `_budgets` and `tightened_by`."""
         work: defaultdict[Resource, Series] = defaultdict(dict)
         for resource, medium, amounts in self._airtimes(series):
             self._medium_of[resource] = medium
@@ -397,16 +460,16 @@ class Resources:
         for (name, source, target), sent_s in series.sent_s.items():
             medium = self._media.get(name)
             if medium is not None:
-                for resource in self._sender(medium, source, target):
+                for resource in self._sender_resources(medium, source, target):
                     if resource.kind == "duty-cycle":
-                        yield resource, medium, self._duty_s(resource, medium, target, sent_s)
+                        yield resource, medium, self._charge_duty_cycle(resource, medium, target, sent_s)
                     else:
                         yield resource, medium, sent_s
         for (name, target), received_s in series.received_s.items():
             if name in self._trace.series.contended:
                 yield Resource("channel", target, name), self._media[name], received_s
 
-    def _duty_s(self, resource: Resource, medium: LinkInfo, target: str, sent_s: Series) -> Series:
+    def _charge_duty_cycle(self, resource: Resource, medium: LinkInfo, target: str, sent_s: Series) -> Series:
         """Charge airtime to a duty cycle, at the ratio in force in each interval."""
         ratios = dict.fromkeys(sent_s, _duty_cycle_ratio(medium))
         period_s = spec_of(medium).duty_cycle_period_s
@@ -420,13 +483,13 @@ class Resources:
             end_s = round(outage.until(self._trace.manifest.duration_s))
             ratios |= {at: ratio for at in sent_s if start_s < at <= end_s}
         if period_s and ratios:
-            self._budgets[resource] = period_s, min(ratios.values())
+            self._budgets[resource] = _Budget(period_s, min(ratios.values()))
         share = self._trace.series.main_band_ratio(
             medium.name, resource.name, ceil(self._trace.manifest.stop_s)
         )
         return {at: share * sent_s[at] / ratio for at, ratio in ratios.items() if ratio < 1}
 
-    def _light_s(self, resource: Resource, start_s: int, stop_s: int) -> float:
+    def _light_work_s(self, resource: Resource, start_s: int, stop_s: int) -> float:
         """The light work in a period, which a long run records only as sums and not for each second."""
         series = self._trace.series
         if not series.starts_s:
@@ -448,30 +511,14 @@ class Resources:
             if start_s < end_s and starts_s[end_s] < stop_s:
                 from_s = starts_s[end_s]
                 share = min(1.0, work_s / max(end_s - from_s, PEAK_WINDOW_S))
-                shares[max(start_s, from_s)] = round(share, 6)
+                shares[max(start_s, from_s)] = round(share, _RATIO_DIGITS)
         return shares
 
-    def _bursts(self, resource: Resource, until_s: float = inf) -> Iterator[tuple[float, float, float, bool]]:
-        """Yield each second's work as (start, end, seconds of work, whether it waited for earlier work).
+    def _bursts(self, resource: Resource, until_s: float = inf) -> Iterator[Burst]:
+        has_collisions = resource.kind == "channel" and resource.name != ALL_MEMBERS
+        return schedule_work(self._work_s[resource], until_s, queues=not has_collisions)
 
-        Most work is recorded when it is queued, so a second can have more than a second of it, and the rest
-        is done later. Frames on a channel with collisions are recorded when they end, and do not queue.
-        Records after `until_s` are left out, so that a figure does not depend on what happened later.
-        """
-        overlaps = resource.kind == "channel" and resource.name != ALL_MEMBERS
-        free_s = 0.0
-        for second, work_s in sorted(self._work_s[resource].items()):
-            if second > until_s:
-                return
-            if overlaps:
-                start_s = second - max(1.0, work_s)
-                yield start_s, start_s + work_s, work_s, False
-            else:
-                start_s = max(free_s, second - 1.0)
-                free_s = start_s + work_s
-                yield start_s, free_s, work_s, start_s >= second
-
-    def _limit(
+    def _describe_limit(
         self, resource: Resource, periods: list[Period], busy_s: float, start_s: int, stop_s: int
     ) -> Limit:
         # To find the peak, examine only the window in which each busy period starts, and the next one.
@@ -483,9 +530,9 @@ class Resources:
         for at_s in sorted(window_starts_s):
             end_s = min(at_s + PEAK_WINDOW_S, stop_s)
             if end_s > at_s:
-                shares[at_s] = round(length(within(periods, at_s, end_s)) / (end_s - at_s), 6)
+                shares[at_s] = round(length(within(periods, at_s, end_s)) / (end_s - at_s), _RATIO_DIGITS)
         shares = shares or self._interval_shares(resource, start_s, stop_s)
-        utilisation = min(1.0, round(busy_s / (stop_s - start_s), 6))
+        utilisation = min(1.0, round(busy_s / (stop_s - start_s), _RATIO_DIGITS))
         # A duty cycle limits an average, so it has no peak. Any single frame would look like one.
         if resource.kind == "duty-cycle":
             shares = {start_s: utilisation}
@@ -497,7 +544,7 @@ class Resources:
             utilisation=utilisation,
             peak_utilisation=max(shares[peak_s], utilisation),
             peak_at_s=float(peak_s),
-            keys=self.keys(resource),
+            keys=self.relieving_keys(resource),
         )
 
 

@@ -114,7 +114,9 @@ class SlowStore:
             return None
         if not within(self._stalls.periods, start_s, end_s):  # While writes succeed, this is the usual load.
             return None
-        return Finding(resource.kind, resource.name, keys=resources.keys(resource), devices=resource.devices)
+        return Finding(
+            resource.kind, resource.name, keys=resources.relieving_keys(resource), devices=resource.devices
+        )
 
     def _write_window(self, start_s: float, end_s: float) -> Finding | None:
         """Blame the gateway's write window for a backlog during which writes had their usual speed."""
