@@ -24,9 +24,9 @@ from gateway.observations.validation import name_error
 from gateway.sending.star_connection import StarConnection
 from gateway.storage.receipts import ROUTE, Offer, Receipt, Receipts
 from underlay.errors import InputError, RunFailed
+from underlay.retry import RetryPolicy
 
-RETRY_S_MIN = 1.0
-RETRY_S_MAX = 30.0
+RETRY = RetryPolicy(floor_s=1.0, ceiling_s=30.0)
 SILENCE_S_MIN = 3.0
 """The shortest wait for an acknowledgement before the service is asked for the reason."""
 _SILENCE_S_MAX = 120.0
@@ -79,8 +79,8 @@ class Uplink:
         self._connection: StarConnection | None = None
         self._gateway = client
         """A client of only the gateway that has the connection."""
-        self._retry_s = 0.0
-        """The latest pause of the current outage, or 0 if there is none."""
+        self._retries = 0
+        """The pauses in the current outage, or 0 if there is no outage."""
         self._reasons: set[str] = set()
         """The reasons for waiting that were logged since the last outage ended."""
         self._publish_s = 0.0
@@ -152,8 +152,8 @@ class Uplink:
             if self.is_connected:
                 self._client.move_on(self._gateway.url)
             self.close()
-            self._retry_s = min(max(RETRY_S_MIN, 2 * self._retry_s), RETRY_S_MAX)
-            time.sleep(self._retry_s)
+            self._retries += 1
+            time.sleep(RETRY.backed_off_s(RETRY.floor_s, failures=self._retries - 1))
 
     def idle(self, duration_s: float) -> None:
         if self._connection is None:
@@ -173,10 +173,10 @@ class Uplink:
             self._log(reason)
 
     def _end_outage(self) -> None:
-        if self._retry_s:
+        if self._retries:
             self._reasons.clear()
             self._log("the service is reachable again")
-        self._retry_s = 0.0
+        self._retries = 0
 
     def _broker(self) -> RemoteBroker:
         url = urlsplit(self._client.url)

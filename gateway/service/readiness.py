@@ -17,9 +17,9 @@ from kv.service.serving import READY_S
 from kv.service.status import StoreStatus
 from kv.slots import SLOTS
 from underlay.hosting.supervisor import Say
+from underlay.retry import RetryPolicy
 
-WAIT_S_MIN = 0.25
-WAIT_S_MAX = 4.0
+_RETRY = RetryPolicy(floor_s=0.25, ceiling_s=4.0)
 """Bounds the wait for the store, because the supervisor does nothing else meanwhile."""
 
 WaitForStatus = Callable[[Callable[[StoreStatus], bool], float], StoreStatus | None]
@@ -38,7 +38,7 @@ class Readiness:
         self._say = say
         self._explain_at_s = monotonic() + READY_S
         self._check_at_s = -inf
-        self._wait_s = WAIT_S_MIN
+        self._wait_s = _RETRY.floor_s
         """How long the next check waits for the store, and the pause after it. Each check doubles it."""
 
     def check(self) -> bool:
@@ -65,7 +65,7 @@ class Readiness:
     def _check_store(self) -> StoreStatus | None:
         status = self._wait_for_status(_serves_all_slots, self._wait_s)
         self._check_at_s = monotonic() + self._wait_s
-        self._wait_s = min(2 * self._wait_s, WAIT_S_MAX)
+        self._wait_s = _RETRY.backed_off_s(self._wait_s, failures=1)
         return status
 
     def _report(self, status: StoreStatus, news: str) -> None:

@@ -54,6 +54,7 @@ from kv.server import Server
 from kv.steps import STEP_WORK
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer
+from underlay.retry import RetryPolicy
 from underlay.store import Damaged
 
 _DUE: Timer = ("integrity", "due")
@@ -415,7 +416,8 @@ class CheckedReplica(Node):
         if not replication.is_member or not replication.leader or len(state["members"]) < 2:
             ctx.set_timer(_DUE, self._settings.retry_s)
             return
-        self._retry_s = min(2 * self._retry_s, self._rest_s)
+        policy = RetryPolicy(floor_s=0.0, ceiling_s=self._rest_s)
+        self._retry_s = policy.backed_off_s(self._retry_s, failures=1)
         ctx.set_timer(_DUE, self._retry_s)
         self._send(ctx, replication.leader, WantComparison())
 

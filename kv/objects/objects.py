@@ -26,6 +26,7 @@ from kv.records import ChecksummedStore
 from kv.replication import Machine, Replication
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer
+from underlay.retry import RetryPolicy
 
 REPLICATE_TIMEOUT_S = 30.0
 """How long a leader tries to store an object on a majority."""
@@ -37,6 +38,7 @@ FETCHES_MAX = 4
 """Maximum number of concurrent fetches."""
 FETCH_S = 3.0
 """Timeout before another replica is asked. It is long so that retries do not saturate a slow link."""
+_RESEND = RetryPolicy(floor_s=CHECK_S, ceiling_s=FETCH_S)
 DIGESTS_MAX = 128
 """Limit of the objects that one handler checks."""
 REMEMBERED_MAX = 100_000
@@ -260,7 +262,7 @@ class Objects:
 
     def _send(self, ctx: Context, pending: PendingObject) -> None:
         pending.resend_at_s = ctx.now + pending.backoff_s
-        pending.backoff_s = min(FETCH_S, 2 * pending.backoff_s)
+        pending.backoff_s = _RESEND.backed_off_s(pending.backoff_s, failures=1)
         for member in self._members():
             if member != ctx.address and member not in pending.kept:
                 for number, data in enumerate(pending.chunks):

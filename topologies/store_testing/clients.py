@@ -13,6 +13,7 @@ from topologies.store_testing.protocol import NODE, PROTOCOL, Lines, parse, pars
 from topologies.store_testing.results import StoreCall
 from underlay.messages import Message
 from underlay.node import Address, Context, Node, Timer, address, device_of
+from underlay.retry import RetryPolicy
 
 _CALLS_PER_S_MAX = 150
 """The call rate of all clients together, if the store answers at once."""
@@ -148,7 +149,7 @@ class Client(Node):
     def __init__(self, workload: Workload, lines: Lines, timeout_s: float) -> None:
         self._workload = workload
         self._lines = lines
-        self._timeout_s_min = timeout_s
+        self._retry = RetryPolicy(floor_s=timeout_s, ceiling_s=_TIMEOUT_GROWTH_MAX * timeout_s)
         self._timeout_s = timeout_s
         self._eager_timeout_s = timeout_s
         self._name = ""
@@ -165,7 +166,7 @@ class Client(Node):
         if self._call is not None and self._call.result == "unknown":
             self._name = self._workload.new_name(ctx.device)
             # Back off. A leader that cannot commit yet would otherwise drown in new entries.
-            self._timeout_s = min(2 * self._timeout_s, _TIMEOUT_GROWTH_MAX * self._timeout_s_min)
+            self._timeout_s = self._retry.backed_off_s(self._timeout_s, failures=1)
             if ctx.now - self._workload.fault_began_s < _EAGER_S:
                 self._timeout_s = self._eager_timeout_s
             if self._call.kind != "read":
@@ -191,8 +192,7 @@ class Client(Node):
         call.returned_s = ctx.now
         self._workload.on_answered(call)
         # Adapt the timeout to a slow store. Otherwise the store's backlog would grow without limit.
-        timeout_s = max(self._timeout_s_min, 2 * (ctx.now - call.invoked_s))
-        self._timeout_s = min(timeout_s, _TIMEOUT_GROWTH_MAX * self._timeout_s_min)
+        self._timeout_s = self._retry.backed_off_s(2 * (ctx.now - call.invoked_s), failures=0)
         if call.invoked_s > self._workload.fault_began_s:  # Otherwise the fault may have delayed it.
             self._eager_timeout_s = self._timeout_s
         # After an indefinite error, wait for the timeout. Each such write makes the check more expensive.

@@ -20,6 +20,7 @@ from underlay.hosting.disks.log_file import free_bytes
 from underlay.hosting.logs import trim
 from underlay.hosting.loopback import Ended, LocalDevices, Site
 from underlay.kernel.system import allocate
+from underlay.retry import RetryPolicy
 
 Say = Callable[[str], None]
 Config = TypeVar("Config")
@@ -27,7 +28,7 @@ Config = TypeVar("Config")
 
 POLL_S = 0.25
 """Polling interval for the configuration."""
-PAUSE_S, PAUSE_S_MAX = 1.0, 30.0
+_RESPAWN = RetryPolicy(floor_s=1.0, ceiling_s=30.0)
 """Delay before a respawn. It doubles each time."""
 STEADY_S = 60.0
 """Uptime after which the respawn delay is reset."""
@@ -135,9 +136,9 @@ class Supervisor(ABC, Generic[Config]):
         """Schedule the respawn of a process that has exited or has failed to start."""
         steady = monotonic() - self._began_s[name] > STEADY_S
         if steady or name not in self._pause_s:
-            pause_s = PAUSE_S
+            pause_s = _RESPAWN.floor_s
         else:
-            pause_s = min(PAUSE_S_MAX, 2 * self._pause_s[name])
+            pause_s = _RESPAWN.backed_off_s(self._pause_s[name], failures=1)
         self._pause_s[name] = pause_s
         self._due_s[name] = monotonic() + pause_s
 

@@ -15,11 +15,12 @@ from gateway.delivery.device_queue import Entry
 from gateway.delivery.writer import RETRY_S, Driver, Failed, Finish, Outcome, Write
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer
+from underlay.retry import RetryPolicy
 
 ENDPOINT = "@webhooks"
 SPOOL_SUFFIX = ".webhook"
 """Ends the name of a webhook's spool. If the webhook is removed, its messages must not go to the store."""
-RETRY_S_MAX = 60.0
+_RETRY = RetryPolicy(floor_s=RETRY_S, ceiling_s=60.0)
 PAUSE_S = 5.0
 """The first pause for a rate limit that states no time. ntfy allows one request in this time."""
 
@@ -93,7 +94,7 @@ class Webhooks(Driver):
         if message.outcome == "again":
             pending.failed(message.problem)
             ctx.set_timer((ENDPOINT, message.token), pending.retry_s)
-            pending.retry_s = min(2 * pending.retry_s, RETRY_S_MAX)
+            pending.retry_s = _RETRY.backed_off_s(pending.retry_s, failures=1)
         else:
             del self._pending[message.token]
             pending.finish(ctx, message.outcome, message.problem)
@@ -129,7 +130,7 @@ class Webhooks(Driver):
             until_s = ctx.now + max(RETRY_S, retry_after_s)
         elif limit.paused_until_s is None:
             until_s = ctx.now + limit.pause_s
-            limit.pause_s = min(2 * limit.pause_s, RETRY_S_MAX)
+            limit.pause_s = _RETRY.backed_off_s(limit.pause_s, failures=1)
         else:
             return  # The message was already in flight when the pause began.
         limit.paused_until_s = max(until_s, limit.paused_until_s or 0.0)

@@ -25,11 +25,12 @@ from gateway.storage.slots import visit_slots
 from kv.client import Client
 from kv.slots import SLOTS
 from underlay.node import Context, Timer
+from underlay.retry import RetryPolicy
 
 SWEEP: Timer = "leftovers"
 DELAY_S = WRITE_DEADLINE_S + 5.0
 """By then, a stopped attempt's last writes have arrived."""
-_RETRY_S_MAX = 600.0
+_RETRY = RetryPolicy(floor_s=DELAY_S, ceiling_s=600.0)
 _PAGE_KEYS = 100
 
 _Chunks = dict[Attempt, list[bytes]]
@@ -119,4 +120,4 @@ class LeftoverSweeper:
             self._retry_s = DELAY_S
         else:
             self.request(ctx, self._retry_s)
-            self._retry_s = min(2 * self._retry_s, _RETRY_S_MAX)
+            self._retry_s = _RETRY.backed_off_s(self._retry_s, failures=1)

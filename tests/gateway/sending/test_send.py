@@ -23,6 +23,7 @@ from tests.gateway.service.served import BIRDHOUSE
 from tests.ports import free_port
 from tests.waiting import until
 from underlay.errors import InputError
+from underlay.retry import RetryPolicy
 from underlay.security.credentials import Role
 
 pytestmark = [pytest.mark.integration, pytest.mark.needs("mosquitto")]
@@ -41,7 +42,7 @@ def service(tmp_path_factory):
 @pytest.fixture(autouse=True)
 def no_pauses(monkeypatch):
     monkeypatch.setattr("gateway.sending.folder.SETTLE_S", 0)
-    monkeypatch.setattr("gateway.sending.uplink.RETRY_S_MIN", 0.01)
+    monkeypatch.setattr("gateway.sending.uplink.RETRY", RetryPolicy(floor_s=0.01, ceiling_s=30.0))
 
 
 def write(file, data, time_s=NOON + 60):
