@@ -33,6 +33,15 @@ def counted(number: int, noun: str) -> str:
     return f"1 {noun}" if number == 1 else f"{number:,} {noun}s"
 
 
+def links_and_channels(links: int, channels: int) -> str:
+    """The size of a network in `check` and the report. A channel counts once, however many radios share it.
+
+    >>> links_and_channels(3, 1)
+    '3 links, 1 channel'
+    """
+    return f"{counted(links, 'link')}, {counted(channels, 'channel')}"
+
+
 def size(bytes_: float) -> str:
     """Bytes in powers of 1000.
 

@@ -16,7 +16,7 @@ from topologies.user_code import Code
 from underlay.diagnostics import Diagnostic, texts
 from underlay.faults import AnyFault, describe
 from underlay.radio.path_loss import GroundModel
-from underlay.wording import abridged_list, counted
+from underlay.wording import abridged_list, counted, links_and_channels
 
 DEVICES_SHOWN = 8
 FAULTS_SHOWN = 12
@@ -122,7 +122,7 @@ def _network_rows(checked: Checked) -> dict[str, Sequence[str]]:
     return {
         "network": [
             f"{counted(checked.birdhouses, 'birdhouse')}, {counted(checked.relays, 'relay')}, hub, sink; "
-            f"{counted(checked.links, 'link')}, {counted(checked.channels, 'channel')}; "
+            f"{links_and_channels(checked.links, checked.channels)}; "
             f"up to {counted(checked.hops_max, 'hop')} to the sink"
         ],
         "hub": [f"{_device(checked, checked.hub)} ({checked.hub_reason})"],

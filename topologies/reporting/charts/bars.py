@@ -30,7 +30,7 @@ def common_scale(bars: Sequence[Bar], *, share: bool) -> float:
     return max((end for end in ends if 0 < end < inf), default=1.0)
 
 
-def draw_bars(axes: Axes, bars: Sequence[Bar], thickness: float, scale: float) -> None:
+def draw_bars(axes: Axes, bars: Sequence[Bar], thickness: float, scale: float, ink: str = "black") -> None:
     """Draw bars with their values and whiskers. An infinite one is hatched, and longer than all others."""
     for bar in bars:
         if bar.value == inf:
@@ -40,9 +40,10 @@ def draw_bars(axes: Axes, bars: Sequence[Bar], thickness: float, scale: float) -
             end = bar.value or 0.0
             axes.barh(bar.y, end, thickness, color=bar.colour)
         if bar.interval and bar.interval[0] < bar.interval[1]:
-            axes.plot(bar.interval, [bar.y, bar.y], color="black", linewidth=1)
+            axes.plot(bar.interval, [bar.y, bar.y], color=ink, linewidth=1)
             end = bar.interval[1]
-        axes.annotate(bar.text, (max(end, 0), bar.y), (4, 0), textcoords="offset points", va="center")
+        place = (max(end, 0), bar.y)
+        axes.annotate(bar.text, place, (4, 0), textcoords="offset points", va="center", color=ink)
     axes.set(xticks=[], xlim=(0, _WIDTH * scale))
     axes.spines[["top", "right", "bottom"]].set_visible(False)
     axes.tick_params(length=0)

@@ -14,7 +14,9 @@ from topologies.formats import exact_seconds, percent
 from topologies.manifest import Manifest
 from topologies.metrics.summary import Summary
 from topologies.reporting import late_runs, without_sensors
-from topologies.reporting.answer.contenders import swept_keys
+from topologies.reporting.answer.contenders import BYTES, Criterion, swept_keys
+from topologies.reporting.answer.decision import Headline, decide
+from topologies.reporting.answer.result import main_criterion
 from topologies.reporting.charts import distributions as charts
 from topologies.reporting.charts import network_traffic as drawing
 from topologies.reporting.charts import time_charts
@@ -40,7 +42,7 @@ from topologies.reporting.tuning import FOLDER, LIMIT, is_worth_tuning, tuning_o
 from topologies.reporting.verdicts import CHECK_TITLES, tally, unmet_expectations, worst_runs, worst_state
 from underlay.diagnostics import Diagnostic
 from underlay.support.garbage_collection import rare_collections
-from underlay.wording import size
+from underlay.wording import links_and_channels, size
 
 Runs = Sequence[tuple[Manifest, Summary]]
 Values = dict[str, Any]
@@ -127,12 +129,20 @@ def _setup(shown: Sequence[ShownRun]) -> Values:
     return {
         "run": first.summary.run,
         "manifest": first.manifest,
+        "link_count": _link_count(first.manifest),
         "seeds": sorted({run.row.seed for run in shown}),
         "settings": [f"{key} = {value}" for key, value in first.row.settings.items() if key not in swept],
         "simulated": any(run.summary.run.simulated for run in shown),
         "network": _network([(run.manifest, run.summary) for run in shown]),
         "motion": motion_charts(first.manifest),
     }
+
+
+def _link_count(manifest: Manifest) -> str:
+    """A manifest lists each pair of radios on a channel as a link, under the channel's name."""
+    links = [link for link in manifest.links if not link.channel]
+    channels = {link.name for link in manifest.links if link.channel}
+    return links_and_channels(len(links), len(channels))
 
 
 def _results(shown: Sequence[ShownRun], palette: Palette) -> Values:
@@ -154,7 +164,12 @@ def _results(shown: Sequence[ShownRun], palette: Palette) -> Values:
     groups = architectures(compared)
     deadline = _deadline_text(everything)
     observed = any(summary.delivery.expected or summary.ledger.fates.scheduled for summary in everything)
-    opening = _opening_chart(compared, killed) if observed else "load"
+    headline = decide([run.row for run in shown])
+    subject = main_criterion(headline)
+    opening = _opening_chart(compared, killed, headline, subject) if observed else "load"
+    drawings = _charts(compared, killed, palette, opening, observed=observed)
+    if opening == "deciding":
+        drawings[opening] = charts.ranking(headline.field, subject, palette)
     return {
         "architectures": list(groups),
         "several": len(everything) > len(groups),
@@ -166,7 +181,8 @@ def _results(shown: Sequence[ShownRun], palette: Palette) -> Values:
         "saturated": any(summary.main_limit for summary in everything),
         "scope": [*_note_on_kills(compared, killed), *unshared_outages(compared)],
         "opening": opening,
-        "charts": _charts(compared, killed, palette, opening, observed=observed),
+        "charts": drawings,
+        "deciding_caption": _deciding_caption(subject, headline),
         **_caption_values(compared),
         "store": store_section(compared, palette),
         # `reversed` lets the first run of each name win, here and for the maps below.
@@ -238,16 +254,33 @@ def _note_on_kills(compared: Sequence[Summary], killed: Sequence[Summary]) -> li
     ]
 
 
-def _opening_chart(compared: Sequence[Summary], killed: Sequence[Summary]) -> str:
-    """The key of the chart that shows best what happened."""
+def _opening_chart(
+    compared: Sequence[Summary], killed: Sequence[Summary], headline: Headline, subject: Criterion
+) -> str:
+    """The key of the chart that shows what the headline is about. `subject` is its main criterion."""
     if killed:
         return "survival"
     if is_about_storage(compared):
         return "waits" if any(summary.tier.effects for summary in compared) else "writes"
+    if subject is not headline.rate:
+        return "deciding"
+    if headline.ranks and headline.rate.differs([1.0, headline.ranks[-1].mean]):
+        return "delivery"
+    # Nearly everything was on time, so only an outage makes the on-time rate worth a chart.
     ratios = [ratio for ratio in map(charts.worst_outage_ratio, compared) if ratio is not None]
     if not ratios:
         return "latency"
     return "delivery" if min(ratios) < 1 else "age"
+
+
+def _deciding_caption(subject: Criterion, headline: Headline) -> tuple[str, str]:
+    """The title and the caption of the bar chart of `subject`."""
+    sentences = ["More is better." if subject.more_is_better else "Less is better."]
+    if subject is BYTES:
+        sentences.insert(0, "Bytes on air per delivered observation.")
+    if any(contender.seeds > 1 for contender in headline.field):
+        sentences.append("Bars are means over the seeds, with 95 % confidence intervals.")
+    return subject.noun[0].upper() + subject.noun[1:], " ".join(sentences)
 
 
 def _charts(
