@@ -1,4 +1,4 @@
-"""Reads the data sets in `edge/data/` and replays them as one track per sensor (docs/compare/experiments.md).
+"""Replays the data sets in `edge/data/` as one track per sensor (docs/reference/experiment-rules.md).
 
 Sample k of a track depends only on the kind, the device index, k and the given `Random`, so a restarted
 device resumes at the same place. Times are data-set times: Unix seconds in 2013. Scheduling and sequence

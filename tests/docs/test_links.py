@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.docs.manual import PAGES, ROOT, code_spans, prose, read
+from tests.docs.manual import CHAPTERS, PAGES, ROOT, code_spans, prose, read
 
 FOLDERS = (
     "bench",
@@ -25,6 +25,7 @@ TEXT_SUFFIXES = {".py", ".pyi", ".toml", ".yaml", ".md", ".js", ".json", ".html"
 RELEASED = ROOT / "tests/compat/released"
 """Recorded data, which may name the pages of its own release."""
 MARKDOWN = [*PAGES, "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"]
+GUIDE = [f"docs/{page}" for page in re.findall(r"\]\((.*?)\)", read("docs/index.md").split("\n## ")[1])]
 
 
 def resolves(link: str, page: Path) -> bool:
@@ -98,8 +99,8 @@ def test_references_from_the_source_resolve():
         ("See docs/{}.md.", "index"),
         ("#:schema ../docs/{}.schema.json", "spec"),
         ("(docs/index.md#{})", "start"),
-        ('see "{}" in docs/index.md', "Compare topologies"),
-        ('(docs/index.md, "{}")', "Compare topologies"),
+        ('see "{}" in docs/index.md', "Run a service"),
+        ('(docs/index.md, "{}")', "Run a service"),
     ],
 )
 def test_a_broken_reference_is_noticed(text, name):
@@ -107,8 +108,17 @@ def test_a_broken_reference_is_noticed(text, name):
     assert broken_references(text.format("missing"))
 
 
-def test_each_part_of_the_front_page_is_one_folder():
-    for part in read("docs/index.md").split("\n## ")[1:]:
-        assert len(set(re.findall(r"\]\((\w+)/", part))) == 1, part
-    outside = {page.name for page in (ROOT / "docs").glob("*.md")}
-    assert outside == {"index.md", "architecture.md", "formats.md"}
+def test_the_front_page_has_three_parts():
+    assert re.findall(r"^## (.*)", read("docs/index.md"), re.MULTILINE) == [
+        "Guide",
+        "Run a service",
+        "Reference",
+    ]
+
+
+@pytest.mark.parametrize("page", sorted(set(GUIDE) - {*CHAPTERS}))
+def test_a_guide_page_begins_with_something_to_run(page):
+    first_block = re.search(r"^```(console|sh|python)", read(page), re.MULTILINE)
+    assert first_block
+    words_before = re.sub(r"```.*?```", "", read(page)[: first_block.start()], flags=re.DOTALL).split()
+    assert len(words_before) < 150

@@ -392,7 +392,7 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     """Seeds all random choices. In the simulation, the same spec and seed give the same run."""
     duration_s: PositiveSeconds = 120.0
     """The length of the run, with warm-up and cool-down. A final job may add up to 15 s.
-    By default it is longer where the sensors and faults need that (docs/compare/experiments.md)."""
+    By default it is longer where the sensors and faults need that (docs/reference/experiment-rules.md)."""
     warmup_s: Seconds = 5.0
     """Initial period that the metrics ignore, while connections are set up. Sensors start halfway in.
     A run that is too short for the default gets a shorter one."""

@@ -141,15 +141,16 @@ class Series:
                 after = last
 
     def _jump_ahead(self, last: bytes, end_ms: int, *, packed: bool) -> Script[tuple[bytes, int]]:
-        """Halve the time from `last` to `end_ms` until its later half begins with an observation.
+        """Halve the time from `last` to `end_ms` until its later half has an observation.
 
-        Return that observation's key, or `last` if there is none, and the lowered `end_ms`. A half that
-        begins with a user's key is taken for empty.
+        Return that observation's key, or `last` if there is none, and the lowered `end_ms`.
         """
         while end_ms - time_ms(last) > 1:
             middle_ms = (time_ms(last) + end_ms) // 2
             later = yield from self._read_keys(self._key_at(middle_ms), end_ms, count=1, packed=packed)
-            if later and OBSERVATION_KEY.match(later[0]):
+            while later and not OBSERVATION_KEY.match(later[0]):  # skip a user's key
+                later = yield from self._read_keys(later[0], end_ms, count=1, packed=packed)
+            if later:
                 return later[0], end_ms
             end_ms = middle_ms
         return last, end_ms

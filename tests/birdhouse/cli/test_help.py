@@ -18,11 +18,10 @@ def paths(command, path=()):
         yield from paths(below, (*path, name))
 
 
-@pytest.mark.parametrize("page", ["README.md", "docs/index.md"])
-def test_commands_are_grouped_like_the_manual(page):
+def test_commands_are_grouped_like_the_readme():
     *uses, last = dict.fromkeys(command.rich_help_panel for command in ROOT.commands.values())
     assert (len(uses), last) == (3, "This machine")
-    assert [heading for heading in re.findall(r"(?m)^## (.*)", prose(page)) if heading in uses] == uses
+    assert [heading for heading in re.findall(r"(?m)^## (.*)", prose("README.md")) if heading in uses] == uses
 
 
 def test_no_help_shows_a_python_type(capsys):

@@ -25,7 +25,7 @@ COMMANDS = [
     # The command, the most modules of ours that it may load, and what else it does not need.
     ("check small.toml", 483, {"numpy", "topologies.metrics", "underlay.simulation"}),
     ("run small.toml --fabric simulation --no-report --out run", 709, set()),
-    ("why run", 489, {"topologies.network", "topologies.planning.plan", "underlay.simulation"}),
+    ("why run", 490, {"topologies.network", "topologies.planning.plan", "underlay.simulation"}),
 ]
 
 

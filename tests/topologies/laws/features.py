@@ -466,5 +466,5 @@ TOO_SLOW = (
     ),
     *({"quarter-hours", "star", name} for name in ("all-subscribe", "options")),
 )
-"""These keep timers of a few seconds at any period (docs/compare/disseminations.md),
+"""These keep timers of a few seconds at any period (docs/reference/architecture-rules.md),
 so hours of them take up to a minute to check. They meet at the shorter periods."""

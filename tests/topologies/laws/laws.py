@@ -46,7 +46,7 @@ OVERLOADS = (
     ("lora", "minutes"),
     ("lorawan", "seconds"),
     ("lorawan", "minutes"),
-    # TCP's repeated handshakes use that up at any period (docs/compare/disseminations.md#star).
+    # TCP's repeated handshakes use that up at any period (docs/reference/architecture-rules.md#star).
     ("lora", "star"),
     ("lorawan", "star"),
     # A few hops of NB-IoT take longer than the deadline.

@@ -1,6 +1,6 @@
 """The time scale of a workload, from which the default idle timers follow.
 
-See docs/compare/disseminations.md.
+See docs/reference/architecture-rules.md.
 """
 
 from __future__ import annotations

@@ -20,7 +20,7 @@ class CachingOptions(Options, frozen=True):
     """Whether subscribers observe resources (RFC 7641) or poll them."""
     max_age_s: PositiveInt | None = None
     """Max-Age of a reading. Default: two sensor periods, at most 10 s (longer under a duty cycle).
-    With periods above 10 s, it follows the deadline and the period (docs/compare/disseminations.md)."""
+    With periods above 10 s, it follows the deadline and the period (docs/reference/architecture-rules.md)."""
     budget_bytes: PositiveInt | None = None
     """Capacity of each LRU cache. Default: 2 MB, or 8 MB with `large` and 16 MB with `huge` pictures."""
     stale_on_error: bool = True

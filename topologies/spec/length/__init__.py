@@ -1,4 +1,4 @@
-"""Chooses the length of a run whose spec has no `duration_s` (docs/compare/experiments.md).
+"""Chooses the length of a run whose spec has no `duration_s` (docs/reference/experiment-rules.md).
 
 - `choice` has the rule.
 - `needs` works out how long each sensor, fault and other table needs to be measured.

@@ -1,6 +1,6 @@
 """How long routing protocols take to route around a failed neighbour.
 
-docs/failures/failures.md has the sources.
+docs/reference/fault-rules.md has the sources.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
 """Lists the defaults that a spec relies on, with other plausible values.
 
-docs/compare/comparisons.md has the sources. A default is listed only if it has an effect in this spec, and
+docs/reference/analysis-rules.md has the sources.
+A default is listed only if it has an effect in this spec, and
 the user did not set its key.
 """
 
