@@ -112,6 +112,15 @@ def test_the_ends_of_a_series_are_found_while_it_is_packed(seed):
         assert ends == Ends(past[-1], future[0], future[-1])
 
 
+def test_a_users_keys_among_the_times_do_not_hide_the_end_of_a_series():
+    store = Store()
+    readings = [SERIES + b"%013d.000:1" % second for second in range(1000)]
+    others = [SERIES + b"%013d.999x" % second for second in range(100, 1000)]
+    put(store, dict.fromkeys(readings + others, b"1"))
+    series = Series("", slot_of(SERIES), SERIES, has_blocks=False)
+    assert store.run(series.last_key(2_000_000)) == readings[-1]
+
+
 def test_a_page_starts_over_if_its_revision_is_compacted():
     script = read_page(SERIES, END, has_blocks=True)
     first = next(script)

@@ -14,8 +14,6 @@ from topologies.formats import percent
 from topologies.metrics.summary import Summary
 from topologies.metrics.survivability import shared_reachability, survivability
 from topologies.metrics.timeliness.delivery import QUANTILES
-from topologies.reporting.answer.contenders import Contender, Criterion, ranked
-from topologies.reporting.charts.bars import Bar, common_scale, draw_bars
 from topologies.reporting.charts.canvas import (
     SMALL_PX,
     Canvas,
@@ -161,26 +159,6 @@ def survival(summaries: Sequence[Summary], palette: Palette) -> str:
         canvas.band(name, {point.k: point.estimate for point in curve.points}, palette)
     canvas.axes.locator_params(axis="x", integer=True)
     return canvas.svg("survival", "Delivery among survivors over the number of failures", palette)
-
-
-def ranking(field: Sequence[Contender], criterion: Criterion, palette: Palette) -> str:
-    """Draw a bar for each architecture's mean, the best first, with its confidence interval."""
-    ranks = ranked(field, criterion)
-    bars = []
-    for y, (contender, mean) in enumerate(ranks):
-        estimate = contender.estimate(criterion)
-        interval = (estimate.low, estimate.high) if estimate and contender.seeds > 1 else None
-        bars.append(Bar(y, mean, criterion.format(mean), palette[contender.name], interval))
-    labels = [abridged(rank.name, 24) for rank in ranks]
-    left_px = label_margin_px(labels, 600)
-    canvas = Canvas(480, min(300, 24 + 56 * len(bars)), left=left_px, right=12, top=12, bottom=12)
-    axes = canvas.axes
-    draw_bars(axes, bars, 0.6, common_scale(bars, share=criterion.share), ink=INK)
-    axes.set_yticks(range(len(bars)), labels, parse_math=False)
-    axes.tick_params(axis="y", labelcolor=INK)
-    axes.grid(visible=False)
-    axes.invert_yaxis()
-    return canvas.svg("ranking", f"Ranking by {criterion.noun}", palette)
 
 
 def load(summaries: Sequence[Summary], palette: Palette) -> str:

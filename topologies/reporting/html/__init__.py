@@ -6,6 +6,7 @@ add one with the macro `folded` of `base.html.j2`. `report.css` has the colours 
 
 - Which rows are in the table "Key figures"? `key_table`
 - What became of the observations, and why? `ledger`
+- Which chart opens the page if the on-time rate does not decide? `ranking`
 - The tables of failures, kinds of observation, airtime and caches: `tables`
 - The sections of the same names: `batteries`, `jobs`, `store` and `verification`
 - How is a template filled, also for campaigns and replays? `templates`, and `contents` for a list of sections

@@ -30,6 +30,7 @@ from topologies.reporting.html.batteries import batteries
 from topologies.reporting.html.jobs import job_sections
 from topologies.reporting.html.key_table import is_about_storage, key_table
 from topologies.reporting.html.ledger import accounts
+from topologies.reporting.html.ranking import ranking
 from topologies.reporting.html.store import store_section
 from topologies.reporting.html.sweep import sweep_charts, sweep_table
 from topologies.reporting.html.templates import render_page
@@ -169,7 +170,7 @@ def _results(shown: Sequence[ShownRun], palette: Palette) -> Values:
     opening = _opening_chart(compared, killed, headline, subject) if observed else "load"
     drawings = _charts(compared, killed, palette, opening, observed=observed)
     if opening == "deciding":
-        drawings[opening] = charts.ranking(headline.field, subject, palette)
+        drawings[opening] = ranking(headline.field, subject, palette)
     return {
         "architectures": list(groups),
         "several": len(everything) > len(groups),
