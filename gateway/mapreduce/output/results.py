@@ -130,7 +130,10 @@ class Result(msgspec.Struct, frozen=True, dict=True):
         """Yield the rows in key order as one or more tables, which have the same columns."""
         width = len(self.key_names)
         if not any(self.parts):
-            yield Table(tuple(dict.fromkeys([*self.key_names, *self.column_types])), rows=(), keys=width)
+            # A column without a type may be a structure, and only its values tell which columns that gives.
+            typed = [name for name, kind in self.column_types.items() if kind]
+            header = dict.fromkeys([*self.key_names, *typed]) or self.column_types
+            yield Table(tuple(header), rows=(), keys=width)
             return
         names = (*self.key_names, *self._shape.value_names)
         for columns in self._column_batches():

@@ -166,6 +166,13 @@ def test_an_empty_result_has_all_columns(files):
     )
 
 
+def test_an_empty_result_does_not_name_the_column_of_a_structure(files, tmp_path):
+    job = tmp_path / "job.py"
+    query = "Observations('rain').key('device').aggregate(n=Count(), range=MinMax())"
+    job.write_text(f"from birdhouse import *\njob = {query}")
+    assert run(str(job), files(ROOM)).result.table().columns == ("device", "n")  # not range.min and range.max
+
+
 def test_many_files_of_several_blocks_are_grouped_by_the_style_of_all_their_rows(tmp_path):
     rows = "2025-05-01T00:00Z;20\n" * (BLOCK_BYTES // 20)
     paths = [tmp_path / f"{n}.csv" for n in range(18)]

@@ -79,3 +79,13 @@ def test_a_headline_about_traffic_comes_with_a_chart_of_traffic(tie):
 def test_a_headline_about_the_rate_comes_with_its_chart_even_without_a_fault(tmp_path):
     lossy = YARD | {"links": {"radio": {"profile": "wifi-good", "loss_ratio": 0.3}}}
     assert charts_in(header_of(lossy, tmp_path / "out"))[1] == "Delivery within the deadline over time"
+
+
+@pytest.mark.experiment
+def test_folders_with_other_settings_get_a_bar_each(tmp_path):
+    options = {"fabric": "simulation", "report": False}
+    birdhouse.compare(YARD | {"duration_s": 20}, out=tmp_path / "short", **options)
+    sweep = {"links.radio.loss_ratio": [0, 0.01]}
+    birdhouse.compare(YARD | {"duration_s": 21}, settings=sweep, out=tmp_path / "long", **options)
+    page = birdhouse.report([tmp_path / "short", tmp_path / "long"], tmp_path / "both.html")
+    assert "Ranking by" in page.read_text(encoding="utf-8")

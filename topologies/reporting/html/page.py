@@ -170,7 +170,8 @@ def _results(shown: Sequence[ShownRun], palette: Palette) -> Values:
     opening = _opening_chart(compared, killed, headline, subject) if observed else "load"
     drawings = _charts(compared, killed, palette, opening, observed=observed)
     if opening == "deciding":
-        drawings[opening] = ranking(headline.field, subject, palette)
+        names = {run.row.name: run.summary.run.architecture for run in shown}
+        drawings[opening] = ranking(headline.field, subject, palette, names)
     return {
         "architectures": list(groups),
         "several": len(everything) > len(groups),
