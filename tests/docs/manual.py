@@ -40,6 +40,11 @@ class Block:
     file: str = ""
     needs_network: bool = False
 
+    def save(self, folder: Path) -> None:
+        path = folder / self.file
+        path.parent.mkdir(exist_ok=True)
+        path.write_text(self.text, encoding="utf-8")
+
     @property
     def commands(self) -> list[Command]:
         text = re.sub(r"\\\n\s*", "", self.text)

@@ -40,7 +40,7 @@ class Terminal(ExitStack):
     def enter(self, block: Block) -> None:
         """Save the block if it names a file, or else run it in a notebook if it is Python."""
         if block.file:
-            (self.folder / block.file).write_text(block.text, encoding="utf-8")
+            block.save(self.folder)
         elif block.language == "python":
             self.run(Command(shlex.join(["python", str(ROOT / "tests/docs/notebook.py"), block.text])))
 

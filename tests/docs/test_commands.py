@@ -121,7 +121,7 @@ def test_all_pages_start_the_same_network():
 def test_specs_are_valid(page, tmp_path):
     for block in blocks(page):
         if block.file:
-            (tmp_path / block.file).write_text(block.text, encoding="utf-8")
+            block.save(tmp_path)
         if block.language == "toml":
             (tmp_path / "spec.toml").write_text(block.text, encoding="utf-8")
             birdhouse.check(tmp_path / "spec.toml")

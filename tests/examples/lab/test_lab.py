@@ -75,6 +75,7 @@ def test_a_planted_bug_is_found_and_its_command_repeats_the_proof(lab, tmp_path,
     assert "did not repeat" not in first
     again = lab(*repeat_arguments(first))
     assert proof(again) == proof(first)
+    again, _, _ = again.partition("short test summary")  # in CI, it repeats the whole failure
     times_s = [float(time_s) for time_s in re.findall(r"^ +(\d+\.\d+) +\w+ > ", again, re.M)]
     assert len(times_s) > 10
     assert times_s == sorted(times_s)
