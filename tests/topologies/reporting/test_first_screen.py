@@ -81,6 +81,7 @@ def test_a_headline_about_the_rate_comes_with_its_chart_even_without_a_fault(tmp
     assert charts_in(header_of(lossy, tmp_path / "out"))[1] == "Delivery within the deadline over time"
 
 
+@pytest.mark.integration
 @pytest.mark.experiment
 def test_folders_with_other_settings_get_a_bar_each(tmp_path):
     options = {"fabric": "simulation", "report": False}
