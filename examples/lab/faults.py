@@ -37,7 +37,7 @@ class Schedule:
     crashable: list[str]
     clients: list[str]
     messages: tuple[type[Message], ...]
-    hides_replies: bool = False
+    loses_before_reply: bool = False
 
     def resends(self) -> Iterator[Span]:
         """Only the clients' links fail, so that requests arrive twice, late and at several servers."""
@@ -47,8 +47,8 @@ class Schedule:
     def loss(self) -> Iterator[Span]:
         """One type of message may be nearly always lost, and another often, so that rounds end half done."""
         choice = self.rng.choice
-        self.hides_replies = self.rng.random() < 0.6
-        if self.hides_replies:
+        self.loses_before_reply = self.rng.random() < 0.6
+        if self.loses_before_reply:
             yield Span(0, FAULTS_END_S, "what a server sent to others just before a reply is lost")
         own = [kind for kind in self.messages if kind not in (Request, Reply)]
         for from_s, to_s in self._periods(1.5, FAULTS_END_S, gap_s=0):

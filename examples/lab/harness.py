@@ -117,12 +117,12 @@ class Trial:
                 self.stuck = waiting
 
     def record(self, sent: Sent) -> None:
-        """Log a message. A reply may be the last that the other servers hear of a call (`Schedule.loss`)."""
+        """Log a message. Under some schedules, a reply makes its sender's last messages to others vanish."""
         self.sent[id(sent.message)] = sent
-        if self._schedule.hides_replies and isinstance(sent.message, Reply) and sent.time_s < FAULTS_END_S:
-            for last in takewhile(
-                lambda each: each.time_s > sent.time_s - 0.01, reversed(self.sent.values())
-            ):
+        is_reply = isinstance(sent.message, Reply)
+        if self._schedule.loses_before_reply and is_reply and sent.time_s < FAULTS_END_S:
+            since_s = sent.time_s - 0.01
+            for last in takewhile(lambda each: each.time_s > since_s, reversed(self.sent.values())):
                 if last.sender == sent.sender != last.receiver and not isinstance(last.message, Reply):
                     last.is_lost = True
 
