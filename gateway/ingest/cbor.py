@@ -15,7 +15,7 @@ import cbor2
 
 from edge.mqtt.messages import topic_matches
 from edge.star import FILTER
-from gateway.observations.formats.batches import HEAD_ITEMS, check_head
+from gateway.observations.formats.batches import check_list
 from gateway.observations.formats.documents import BATCH_MAX, Malformed, check_length
 from gateway.observations.formats.source import MESSAGE_BYTES_MAX, parse_message
 
@@ -23,8 +23,6 @@ CONTENT_FORMAT = 60
 MEDIA_TYPE = "application/cbor"
 _GROWTH_MAX = 32
 """Bytes of JSON per byte of CBOR. Only references to shared values exceed this, and they have no bound."""
-_LONG_ARRAY_HEADER_BYTES = {b"\x99": 3, b"\x9a": 5, b"\x9b": 9}
-"""The header's size by its first byte. The other bytes are the number of items."""
 _INVALID = (cbor2.CBORError, ValueError, TypeError, ArithmeticError, RecursionError)
 
 
@@ -38,11 +36,6 @@ def cbor_to_json(body: bytes, topic: str = "") -> bytes:
     # No value is ten times as long in CBOR as in JSON.
     if is_for_source and len(body) > 10 * MESSAGE_BYTES_MAX:
         raise Malformed(f"the message has {len(body)} bytes and the limit is {MESSAGE_BYTES_MAX}")
-    try:
-        head, count = _head_of_long_array(body)
-    except _INVALID:
-        return body
-    _check_batch(head, count, len(body))
     stream = BytesIO(body)
     try:
         value = cbor2.load(stream)
@@ -50,28 +43,18 @@ def cbor_to_json(body: bytes, topic: str = "") -> bytes:
         return body
     if stream.tell() != len(body):
         return body
-    if isinstance(value, list) and not head:  # An array need not state its length.
-        _check_batch(value[:HEAD_ITEMS], len(value), len(body))
+    if isinstance(value, list) and len(value) > BATCH_MAX:
+        _check_batch(value, len(body))
     if _is_senml(value):
         return body
     return _to_json(value, len(body))
 
 
-def _head_of_long_array(body: bytes) -> tuple[list[object], int]:
-    """The first items and the length of an array whose header states more than a batch may have."""
-    header_bytes = _LONG_ARRAY_HEADER_BYTES.get(body[:1], 0)
-    count = int.from_bytes(body[1:header_bytes])
-    if count <= BATCH_MAX:
-        return [], 0
-    return cbor2.load(BytesIO(b"\x99" + HEAD_ITEMS.to_bytes(2) + body[header_bytes:])), count
-
-
-def _check_batch(head: list[object], count: int, cbor_bytes: int) -> None:
-    if count <= BATCH_MAX:
-        return
-    if _is_senml(head):
-        check_length(count)
-    check_head(parse_message(_to_json(head, cbor_bytes)), count)
+def _check_batch(items: list[object], cbor_bytes: int) -> None:
+    if _is_senml(items):
+        check_length(len(items))
+    (first,) = parse_message(_to_json(items[:1], cbor_bytes))
+    check_list(first, items, len(items))
 
 
 def _to_json(value: object, cbor_bytes: int) -> bytes:

@@ -1,20 +1,19 @@
-"""Recognises a batch under `birdhouse/DEVICE/KIND`, and refuses a long one before its items are read.
+"""Recognises a batch under `birdhouse/DEVICE/KIND`, and refuses a long one before its items are decoded.
 
 Decoding runs on the thread that serves all senders, and takes about 40 times as long as parsing.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from datetime import datetime
 from typing import Any
 
 import msgspec
 
 from gateway.observations.formats.documents import BATCH_MAX, check_length, parse_json
 from gateway.observations.formats.senml import SenmlRecord
-from gateway.observations.formats.values import own_time
-
-HEAD_ITEMS = BATCH_MAX + 1
-"""So many items of a list decide whether it is a batch."""
+from gateway.observations.formats.values import own_time, unix_s_of
 
 
 def is_senml(value: Any) -> bool:
@@ -31,15 +30,16 @@ def has_documents(value: Any) -> bool:
 
 
 def has_timed_objects(value: Any) -> bool:
-    """Whether a message is a list of objects that have their own times."""
-    if not isinstance(value, list) or not value:
-        return False
-    return all(isinstance(item, dict) and own_time(item)[1] is not None for item in value[:HEAD_ITEMS])
+    """Whether a message is a list of objects that all have their own times."""
+    return isinstance(value, list) and bool(value) and _are_timed(value[0], value)
 
 
-def check_head(head: list[Any], count: int) -> None:
-    """Raise Malformed if a list of `count` items is too long a batch. Any other list is one value."""
-    if is_senml(head) or has_documents(head) or has_timed_objects(head):
+def check_list(first: Any, items: Iterable[Any], count: int) -> None:
+    """Raise Malformed if `count` items, which begin with `first`, are too long a batch.
+
+    Any other list is one value. `items` is read only if the first has a time, and until one has none.
+    """
+    if is_senml([first]) or has_documents([first]) or _are_timed(first, items):
         check_length(count)
 
 
@@ -55,7 +55,40 @@ def long_list(body: bytes) -> list[msgspec.Raw]:
 
 
 def check_json(body: bytes) -> None:
-    """Like `check_head`, for a message in JSON."""
+    """Like `check_list`, for a message in JSON. Only one item at a time is parsed into objects."""
     items = long_list(body)
     if items:
-        check_head([parse_json(bytes(item)) for item in items[:HEAD_ITEMS]], len(items))
+        check_list(parse_json(bytes(items[0])), (parse_json(bytes(item)) for item in items), len(items))
+
+
+def _are_timed(first: Any, items: Iterable[Any]) -> bool:
+    if not isinstance(first, dict):
+        return False
+    name, unix_s = own_time(first)
+    if unix_s is None:
+        return False
+    for item in items:
+        if not isinstance(item, dict):
+            return False
+        # Searching an item's fields is slow, and most items write their time as the first does.
+        if not _is_usual_time(item.get(name)) and not _has_time(item):
+            return False
+    return True
+
+
+def _is_usual_time(value: Any) -> bool:
+    """Whether a value is a plausible Unix time, or a time with a zone in ISO 8601 or from CBOR."""
+    if isinstance(value, str):
+        try:
+            value = datetime.fromisoformat(value)
+        except ValueError:
+            return False
+    if isinstance(value, datetime) and value.tzinfo:
+        value = value.timestamp()
+    return isinstance(value, int | float) and unix_s_of(value) is not None
+
+
+def _has_time(item: dict[Any, Any]) -> bool:
+    """The keys of a map from CBOR need not be text."""
+    _, unix_s = own_time({name: value for name, value in item.items() if isinstance(name, str)})
+    return unix_s is not None

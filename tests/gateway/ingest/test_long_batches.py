@@ -1,4 +1,4 @@
-"""A batch over the limit is refused before its items are read, in every encoding."""
+"""A batch over the limit is refused before its items are decoded, in every encoding."""
 
 import json
 
@@ -34,13 +34,21 @@ def test_json_is_refused_without_being_parsed_into_objects(monkeypatch):
                 decoder.Decoder().by_media_type(media_type, body, 0, 0)
 
 
-def test_only_the_head_of_a_batch_with_a_failed_reading_is_examined(monkeypatch):
-    examined = []
+def test_only_the_first_item_of_a_batch_with_a_failed_reading_is_searched_for_its_time(monkeypatch):
+    searched = []
     monkeypatch.setattr(decoder, "_of_object", fail)
-    monkeypatch.setattr(batches, "own_time", lambda item: (examined.append(item), 1.0))
+    monkeypatch.setattr(batches, "own_time", lambda item: searched.append(item) or ("time", 1.0))
+    written = [{"time": "2026-06-01T12:00:00+02:00", "level": 1.5}] * COUNT
+    for batch in TIMED, written:
+        with pytest.raises(Malformed, match=REFUSAL):
+            decoder.Decoder().by_topic(TOPIC, json.dumps(batch).replace("1.5", "nan", 1).encode(), 0, 0)
+    assert len(searched) == 2
+
+
+def test_items_may_write_their_times_in_different_ways():
+    batch = [*TIMED[2:], {"measured_at": 1_780_000_000}, {"time": "Mon, 1 Jun 2026 12:00:00 GMT"}]
     with pytest.raises(Malformed, match=REFUSAL):
-        decoder.Decoder().by_topic(TOPIC, json.dumps(TIMED).replace("1.5", "nan", 1).encode(), 0, 0)
-    assert len(examined) == batches.HEAD_ITEMS
+        decoder.Decoder().by_topic(TOPIC, json.dumps(batch).encode(), 0, 0)
 
 
 def test_cbor_is_refused_without_being_converted():
@@ -59,7 +67,9 @@ def test_msgpack_is_refused_by_its_header():
 
 
 def test_a_long_list_that_is_no_batch_is_one_value():
-    for samples in [0.5] * COUNT, [{"x": 1}] * COUNT:
+    untimed = [0.5, {"level": 1}, {"time": None}, {"time": 12}, {"time": "2026-06-01T12:00:00"}]
+    untimed += [{"time": "1970-01-01T00:00:05Z"}, {"time": "soon"}, {"time": True}]
+    for samples in [0.5] * COUNT, [{"x": 1}] * COUNT, *([*TIMED, last] for last in untimed):
         for body in json.dumps(samples).encode(), cbor.cbor_to_json(cbor2.dumps(samples), TOPIC):
             (observation,) = decoder.Decoder().by_topic(TOPIC, body, 0, 0)
             assert msgspec.msgpack.decode(observation.payload) == samples
