@@ -30,8 +30,13 @@ export class Log {
       const before = this.known?.get(key);
       if (before === undefined || before === fact) continue;
       const cause = this.expected.findIndex(({ subjects }) => subjects.includes(key));
-      if (cause >= 0) this.expected.splice(cause, 1);
-      this.say(state.now, `${key} ${fact}${cause >= 0 ? ", injected" : ""}`);
+      if (cause < 0) {
+        this.say(state.now, `${key} ${fact}`);
+        continue;
+      }
+      // In a fast simulation, the state that shows the effect comes long after the fault.
+      const [{ event }] = this.expected.splice(cause, 1);
+      this.say(event.t, `${key} ${fact}, injected`);
     }
     this.known = facts;
     this.expected = this.expected.filter(({ event }) => {
