@@ -20,8 +20,6 @@ from underlay.support.files import writing
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
-PLOTS = (".svg", ".png")
-
 
 def check_plot(path: Path | None, columns: Sequence[str] | None = None, unit: str = "") -> None:
     """Validate the plot options.
@@ -32,8 +30,9 @@ def check_plot(path: Path | None, columns: Sequence[str] | None = None, unit: st
         if columns or unit:
             raise InputError("--plot-column and --plot-unit need --plot FILE")
         return
-    if path.suffix.lower() not in PLOTS:
-        raise InputError(f"a plot's file name must end in {' or '.join(PLOTS)}", file=path)
+    from topologies.reporting.charts.images import format_of
+
+    format_of(path)
     check_folder(path, "--plot")
 
 

@@ -175,7 +175,7 @@ class QueryResult(Displayed):
         job_outputs.write(self._outcome, Path(path), "table")
 
     def plot(self, path: str | Path | None = None, columns: str | Iterable[str] = (), unit: str = "") -> Any:
-        """Draw an .svg or .png file, as `--plot`, `--plot-column` and `--plot-unit` do.
+        """Draw an .svg, .png or .pdf file, as `--plot`, `--plot-column` and `--plot-unit` do.
 
         Without a path, return a matplotlib figure, which a notebook draws in the cell.
         """

@@ -258,12 +258,14 @@ class Comparison(Displayed):
         """`table()` as a pandas DataFrame. Raises Unavailable without pandas."""
         return data_frame(self.table())
 
-    def plot(self, path: Path | str, figure: str | None = None) -> None:
+    def plot(self, path: Path | str | None = None, figure: str | None = None) -> Any:
         """Save the chart of a sweep as an SVG, PNG or PDF file, from the stored runs. Raises InputError.
 
+        Without a path, return a matplotlib figure, which a notebook draws in the cell.
         `figure` is the column of `summary.csv` that the curves show. The default is the key figures.
         """
-        from topologies.reporting.charts.sweeps import image  # imports numpy
+        from topologies.reporting.charts.images import PRINT_DPI, image_bytes
+        from topologies.reporting.charts.sweep_figure import sweep_figure  # imports matplotlib
         from topologies.reporting.sweep import Sweep
 
         sweep = Sweep([run.row for run in self._shown()], figure)
@@ -274,8 +276,14 @@ class Comparison(Displayed):
         if not panels:
             hint = f"the runs are in {self.folder}"
             raise InputError("no valid run has a figure to draw", key="--plot", hint=hint)
+        if path is None:
+            from topologies.reporting.charts.cell_figure import cell_figure  # imports pyplot
+
+            return sweep_figure(panels, sweep.series, cell_figure)
+        image = image_bytes(sweep_figure(panels, sweep.series), Path(path), salt="sweep", dpi=PRINT_DPI)
         with writing(path):
-            Path(path).write_bytes(image(panels, sweep.series, Path(path)))
+            Path(path).write_bytes(image)
+        return None
 
     def survivability(self) -> tuple[SurvivalCurve, ...]:
         """Delivery among survivors over the number of failures, for each architecture and swept setting."""

@@ -23,6 +23,7 @@ from topologies.calibration.results import Calibration, ReceiverResult, delivery
 from topologies.calibration.table import delimited_rows, read_table
 from topologies.calibration.uplinks import is_json, json_rows
 from topologies.formats import seconds
+from topologies.reporting.charts.images import format_of
 from topologies.rules.studies import CENSORED_GAPS, FEW_GAPS, LINK_DRIFT
 from underlay.data.tables.opening.containers import packing_of, unpacked
 from underlay.data.tables.opening.encodings import encoding_of, unicode_form
@@ -59,13 +60,13 @@ def calibrate(
         device: the sender, if a table has several.
         host: the name or address that was pinged, if the log has several.
         sequence_column: a heading that is not recognised; `time_column` and `gateway_column` likewise.
-        chart: an SVG or PNG file to write.
+        chart: an SVG, PNG or PDF file to write.
     """
     for key, value in (("--period", period_s), ("--timeout", timeout_s)):
         if value is not None and not 1e-4 <= value <= 1e6:
             raise InputError(f"{value:g} is out of range (0.0001 to 1000000 seconds)", key=key)
-    if chart is not None and Path(chart).suffix.lower() not in (".svg", ".png"):
-        raise InputError("a chart's name must end in .svg or .png", file=chart)
+    if chart is not None:
+        format_of(Path(chart))
     columns = {"sequence": sequence_column, "time": time_column, "gateway": gateway_column}
     measured = read_log(Path(log), columns, device, period_s, timeout_s, host)
     fitted = fit(measured)

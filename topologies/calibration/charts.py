@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import numpy as np
+from matplotlib import rc_context
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 from matplotlib.ticker import NullFormatter, PercentFormatter, StrMethodFormatter
@@ -14,7 +15,7 @@ from topologies.calibration.comparison import Reception, block_ratios
 from topologies.calibration.log import Log
 from topologies.calibration.results import ReceiverResult
 from topologies.reporting.charts.canvas import abridged
-from topologies.reporting.charts.images import save
+from topologies.reporting.charts.images import PAGE_INCHES, PRINT_DPI, image_bytes
 from topologies.reporting.charts.palette import GRID, INK, SERIES_COLOURS
 from underlay.errors import InputError
 from underlay.support.files import replacing
@@ -24,17 +25,24 @@ _STYLES = (
     ("fitted", SERIES_COLOURS[0], "s", "dashed"),
     ("independent loss", SERIES_COLOURS[1], "x", "dotted"),
 )
+_LOWER_INCHES = 2.8
+"""The height of the second row of panels, with the legend."""
 _UNITS_S = {"days": 86_400, "hours": 3600, "minutes": 60}
 
 
 def draw(log: Log, receivers: Sequence[ReceiverResult], path: Path) -> None:
-    figure = Figure(figsize=(11, max(3.8, 1.2 + 0.28 * len(receivers))), layout="constrained")
-    loss, gaps, drift = figure.subplots(1, 3)
-    _loss(loss, receivers)
-    _gaps(gaps, receivers[-1])
-    _drift(drift, log, receivers[-1])
-    figure.legend(*loss.get_legend_handles_labels(), loc="outside lower center", ncols=4, frameon=False)
-    write(figure, path)
+    loss_inches = 1.0 + 0.28 * len(receivers)
+    figure = Figure(figsize=(PAGE_INCHES, loss_inches + _LOWER_INCHES), layout="constrained")
+    with rc_context({"font.size": 8}):
+        panels = figure.subplot_mosaic(
+            [["loss", "loss"], ["gaps", "drift"]], height_ratios=[loss_inches, _LOWER_INCHES]
+        )
+        _loss(panels["loss"], receivers)
+        _gaps(panels["gaps"], receivers[-1])
+        _drift(panels["drift"], log, receivers[-1])
+        keys = panels["loss"].get_legend_handles_labels()
+        figure.legend(*keys, loc="outside lower center", ncols=4, frameon=False)
+        write(figure, path)
 
 
 def write(figure: Figure, path: Path) -> None:
@@ -44,7 +52,7 @@ def write(figure: Figure, path: Path) -> None:
         axes.set_axisbelow(True)
     try:
         with replacing(path, durable=False) as partial:
-            save(figure, partial, salt="calibration", format=path.suffix[1:], metadata={"Date": None})
+            partial.write_bytes(image_bytes(figure, path, salt="calibration", dpi=PRINT_DPI))
     except OSError as error:
         raise InputError(f"cannot be written: {error.strerror}", file=path) from error
 

@@ -27,7 +27,7 @@ def runs_view(runs: Sequence[ShownRun], folder: Path) -> View:
     name_of = naming(rows)
     contenders = contenders_of(rows)
     summaries = [run.summary.called(name_of(run.row)) for run in runs]
-    title = f"{summaries[0].run.name} · {fabric_label(summaries)}"
+    title = f"{runs[0].manifest.heading} · {fabric_label(summaries)}"
     seeds = max(contender.seeds for contender in contenders)
     if seeds > 1:
         title += f" · means of {seeds} seeds"
@@ -45,14 +45,17 @@ def runs_view(runs: Sequence[ShownRun], folder: Path) -> View:
 
 def sweep_chart(rows: Sequence[RunRow]) -> Chart | None:
     """The image that `compare --plot` saves. None if the runs are no sweep, or none is valid."""
-    from topologies.reporting.charts.sweeps import CAPTION, image  # imports numpy
+    from topologies.reporting.charts.images import image_bytes
+    from topologies.reporting.charts.sweep_figure import sweep_figure  # imports matplotlib
+    from topologies.reporting.charts.sweeps import CAPTION
     from topologies.reporting.sweep import CHARTS_MAX, Sweep
 
     sweep = Sweep(rows)
     panels = sweep.main_panels()[:CHARTS_MAX]
     if not panels:
         return None
-    return Chart(CAPTION, image(panels, sweep.series, Path("sweep.svg")).decode())
+    image = image_bytes(sweep_figure(panels, sweep.series), Path("sweep.svg"), salt="sweep")
+    return Chart(CAPTION, image.decode())
 
 
 def runs_chart(runs: Sequence[ShownRun]) -> Chart | None:

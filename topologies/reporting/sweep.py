@@ -6,7 +6,6 @@ It needs only `RunRow`s. Like the answer, the charts use the valid runs with the
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from functools import partial
 from itertools import product
 from math import inf
 
@@ -18,7 +17,8 @@ from topologies.reporting.answer.phrases import noun_of
 from topologies.reporting.answer.scope import objections
 from topologies.reporting.answer.sweep import Outcome, points_of, values_of
 from topologies.reporting.charts.palette import Palette
-from topologies.reporting.charts.sweeps import Axis, Cell, Panel, curves, winner_map
+from topologies.reporting.charts.sweep_axes import Axis
+from topologies.reporting.charts.sweeps import Cell, Curves, Panel, WinnerMap
 from topologies.reporting.key_figures import entries
 from topologies.reporting.swept_keys import key_words, settings_words
 from topologies.reporting.swept_values import are_numbers
@@ -86,6 +86,7 @@ class Sweep:
         if len(self.axes) < 2 or not points or not self._is_ranked:
             return
         x, y, *others = self.axes
+        rate = self._headline.rate
         competitors = len({run.name for run in self._runs})
         for suffix, runs in self._slices(others):
             outcomes = {
@@ -97,7 +98,7 @@ class Sweep:
             for place in product(range(len(x.values)), range(len(y.values))):
                 outcome = outcomes.get(place, Outcome("incomplete"))
                 cells[place] = Cell(outcome.words(competitors), outcome.leaders)
-            yield Panel(f"Winner{suffix}", partial(winner_map, cells, x, y))
+            yield WinnerMap(f"Winner by {noun_of(rate, rate)}{suffix}", cells, x, y)
 
     def curves(self) -> Iterator[Panel]:
         """Each figure against the first key, for each combination of the others."""
@@ -114,7 +115,7 @@ class Sweep:
                 panels[suffix] = {name: _estimates(its_runs, x, figure) for name, its_runs in series}
             scale = [point for lines in panels.values() for line in lines.values() for point in line.values()]
             for suffix, lines in panels.items():
-                yield Panel(title + suffix, partial(curves, lines, x, unit, scale=scale))
+                yield Curves(title + suffix, lines, x, unit, scale)
 
     def _default_figures(self) -> list[Criterion]:
         """The rate, the figures that decide a winner, and the important rows of the short table."""
@@ -127,10 +128,10 @@ class Sweep:
             column = figures.named(entry.key)
             if entry.priority > _PRIORITY_MAX or entry.key in chosen:
                 continue
-            if column and (entry.key in known or (column.better and column.label and not column.rare)):
-                chosen[entry.key] = known.get(entry.key) or chosen_figure(entry.key)
-            elif entry.key in known:
+            if entry.key in known:
                 chosen[entry.key] = known[entry.key]._replace(noun=entry.label)
+            elif column and column.better and column.label and not column.rare:
+                chosen[entry.key] = chosen_figure(entry.key)
         if any(run.facts.battery_life_s for run in self._runs):
             chosen[by.BATTERY_LIFE.key] = by.BATTERY_LIFE
         # The table has a row for each flow, but `summary.csv` has only their total.

@@ -94,7 +94,7 @@ RowsOption = Annotated[
     int, typer.Option(metavar="N", min=1, help="Maximum number of rows in a table.", rich_help_panel=OUTPUT)
 ]
 PlotOption = Annotated[
-    Path | None, typer.Option(metavar="FILE", help="Also plot the result to this .svg or .png file.")
+    Path | None, typer.Option(metavar="FILE", help="Also plot the result to an .svg, .png or .pdf file.")
 ]
 PlotColumnOption = Annotated[
     list[str] | None,

@@ -60,7 +60,7 @@ def calibrate(
             "--plot",
             "--chart",
             metavar="FILE",
-            help="An SVG or PNG file for the charts. Default: <log>-calibration.svg.",
+            help="An .svg, .png or .pdf file for the charts. Default: <log>-calibration.svg.",
         ),
     ] = None,
     as_json: JsonOption = False,

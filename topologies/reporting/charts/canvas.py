@@ -19,7 +19,7 @@ from topologies.statistics.estimates import Estimate
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
     from matplotlib.axis import Axis
-    from matplotlib.figure import Figure, SubFigure
+    from matplotlib.figure import Figure
     from matplotlib.lines import Line2D
     from numpy.typing import ArrayLike
 
@@ -54,6 +54,11 @@ def abridged(text: str, letters: int) -> str:
     return f"{text[:head_letters]}…{text[len(text) - tail_letters :]}"
 
 
+def percent_axis(axes: Axes, top: float = 1.02) -> None:
+    axes.set_ylim(0, top)
+    axes.set_yticks([0, 0.25, 0.5, 0.75, 1.0], ["0", "25 %", "50 %", "75 %", "100 %"])
+
+
 def share_chart(width_px: float, x_label: str, *, right: float, bottom: float = 42) -> Canvas:
     """An empty chart of shares from 0 to 100 %, which `Canvas.band` fills."""
     canvas = Canvas(width_px, 300, left=44, right=right, top=14, bottom=bottom)
@@ -74,15 +79,13 @@ class Canvas:
         right: float,
         top: float,
         bottom: float,
-        within: SubFigure | None = None,
     ) -> None:
-        """`within` is a part of a larger image to draw in. Call `finish` then, instead of `svg`."""
         from matplotlib.figure import Figure
 
         self.width_px, self.height_px = width_px, height_px
         # 72 points an inch: one point of the drawing is one pixel of the page.
         self.figure: Figure = Figure(figsize=(width_px / 72, height_px / 72), dpi=72)
-        self.axes: Axes = (within or self.figure).add_axes(
+        self.axes: Axes = self.figure.add_axes(
             (
                 left / width_px,
                 bottom / height_px,
@@ -99,8 +102,7 @@ class Canvas:
 
     def percent_axis(self, top: float = 1.02) -> None:
         """Make the y axis show shares from 0 to `top` in percent."""
-        self.axes.set_ylim(0, top)
-        self.axes.set_yticks([0, 0.25, 0.5, 0.75, 1.0], ["0", "25 %", "50 %", "75 %", "100 %"])
+        percent_axis(self.axes, top)
 
     def log_axis(
         self, axis: Axis, low: float, high: float, units: Units, infinity: float | None = None
@@ -115,7 +117,7 @@ class Canvas:
         self.axes.minorticks_off()
 
     def label_x(self, text: str) -> None:
-        self.axes.set_xlabel(text, fontsize=SMALL_PX, labelpad=6, parse_math=False)
+        self.axes.set_xlabel(text, parse_math=False)
 
     def label_end(self, y: float, text: str, colour: str) -> None:
         """Name a line beside the right edge. `svg` places the names, when the range of y is final."""
@@ -231,8 +233,9 @@ class Canvas:
         axes.tick_params(axis="x", pad=8)
         axes.grid(axis="y", color=GRID, linewidth=1)
         axes.set_axisbelow(True)
-        axes.xaxis.label.set_color(MUTED)
-        axes.yaxis.label.set_color(MUTED)
+        for axis in (axes.xaxis, axes.yaxis):
+            axis.label.set(color=MUTED, fontsize=SMALL_PX)
+            axis.labelpad = 6
 
 
 def _with_unique_ids(drawing: str, prefix: str) -> str:

@@ -6,13 +6,18 @@ import sys
 from io import BytesIO
 from typing import Any
 
-from matplotlib import pyplot
+from matplotlib import pyplot, rc_context
 from matplotlib.figure import Figure
 
-from topologies.reporting.charts.images import save
+from topologies.reporting.charts.images import EMBEDDED_FONTS, save
 
 
 class CellFigure(Figure):
+    def savefig(self, *arguments: Any, **options: Any) -> None:
+        """An edited figure gets the same fonts as one that Birdhouse saves."""
+        with rc_context(EMBEDDED_FONTS):
+            super().savefig(*arguments, **options)
+
     def _ipython_display_(self) -> None:
         """Close the figure, or one that is a cell's value would be drawn again at the end of the cell."""
         pyplot.close(self)

@@ -1,7 +1,7 @@
 """Saves matplotlib figures as SVG elements and image files, whatever script their text is in.
 
 Names come from the user's files, and matplotlib's own font lacks many scripts. An SVG can keep its text as
-text, and leave it to the viewer's fonts. A PNG cannot, so it needs an installed font: see `fallback_fonts`.
+text, and leave it to the viewer's fonts. A PNG or PDF needs an installed font: see `fallback_fonts`.
 """
 
 from __future__ import annotations
@@ -19,6 +19,13 @@ from underlay.errors import InputError
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
+PAGE_INCHES = 6.5
+"""The width of the text on a printed page."""
+PRINT_DPI = 300
+EMBEDDED_FONTS: Any = {"pdf.fonttype": 42, "ps.fonttype": 42}
+"""TrueType. Publishers refuse matplotlib's default, Type 3."""
+_WITHOUT_DATE = {"svg": {"Date": None}, "pdf": {"CreationDate": None}}
+
 
 def svg_element(figure: Figure, salt: str) -> str:
     """The figure as an `<svg>` element for a page. The same figure and `salt` give the same bytes."""
@@ -32,9 +39,8 @@ def svg_element(figure: Figure, salt: str) -> str:
 def image_bytes(figure: Figure, target: Path, *, salt: str, **options: Any) -> bytes:
     """The figure in the format that the suffix of `target` names. Raises InputError."""
     kind = format_of(target)
-    metadata = {"Date": None} if kind == "svg" else None
     image = io.BytesIO()
-    save(figure, image, salt=salt, format=kind, metadata=metadata, **options)
+    save(figure, image, salt=salt, format=kind, metadata=_WITHOUT_DATE.get(kind), **options)
     return image.getvalue()
 
 
@@ -67,7 +73,10 @@ def save(
     from matplotlib import rc_context
 
     letters = "path" if outlines else "none"
-    with rc_context({"svg.fonttype": letters, "svg.hashsalt": salt}), without_glyph_warnings():
+    with (
+        rc_context({"svg.fonttype": letters, "svg.hashsalt": salt, **EMBEDDED_FONTS}),
+        without_glyph_warnings(),
+    ):
         figure.savefig(target, **options)
 
 
@@ -77,6 +86,24 @@ def without_glyph_warnings() -> Iterator[None]:
     with warnings.catch_warnings():
         warnings.filterwarnings("ignore", "Glyph .* missing|Matplotlib currently does not support")
         yield
+
+
+def add_fallback_fonts(figure: Figure) -> None:
+    """Give all text the installed fonts that its script needs, and keep `$` from starting a formula."""
+    from matplotlib.text import Text
+
+    families, _ = fallback_fonts(characters_of(figure))
+    for text in figure.findobj(Text):
+        text.set(fontfamily=[*text.get_fontfamily(), *families], parse_math=False)
+        if families:
+            text.set(fontweight="normal")  # many fallback fonts have no bold face
+
+
+def characters_of(figure: Figure) -> str:
+    from matplotlib.text import Text
+
+    used = {character for text in figure.findobj(Text) for character in text.get_text()}
+    return "".join(character for character in sorted(used) if character.isprintable())
 
 
 @lru_cache(maxsize=8)

@@ -23,11 +23,19 @@ from typing import TYPE_CHECKING, Literal
 from edge.sensors.datasets import SENSOR_UNITS
 from gateway.mapreduce.output.results import Table
 from topologies.job_results import JobResult, file_name
-from topologies.reporting.charts.images import fallback_fonts, save
+from topologies.reporting.charts.images import (
+    PAGE_INCHES,
+    PRINT_DPI,
+    add_fallback_fonts,
+    characters_of,
+    fallback_fonts,
+    format_of,
+    image_bytes,
+)
 from topologies.reporting.charts.job_layout import Layout, Row, is_number, time_s
 from topologies.reporting.charts.line_labels import LineEnd, label_ends
 from topologies.reporting.charts.overlaps import alternate_colours
-from topologies.reporting.charts.palette import GRID, INK, MUTED, SERIES_COLOURS
+from topologies.reporting.charts.palette import GRID, INK, MARKERS, MUTED, SERIES_COLOURS
 from underlay.data.times import zone_of
 from underlay.support.install_hints import system_package_hint
 
@@ -48,6 +56,9 @@ _PANEL_LABEL_LENGTH_MAX = 26
 _VECTOR_CELLS_MAX = 5000
 _SHORT_LINE_POINTS = 40
 """A line with fewer points marks all of them."""
+_MARKED_POINTS = 10
+"""One of several long lines marks about so many points, which tell it from the others in grey."""
+_MARKERS = dict(zip(SERIES_COLOURS, MARKERS, strict=True))
 _GAP_STEPS = 1.6
 """A line breaks between points that are more than this many usual steps apart."""
 _DAY_S = 86_400
@@ -135,17 +146,16 @@ def job_figure(
         label_ends(axes, ends)
     runs = [layout.runs[subject] for subject, _ in panels]
     _add_titles(figure, _title(name, layout, notes), runs, for_display=for_display)
-    _add_fallback_fonts(figure)
+    add_fallback_fonts(figure)
     return figure
 
 
 def save_figure(figure: Figure, path: Path) -> str:
-    """Save as SVG or PNG. Returns a warning if characters could not be drawn, else an empty string."""
-    _, lacking = fallback_fonts(_characters(figure))
-    svg = path.suffix.lower() == ".svg"
+    """Save as SVG, PNG or PDF. Returns a warning if characters could not be drawn, else an empty string."""
+    _, lacking = fallback_fonts(characters_of(figure))
     # An SVG can leave the text to the viewer's fonts.
-    save(figure, path, salt="job", outlines=not lacking, metadata={"Date": None} if svg else None)
-    if svg or not lacking:
+    path.write_bytes(image_bytes(figure, path, salt="job", outlines=not lacking, dpi=PRINT_DPI))
+    if format_of(path) == "svg" or not lacking:
         return ""
     return f"no installed font has {lacking[:10]!r}; plot to .svg, or {system_package_hint('Noto fonts')}"
 
@@ -191,13 +201,13 @@ def _title(name: str, layout: Layout, notes: Sequence[str]) -> str:
 def _add_titles(figure: Figure, title: str, runs: Sequence[str], *, for_display: bool) -> None:
     """`runs` names the run of each panel, if the result is that of a comparison."""
     if any(runs):
-        figure.suptitle(title, color=INK, fontsize=11, fontweight="bold")
+        figure.suptitle(title, color=INK, fontsize=10, fontweight="bold", wrap=True)
         for axes, run in zip(figure.axes, runs, strict=True):
             axes.set_title(run, loc="left", color=INK, fontsize=9.5)
     else:
         # In a notebook, a call of `set_title` should replace it.
         place: Literal["center", "left"] = "center" if for_display else "left"
-        figure.axes[0].set_title(title, loc=place, color=INK, fontsize=11, fontweight="bold")
+        figure.axes[0].set_title(title, loc=place, color=INK, fontsize=10, fontweight="bold", wrap=True)
 
 
 def _empty_figure(layout: Layout, panels: int, *, for_display: bool) -> Figure:
@@ -219,7 +229,8 @@ def _empty_figure(layout: Layout, panels: int, *, for_display: bool) -> Figure:
             panel_inches = 0.8 + 0.15 * heat_map_rows
     if any(layout.runs.values()):
         panel_inches += 0.25  # for its title
-    figure = new_figure(figsize=(8, max(4.5, 0.8 + panel_inches * panels)), dpi=120, layout="constrained")
+    size_inches = (PAGE_INCHES, max(3.8, 0.8 + panel_inches * panels))
+    figure = new_figure(figsize=size_inches, dpi=120, layout="constrained")
     figure.subplots(panels, sharex=layout.time is not None)
     return figure
 
@@ -313,16 +324,6 @@ def _series(layout: Layout, kind: str, time_column: int) -> dict[str, list[Point
     return series
 
 
-def _add_fallback_fonts(figure: Figure) -> None:
-    from matplotlib.text import Text
-
-    families, _ = fallback_fonts(_characters(figure))
-    for text in figure.findobj(Text):
-        text.set(fontfamily=[*text.get_fontfamily(), *families], parse_math=False)
-        if families:
-            text.set(fontweight="normal")  # many fallback fonts have no bold face
-
-
 def _quantity(kind: str, column: str, unit: str) -> str:
     """The label of the value axis, such as `temperature, mean (°C)`."""
     if column.endswith("_s"):
@@ -332,13 +333,6 @@ def _quantity(kind: str, column: str, unit: str) -> str:
     if unit and f"({unit})" not in kind:
         label += f" ({unit})"
     return label
-
-
-def _characters(figure: Figure) -> str:
-    from matplotlib.text import Text
-
-    used = {character for text in figure.findobj(Text) for character in text.get_text()}
-    return "".join(character for character in sorted(used) if character.isprintable())
 
 
 def _lines(
@@ -377,15 +371,16 @@ def _lines(
         if filled_indices:
             axes.plot(times, values, color=colour, linewidth=1.2, linestyle=":")
             notes.append("dotted: filled")
-        line = _line(axes, times, solid_values, colour)
+        line = _line(axes, times, solid_values, colour, is_alone=len(series) == 1)
         if truth is not None:
-            true_line = _line(axes, times, _numbers(points, truth), colour)
+            true_line = _line(axes, times, _numbers(points, truth), colour, is_alone=len(series) == 1)
             true_line.set(linestyle="--", linewidth=1.2, markerfacecolor="white", zorder=line.zorder - 0.5)
             notes.append("dashed: true")
 
         if colour != GRID and key:
             coloured_lines.append(line)
-            ends.append(LineEnd(*drawn[-1], _short(key), colour))
+            _, symbol = _MARKERS[colour]
+            ends.append(LineEnd(*drawn[-1], f"{symbol} {_short(key)}", colour))
         if len(series) == 1 and draws_average and has_min_and_max and truth is None:
             lows = _numbers(points, columns.index("min"))
             highs = _numbers(points, columns.index("max"))
@@ -419,17 +414,25 @@ def _filled_windows(points: Sequence[Point], columns: Sequence[str], column: int
     return [index for index, value in enumerate(values) if isfinite(value) and reading_counts[index] == 0]
 
 
-def _line(axes: Axes, times: list[float], values: list[float], colour: str) -> Line2D:
-    """Draw a line. A short one marks all its points, and a long one only isolated points between gaps."""
+def _line(axes: Axes, times: list[float], values: list[float], colour: str, *, is_alone: bool) -> Line2D:
+    """Draw a line. A short one marks all its points, and a long one always those between two gaps."""
     is_short = len(values) < _SHORT_LINE_POINTS
+    is_named = colour != GRID
+    sampled = range(0)
+    if is_named and not is_alone and not is_short:
+        step = len(values) // _MARKED_POINTS
+        # Each colour starts elsewhere, so that equal lines do not cover each other's markers.
+        sampled = range(step * SERIES_COLOURS.index(colour) // LINES_MAX, len(values), step)
     marked: list[bool] = []
     for index in range(len(values)):
         gap_before = index == 0 or isnan(values[index - 1])
         gap_after = index == len(values) - 1 or isnan(values[index + 1])
         is_isolated = gap_before and gap_after
-        marked.append(is_short or is_isolated)
-    zorder = 1 if colour == GRID else 3
-    (line,) = axes.plot(times, values, "o-", color=colour, lw=1.8, markevery=marked, ms=3, zorder=zorder)
+        marked.append(is_short or is_isolated or index in sampled)
+    (line,) = axes.plot(times, values, "o-", color=colour, lw=1.4, markevery=marked, ms=3, zorder=1)
+    if is_named:
+        marker, _ = _MARKERS[colour]
+        line.set(marker=marker, markersize=4.5, zorder=3)
     return line
 
 

@@ -28,7 +28,7 @@ def label_ends(axes: Axes, ends: Sequence[LineEnd]) -> None:
     """The ranges of the axes must be final."""
     left, right = axes.get_xlim()
     low, high = axes.get_ylim()
-    gap = 0.045 if len(axes.figure.axes) == 1 else 0.09
+    gap = 0.05 if len(axes.figure.axes) == 1 else 0.09
     in_fractions = [
         end._replace(x=(end.x - left) / (right - left), y=(end.y - low) / (high - low)) for end in ends
     ]

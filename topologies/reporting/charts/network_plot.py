@@ -27,6 +27,8 @@ VECTOR_LINKS_MAX = 25_000
 
 _INK, _ALERT = "#22262a", "#c62828"
 _LINK_COLOURS = ("#9aa5b1", "#0072b2", "#009e73", "#cc79a7", "#e69f00", "#56b4e9")
+_LINK_WIDTHS = (1.0, 2.2, 3.4)
+_CHANNEL_DASHES = ("dashed", "dotted", "dashdot")
 _MARKERS: dict[Role, tuple[str, str, float]] = {
     "birdhouse": ("o", "white", 45),
     "relay": ("D", "#56b4e9", 55),
@@ -42,14 +44,15 @@ def plot_network(topology: Topology, title: str, target: Path) -> None:
     """Write the image in the format that the file's suffix names. Raises InputError."""
     topology = msgspec.structs.replace(topology, labels=drawable_labels(topology.labels, target))
     with rc_context({"text.parse_math": False}), without_glyph_warnings():
-        image = image_bytes(_figure(topology, title), target, salt=title, dpi=130, bbox_inches="tight")
+        image = image_bytes(_figure(topology, title), target, salt=title, dpi=200, bbox_inches="tight")
     with writing(target):
         target.write_bytes(image)
 
 
 def _figure(topology: Topology, title: str) -> Figure:
     places = positions(topology)
-    side_inches = min(13.0, 5.5 + 0.6 * sqrt(len(places)))
+    # Up to about 25 devices fit the width of a page. More need a larger image, to keep their names.
+    side_inches = min(13.0, max(5.5, 1.25 * sqrt(len(places))))
     figure = Figure(figsize=(side_inches, side_inches))
     axes = figure.add_axes((0, 0, 1, 1), aspect="equal")
     axes.set_axis_off()
@@ -72,19 +75,21 @@ def _figure(topology: Topology, title: str) -> Figure:
 
 
 def _links(axes: Axes, topology: Topology, places: Positions, scale: float) -> None:
-    """Draw the links in one colour for each profile. Shared channels are dashed."""
-    groups: dict[tuple[str, str], list[tuple[str, str]]] = {}
+    """Give each profile a colour, and for grey print a width, or its own dashes if it is a shared channel."""
+    groups: dict[tuple[str, bool], list[tuple[str, str]]] = {}
     for link in topology.network.links:
         name = "link" if link.profile == "ideal" else f"{link.profile} link"  # files override "ideal"
-        groups.setdefault((name, "solid"), []).append((link.a, link.b))
+        groups.setdefault((name, False), []).append((link.a, link.b))
     for channel in topology.network.channels:
-        groups.setdefault((f"{channel.profile} channel", "dashed"), []).extend(channel.pairs)
+        groups.setdefault((f"{channel.profile} channel", True), []).extend(channel.pairs)
     largest_first = sorted(groups, key=lambda key: len(groups[key]), reverse=True)
-    for (name, style), colour in zip(largest_first, cycle(_LINK_COLOURS)):
-        pairs = groups[name, style]
+    widths, dashes = cycle(_LINK_WIDTHS), cycle(_CHANNEL_DASHES)
+    for (name, is_shared), colour in zip(largest_first, cycle(_LINK_COLOURS)):
+        pairs = groups[name, is_shared]
         paths = link_paths([(places[a], places[b]) for a, b in pairs], places.values(), clearance(places))
         lines = LineCollection(paths, colors=colour, label=name, zorder=1)
-        lines.set(linestyle=style, linewidth=0.3 + scale, rasterized=len(pairs) > VECTOR_LINKS_MAX)
+        width, style = (1.0, next(dashes)) if is_shared else (next(widths), "solid")
+        lines.set(linestyle=style, linewidth=width * (0.3 + scale), rasterized=len(pairs) > VECTOR_LINKS_MAX)
         axes.add_collection(lines)
 
 

@@ -25,7 +25,7 @@ _VARIABLES |= {colour: f"--series-{n}" for n, colour in enumerate(SERIES_COLOURS
 
 
 class Pattern(NamedTuple):
-    """What tells two series of one colour apart."""
+    """What tells two series apart, besides their colours."""
 
     marker: str
     linestyle: str
@@ -40,6 +40,8 @@ _PATTERNS = (
     Pattern("^", "dotted", "▲"),
     Pattern("D", "dashdot", "◆"),
 )
+MARKERS = (("o", "●"), ("s", "■"), ("^", "▲"), ("D", "◆"), ("v", "▼"), ("P", "✚"), ("X", "✖"), ("*", "★"))
+"""A marker for each colour, and the marker as a character."""
 
 
 class Palette:
@@ -69,7 +71,12 @@ class Palette:
 
 
 class ImagePalette(Palette):
-    """Real colours instead of placeholders, for an image that has no style sheet."""
+    """Real colours instead of placeholders, and a pattern for each series, for an image that may be grey."""
+
+    def pattern(self, architecture: str) -> Pattern:
+        rounds, number = divmod(self._numbers[architecture], COLOURS)
+        marker, symbol = MARKERS[number]
+        return Pattern(marker, _PATTERNS[(number + rounds) % len(_PATTERNS)].linestyle, symbol)
 
     def __getitem__(self, architecture: str) -> str:
         return SERIES_COLOURS[self._numbers[architecture] % COLOURS]

@@ -9,7 +9,7 @@ from typing import Any
 
 from topologies.comparison_index import page_name
 from topologies.reporting.answer.contenders import contenders_of, naming
-from topologies.reporting.charts.sweeps import CAPTION
+from topologies.reporting.charts.sweeps import PAGE_CAPTION
 from topologies.reporting.key_figures import entries, footnotes, heading
 from topologies.reporting.shown_runs import ShownRun
 from topologies.reporting.sweep import CHARTS_MAX, Sweep
@@ -21,10 +21,10 @@ def sweep_charts(sweep: Sweep, *, with_curves: bool = True) -> dict[str, Any]:
     if with_curves:
         panels += sweep.curves()
     charts = [
-        (panel.title, panel.svg(f"sweep{number}", sweep.palette))
+        (panel.title, panel.draw(sweep.palette).svg(f"sweep{number}", panel.title, sweep.palette))
         for number, panel in enumerate(panels[:CHARTS_MAX])
     ]
-    return {"charts": charts, "omitted": len(panels) - len(charts), "caption": CAPTION}
+    return {"charts": charts, "omitted": len(panels) - len(charts), "caption": PAGE_CAPTION}
 
 
 def sweep_table(shown: Sequence[ShownRun], page_folder: Path) -> dict[str, Any]:

@@ -7,7 +7,8 @@ from collections.abc import Mapping
 from topologies.formats import percent
 from topologies.reporting.charts.canvas import SMALL_PX, TEXT_PX, Canvas
 from topologies.reporting.charts.palette import PAPER
-from topologies.reporting.charts.sweeps import Axis, cell_grid
+from topologies.reporting.charts.sweep_axes import Axis
+from topologies.reporting.charts.sweeps import cell_grid
 from topologies.statistics.estimates import Estimate
 
 _CELL_WIDTH_MIN_PX = 62

@@ -10,7 +10,8 @@ from typing import NamedTuple
 from topologies.figures import RATIO
 from topologies.reporting.charts.canvas import Canvas
 from topologies.reporting.charts.palette import Palette
-from topologies.reporting.charts.sweeps import Axis, curves
+from topologies.reporting.charts.sweep_axes import Axis
+from topologies.reporting.charts.sweeps import Curves
 from topologies.reporting.html.sweep import sweep_charts
 from topologies.reporting.html.templates import render_page
 from topologies.reporting.sweep import CHARTS_MAX, Sweep
@@ -45,7 +46,7 @@ def render(campaign: Campaign, figure: str | None = None) -> str:
         sweep_section = sweep_charts(sweep, with_curves=not share)
     return render_page(
         "studies/campaigns/campaign.html.j2",
-        campaign.grid.points[0].spec.name,
+        campaign.grid.points[0].title,
         design=campaign.grid.design,
         palette=_palette(campaign),
         sweep=sweep_section,
@@ -118,7 +119,8 @@ def _curves(campaign: Campaign, title: str, figure: str, key: str, axis: str) ->
         definition = _DEFINITIONS.get(figure, "")
     caption = f"{definition} {_BARS}"
     for title_suffix, lines in panels.items():
-        draw = partial(curves, lines, Axis(axis, values), RATIO, palette, reachable=bounds[title_suffix])
+        curves = Curves(title, lines, Axis(axis, values), RATIO)
+        draw = partial(curves.draw, palette, bounds[title_suffix])
         yield _Chart(title + title_suffix, caption, draw, tuple(lines))
 
 
