@@ -42,7 +42,9 @@ def percent(ratio: float) -> str:
 
 _UNITS_S = {"ms": 1e-3, "s": 1, "min": 60, "h": 3600, "days": 86_400}
 SECONDS_MAX = 600
-"""Later times in a run are written in minutes, hours and days."""
+"""Longer time axes are labelled in minutes, hours and days."""
+_PLAIN_TIME_MAX_S = 120
+"""The default length of a run. Later times have minutes, so "5 min 25 s" stands beside "20 min 25 s"."""
 
 
 def seconds(value_s: float) -> str:
@@ -93,12 +95,12 @@ def exact_seconds(value_s: float) -> str:
 
 
 def run_time(at_s: float, digits: int | None = None) -> str:
-    """A time in a run. The first ten minutes are in seconds, with `digits` decimals or all of them.
+    """A time in a run. The first two minutes are in seconds, with `digits` decimals or all of them.
 
     >>> run_time(12.5), run_time(12.34, 1), run_time(750), run_time(7200), run_time(93_630.25)
     ('12.5 s', '12.3 s', '12 min 30 s', '2 h', '1 d 2 h 30.25 s')
     """
-    if not SECONDS_MAX < at_s < inf:
+    if not _PLAIN_TIME_MAX_S < at_s < inf:
         return f"{at_s:.10g} s" if digits is None else f"{at_s:.{digits}f} s"
     if digits is None:
         digits = 3
@@ -112,11 +114,11 @@ def run_time(at_s: float, digits: int | None = None) -> str:
 def run_span(start_s: float, end_s: float, digits: int | None = None, between: str = " to ") -> str:
     """
     >>> run_span(5, 35), run_span(40.2, 65, 0, "–"), run_span(600, 604_800)
-    ('5 to 35 s', '40–65 s', '600 s to 7 d')
+    ('5 to 35 s', '40–65 s', '10 min to 7 d')
     """
     start = run_time(start_s, digits)
     end = run_time(end_s, digits)
-    if end_s > SECONDS_MAX:
+    if end_s > _PLAIN_TIME_MAX_S:
         return f"{start} to {end}"
     return f"{start.removesuffix(' s')}{between}{end}"
 

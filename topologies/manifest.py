@@ -262,6 +262,13 @@ class Manifest(msgspec.Struct, frozen=True):
     launcher: tuple[str, ...] = ("birdhouse",)
     """For a late run, the words that start Birdhouse on its machine, with `sudo` if the run had it."""
     nats: tuple[Nat, ...] = ()
+    title: str = ""
+    """The spec's `name`, or else that of its file. Empty in older manifests, so read `heading`."""
+
+    @property
+    def heading(self) -> str:
+        """What a report or a replay calls the experiment."""
+        return self.title or self.name
 
     @property
     def sinks(self) -> frozenset[str]:

@@ -105,6 +105,13 @@ def source_of(
     return SpecSource(text, file, names)
 
 
+def title_of(spec: Spec, file: Path) -> str:
+    """What reports and pictures call an experiment: the spec's `name` if it has one, or else its file's."""
+    if spec.name != Spec().name or file == _NO_FILE or is_stored(file):
+        return spec.name
+    return file.stem
+
+
 @contextmanager
 def all_errors_of(spec: Spec, file: Path) -> Iterator[None]:
     """Extend an InputError from the block with `file` and with the spec's other errors.

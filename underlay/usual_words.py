@@ -84,6 +84,7 @@ USUAL_WORDS = {
     "star": "mqtt pubsub centralized",
     "caching": "coap cache",
     "gossip": "epidemic flood flooding p2p",
+    "802.15.4": "zigbee thread",
     "line": "chain",
     "geometric": "random",
     "paxos": "raft consensus multipaxos",

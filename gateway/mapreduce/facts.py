@@ -34,6 +34,8 @@ from underlay.diagnostics import Diagnostic
 
 NO_VALUE = "some records have no value"
 """The only entry of `Facts.suspect_series` whose count is that of the affected readings."""
+FURTHER_SERIES = "further series have such problems"
+"""The entry of `Facts.suspect_series` for those that a task did not name."""
 _EXAMPLES_MAX = 3
 
 

@@ -28,7 +28,7 @@ from topologies.spec.inputs import check_not_an_input
 from topologies.spec.model import Spec
 from topologies.spec.reader import errors_in_file, parse_spec
 from topologies.spec.shapes import Custom
-from topologies.spec_source import AnySpec, Architectures, SpecSource, all_errors_of, source_of
+from topologies.spec_source import AnySpec, Architectures, SpecSource, all_errors_of, source_of, title_of
 from underlay.diagnostics import grouped, texts, visible
 from underlay.errors import InputError
 from underlay.faults import TimedFault
@@ -74,7 +74,7 @@ def check_spec(
 
         with all_errors_of(loaded, path):
             experiment = plain_experiment(loaded, path.parent, source.architectures)
-            return _check_plain(experiment, draw), experiment.topology
+            return _check_plain(experiment, path, draw), experiment.topology
     code = code_of(loaded)
     topology: Topology | None
     if execute:
@@ -109,7 +109,7 @@ def _mininet_duration_s(spec: Spec, source: SpecSource, settings: Mapping[str, A
         return None
 
 
-def _check_plain(experiment: Experiment, draw: Draw | None) -> Checked:
+def _check_plain(experiment: Experiment, path: Path, draw: Draw | None) -> Checked:
     from topologies.planning.plain import plain_plan
 
     spec = experiment.spec
@@ -118,9 +118,9 @@ def _check_plain(experiment: Experiment, draw: Draw | None) -> Checked:
     commands = command_diagnostics(spec, experiment.options, experiment.folder)
     diagnostics = grouped(visible((*topology.diagnostics, *commands), spec.ignore))
     if draw is not None:
-        draw(topology, spec.name)
+        draw(topology, title_of(spec, path))
     return Checked(
-        name=spec.name,
+        name=title_of(spec, path),
         architectures=(),
         birdhouses=0,
         relays=0,
@@ -147,7 +147,7 @@ def _check_without_code(spec: Spec, path: Path, draw: Draw | None) -> tuple[Chec
         checked, topology = _check_plans(spec_without_code, path, draw)
     elif draw is None:
         checked = Checked(
-            name=spec.name,
+            name=title_of(spec, path),
             architectures=(),
             birdhouses=0,
             relays=0,
@@ -178,10 +178,10 @@ def _check_plans(loaded: Spec, path: Path, draw: Draw | None) -> tuple[Checked, 
     diagnostics = grouped(diagnostic for experiment in experiments for diagnostic in diagnose(experiment))
     hops = hops_from(topology.network.edges(), topology.sink, topology.network.leaves)
     if draw is not None:
-        draw(topology, loaded.name)
+        draw(topology, title_of(loaded, path))
     backend_hosts = {*topology.sinks, *topology.storage}
     checked = Checked(
-        name=loaded.name,
+        name=title_of(loaded, path),
         architectures=loaded.architectures,
         birdhouses=len(topology.birdhouses),
         relays=len(topology.relays),

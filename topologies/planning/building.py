@@ -45,7 +45,7 @@ if TYPE_CHECKING:
 
 
 def build_experiment(
-    spec: Spec, name: str, folder: Path = Path(), topology: Topology | None = None
+    spec: Spec, name: str, folder: Path = Path(), topology: Topology | None = None, title: str = ""
 ) -> Experiment:
     """Build the variant `name`. Raises InputError if the spec does not fit its network.
 
@@ -87,6 +87,7 @@ def build_experiment(
         replays=replays,
         protocol=protocol,
         folder=folder.absolute(),
+        title=title,
         stated_duration_s=None if spec is stated else stated.duration_s,
     )
     _validate(experiment)

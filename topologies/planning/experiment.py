@@ -101,6 +101,8 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
     """Where a network that resumes from saved data had its standby broker."""
     stated_duration_s: float | None = None
     """The user's `duration_s`, if `spec` goes on beyond it for a job."""
+    title: str = ""
+    """What reports call the experiment. Empty for the spec's `name`."""
 
     def without_overtime(self, spec: Spec) -> Spec:
         """Restore the user's times in a copy of `self.spec` that will be read and built again."""

@@ -194,4 +194,6 @@ class Story(Transcript, frozen=True, kw_only=True):
     @property
     def title(self) -> str:
         manifest = self.manifest
-        return f"{manifest.name} · {manifest.architecture} · {manifest.chosen.fabric} · seed {manifest.seed}"
+        return (
+            f"{manifest.heading} · {manifest.architecture} · {manifest.chosen.fabric} · seed {manifest.seed}"
+        )

@@ -79,7 +79,7 @@ def page(story: Story) -> str:
         entries=story.entries,
     )
     _name, _, run_details = story.title.partition(" · ")
-    return scene_page(scene, manifest.name, f"{run_details}. {story.source}", notes)
+    return scene_page(scene, manifest.heading, f"{run_details}. {story.source}", notes)
 
 
 def scene_page(scene: Scene, name: str, subtitle: str, notes: Sequence[str]) -> str:

@@ -18,6 +18,7 @@ import msgspec
 
 from topologies.comparison_index import CaseRecord, folder_safe, page_name, settings_label
 from topologies.faults.victims import FailureSet, busiest_first
+from topologies.formats import run_time
 from topologies.manifest import FabricChoice
 from topologies.planning.experiment import Experiment, with_crashes
 from topologies.reporting.answer.contenders import RunRow
@@ -314,7 +315,7 @@ class _Runner(msgspec.Struct, frozen=True):
             results = pool.map(self._run_in_worker, group)
             for case in group:
                 label = case.label(self.many_seeds)
-                say(f"[{len(records) + 1}/{len(cases)}] {label}: {case.spec.duration_s:g} s")
+                say(f"[{len(records) + 1}/{len(cases)}] {label}: {run_time(case.spec.duration_s)}")
                 if pool.count > 1:
                     records.append(next(results))
                 else:  # run it in this process, where it can report its progress directly

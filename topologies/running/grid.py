@@ -27,7 +27,7 @@ from topologies.planning.experiment import Experiment
 from topologies.spec.model import Spec
 from topologies.spec.reader import Override, dotted, with_durations_read
 from topologies.spec.shapes import Geometric
-from topologies.spec_source import all_errors_of
+from topologies.spec_source import all_errors_of, title_of
 from underlay.errors import InputError
 
 RUNS_MAX = 1_000_000
@@ -80,6 +80,10 @@ class Point:
     kill: int | None
     _sets: dict[int, list[FailureSet]] = field(default_factory=dict)
 
+    @property
+    def title(self) -> str:
+        return title_of(self.spec, self.file)
+
     @cached_property
     def topology(self) -> Topology:
         """The network of the first seed. Raises InputError."""
@@ -101,7 +105,8 @@ class Point:
         spec = replace(self.spec, seed=seed)
         with all_errors_of(self.spec, self.file):
             topology = self._topology_of(seed)
-            return [build_experiment(spec, name, self.file.parent, topology) for name in spec.architectures]
+            folder = self.file.parent
+            return [build_experiment(spec, name, folder, topology, self.title) for name in spec.architectures]
 
     def failures(self, k: int, seed: int) -> FailureSet:
         """The victims and the weight of the runs with this seed."""

@@ -291,6 +291,7 @@ def manifest_of(experiment: Experiment, chosen: FabricChoice, validity: Emulatio
     expected = workloads(experiment)
     return Manifest(
         name=spec.name,
+        title=experiment.title,
         architecture=experiment.name,
         seed=spec.seed,
         chosen=chosen,

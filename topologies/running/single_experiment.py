@@ -12,7 +12,7 @@ from topologies.manifest import FabricChoice
 from topologies.planning.building import build_experiment
 from topologies.planning.experiment import Experiment
 from topologies.running.fabrics import choose_fabric, may_change_length
-from topologies.spec_source import SpecSource, all_errors_of
+from topologies.spec_source import SpecSource, all_errors_of, title_of
 from underlay.errors import InputError
 from underlay.support.garbage_collection import rare_collections
 
@@ -51,4 +51,4 @@ def single_experiment(
 
             return plain_experiment(spec, source.file.parent, source.architectures)
         architectures = source.architectures or spec.architectures
-        return build_experiment(spec, architectures[0], source.file.parent)
+        return build_experiment(spec, architectures[0], source.file.parent, title=title_of(spec, source.file))

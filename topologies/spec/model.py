@@ -416,7 +416,8 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     name: Annotated[str, msgspec.Meta(max_length=80, extra_json_schema={"pattern": _SPEC_NAME})] = (
         "experiment"
     )
-    """Names the folder of the results. It may have letters, digits, `.`, `_` and `-`."""
+    """Names the folder of the results, and their report, which otherwise takes the name of the spec's file.
+    It may have letters, digits, `.`, `_` and `-`."""
     description: str = ""
     """Free text that says what the experiment is about."""
     seed: Annotated[int, msgspec.Meta(ge=0)] = 1

@@ -22,7 +22,7 @@ from gateway.mapreduce.aggregates import takes_numbers
 from gateway.mapreduce.columnar.batch import Batch
 from gateway.mapreduce.compute.profiling import RECORDS_MAX, series_of
 from gateway.mapreduce.data.records import AnyRecord, Record, Row, is_large_file
-from gateway.mapreduce.facts import NO_VALUE
+from gateway.mapreduce.facts import FURTHER_SERIES, NO_VALUE
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import ATTRIBUTES, VALUE, has_reading
@@ -129,7 +129,7 @@ class StoredSeries:
                 counted_warnings.append((warning, readings[series]))
         rest = sum(count for _, count in counted_warnings[_NAMED_MAX:])
         if rest:
-            counted_warnings[_NAMED_MAX:] = [("further series have such problems", rest)]
+            counted_warnings[_NAMED_MAX:] = [(FURTHER_SERIES, rest)]
         if self._mixes_kinds:
             kinds = sorted({kind for _device, kind, *_key_cells in readings})
             if len(kinds) > 1:

@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from msgspec.msgpack import encode
 
 from gateway import rules
-from gateway.mapreduce.facts import NO_VALUE, Tally
+from gateway.mapreduce.facts import FURTHER_SERIES, NO_VALUE, Tally
 from gateway.mapreduce.inputs.levels import LEVELS, LEVELS_WARNING
 from gateway.mapreduce.inputs.units import UnitReport
 from gateway.mapreduce.output.results import Result, iso_time
@@ -31,7 +31,8 @@ def task_diagnostics(result: Result) -> Iterator[Diagnostic]:
     if result.bad_records:
         examples = "".join(f"\n  {bad.error}" for bad in result.bad[:3])
         yield rules.BAD_RECORDS(f"skipped {counted(result.bad_records, 'record')}, such as:{examples}")
-    for problem, total in result.facts.suspect_series.items():
+    problems = result.facts.suspect_series
+    for problem, total in sorted(problems.items(), key=lambda entry: entry[0] == FURTHER_SERIES):
         if problem == NO_VALUE:
             yield rules.SUSPECT_SERIES(f"{problem} ({counted(total, 'reading')})")
         else:

@@ -25,7 +25,7 @@ def swept(values, **shares):
 
 def drawn(rows, figure=None):
     sweep = Sweep(rows, figure)
-    return {panel.title: panel.draw(sweep.palette, None) for panel in sweep.main_panels()}
+    return {panel.title: panel.draw(sweep.palette) for panel in sweep.main_panels()}
 
 
 @pytest.mark.parametrize(
@@ -33,8 +33,8 @@ def drawn(rows, figure=None):
     [
         (
             swept([3, 1, 2], a=[0.2, 1, 1], b=[0.9, 1, 1], c=[0.6, 1, 1]),
-            "As the x goes from 1 to 3, the on-time rate falls from 100 % to 20 % in a, falls from 100 % to "
-            "90 % in b and falls from 100 % to 60 % in c. With x 3, b wins.",
+            "As the x goes from 1 to 3, the on-time rate falls from 100 % to 20 % in a, from 100 % to "
+            "90 % in b and from 100 % to 60 % in c. With x 3, b wins.",
         ),
         (
             swept([1, 2], a=[1, 0.6], b=[1, 0.6], c=[1, 1]),
@@ -42,11 +42,11 @@ def drawn(rows, figure=None):
         ),
         (swept(range(5), a=[1, 1, 0.6, 1, 1], b=[0.8] * 5), "to 100 % (60 % at 2) in a"),
         (swept(range(5), a=[1] * 5, b=[0.8] * 5), "A wins at every tried setting."),
-        (swept(range(3), a=[1, 0.6, 0.6], b=[0.8] * 3), "With x 2, b wins, but elsewhere a can win."),
+        (swept(range(3), a=[1, 0.6, 0.6], b=[0.8] * 3), "With x 2, b wins."),
         (swept([2, 1], a=[0.6, 1]), "from 1 to 2, the on-time rate falls from 100 % to 60 %."),
         (
             swept(["wifi", "lora"], a=[1, 0.3], b=[0.8, 0.1]),
-            "is 10 % to 80 % in b. With lora, none does well",
+            "is 30 % to 100 % in a and 10 % to 80 % in b. With lora, none does well",
         ),
         ([run(name, 1, settings={"architectures": name}) for name in "ab"], "tie: 100 % on time"),
         (swept([1, 2], a=[1, None], b=[0.8, None]), "With x 1, a wins"),
@@ -88,7 +88,7 @@ def test_three_keys_give_a_map_for_each_value_of_the_third():
         ]
         for title, canvas in drawn(rows).items()
     }
-    assert wins == {"Winner, z 0": [], "Winner, z 1": [(1, 0)]}
+    assert wins == {"Winner by on-time rate, z 0": [], "Winner by on-time rate, z 1": [(1, 0)]}
     assert "x, y and z, the traffic is 100 B to 1" in answer(rows)[0]
 
 
@@ -137,8 +137,7 @@ def test_bad_chart_options_are_refused_before_any_run(options, message, tmp_path
 
 
 @pytest.mark.experiment
-def test_one_call_gives_one_report_and_the_chosen_chart(tmp_path, monkeypatch):
-    monkeypatch.setenv("SOURCE_DATE_EPOCH", "1")  # A PDF records when it was written.
+def test_one_call_gives_one_report_and_the_chosen_chart(tmp_path):
     spec = {"duration_s": 14, "deadline_s": 2, "network": {"shape": "line", "birdhouses": 2, "relays": 0}}
     comparison = topologies.compare(
         spec, architectures=["star", "gossip"], fabric="simulation", workers=1, out=tmp_path / "out",
@@ -156,6 +155,17 @@ def test_one_call_gives_one_report_and_the_chosen_chart(tmp_path, monkeypatch):
         assert ((tmp_path / "again.pdf").read_bytes() == (saved.folder / "age.pdf").read_bytes()) == is_same
     assert saved.answer[0].startswith("As the radio loss ratio goes from 0 to 0.05")
 
+    from matplotlib import pyplot
+
+    editable = saved.plot(figure="age_mean_s")
+    assert [line.get_label() for line in editable.axes[0].get_legend_handles_labels()[0]] == [
+        "star",
+        "gossip",
+    ]
+    editable.savefig(tmp_path / "edited.pdf")
+    pyplot.close(editable)
+    assert b"/FontFile2" in (tmp_path / "edited.pdf").read_bytes()
+
 
 def grid(share):
     """Equal rates everywhere. A has five times the traffic of B at one point."""
@@ -167,7 +177,20 @@ def grid(share):
 
 
 def test_a_tie_names_a_large_cost_at_one_point():
-    assert "the traffic is 100 B to 500 B in a and is 100 B in b" in answer(grid(1))[0]
+    assert "the traffic is 100 B to 500 B in a and 100 B in b" in answer(grid(1))[0]
+
+
+def test_a_verdict_after_the_trend_of_traffic_names_the_figure_that_it_ranks_by():
+    assert answer(grid(1))[0].endswith("A and b tie on the on-time rate at every tried setting.")
+
+
+def test_a_value_that_is_also_an_architecture_keeps_its_key():
+    rows = [
+        run(name, 1, settings={"network.shape": shape})
+        for name in ("star", "b")
+        for shape in ("star", "line")
+    ]
+    assert [each.name for each in contenders_of(rows)][:2] == ["star/shape=star", "star/line"]
 
 
 def test_the_panels_of_a_figure_share_their_scale():

@@ -9,7 +9,7 @@ A share is a figure from 0 to 1, such as the on-time rate. Victims are the machi
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from math import inf, isfinite, isinf, sqrt
 from statistics import fmean
 from typing import Any, NamedTuple
@@ -378,7 +378,7 @@ def naming(runs: Sequence[RunRow]) -> Callable[[RunRow], str]:
         return lambda run: run.name
     architectures = {run.name for run in runs}
     if len(architectures) > 1:
-        return lambda run: f"{run.name}/{label(run, keys)}"
+        return lambda run: f"{run.name}/{label(run, keys, architectures)}"
     return lambda run: label(run, keys)
 
 
@@ -406,8 +406,10 @@ def swept_keys(runs: Sequence[RunRow]) -> list[str]:
     return [key for key in keys if varies(key)]
 
 
-def label(run: RunRow, keys: Sequence[str]) -> str:
+def label(run: RunRow, keys: Sequence[str], taken: Collection[str] = ()) -> str:
     """Label a run by its values of `keys`. Where unambiguous, a key is shortened, or omitted before text.
+
+    Text in `taken` keeps its key, so that the shape `star` is not read as the architecture.
 
     >>> label(RunRow("star", {"storage.kind": "paxos", "storage.hosts": 3}, 1, 1.0, {}), ["storage.hosts"])
     'hosts=3'
@@ -419,7 +421,7 @@ def label(run: RunRow, keys: Sequence[str]) -> str:
         ending = key.split(".")[-1]
         if endings[ending] > 1:
             parts.append(f"{key}={value}")
-        elif isinstance(value, str):
+        elif isinstance(value, str) and value not in taken:
             parts.append(value)
         else:
             parts.append(f"{ending}={value}")

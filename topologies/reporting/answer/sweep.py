@@ -119,26 +119,27 @@ def trend_clause(headline: Headline, figure: Criterion) -> str:
         noun += " among survivors"
     if noun.endswith("answers") and figure.share:
         noun = f"share of {noun}"
-    phrases = [course + where for course, where in merged(courses, series)]
+    phrases = _without_repeated_verbs([course + where for course, where in merged(courses, series)])
     return f"{opening}, the {noun} {listed(phrases, len(phrases))}"
 
 
-def winners_clause(headline: Headline, hardest: RunRow) -> str:
-    """Who wins everywhere, or else at the settings of `hardest`. Empty unless architectures compete."""
+def winners_clause(headline: Headline, figure: Criterion) -> str:
+    """Who wins everywhere, or else where `figure` is worst. Empty unless architectures compete.
+
+    It follows the trend of `figure`, so it names the rate if that decides instead.
+    """
     points = points_of(headline)
     if not points:
         return ""
     architectures = len({run.name for run in runs_of(headline.field)})
+    hardest = ranked(headline.field, figure)[-1].contender.runs[0]
     outcome = next(point.outcome for point in points if point.settings == hardest.settings)
-    if all(point.outcome == outcome for point in points):
+    is_uniform = all(point.outcome == outcome for point in points)
+    if not outcome.tie_breaker and figure not in (headline.rate, headline.lasting_rate):
+        outcome = outcome._replace(tie_breaker=f"the {noun_of(headline.rate, headline.rate)}")
+    if is_uniform:
         return f"{outcome.words(architectures)} at every tried setting"
-    text = f"with {settings_words(hardest.settings)}, {outcome.words(architectures)}"
-    winners = {point.outcome.leaders[0] for point in points if point.outcome.state == "win"}
-    if outcome.state == "win":
-        winners -= set(outcome.leaders)
-    if winners:
-        text += f", but elsewhere {' or '.join(sorted(winners))} can win"
-    return text
+    return f"with {settings_words(hardest.settings)}, {outcome.words(architectures)}"
 
 
 def values_of(runs: Sequence[RunRow], key: str) -> list[Any]:
@@ -157,6 +158,20 @@ def _outcome(won: Winner | None, headline: Headline) -> Outcome:
     if is_tie(won):
         return Outcome("tie", leaders, tie_breaker)
     return Outcome("undecided", leaders, tie_breaker)
+
+
+def _without_repeated_verbs(phrases: Sequence[str]) -> list[str]:
+    """
+    >>> _without_repeated_verbs(["falls to 1 in a", "falls to 2 in b", "stays at 3 in c"])
+    ['falls to 1 in a', 'to 2 in b', 'stays at 3 in c']
+    """
+    shortened = []
+    previous_verb = ""
+    for phrase in phrases:
+        verb, _, rest = phrase.partition(" ")
+        shortened.append(rest if verb == previous_verb else phrase)
+        previous_verb = verb
+    return shortened
 
 
 def _course(ranks: Sequence[by.Rank], key: str, figure: Criterion) -> str:

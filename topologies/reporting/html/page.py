@@ -76,7 +76,7 @@ def render(
             values = _setup(shown) | _results(shown, palette) | _verification(shown) | _tuning(shown, folder)
     return render_page(
         f"reporting/html/{template}.html.j2",
-        everything[0].run.name,
+        shown[0].manifest.heading,
         palette=palette,
         sweep=sweep,
         fabric=fabric_label(everything),

@@ -210,7 +210,7 @@ def _advice_on_late_runs(runs: Sequence[ShownRun]) -> list[Text]:
 
 def _title(runs: Sequence[ShownRun], contenders: Sequence[Contender]) -> list[Text]:
     fabric = fabric_label([run.summary for run in runs])
-    title = f"{runs[0].summary.run.name} · {fabric} · {_subject(runs)} · {_seeds(runs, contenders)}"
+    title = f"{runs[0].manifest.heading} · {fabric} · {_subject(runs)} · {_seeds(runs, contenders)}"
     return [*wrapped(title, lines_max=2), *wrapped(_measurement_window(runs), lines_max=2)]
 
 

@@ -34,7 +34,7 @@ class Campaign(CampaignFolder, Displayed):
         return sweep_chart(wording.ranked_runs(self))
 
     def _view(self) -> View:
-        title = f"{self.grid.points[0].spec.name} · campaign"
+        title = f"{self.grid.points[0].title} · campaign"
         missing = sum(1 for _ in self.missing())
         if missing:
             answer = f"Unfinished: {missing:,} of {len(self.grid):,} runs are missing."

@@ -88,7 +88,7 @@ def lifetime(
             stopped = f"the study was stopped after {len(outlooks)} of {total} cases"
             diagnostics.append(INCOMPLETE_COMPARISON(stopped))
         study = LifetimeStudy(
-            name=first_spec.name,
+            name=grid.points[0].title,
             folder=folder,
             seed=first_spec.seed,
             birdhouses=len(grid.points[0].topology.birdhouses),
