@@ -1,8 +1,6 @@
 """Makes the pictures of README.md and the manual: `python -m tools.make_pictures [NAME ...]`.
 
-The specs are the manual's own. All pictures but `truth`, `tutorial-network` and
-`woodland-map` need Chromium,
-and `dashboard` needs root.
+The specs are the manual's own. All pictures but `truth`, `tutorial-network` and `woodland-map` need Chromium.
 The pictures of docs/start/course.md come from `tools.make_course`.
 The first program in docs/start/python.md writes `study.svg`.
 """
@@ -26,15 +24,14 @@ from tests.gateway.dashboard.devtools import Browser
 from tests.gateway.dashboard.page import ELECTIONS, LEADERS, LIVE, THUMBNAILS
 from tests.gateway.ingest.http.hosting import document
 from tests.gateway.service.served import served
-from tests.ports import free_port
-from tests.topologies.running.live_system import COMMAND, output, up
+from tests.topologies.running.live_simulation import up
+from tests.topologies.running.live_system import COMMAND, output
 from tests.waiting import until
 
 FOLDER = ROOT / "docs" / "pictures"
 BYTES_MAX = 80_000
 COLOURS = 192
 TUTORIAL = "docs/start/tutorial.md"
-FORWARDED = ("http", "mqtt", "coap-ingest", "dns", "redis-store1", "redis-store2", "redis-store3")
 
 
 def report(shot: Path) -> None:
@@ -56,15 +53,25 @@ def replay(shot: Path) -> None:
 def dashboard(shot: Path) -> None:
     """The tutorial's live network after the crash of store1."""
     spec = _saved(TUTORIAL, "live.toml", shot.parent).read_text(encoding="utf-8")
-    ports = [f"--port={name}={port}" for port, name in enumerate(FORWARDED, free_port())]
     with (
-        up(shot.parent, "--architecture", "star", *ports, spec=f'name = "live"\n{spec}') as system,
-        _window(f"http://127.0.0.1:{system.port('http')}/", shot, 1200, 760) as browser,
+        up(shot.parent, f'name = "live"\n{spec}', "--architecture", "star") as network,
+        _window(network.url, shot, 1200, 820) as browser,
     ):
         browser.wait(f"{LIVE} && {LEADERS}.some((label) => label.startsWith('store1,'))")
-        output(*COMMAND, "fault", "--run", system.run, "crash", "store1")
+        network.command("fault", "crash", "store1").check_returncode()
         browser.wait(f"{ELECTIONS}.some((line) => line.includes('after store1'))")
         browser.value("new Promise((resolve) => setTimeout(resolve, 3000))")  # until the rates have settled
+
+
+def greenhouse(shot: Path) -> None:
+    """The README's live simulation, while its hub is down."""
+    spec = _saved("README.md", "greenhouse.toml", shot.parent).read_text(encoding="utf-8")
+    with (
+        up(shot.parent, f'name = "greenhouse"\n{spec}', "--speed", "60") as network,
+        _window(network.url, shot, 1200, 830) as browser,
+    ):
+        for _ in range(13):  # 65 simulated minutes
+            browser.value("new Promise((resolve) => setTimeout(resolve, 5000))")
 
 
 def gallery(shot: Path) -> None:
@@ -117,8 +124,10 @@ def truth(shot: Path) -> None:
 
 PICTURES = {
     make.__name__.replace("_", "-"): make
-    for make in (report, replay, dashboard, gallery, tutorial_network, tutorial_replay, woodland_map, truth)
-}
+    for make in (
+        report, replay, dashboard, greenhouse, gallery, tutorial_network, tutorial_replay, woodland_map, truth
+    )
+}  # fmt: skip
 
 
 def main(names: list[str]) -> None:

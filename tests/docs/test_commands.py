@@ -19,7 +19,7 @@ pytestmark = pytest.mark.timeout(600)
 
 COMMAND_LINE = typer.main.get_command(app)
 TUTORIAL = "docs/start/tutorial.md"
-ON_MININET = [page for page in PAGES if page != TUTORIAL]
+ON_MININET = [page for page in PAGES if page not in (TUTORIAL, "README.md")]
 """The pages whose live network is emulated."""
 NOT_RUN = {
     "make setup": "installs packages",
@@ -128,6 +128,20 @@ def test_the_tutorial_brings_up_a_simulation(tmp_path, monkeypatch):
         terminal.start(up.line)
         for command in commands:
             terminal.run(command)
+
+
+@pytest.mark.integration
+@pytest.mark.needs("curl")
+def test_the_readme_brings_up_its_greenhouse(tmp_path, monkeypatch):
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    (up,) = (command for block in blocks("README.md") if block.needs_network for command in block.commands)
+    with Terminal(tmp_path) as terminal:
+        for block in blocks("README.md"):
+            if block.file:
+                terminal.enter(block)
+        terminal.isolate()
+        terminal.start(up.line)
+        assert "tomatoes" in terminal.run(Command("curl -sf http://127.0.0.1:8080/api/v1/state"))
 
 
 def test_all_pages_start_the_same_network():
