@@ -64,7 +64,9 @@ def test_a_scheduler_selects_dask(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_a_plot_that_cannot_be_drawn_is_refused_before_the_job_runs() -> None:
     result = run("--plot", "rows.gif")
-    assert (result.exit_code, "must end in .svg or .png" in result.output) == (2, True), result.output
+    assert (result.exit_code, "end the name in .svg, .png or .pdf" in result.output) == (2, True), (
+        result.output
+    )
     assert not Path("loaded").exists()
 
 

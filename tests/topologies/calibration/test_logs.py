@@ -195,7 +195,7 @@ def test_warns_about_a_changed_period(saved):
         ([1, 10**9], {"period_s": 1}, "the limit"),
         (range(300), {}, "--period"),
         (range(300), {"period_s": float("nan")}, "out of range"),
-        (range(300), {"chart": "a.doc"}, ".svg or .png"),
+        (range(300), {"chart": "a.doc"}, ".svg, .png or .pdf"),
         (["seq", 1, "x"], {}, "line 3, seq"),
         (["seq,node", "1,a", "1,b"], {}, "--device"),
         (["seq,fcnt", "1,1"], {}, "--sequence-column"),

@@ -196,8 +196,8 @@ def test_a_tie_at_every_setting_gives_the_trend_of_the_cost():
         for delay_ms in (0, 5)
     ]
     assert answer(rows)[:2] == [
-        "As the radio delay goes from 0 ms to 5 ms, the traffic stays at 900 B in alpha and stays at 300 B "
-        "in bravo. Alpha and bravo tie at every tried setting.",
+        "As the radio delay goes from 0 ms to 5 ms, the traffic stays at 900 B in alpha and at 300 B "
+        "in bravo. Alpha and bravo tie on the on-time rate at every tried setting.",
         "All have 100 % on time.",
     ]
 

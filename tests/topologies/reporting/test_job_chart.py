@@ -54,7 +54,7 @@ def test_filled_windows_are_dotted_and_empty_ones_are_gaps():
 def test_rows_without_a_key_are_lines_by_their_text_in_local_time():
     rows = tuple((f"2024-06-01T0{n}:00:00+09:00", name, n) for n in (1, 2) for name in "ab")
     (axes,) = job_figure("sql", Table(("hour", "device", "v"), rows, 0), 0, timezone="Asia/Tokyo").axes
-    assert [text.get_text() for text in axes.texts] == ["a", "b"]
+    assert [text.get_text() for text in axes.texts] == ["● a", "■ b"]
     assert axes.get_xticklabels()[0].get_text() == "01:00"
 
 

@@ -13,10 +13,15 @@ def plot(keys, rows):
     return job_figure("hourly", table, 3600, with_truth=True)
 
 
+def name_of(label):
+    _symbol, name = label.get_text().split(" ", 1)
+    return name
+
+
 def label_positions(axes):
     """In the coordinates of the data."""
     to_data = axes.transAxes + axes.transData.inverted()
-    return {label.get_text(): to_data.transform(label.xy) for label in axes.texts}
+    return {name_of(label): to_data.transform(label.xy) for label in axes.texts}
 
 
 def test_a_device_has_one_colour_and_the_wrong_ones_are_not_grey():
@@ -28,7 +33,7 @@ def test_a_device_has_one_colour_and_the_wrong_ones_are_not_grey():
         for hour in (0, 1)
     ]
     light, voltage = (
-        {label.get_text(): label.get_color() for label in axes.texts}
+        {name_of(label): label.get_color() for label in axes.texts}
         for axes in plot(("device", "kind"), rows).axes
     )
     assert light == voltage
