@@ -24,9 +24,10 @@ class Undecided(InputError):
 
 
 class PartialTable:
-    """Has the attributes of `kind`. Those that are invalid, misspelled or missing raise `Undecided`."""
+    """Has the keys and properties of `kind`. An invalid, misspelled or missing key raises `Undecided`."""
 
     def __init__(self, written: dict[str, Any], kind: type[msgspec.Struct]) -> None:
+        self._kind = kind
         fields = fields_of(kind)
         intended_keys = [hints.intended_key(name, list(fields)) for name in written if name not in fields]
         self.known_values: dict[str, Any] = {}
@@ -46,4 +47,7 @@ class PartialTable:
             return self.known_values[name]
         if name in self.doubtful_keys:
             raise Undecided("is in doubt", key=name)
+        derived = getattr(self._kind, name, None)
+        if isinstance(derived, property):
+            return derived.__get__(self)
         raise AttributeError(name)

@@ -17,7 +17,7 @@ VALID = """
     links.radio = {profile = "wifi-edge", loss_ratio = 0.1}
     storage = {kind = "paxos", hosts = 3}
     device = [{devices = "cam1", battery_j = 9000}]
-    sensor = [{kind = "temperature", period_s = 10}]
+    sensor = [{kind = "temperature", period_s = 10}, {kind = "co2", unit = "ppm", range = [400, 900]}]
     client = [{devices = "hub", rate_per_s = 1}]
     traffic = [{source = "cam1", target = "hub", rate_kbps = 1}]
     fault = [
@@ -45,6 +45,7 @@ WRONG = {
     "variant.mine.options.keepalive_s": "1h30",
     "expect.on_time_ratio": True,
     "fault[0].at_s": "1h",
+    "sensor[1].period_s": "00:02:00",
     # Unknown names
     "architectures[0]": "stra",
     "links.radio.profile": "wify",
