@@ -101,6 +101,7 @@ USUAL_WORDS = {
     "scheduled_ratio": "ontime",
     "delivery_ratio": "pdr loss reliability",
     "availability": "uptime",
+    "tier_unavailable_s": "storageunavailable storageunavailability downtime",
     # Jobs and their parameters
     "hourly": "average avg mean min minimum max maximum daily",
     "percentiles": "median quantile",

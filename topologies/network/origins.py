@@ -102,8 +102,16 @@ class Origins:
                 unused.setdefault((key.table, reason), []).append(key.name)
         for (table, reason), names in unused.items():
             if len(names) == 1:
-                yield rules.UNUSED_KEY(f"has no effect: {reason}", key=f"{table}.{names[0]}")
+                hint = self._channel_hint(Key(table, names[0]))
+                yield rules.UNUSED_KEY(f"has no effect: {reason}", hint, key=f"{table}.{names[0]}")
             else:
                 yield rules.UNUSED_KEY(
                     f"{len(names)} keys have no effect: {reason}", key=table, subjects=names
                 )
+
+    def _channel_hint(self, key: Key) -> str:
+        """Examples and other hints use `links.radio`, which does not apply to a `[[channel]]`."""
+        has_channel = any(written.table == "channel[0]" for written in self._written)
+        if has_channel and key.table == "links.radio" and key not in self._reasons:
+            return f"A [[channel]] has its own keys, such as channel.0.{key.name}."
+        return ""

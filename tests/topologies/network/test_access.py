@@ -108,3 +108,13 @@ def test_collisions_explain_what_is_missing(spec, tmp_path):
 def test_unconfirmed_delivers_everything_if_nothing_collides(spec, more):
     summary = run(spec('shared = true, loss_ratio = 0, access = "queue"', more))
     assert (summary.delivery.ratio, summary.access) == (1, ())
+
+
+def test_a_radio_key_on_a_site_of_channels_points_to_the_channel():
+    spec = {
+        "network": {"shape": "custom", "hub": "shed"},
+        "channel": [{"name": "air", "profile": "wifi-good", "members": ["shed", "herbs"]}],
+        "links": {"radio": {"loss_ratio": 0.2}},
+    }
+    (unused,) = [found for found in birdhouse.check(spec).diagnostics if found.code == "unused-key"]
+    assert "channel.0.loss_ratio" in unused.hint
