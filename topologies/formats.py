@@ -43,8 +43,8 @@ def percent(ratio: float) -> str:
 _UNITS_S = {"ms": 1e-3, "s": 1, "min": 60, "h": 3600, "days": 86_400}
 SECONDS_MAX = 600
 """Longer time axes are labelled in minutes, hours and days."""
-_PLAIN_TIME_MAX_S = 120
-"""The default length of a run. Later times have minutes, so "5 min 25 s" stands beside "20 min 25 s"."""
+_MINUTES_FROM_S = 120
+"""Times in a run have minutes from here on, so "5 min 25 s" stands beside "20 min 25 s"."""
 
 
 def seconds(value_s: float) -> str:
@@ -98,9 +98,9 @@ def run_time(at_s: float, digits: int | None = None) -> str:
     """A time in a run. The first two minutes are in seconds, with `digits` decimals or all of them.
 
     >>> run_time(12.5), run_time(12.34, 1), run_time(750), run_time(7200), run_time(93_630.25)
-    ('12.5 s', '12.3 s', '12 min 30 s', '2 h', '1 d 2 h 30.25 s')
+    ('12.5 s', '12.3 s', '12 min 30 s', '2 h', '1 d 2 h 0 min 30.25 s')
     """
-    if not _PLAIN_TIME_MAX_S < at_s < inf:
+    if not _MINUTES_FROM_S <= at_s < inf:
         return f"{at_s:.10g} s" if digits is None else f"{at_s:.{digits}f} s"
     if digits is None:
         digits = 3
@@ -108,7 +108,10 @@ def run_time(at_s: float, digits: int | None = None) -> str:
     hours, minutes = divmod(minutes, 60)
     days, hours = divmod(hours, 24)
     parts = {"d": days, "h": hours, "min": minutes, "s": round(rest_s, 3)}
-    return " ".join(f"{amount:g} {unit}" for unit, amount in parts.items() if amount)
+    # A zero between other parts stays, because "1 h 41 s" is easily read as 1 h 41 min.
+    units = list(parts)
+    used = [index for index, amount in enumerate(parts.values()) if amount]
+    return " ".join(f"{parts[unit]:g} {unit}" for unit in units[used[0] : used[-1] + 1])
 
 
 def run_span(start_s: float, end_s: float, digits: int | None = None, between: str = " to ") -> str:
@@ -118,7 +121,7 @@ def run_span(start_s: float, end_s: float, digits: int | None = None, between: s
     """
     start = run_time(start_s, digits)
     end = run_time(end_s, digits)
-    if end_s > _PLAIN_TIME_MAX_S:
+    if end_s >= _MINUTES_FROM_S:
         return f"{start} to {end}"
     return f"{start.removesuffix(' s')}{between}{end}"
 

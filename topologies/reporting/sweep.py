@@ -10,6 +10,7 @@ from itertools import product
 from math import inf
 
 from topologies import figures
+from topologies.formats import age, battery_life, seconds
 from topologies.reporting.answer import contenders as by
 from topologies.reporting.answer.contenders import Contender, Criterion, RunRow
 from topologies.reporting.answer.decision import decide, deciding_criteria
@@ -106,7 +107,8 @@ class Sweep:
             return
         x, *others = self.axes
         for figure in [chosen_figure(self._figure)] if self._figure else self._default_figures():
-            unit = figures.RATIO if figure.share else figures.Unit("", figure.format)
+            is_time = figure.format in (seconds, age, battery_life)
+            unit = figures.RATIO if figure.share else figures.Unit("s" if is_time else "", figure.format)
             noun = key_words(figure.noun) if "_" in figure.noun else figure.noun
             title = noun[:1].upper() + noun[1:]
             panels = {}

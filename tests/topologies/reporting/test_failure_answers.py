@@ -51,7 +51,7 @@ def test_storage_hosts_are_ranked_by_downtime():
         run("star", 1, settings={"fault.0.device": host}, tier_unavailable_s=down_s)
         for host, down_s in (("store1", 0), ("store2", 2))
     ]
-    assert answer(rows)[0] == "The failure of store2 hurts most (storage downtime 2 s)."
+    assert answer(rows)[0] == "The failure of store2 hurts most (storage unavailability 2 s)."
 
 
 @pytest.mark.experiment

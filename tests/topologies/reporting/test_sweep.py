@@ -162,9 +162,12 @@ def test_one_call_gives_one_report_and_the_chosen_chart(tmp_path):
         "star",
         "gossip",
     ]
-    editable.savefig(tmp_path / "edited.pdf")
+    for suffix in ("pdf", "svg", "png"):
+        editable.savefig(tmp_path / f"edited.{suffix}")
     pyplot.close(editable)
     assert b"/FontFile2" in (tmp_path / "edited.pdf").read_bytes()
+    assert ">gossip</text>" in (tmp_path / "edited.svg").read_text(encoding="utf-8")
+    assert pyplot.imread(tmp_path / "edited.png").shape[1] == 3.25 * 300
 
 
 def grid(share):
@@ -182,6 +185,28 @@ def test_a_tie_names_a_large_cost_at_one_point():
 
 def test_a_verdict_after_the_trend_of_traffic_names_the_figure_that_it_ranks_by():
     assert answer(grid(1))[0].endswith("A and b tie on the on-time rate at every tried setting.")
+
+
+def test_leaders_are_not_said_to_lead_on_a_cost_that_did_not_separate_them():
+    """B has the most traffic, by an uncertain margin. C lost on the rate."""
+    rows = []
+    for x, (seed, b_bytes) in product((0, 1), enumerate((300.0, 9000.0), 1)):
+        for name, share, size in (("a", 1, 200.0), ("b", 1, b_bytes), ("c", 1 - x / 2, 100.0)):
+            rows.append(run(name, share, settings={"x": x}, bytes_per_delivered=size)._replace(seed=seed))
+    assert answer(rows)[0].endswith("With x 1, a and b lead.")
+
+
+@pytest.mark.parametrize(
+    ("values_s", "labels"),
+    [
+        ([50_000, 90_000], ["0", "6 h", "12 h", "18 h", "24 h", "30 h"]),
+        ([1.5, 900], ["1 s", "10 s", "1 min", "10 min"]),
+    ],
+)
+def test_long_times_have_round_ticks(values_s, labels):
+    rows = [run("a", 1, settings={"x": x}, latency_p50_s=value) for x, value in enumerate(values_s)]
+    (canvas,) = drawn(rows, "latency_p50_s").values()
+    assert [label.get_text() for label in canvas.axes.get_yticklabels()] == labels
 
 
 def test_a_value_that_is_also_an_architecture_keeps_its_key():

@@ -280,7 +280,7 @@ DATA_LOST = Criterion("data loss", _lost_ratio, percent, share=True, noise=SHARE
 OVERLOADED = Criterion("overloaded (runs)", lambda row: float(bool(row.get("overload"))), percent, share=True)
 STORAGE_LOST = Criterion("loss of stored observations", figures.lost_in_storage, count)
 HANDOVER = compared(figures.Roaming.link_silence_max_s, "handover gap")
-STORAGE_DOWN = compared(figures.Storage.tier_unavailable_s, "storage downtime")
+STORAGE_DOWN = compared(figures.Storage.tier_unavailable_s, "storage unavailability")
 STORAGE_LATENCY = compared(figures.Storage.tier_latency_p50_s, "median storage latency")
 LATENCY = compared(figures.Delivery.latency_p50_s, "median latency")
 TAIL_LATENCY = compared(figures.Delivery.latency_p99_s, "p99 latency")

@@ -65,7 +65,7 @@ def rate_unit(rate: Criterion) -> str:
 
 
 def amount_of(amount: str, figure: Criterion) -> str:
-    """Say what an amount measures: `80 % on time`, or `storage downtime 3 s`."""
+    """Say what an amount measures: `80 % on time`, or `storage unavailability 3 s`."""
     return f"{amount} {rate_unit(figure)}" if figure in _RATE_UNITS else f"{figure.noun} {amount}"
 
 

@@ -31,7 +31,7 @@ class Outcome(NamedTuple):
     state: Literal["win", "tie", "undecided", "no winner", "incomplete"]
     leaders: tuple[str, ...] = ()
     tie_breaker: str = ""
-    """The figure that decided, unless it was the rate."""
+    """The figure that set the leaders apart from the others, unless it was the rate."""
 
     def words(self, architectures: int) -> str:
         """A clause such as `star wins on traffic`. `architectures` is the number that competed."""
@@ -152,7 +152,9 @@ def _outcome(won: Winner | None, headline: Headline) -> Outcome:
     if won is None:
         return Outcome("no winner")
     leaders = tuple(sorted(rank.name for rank in won.leaders))
-    tie_breaker = "" if won.criterion is headline.rate else won.criterion.noun
+    # `won.criterion` may have been tried on the leaders without separating them. Then it decided nothing.
+    deciding = next(reversed(list(won.lost_on.values())), headline.rate)
+    tie_breaker = "" if deciding is headline.rate else deciding.noun
     if len(leaders) == 1:
         return Outcome("win", leaders, tie_breaker)
     if is_tie(won):

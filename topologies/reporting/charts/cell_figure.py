@@ -9,20 +9,20 @@ from typing import Any
 from matplotlib import pyplot, rc_context
 from matplotlib.figure import Figure
 
-from topologies.reporting.charts.images import EMBEDDED_FONTS, save
+from topologies.reporting.charts.images import EMBEDDED_FONTS, PRINT_DPI, save
 
 
 class CellFigure(Figure):
     def savefig(self, *arguments: Any, **options: Any) -> None:
-        """An edited figure gets the same fonts as one that Birdhouse saves."""
-        with rc_context(EMBEDDED_FONTS):
+        """An edited figure gets the fonts and the resolution of one that Birdhouse saves."""
+        with rc_context(EMBEDDED_FONTS | {"svg.fonttype": "none", "savefig.dpi": PRINT_DPI}):
             super().savefig(*arguments, **options)
 
     def _ipython_display_(self) -> None:
         """Close the figure, or one that is a cell's value would be drawn again at the end of the cell."""
         pyplot.close(self)
         image = BytesIO()
-        save(self, image, salt="job", format="png")
+        save(self, image, salt="job", format="png", dpi=self.dpi)
         content = {"image/png": image.getvalue(), "text/plain": repr(self)}
         sys.modules["IPython.display"].display(content, raw=True)
 

@@ -35,7 +35,7 @@ from topologies.reporting.charts.images import (
 from topologies.reporting.charts.job_layout import Layout, Row, is_number, time_s
 from topologies.reporting.charts.line_labels import LineEnd, label_ends
 from topologies.reporting.charts.overlaps import alternate_colours
-from topologies.reporting.charts.palette import GRID, INK, MARKERS, MUTED, SERIES_COLOURS
+from topologies.reporting.charts.palette import GRID, INK, MARKERS, SERIES_COLOURS
 from underlay.data.times import zone_of
 from underlay.support.install_hints import system_package_hint
 
@@ -261,17 +261,17 @@ def _panel(
             _keys_max(layout),
             layout.truths.get(column),
         )
-        axes.set_xlabel(quantity, color=MUTED, fontsize=9)
+        axes.set_xlabel(quantity, color=INK, fontsize=9)
     elif _heat_map_rows(layout):
         notes = _heat_map(axes, _series(layout, kind, layout.time), column, layout.window_s, quantity)
     else:
         notes, ends = _lines(axes, _series(layout, kind, layout.time), layout, column, colours)
         if len(layout.panels) > 1 and len(quantity) > _PANEL_LABEL_LENGTH_MAX:
             quantity = quantity.replace(" (", "\n(", 1)
-        axes.set_ylabel(quantity, color=MUTED, fontsize=9)
+        axes.set_ylabel(quantity, color=INK, fontsize=9)
     axes.spines[["top", "right"]].set_visible(False)
     axes.spines[["left", "bottom"]].set_color(GRID)
-    axes.tick_params(colors=MUTED, labelsize=8.5, length=0)
+    axes.tick_params(colors=INK, labelsize=8.5, length=0)
     return notes, ends
 
 
@@ -444,8 +444,8 @@ def _time_axis(axes: Axes, name: str, zone: tzinfo) -> None:
     locator = AutoDateLocator(zone)  # type: ignore[no-untyped-call]
     axes.xaxis.set_major_locator(locator)
     axes.xaxis.set_major_formatter(ConciseDateFormatter(locator, zone))  # type: ignore[no-untyped-call]
-    axes.xaxis.offsetText.set(color=MUTED, fontsize=8.5)
-    axes.set_xlabel(f"{name} ({zone})", color=MUTED, fontsize=9)
+    axes.xaxis.offsetText.set(color=INK, fontsize=8.5)
+    axes.set_xlabel(f"{name} ({zone})", color=INK, fontsize=9)
 
 
 def _with_gaps(points: list[Point], window_s: float) -> Iterator[Point]:
@@ -504,10 +504,10 @@ def _heat_map(
     scale = axes.figure.colorbar(
         boxes, cax=axes.inset_axes((1.02, 0.6, 0.025, 0.4)), ticks=ticks, format="%g"
     )
-    scale.set_label(f"{quantity} per window", color=MUTED, fontsize=9)
+    scale.set_label(f"{quantity} per window", color=INK, fontsize=9)
     scale.minorticks_off()
     scale.ax.set_frame_on(False)
-    scale.ax.tick_params(colors=MUTED, labelsize=8.5, length=0)
+    scale.ax.tick_params(colors=INK, labelsize=8.5, length=0)
     return [f"the {COUNTED_MAX} largest of {len(totals)}"] if len(totals) > COUNTED_MAX else []
 
 

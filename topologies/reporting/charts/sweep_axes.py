@@ -9,8 +9,10 @@ from textwrap import fill
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from topologies.figures import RATIO, Unit
+from topologies.formats import SECONDS_MAX, SUSTAINED_S
 from topologies.reporting.charts.canvas import percent_axis
 from topologies.reporting.charts.palette import MUTED
+from topologies.reporting.charts.ticks import SECONDS, clock_labels, log_labels
 from topologies.reporting.swept_keys import axis_title
 from topologies.reporting.swept_values import are_numbers, value_text
 from topologies.statistics.estimates import Estimate
@@ -84,18 +86,20 @@ def scale_y(axes: Axes, estimates: Sequence[Estimate], unit: Unit) -> float:
     if unit is RATIO and highest <= 1:
         percent_axis(axes)
         return 1.0
+    is_long_time = unit.name == "s" and SECONDS_MAX < highest <= SUSTAINED_S
     if 0 < _LOG_FACTOR * lowest <= highest:
         axes.set_yscale("log")
         axes.set_ylabel("log scale")
         axes.minorticks_off()
         bottom, top = lowest / 2, highest * 2
         ticks = [tick for tick in LogLocator(numticks=9).tick_values(bottom, top) if bottom <= tick <= top]
+        labels = log_labels(bottom, top, SECONDS) if is_long_time else _labels(ticks, unit)
         infinity = top * (top / bottom) ** 0.12
     else:
         ticks = list(MaxNLocator(5, steps=[1, 2, 5, 10]).tick_values(min(0, lowest), highest))
-        bottom, top = ticks[0], ticks[-1]
+        labels = clock_labels(highest, 5) if is_long_time and lowest >= 0 else _labels(ticks, unit)
+        bottom, top = min(labels), max(labels)
         infinity = top + 0.12 * (top - bottom)
-    labels = {tick: unit.format(tick) if tick else "0" for tick in ticks}
     if any(isinf(estimate.mean) for estimate in estimates):
         labels[infinity] = "∞"
         top = infinity
@@ -115,6 +119,10 @@ def label_cells(axes: Axes, x: Axis, y: Axis) -> None:
     axes.set_ylabel(axis_title(y.key), parse_math=False)
     axes.grid(visible=False)
     axes.spines[:].set_visible(False)
+
+
+def _labels(ticks: Sequence[float], unit: Unit) -> dict[float, str]:
+    return {tick: unit.format(tick) if tick else "0" for tick in ticks}
 
 
 def _is_logarithmic(values: Sequence[float]) -> bool:

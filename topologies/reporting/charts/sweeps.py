@@ -81,7 +81,7 @@ class Cell(NamedTuple):
 
 
 class WinnerMap(NamedTuple):
-    """Each cell has its outcome in words, and a stripe in the colour of each leader."""
+    """Each cell has its outcome in words, and is tinted if it has a single winner."""
 
     title: str
     cells: Mapping[tuple[int, int], Cell]
@@ -89,8 +89,16 @@ class WinnerMap(NamedTuple):
     y: Axis
 
     def draw(self, palette: Palette) -> Canvas:
+        """For a page, whose legend explains a stripe in the colour of each leader."""
+        from matplotlib.patches import Rectangle
+
         canvas = cell_grid(self.x, self.y, _CELL_WIDTH_PX, _CELL_HEIGHT_PX)
         self.fill_cells(canvas.axes, palette, _CELL_LETTERS, SMALL_PX)
+        for (column, row), (_, leaders) in self.cells.items():
+            for number, name in enumerate(leaders):
+                width = 1 / len(leaders)
+                corner = (column - 0.5 + number * width, row - 0.5)
+                canvas.axes.add_patch(Rectangle(corner, width, 0.12, facecolor=palette[name]))
         return canvas
 
     def fill_cells(self, axes: Axes, palette: Palette, line_letters: int, text_pt: float) -> None:
@@ -100,10 +108,6 @@ class WinnerMap(NamedTuple):
             left, bottom = column - 0.5, row - 0.5
             tint = palette[leaders[0]] if len(leaders) == 1 else GRID
             axes.add_patch(Rectangle((left, bottom), 1, 1, facecolor=tint, alpha=0.25))
-            for number, name in enumerate(leaders):
-                width = 1 / len(leaders)
-                stripe = Rectangle((left + number * width, bottom), width, 0.12, facecolor=palette[name])
-                axes.add_patch(stripe)
             axes.add_patch(Rectangle((left, bottom), 1, 1, fill=False, edgecolor=PAPER, lw=4, zorder=2))
             wrapped = fill(text, line_letters)
             axes.text(column, row + 0.05, wrapped, ha="center", va="center", color=INK, size=text_pt)

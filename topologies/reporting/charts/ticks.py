@@ -35,12 +35,28 @@ def time_axis(axis: Axis, low_s: float, high_s: float, steps_max: int) -> None:
         axis.set_major_locator(MaxNLocator(steps_max, steps=[1, 2, 5, 10]))
         axis.set_major_formatter(lambda value, _: f"{value:.10g} s")
         return
-    # Take the finest step that needs at most `steps_max` steps, and the largest unit that fits into it.
-    step_s = next(step_s for step_s in _CLOCK_STEPS_S if step_s * steps_max >= high_s - low_s)
-    fitting_units = [(size_s, unit) for unit, size_s in _LONG_TIMES.items() if size_s <= step_s]
-    size_s, unit = max(fitting_units, default=(1, "s"))
+    step_s, size_s, unit = _clock_step(high_s - low_s, steps_max)
     axis.set_major_locator(MultipleLocator(step_s))
     axis.set_major_formatter(lambda value, _: f"{value / size_s:.10g} {unit}")
+
+
+def clock_labels(high_s: float, steps_max: int) -> dict[float, str]:
+    """Ticks with their labels, from 0 to at least `high_s`.
+
+    >>> list(clock_labels(90_000, 5).values())
+    ['0', '6 h', '12 h', '18 h', '24 h', '30 h']
+    """
+    step_s, size_s, unit = _clock_step(high_s, steps_max)
+    ticks = [number * step_s for number in range(ceil(high_s / step_s) + 1)]
+    return {tick: f"{tick / size_s:.10g} {unit}" if tick else "0" for tick in ticks}
+
+
+def _clock_step(length_s: float, steps_max: int) -> tuple[float, float, str]:
+    """The finest step that needs at most `steps_max` steps, and the size and name of its largest unit."""
+    step_s = next(step_s for step_s in _CLOCK_STEPS_S if step_s * steps_max >= length_s)
+    fitting_units = [(size_s, unit) for unit, size_s in _LONG_TIMES.items() if size_s <= step_s]
+    size_s, unit = max(fitting_units, default=(1, "s"))
+    return step_s, size_s, unit
 
 
 def log_labels(low: float, high: float, units: Units) -> dict[float, str]:
@@ -50,7 +66,18 @@ def log_labels(low: float, high: float, units: Units) -> dict[float, str]:
     ['1 s', '10 s', '1 min', '10 min', '1 h']
     """
     if units is SECONDS and high > SECONDS_MAX:
-        round_s = (0.001, 0.01, 0.1, 1, 10, 60, 600, 3600, 21_600, 86_400, 864_000)
+        round_s = (
+            0.001,
+            0.01,
+            0.1,
+            1,
+            10,
+            60,
+            600,
+            3600,
+            21_600,
+            *(86_400 * 10**power for power in range(5)),
+        )
         ticks = [tick for tick in round_s if low <= tick <= high]
         if len(ticks) > 1:
             shown = _thinned(ticks, LOG_TICKS_MAX + 1)

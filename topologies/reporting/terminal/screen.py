@@ -22,7 +22,7 @@ from rich.console import Console
 from rich.text import Text
 
 from topologies.explaining.replay_commands import truth_command
-from topologies.formats import exact_seconds, run_span, seconds, time_lapse
+from topologies.formats import run_span, run_time, seconds, time_lapse
 from topologies.metrics.ledger.profile_loss import assumed_loss
 from topologies.metrics.summary import Summary
 from topologies.notebook_view import location_note
@@ -235,7 +235,7 @@ def _measurement_window(runs: Sequence[ShownRun]) -> str:
     if len(windows) == 1:
         first = runs[0].summary.run
         window = run_span(first.warmup_s, first.stop_s)
-        text = f"measured from {window}, deadline {exact_seconds(first.deadline_s)}"
+        text = f"measured from {window}, deadline {run_time(first.deadline_s)}"
     else:
         text = "the measurement window or the deadline differs between the runs"
     k = max(run.manifest.kills or 0 for run in runs)
