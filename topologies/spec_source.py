@@ -32,6 +32,7 @@ from topologies.spec.tables.protocols import (
 from topologies.spec.validation.draft import Draft
 from underlay.diagnostics import report
 from underlay.errors import InputError
+from underlay.wording import printable
 
 AnySpec = Path | str | Mapping[str, Any] | Spec
 """A TOML file, a dict with the same keys, or a loaded `Spec`."""
@@ -109,7 +110,7 @@ def title_of(spec: Spec, file: Path) -> str:
     """What reports and pictures call an experiment: the spec's `name` if it has one, or else its file's."""
     if spec.name != Spec().name or file == _NO_FILE or is_stored(file):
         return spec.name
-    return file.stem
+    return printable(file.stem) or spec.name
 
 
 @contextmanager

@@ -11,6 +11,7 @@ from birdhouse.cli.app import app
 from birdhouse.cli.startup import narrowed
 from gateway.mapreduce import jobs
 from topologies import figures
+from topologies.spec.profiles import link_profiles
 from topologies.spec.validation.keys import spec_keys
 from underlay.usual_words import USUAL_WORDS
 
@@ -27,7 +28,7 @@ def names_in(command):
 
 
 def test_everything_that_a_usual_word_points_to_exists():
-    existing = {*names_in(get_command(app)), *spec_keys(), *figures.COLUMNS, *jobs.names()}
+    existing = {*names_in(get_command(app)), *spec_keys(), *figures.COLUMNS, *jobs.names(), *link_profiles()}
     existing.update(key.rpartition(".")[2] for key in spec_keys())
     for job in jobs.names():
         existing.update(jobs.parameters_of(job))

@@ -1,6 +1,7 @@
 """Saved charts fit a page, embed TrueType fonts, and do not rely on colour."""
 
 import re
+from html import unescape
 from itertools import combinations, product
 from math import inf, nan
 from pathlib import Path
@@ -9,10 +10,11 @@ import pytest
 from matplotlib.text import Text
 from typer.testing import CliRunner
 
+import birdhouse
 from birdhouse.cli import app
 from gateway.mapreduce.output.results import Table
 from tests.topologies.reporting.rows import run
-from topologies.reporting.charts.images import PAGE_INCHES, image_bytes
+from topologies.reporting.charts.images import PAGE_INCHES, drawable_title, image_bytes
 from topologies.reporting.charts.job_chart import job_figure
 from topologies.reporting.charts.sweep_figure import sweep_figure
 from topologies.reporting.sweep import Sweep
@@ -116,3 +118,21 @@ def test_every_other_plot_is_written_in_each_format(command, tmp_path, monkeypat
         assert result.exit_code == 0, result.output
         assert Path(f"chart{suffix}").read_bytes().startswith(start)
     assert_printable(Path("chart.pdf").read_bytes())
+
+
+@pytest.mark.experiment
+@pytest.mark.parametrize(("name", "title"), [("", "Ana's <yard>"), ('name = "spring"', "spring")])
+def test_a_report_is_titled_by_the_spec_or_else_its_file(name, title, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    spec = Path("Ana's <yard>.toml")
+    spec.write_text(
+        f"{name}\nduration_s = 14\ndeadline_s = 2\nnetwork = {{ shape = 'line', birdhouses = 2 }}"
+    )
+    result = birdhouse.run(spec, "star", fabric="simulation")
+    page = (result.folder / "report.html").read_text(encoding="utf-8")
+    assert title in unescape(re.search(r"<title>([^<]*)</title>", page)[1])
+    assert result.folder.name == ("spring-1" if name else "experiment-1")
+
+
+def test_a_title_that_the_font_lacks_is_transliterated_unless_the_viewer_draws_it():
+    assert [drawable_title("温室", Path(name)) for name in ("a.svg", "a.pdf")] == ["温室", "WenShi"]

@@ -14,6 +14,8 @@ from functools import lru_cache
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any
 
+from anyascii import anyascii
+
 from underlay.errors import InputError
 
 if TYPE_CHECKING:
@@ -52,6 +54,11 @@ def drawable_labels(labels: Mapping[str, str], target: Path) -> Mapping[str, str
         return labels
     glyphs = get_font(findfont("DejaVu Sans")).get_charmap()
     return {name: text for name, text in labels.items() if all(ord(letter) in glyphs for letter in text)}
+
+
+def drawable_title(title: str, target: Path) -> str:
+    """The title, transliterated if the font lacks its script. Raises InputError."""
+    return drawable_labels({"title": title}, target).get("title") or anyascii(title)
 
 
 def format_of(target: Path) -> str:

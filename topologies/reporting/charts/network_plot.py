@@ -14,7 +14,12 @@ from matplotlib.collections import LineCollection
 from matplotlib.figure import Figure
 
 from topologies.network.topology import Topology
-from topologies.reporting.charts.images import drawable_labels, image_bytes, without_glyph_warnings
+from topologies.reporting.charts.images import (
+    drawable_labels,
+    drawable_title,
+    image_bytes,
+    without_glyph_warnings,
+)
 from topologies.reporting.link_paths import link_paths
 from topologies.reporting.map_labels import Box, place_labels
 from topologies.reporting.network_sketch import Positions, clearance, labels_by_rank, positions
@@ -43,6 +48,7 @@ _MARKERS: dict[Role, tuple[str, str, float]] = {
 def plot_network(topology: Topology, title: str, target: Path) -> None:
     """Write the image in the format that the file's suffix names. Raises InputError."""
     topology = msgspec.structs.replace(topology, labels=drawable_labels(topology.labels, target))
+    title = drawable_title(title, target)
     with rc_context({"text.parse_math": False}), without_glyph_warnings():
         image = image_bytes(_figure(topology, title), target, salt=title, dpi=200, bbox_inches="tight")
     with writing(target):

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from topologies.checks.site_wording import ground_sentences, weakest_first
 from topologies.ratings import MARGINS_MIN_DB, OUT_OF_RANGE
 from topologies.reporting.charts.canvas import SMALL_PX, Canvas, abridged
-from topologies.reporting.charts.images import drawable_labels, image_bytes
+from topologies.reporting.charts.images import drawable_labels, drawable_title, image_bytes
 from topologies.reporting.charts.palette import INK, MUTED, PAPER, SERIES_COLOURS, Palette
 from topologies.reporting.charts.point_labels import PointLabels
 from topologies.reporting.link_paths import link_paths
@@ -68,6 +68,7 @@ def site_svg(site: Site, name: str) -> str:
 def site_image(site: Site, title: str, target: Path) -> bytes:
     """The map in the format of `target`. A large site has small names, to zoom in on. Raises InputError."""
     site = site._replace(labels=drawable_labels(site.labels, target))
+    title = drawable_title(title, target)
     width_m = _span_m([place.x_m for place in site.places.values()])
     height_m = _span_m([place.y_m for place in site.places.values()])
     # The image follows the site's proportions, from a quarter of its width to slightly more than it.

@@ -17,7 +17,10 @@ VALID = """
     links.radio = {profile = "wifi-edge", loss_ratio = 0.1}
     storage = {kind = "paxos", hosts = 3}
     device = [{devices = "cam1", battery_j = 9000}]
-    sensor = [{kind = "temperature", period_s = 10}, {kind = "co2", unit = "ppm", range = [400, 900]}]
+    sensor = [
+        {kind = "temperature", period_s = 10},
+        {kind = "co2", period_s = 10, unit = "ppm", range = [400, 900]},
+    ]
     client = [{devices = "hub", rate_per_s = 1}]
     traffic = [{source = "cam1", target = "hub", rate_kbps = 1}]
     fault = [
