@@ -156,7 +156,8 @@ def with_dilation(settings: list[str] | None, dilation: str | None) -> list[str]
 
 
 def command_line() -> str:
-    return shlex.join(["birdhouse", *sys.argv[1:]])
+    line = shlex.join(["birdhouse", *sys.argv[1:]])
+    return line.encode(errors="replace").decode()  # A file's name may not be UTF-8, which JSON needs.
 
 
 def argument_bytes(text: str, *, stdin: str) -> bytes:

@@ -1,6 +1,7 @@
 """What `birdhouse check` says about a network, and its drawings."""
 
 import json
+import os
 import re
 from pathlib import Path
 from xml.etree import ElementTree
@@ -10,8 +11,11 @@ import pytest
 from typer.testing import CliRunner
 
 from birdhouse.cli.app import app
+from birdhouse.cli.options import command_line
 from tests.launcher import invoke
 from topologies.reporting.network_sketch import link_path
+from topologies.spec.model import Spec
+from topologies.spec_source import title_of
 
 
 @pytest.fixture(autouse=True)
@@ -106,3 +110,10 @@ def test_a_file_is_explained_and_its_names_stay_text():
     assert "cable" in left
     check(spec, "--plot", "net.svg", charset="ascii")
     assert svg_texts("net.svg") >= set(graph)
+
+
+def test_a_file_name_that_is_not_utf_8_can_be_recorded_and_drawn(monkeypatch):
+    name = os.fsdecode(b"gew\xe4chs.toml")
+    monkeypatch.setattr("sys.argv", ["birdhouse", "run", name])
+    assert command_line() == "birdhouse run 'gew?chs.toml'"
+    assert title_of(Spec(), Path(name)) == "gew chs"
