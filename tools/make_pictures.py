@@ -68,7 +68,7 @@ def greenhouse(shot: Path) -> None:
     spec = _saved("README.md", "greenhouse.toml", shot.parent).read_text(encoding="utf-8")
     with (
         up(shot.parent, f'name = "greenhouse"\n{spec}', "--speed", "60") as network,
-        _window(network.url, shot, 1200, 830) as browser,
+        _window(network.url, shot, 1200, 810) as browser,
     ):
         for _ in range(13):  # 65 simulated minutes
             browser.value("new Promise((resolve) => setTimeout(resolve, 5000))")

@@ -187,6 +187,14 @@ def test_a_verdict_after_the_trend_of_traffic_names_the_figure_that_it_ranks_by(
     assert answer(grid(1))[0].endswith("A and b tie on the on-time rate at every tried setting.")
 
 
+def test_a_tie_that_an_overload_breaks_is_no_win_on_the_rate():
+    rows = [row for row in grid(1) if row.name == "a"]
+    for x, y in product((0, 1), repeat=2):
+        figures = {"bytes_per_delivered": 100, "overload": "a link was saturated"}
+        rows.append(run("b", 1, settings={"x": x, "y": y}, **figures))
+    assert "A wins at every tried setting." in " ".join(answer(rows))
+
+
 def test_leaders_are_not_said_to_lead_on_a_cost_that_did_not_separate_them():
     """B has the most traffic, by an uncertain margin. C lost on the rate."""
     rows = []

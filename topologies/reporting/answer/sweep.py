@@ -135,7 +135,8 @@ def winners_clause(headline: Headline, figure: Criterion) -> str:
     hardest = ranked(headline.field, figure)[-1].contender.runs[0]
     outcome = next(point.outcome for point in points if point.settings == hardest.settings)
     is_uniform = all(point.outcome == outcome for point in points)
-    if not outcome.tie_breaker and figure not in (headline.rate, headline.lasting_rate):
+    is_by_rate = not outcome.tie_breaker and not headline.harmed  # A harm can decide between equal rates.
+    if is_by_rate and figure not in (headline.rate, headline.lasting_rate):
         outcome = outcome._replace(tie_breaker=f"the {noun_of(headline.rate, headline.rate)}")
     if is_uniform:
         return f"{outcome.words(architectures)} at every tried setting"
