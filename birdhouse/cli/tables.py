@@ -42,7 +42,7 @@ def print_json(value: Any) -> None:
 def check_table(checked: Checked) -> Table:
     from topologies.checks.checked import check_rows
 
-    table = empty_table(checked.name)
+    table = empty_table(checked.title)
     table.show_header = False
     for heading, lines in check_rows(checked):
         table.add_row(heading, _literal(lines))

@@ -90,6 +90,8 @@ class Checked(Displayed, msgspec.Struct, frozen=True):
     """Which values are invented, and how data time relates to run time."""
     channel_links: int = 0
     """The pairs of neighbours on channels. `links` counts only private links."""
+    title: str = ""
+    """The spec's `name`, or else that of its file."""
 
     def _view(self) -> View:
         number = sum(diagnostic.severity == "warning" for diagnostic in self.diagnostics)
@@ -97,7 +99,7 @@ class Checked(Displayed, msgspec.Struct, frozen=True):
         noun = "warning" if number == 1 else "warnings"
         answer = f"The spec is valid{extent}, with {number or 'no'} {noun}."
         rows = [(heading, "\n".join(lines)) for heading, lines in check_rows(self)]
-        return View(self.name, [answer], rows=rows, diagnostics=self.diagnostics)
+        return View(self.title or self.name, [answer], rows=rows, diagnostics=self.diagnostics)
 
 
 def check_rows(checked: Checked) -> list[tuple[str, Sequence[str]]]:

@@ -120,7 +120,8 @@ def _check_plain(experiment: Experiment, path: Path, draw: Draw | None) -> Check
     if draw is not None:
         draw(topology, title_of(spec, path))
     return Checked(
-        name=title_of(spec, path),
+        name=spec.name,
+        title=title_of(spec, path),
         architectures=(),
         birdhouses=0,
         relays=0,
@@ -147,7 +148,8 @@ def _check_without_code(spec: Spec, path: Path, draw: Draw | None) -> tuple[Chec
         checked, topology = _check_plans(spec_without_code, path, draw)
     elif draw is None:
         checked = Checked(
-            name=title_of(spec, path),
+            name=spec.name,
+            title=title_of(spec, path),
             architectures=(),
             birdhouses=0,
             relays=0,
@@ -181,7 +183,8 @@ def _check_plans(loaded: Spec, path: Path, draw: Draw | None) -> tuple[Checked, 
         draw(topology, title_of(loaded, path))
     backend_hosts = {*topology.sinks, *topology.storage}
     checked = Checked(
-        name=title_of(loaded, path),
+        name=loaded.name,
+        title=title_of(loaded, path),
         architectures=loaded.architectures,
         birdhouses=len(topology.birdhouses),
         relays=len(topology.relays),

@@ -41,7 +41,7 @@ def write_site_files(
     if geojson:
         contents[Path(geojson)] = _geojson(site, topology, Path(geojson))
     if image:
-        contents[Path(image)] = site_image(site, checked.name, Path(image))
+        contents[Path(image)] = site_image(site, checked.title, Path(image))
     for target, content in contents.items():
         with writing(target):
             target.write_bytes(content)

@@ -121,8 +121,10 @@ def test_every_other_plot_is_written_in_each_format(command, tmp_path, monkeypat
 
 
 @pytest.mark.experiment
-@pytest.mark.parametrize(("name", "title"), [("", "Ana's <yard>"), ('name = "spring"', "spring")])
-def test_a_report_is_titled_by_the_spec_or_else_its_file(name, title, tmp_path, monkeypatch):
+@pytest.mark.parametrize(
+    ("name", "title", "folder"), [("", "Ana's <yard>", "experiment"), ('name = "spring"', "spring", "spring")]
+)
+def test_a_report_is_titled_by_the_spec_or_else_its_file(name, title, folder, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     spec = Path("Ana's <yard>.toml")
     spec.write_text(
@@ -131,7 +133,13 @@ def test_a_report_is_titled_by_the_spec_or_else_its_file(name, title, tmp_path, 
     result = birdhouse.run(spec, "star", fabric="simulation")
     page = (result.folder / "report.html").read_text(encoding="utf-8")
     assert title in unescape(re.search(r"<title>([^<]*)</title>", page)[1])
-    assert result.folder.name == ("spring-1" if name else "experiment-1")
+    assert result.folder.name == f"{folder}-1"
+    checked = birdhouse.check(spec)
+    assert (checked.name, checked.title) == (folder, title)
+    short = {"lifetime.years": 0.1, "lifetime.histories": 5, "lifetime.states": 10}
+    study = birdhouse.lifetime(spec, architectures="star", settings=short, workers=1)
+    assert (study.name, study.title) == (folder, title)
+    assert title in unescape((study.folder / "report.html").read_text(encoding="utf-8"))
 
 
 def test_a_title_that_the_font_lacks_is_transliterated_unless_the_viewer_draws_it():

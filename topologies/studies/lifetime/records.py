@@ -104,3 +104,5 @@ class StudyRecord(msgspec.Struct, frozen=True, kw_only=True):
     """The swept keys. `settings`, `birdhouses` and `spec.toml` have their first values."""
     diagnostics: tuple[Diagnostic, ...] = ()
     """Warnings and assumptions about the spec and the predictions."""
+    title: str = ""
+    """The spec's `name`, or else that of its file. Empty in older studies."""

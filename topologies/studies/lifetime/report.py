@@ -22,7 +22,7 @@ def render(study: LifetimeStudy) -> str:
         settings[key.removeprefix("lifetime.")] = ", ".join(map(str, values))
     return render_page(
         "studies/lifetime/lifetime.html.j2",
-        study.name,
+        study.title or study.name,
         study=study,
         palette=palette,
         answer=wording.answer(study),

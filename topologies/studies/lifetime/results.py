@@ -36,7 +36,7 @@ class LifetimeStudy(Displayed, StudyRecord, frozen=True, kw_only=True):
         return msgspec.json.format(msgspec.json.encode(self, enc_hook=str)) + b"\n"
 
     def _view(self) -> View:
-        title = f"{self.name} · lifetime, MODELLED"
+        title = f"{self.title or self.name} · lifetime, MODELLED"
         notes = [wording.INTERVALS_NOTE, location_note(self.folder)]
         view = View(title, wording.answer(self), notes=notes, diagnostics=self.diagnostics)
         return view.with_table(table.short_rows(self.outlooks))

@@ -88,7 +88,8 @@ def lifetime(
             stopped = f"the study was stopped after {len(outlooks)} of {total} cases"
             diagnostics.append(INCOMPLETE_COMPARISON(stopped))
         study = LifetimeStudy(
-            name=grid.points[0].title,
+            name=first_spec.name,
+            title=grid.points[0].title,
             folder=folder,
             seed=first_spec.seed,
             birdhouses=len(grid.points[0].topology.birdhouses),
