@@ -13,12 +13,15 @@ from gateway.mapreduce.compute.unit_watch import KEEP_THE_UNIT
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.operators import Grouping
 from gateway.mapreduce.model.query import TIMED, VALUE
+from topologies.reporting.charts.images import SUFFIXES, format_of
 from underlay.diagnostics import report
 from underlay.errors import InputError
 from underlay.support.files import writing
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
+
+PLOTS = SUFFIXES
 
 
 def check_plot(path: Path | None, columns: Sequence[str] | None = None, unit: str = "") -> None:
@@ -30,8 +33,6 @@ def check_plot(path: Path | None, columns: Sequence[str] | None = None, unit: st
         if columns or unit:
             raise InputError("--plot-column and --plot-unit need --plot FILE")
         return
-    from topologies.reporting.charts.images import format_of
-
     format_of(path)
     check_folder(path, "--plot")
 

@@ -21,6 +21,7 @@ from underlay.errors import InputError
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
+SUFFIXES = (".svg", ".png", ".pdf")
 PAGE_INCHES = 6.5
 """The width of the text on a printed page."""
 PRINT_DPI = 300
@@ -62,10 +63,10 @@ def drawable_title(title: str, target: Path) -> str:
 
 
 def format_of(target: Path) -> str:
-    kind = target.suffix.lower().lstrip(".")
-    if kind not in ("svg", "png", "pdf"):
+    suffix = target.suffix.lower()
+    if suffix not in SUFFIXES:
         raise InputError("unknown image format", file=target, hint="end the name in .svg, .png or .pdf")
-    return kind
+    return suffix.removeprefix(".")
 
 
 def save(
