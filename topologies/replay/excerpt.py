@@ -32,9 +32,10 @@ class Excerpt:
         links: Iterable[LinkInfo] = (),
     ) -> None:
         self.from_s = selection.from_s or 0.0
-        self.to_s = duration_s
+        # Logs round their times to microseconds, which can put a message of the last instant after the end.
+        self.to_s = max(duration_s, round(duration_s, 6))
         if selection.to_s is not None:
-            self.to_s = min(selection.to_s, duration_s)
+            self.to_s = min(selection.to_s, self.to_s)
         self._waiting: set[str | None] = set()
         """The observations whose writes waited for the election."""
         if election:

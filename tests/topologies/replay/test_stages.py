@@ -1,6 +1,7 @@
 """`replay` of the folder of `kv test`."""
 
 import json
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -36,6 +37,15 @@ def test_a_test_and_its_stage_replay_the_recorded_messages_and_faults(folder):
         assert replay.export("html") == (folder / "lossy/replay.html").read_text()
         assert replay.export("mermaid").startswith("sequenceDiagram")
         assert json.loads(replay.export("perfetto"))["traceEvents"]
+
+
+def test_a_message_whose_time_was_rounded_past_the_end_is_replayed(folder, tmp_path):
+    copy = shutil.copytree(folder, tmp_path / "test")
+    messages = birdhouse.replay(copy).messages
+    result = json.loads((copy / "result.json").read_text())
+    result["stages"][0]["duration_s"] = messages[-1].t_s - 4e-7
+    (copy / "result.json").write_text(json.dumps(result))
+    assert len(birdhouse.replay(copy).messages) == len(messages)
 
 
 def test_a_key_selects_its_calls_and_the_stores_own_messages(folder):
