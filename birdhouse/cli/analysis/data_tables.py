@@ -167,10 +167,12 @@ def _survey(splits: Sequence[FileSplit]) -> Survey:
     for split in splits:
         if not split.layout:
             continue
-        if split.layout.shape == "events":
-            event_splits.append(replace(split, layout=as_rows(split.layout)))
+        # A table needs no times, but the survey shows those that it has.
+        layout = replace(split.layout, unread=())
+        if layout.shape == "events":
+            event_splits.append(replace(split, layout=as_rows(layout)))
         else:
-            reading_splits.append(split)
+            reading_splits.append(replace(split, layout=layout))
 
     def reader(chosen: Sequence[FileSplit]) -> Read:
         return lambda on_bad: chain.from_iterable(
