@@ -213,6 +213,42 @@ def test_only_identifiers_and_differing_words_may_name_devices(heading, sensors,
     assert ("files-as-devices" in read("look").output) == is_offered
 
 
+@pytest.mark.parametrize(("heading", "is_offered"), [("Device_Number", True), ("Battery", False)])
+def test_one_file_that_became_a_device_gets_the_column_of_the_others(heading, is_offered):
+    log = f"time,{heading},Event,Pellet_Count\n2025-05-14T06:00Z,3,Poke,0\n2025-05-14T07:00Z,3,Pellet,1\n"
+    write({"log.csv": log})
+    assert "files-as-devices" not in read("look").output
+    write({"air.csv": "time,Device_Number,temperature\n2025-05-15T06:00Z,3,14.5\n"})
+    output = " ".join(invoke(["job", "run", "count", "--input", "days"]).output.split())
+    assert ("one file is read as the device 'log'" in output) == is_offered
+    assert ("--columns device=Device_Number." in output) == is_offered
+
+
+@pytest.mark.parametrize("cells", ["temperature|14.5", "species|robin"], ids=["readings", "events"])
+@pytest.mark.parametrize("missing", ["", "NA"])
+def test_look_skips_a_row_without_a_time_as_an_import_does(cells, missing):
+    heading, value = cells.split("|")
+    write({"log.csv": f"time,device,{heading}\n2025-05-14T06:00Z,box,{value}\n{missing},box,{value}\n"})
+    output = read("look").output
+    assert "rows skipped: 1" in output
+    assert "1970" not in output
+    assert "1 bad row" in read("import").output
+
+
+@pytest.mark.parametrize(("separator", "inner"), [(",", ";"), (",", "|"), (",", "\t"), (";", ",")])
+def test_a_sign_inside_cells_of_many_lines_is_not_the_separator(separator, inner):
+    description = "\n".join([f"sand{inner} grass{inner} a pier"] * 12)
+    beaches = pd.DataFrame({"beach": ["north", "south", "north"], "description": description})
+    write({"beaches.csv": beaches.to_csv(sep=separator, index=False)})
+    assert job_rows("count", by="beach") == [("north", 2), ("south", 1)]
+
+
+def test_the_hint_about_a_guessed_kind_keeps_the_rows():
+    write({"log.csv": DAY.replace("temperature", "value")})
+    assert "--set kind=NAME" in " ".join(read("job").output.split())
+    assert "2 records, 2 rows" in read("job", "--set", "kind=pulse").output
+
+
 def test_the_question_about_overlapping_files_offers_their_column():
     write_exports("id", [4711, 4712], [range(4), range(2, 6)])
     assert "--columns device=id" in read("import").output

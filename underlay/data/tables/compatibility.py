@@ -327,7 +327,8 @@ def _with_common_kind(layout: Layout, kind: str, options: TableOptions) -> Layou
     if options.schema or layout.has_payloads:
         return layout
     guess = f"there is no kind column, so all rows count as {kind!r}"
-    return layout.noting(rules.COLUMN_GUESSED(guess, "Change that with --kind."))
+    hint = "That is the selected kind, which a ready-made job takes from --set kind=NAME."
+    return layout.noting(rules.COLUMN_GUESSED(guess, hint))
 
 
 def _answered(layout: Layout, about: str) -> Layout:

@@ -31,8 +31,11 @@ def about_file_devices(files: Mapping[Path, Layout], options: TableOptions) -> I
     if column:
         layout, at = column
         count = sum(layout.device < 0 for layout in files.values())
+        problem = f"each of {count:,} files is read as a device, such as {layout.device_name!r}"
+        if count == 1:
+            problem = f"one file is read as the device {layout.device_name!r}"
         yield rules.FILES_AS_DEVICES(
-            f"each of {count:,} files is read as a device, such as {layout.device_name!r}",
+            problem,
             f"If the column {layout.names[at]!r} names the devices, "
             f"use --columns {shlex.quote(device_option(layout, [at]))}.",
         )
@@ -44,7 +47,9 @@ def device_column(files: Mapping[Path, Layout]) -> tuple[Layout, int] | None:
     It must have the heading of an identifier, or else hold words that differ between the files.
     """
     paths = [path for path, layout in files.items() if layout.device < 0]
-    if len({files[path].device_name for path in paths}) < 2:
+    names = {files[path].device_name for path in paths}
+    others_have_a_column = len(paths) < len(files)
+    if len(names) < (1 if others_have_a_column else 2):
         return None
     layout = files[paths[0]]
     used = {*layout.time, layout.kind, layout.unit, layout.sequence, layout.t_gen, *layout.bookkeeping}

@@ -64,6 +64,7 @@ _HEADING_WORDS_MAX = 3
 """A `#` line with more words in its first cell is a comment. The `#` counts if a blank follows it."""
 _NON_COMMA_BONUS_ROWS = 5
 """Added to the count of regular rows for every other separator, so that the comma loses a near tie."""
+_QUOTED = re.compile(rb'"[^"]*"')
 _ABOUT_UNITS = re.compile(r"\bunits?\b|°\s?[CF]\b|celsius|fahrenheit|kelvin", re.IGNORECASE)
 
 Rows = list[tuple[int, list[str]]]
@@ -218,7 +219,8 @@ def _is_upper_heading(cells: list[str], header: list[str]) -> bool:
 def _detect_separator(path: Path, layout: Layout) -> str:
     """The sign that gives the most rows the same number of cells. A comma loses a near tie."""
     block = next(text_blocks(path, layout), (1, b"\n"))
-    ratings: dict[str, tuple[bool, int]] = {}
+    unquoted = _QUOTED.sub(b"", block[1])
+    ratings: dict[str, tuple[bool, bool, int]] = {}
     for sign in _SEPARATORS:
         if sign == " " and ratings:
             continue  # a blank is considered only if no other sign splits a row
@@ -235,7 +237,9 @@ def _detect_separator(path: Path, layout: Layout) -> str:
         _, score = _usual_width(rows)
         if sign != "," and len(rows) > _NON_COMMA_BONUS_ROWS:
             score += _NON_COMMA_BONUS_ROWS
-        ratings[sign] = (has_known_header, score)  # known headings count first
+        # A quoted cell of many lines can have more lines with some other sign than the table has rows.
+        is_outside_quotes = sign.encode() in unquoted
+        ratings[sign] = (has_known_header, is_outside_quotes, score)
     return max(ratings, key=lambda sign: ratings[sign], default=",")
 
 
