@@ -167,7 +167,7 @@ def _survey(splits: Sequence[FileSplit]) -> Survey:
     for split in splits:
         if not split.layout:
             continue
-        # A table needs no times, but the survey shows those that it has.
+        # The survey shows times, so it must skip a row whose time is missing.
         layout = replace(split.layout, unread=())
         if layout.shape == "events":
             event_splits.append(replace(split, layout=as_rows(layout)))

@@ -327,7 +327,7 @@ def _with_common_kind(layout: Layout, kind: str, options: TableOptions) -> Layou
     if options.schema or layout.has_payloads:
         return layout
     guess = f"there is no kind column, so all rows count as {kind!r}"
-    hint = "That is the selected kind, which a ready-made job takes from --set kind=NAME."
+    hint = "In a ready-made job, choose another kind with --set kind=NAME."
     return layout.noting(rules.COLUMN_GUESSED(guess, hint))
 
 

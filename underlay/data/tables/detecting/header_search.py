@@ -237,7 +237,7 @@ def _detect_separator(path: Path, layout: Layout) -> str:
         _, score = _usual_width(rows)
         if sign != "," and len(rows) > _NON_COMMA_BONUS_ROWS:
             score += _NON_COMMA_BONUS_ROWS
-        # A quoted cell of many lines can have more lines with some other sign than the table has rows.
+        # Otherwise the semicolons in a quoted text of many lines could outscore the real separator.
         is_outside_quotes = sign.encode() in unquoted
         ratings[sign] = (has_known_header, is_outside_quotes, score)
     return max(ratings, key=lambda sign: ratings[sign], default=",")
