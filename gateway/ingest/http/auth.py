@@ -5,10 +5,15 @@ gateway's own device and those of other local users from `GUEST_IP`; its one tok
 
 Any website can make a local browser send requests. Cross-origin requests and public host names (DNS
 rebinding) therefore need the token too.
+
+Some firmware can send only a user name and a password, so the token may be a Basic password (RFC 7617). A
+browser remembers such a password, and adds it to any site's requests by itself. So it counts only for posting
+readings, and not in a request that another site's page has caused.
 """
 
 from __future__ import annotations
 
+from base64 import b64decode
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from ipaddress import ip_address
@@ -20,7 +25,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from edge.observation import Observation
 from gateway.ingest.http.errors import Problem, json_response
-from gateway.ingest.http.roles import needed_role
+from gateway.ingest.http.roles import POSTS_READINGS, needed_role
 from underlay.kernel.users import GUEST_IP
 from underlay.security.credentials import Credentials, Principal, Role
 
@@ -53,8 +58,14 @@ def add_auth(
         else:
             is_owner = credentials is None and _is_trusted(request, trusted)
             is_exposed = False
-        principal = _authenticate(request, accepted, is_owner, is_exposed=is_exposed)
+        token = _bearer_token(request)
+        takes_password = not token and _posts_readings(app, request) and not _is_cross_site(request)
+        if takes_password:
+            token = _basic_password(request)
+        principal = _authenticate(request, token, accepted, is_owner=is_owner, is_exposed=is_exposed)
         if isinstance(principal, Response):
+            if takes_password and principal.status_code == 401:  # some clients send it only if asked
+                principal.headers.append("WWW-Authenticate", 'Basic realm="Birdhouse"')
             return principal
         if peer:
             peer.on_authenticated()
@@ -126,19 +137,35 @@ def is_private_host(host: str) -> bool:
     return True
 
 
+def _bearer_token(request: Request) -> bytes:
+    """The token, or empty bytes."""
+    scheme, _, token = request.headers.get("authorization", "").partition(" ")
+    return token.encode() if scheme.lower() == "bearer" else b""
+
+
+def _basic_password(request: Request) -> bytes:
+    """The password, or empty bytes."""
+    scheme, _, credentials = request.headers.get("authorization", "").partition(" ")
+    if scheme.lower() != "basic":
+        return b""
+    try:
+        _user, _, password = b64decode(credentials).partition(b":")
+    except ValueError:
+        return b""
+    return password
+
+
 def _authenticate(
-    request: Request, accepted: Credentials, is_owner: bool, *, is_exposed: bool
+    request: Request, token: bytes, accepted: Credentials, *, is_owner: bool, is_exposed: bool
 ) -> Principal | Response:
     """Return the client, or the refusal."""
-    scheme, _, token = request.headers.get("authorization", "").partition(" ")
-    has_token = scheme.lower() == "bearer" and token != ""
-    if has_token:
-        principal = accepted.authenticate(token.encode(), devices_only=is_exposed)
+    if token:
+        principal = accepted.authenticate(token, devices_only=is_exposed)
         if principal:
             return principal
     if is_exposed:
         return _unauthorized("plain HTTP needs a valid token of a device; others must use https://", accepted)
-    if has_token:
+    if token:
         return _unauthorized("the token is wrong", accepted)
     if not is_owner:
         return _unauthorized("a token is needed", accepted)
@@ -153,16 +180,25 @@ def _forbidden(app: FastAPI, request: Request, principal: Principal) -> Response
     role = principal.role
     if role is Role.ADMIN:
         return None
-    needed = None
-    for route in app.routes:
-        match, _ = route.matches(request.scope)
-        if match is Match.FULL:
-            needed = needed_role(request.method, getattr(route, "path", ""))
-            break
+    path = _declared_path(app, request)
+    needed = needed_role(request.method, path) if path is not None else None
     if needed is None or role.allows(needed):
         return None
     token_name = f"the {role} token" if principal.device is None else "a device's token"
     return json_response({"problem": f"this needs the {needed} token, not {token_name}"}, 403)
+
+
+def _declared_path(app: FastAPI, request: Request) -> str | None:
+    """The path of the request's route, with its placeholders. None if no route matches."""
+    for route in app.routes:
+        match, _ = route.matches(request.scope)
+        if match is Match.FULL:
+            return str(getattr(route, "path", ""))
+    return None
+
+
+def _posts_readings(app: FastAPI, request: Request) -> bool:
+    return request.method == "POST" and f"POST {_declared_path(app, request)}" in POSTS_READINGS
 
 
 def _unauthorized(problem: str, accepted: Credentials) -> Response:
@@ -193,11 +229,17 @@ def _is_trusted(request: Request, trusted: frozenset[str]) -> bool:
 
 def _is_foreign(request: Request) -> bool:
     """Whether another website may have caused the request: its Host is public, or its Origin differs."""
-    host = request.headers.get("host", "")
-    origin = request.headers.get("origin")
-    if not is_private_host(host):
-        return True
+    return not is_private_host(request.headers.get("host", "")) or _names_other_site(request, "origin")
+
+
+def _is_cross_site(request: Request) -> bool:
+    """Whether a browser says that another site's page has sent the request. Old ones have only a Referer."""
+    return _names_other_site(request, "origin") or _names_other_site(request, "referer")
+
+
+def _names_other_site(request: Request, header: str) -> bool:
+    url = request.headers.get(header)
     try:
-        return origin is not None and urlsplit(origin).netloc != host
+        return url is not None and urlsplit(url).netloc != request.headers.get("host", "")
     except ValueError:
         return True

@@ -17,6 +17,7 @@ from gateway.imports.server.undo_safety import Begun
 from gateway.ingest.http import answers
 from gateway.ingest.http.answers import JobState
 from gateway.ingest.http.endpoints.jobs import JobRequest
+from gateway.ingest.http.roles import POSTS_READINGS
 from gateway.mapreduce.engine.messages import SplitPlan
 from gateway.messages import DeadLetter, DestinationState, IgnoredTopic, RouteState
 from gateway.observations.formats.decoder import JSON, MSGPACK, SENML_CBOR, SENML_JSON
@@ -184,8 +185,13 @@ def _completed(document: dict[str, Any]) -> dict[str, Any]:
     components["ImportedTable"] = {"type": "object", "description": "Internal; for SQL's `source`."}
     components["FaultRequest"]["properties"]["kind"]["enum"] = list(KINDS)
     token = {"type": "http", "scheme": "bearer", "description": "Required for everyone but the owner."}
+    password = {"type": "http", "scheme": "basic", "description": "The token, with any user name."}
+    for route in POSTS_READINGS:
+        path = route.removeprefix("POST ").replace(":path", "")
+        if path in document["paths"]:
+            document["paths"][path]["post"]["security"] = [{}, {"token": []}, {"password": []}]
     return document | {
-        "components": {"schemas": components, "securitySchemes": {"token": token}},
+        "components": {"schemas": components, "securitySchemes": {"token": token, "password": password}},
         # The empty requirement makes the token optional.
         "security": [{}, {"token": []}],
     }

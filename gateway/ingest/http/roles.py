@@ -5,9 +5,10 @@ from __future__ import annotations
 from underlay.security.credentials import Role
 
 _ANY_ROLE = ("GET /healthz", "GET /readyz", "GET /openapi.json", "GET /api/v1/access")
+POSTS_READINGS = ("POST /api/v1/observations", "POST /api/v1/topics/{topic:path}")
+"""Only these routes take the token as a Basic password."""
 _INGEST = (
-    "POST /api/v1/observations",
-    "POST /api/v1/topics/{topic:path}",
+    *POSTS_READINGS,
     "POST /api/v1/devices/{device}/offers",
     "POST /api/v1/devices/{device}/offers/search",
 )

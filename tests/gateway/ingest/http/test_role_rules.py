@@ -108,3 +108,63 @@ def test_foreign_hosts_and_origins_need_the_token(headers, expected):
 )
 def test_only_the_dashboards_pages_are_open_to_all(path, is_open):
     assert role_or_status(FAR, path=path) == (404 if is_open else 401)
+
+
+def ask_with_password(method, path, password, headers=None, *, is_exposed=False):
+    """Send a Basic password as a stranger. The routes only answer with the client's role."""
+    app = FastAPI(openapi_url=None)
+    add_auth(app, "", frozenset(), Credentials({Role.READ: "r", Role.INGEST: "i:1", Role.ADMIN: "secret"}))
+    for route in ("observations", "topics/{topic:path}", "jobs", "devices/{device}/offers"):
+        app.post(f"/api/v1/{route}")(lambda: None)
+
+    async def behind_listener(scope, receive, send):
+        await app(scope | {"state": {"peer": Peer(False, Mock(), is_exposed=is_exposed)}}, receive, send)
+
+    async def ask():
+        transport = httpx.ASGITransport(behind_listener)
+        async with httpx.AsyncClient(transport=transport, base_url="http://farm.example") as client:
+            return await client.request(method, f"/api/v1/{path}", auth=("yard", password), headers=headers)
+
+    return asyncio.run(ask())
+
+
+@pytest.mark.parametrize(
+    ("method", "path", "password", "status"),
+    [
+        ("POST", "topics/birdhouse/yard/pm10", "i:1", 200),
+        ("POST", "observations", "i:1", 200),
+        ("POST", "observations", "secret", 200),
+        ("POST", "observations", "wrong", 401),
+        ("POST", "observations", "r", 403),
+        ("POST", "jobs", "secret", 401),
+        ("POST", "devices/yard/offers", "secret", 401),
+        ("GET", "access", "secret", 401),
+    ],
+)
+def test_a_basic_password_only_posts_readings(method, path, password, status):
+    assert ask_with_password(method, path, password).status_code == status
+
+
+@pytest.mark.parametrize(
+    ("headers", "status"),
+    [
+        ({"Origin": "http://farm.example"}, 200),
+        ({"Origin": "http://other.example"}, 401),
+        ({"Origin": "null"}, 401),
+        ({"Referer": "http://other.example/form.html"}, 401),
+    ],
+    ids=str,
+)
+def test_another_site_cannot_post_with_a_remembered_password(headers, status):
+    response = ask_with_password("POST", "observations", "secret", headers)
+    assert response.status_code == status
+    assert "Basic" not in response.headers.get("www-authenticate", "")
+
+
+def test_only_the_routes_for_readings_ask_for_a_password():
+    assert "Basic" in ask_with_password("POST", "observations", "").headers["www-authenticate"]
+    assert ask_with_password("GET", "access", "").headers["www-authenticate"] == "Bearer"
+
+
+def test_plain_text_accepts_no_shared_token_as_a_password():
+    assert ask_with_password("POST", "observations", "i:1", is_exposed=True).status_code == 401
