@@ -28,7 +28,7 @@ import psutil
 
 MEMORY_MB_MAX = 1000
 ROWS, LARGE_ROWS = 3_000_000, 30_000_000
-LARGE_TARGETS = {"plain": 2.3, "parquet": 4}
+LARGE_TARGETS = {"plain": 2.3, "parquet": 4, "sql": 3, "sql-parquet": 4.5}
 _DAILY_ROWS = 1500
 _HOURS = 175
 _START_S = 1_729_800_000
@@ -65,11 +65,11 @@ class Cost(NamedTuple):
 
 
 _SQL = f"select device, floor(t_event / 3600), {_FIGURES.format('value')} from readings group by all"
+_ISO = _LONG.format(f"strftime({_UTC}, '%Y-%m-%dT%H:%M:%SZ')")
+_ISO_HOUR = "epoch_us(time) // 3600000000"
 CASES = {
     "plain": Case(),
-    "iso": Case(
-        columns=_LONG.format(f"strftime({_UTC}, '%Y-%m-%dT%H:%M:%SZ')"), hour="epoch_us(time) // 3600000000"
-    ),
+    "iso": Case(2.6, _ISO, hour=_ISO_HOUR),
     "yearless": Case(
         columns=_LONG.format(f"strftime({_UTC}, '%b %d %H:%M:%S')"),
         hour="date_trunc('hour', strptime('2024 ' || time, '%Y %b %d %H:%M:%S'))",
@@ -104,7 +104,10 @@ CASES = {
     "daily": Case(devices=1, step_s=86_400 / _DAILY_ROWS, daily=True),
     "parquet": Case(4, _LONG.format(_UTC), hour="date_trunc('hour', time)", suffix="parquet"),
     "devices": Case(devices=100_000, step_s=60),
-    "sql": Case(command=("sql", _SQL)),
+    "sql": Case(columns=_ISO, hour=_ISO_HOUR, command=("sql", _SQL)),
+    "sql-parquet": Case(
+        4.5, _LONG.format(_UTC), hour="date_trunc('hour', time)", suffix="parquet", command=("sql", _SQL)
+    ),
 }
 
 
@@ -190,7 +193,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=(__doc__ or "").split("\n")[0])
     parser.add_argument("--rows", type=int, nargs="+", default=[ROWS, LARGE_ROWS])
     parser.add_argument(
-        "--cases", nargs="+", choices=CASES, help="default: all, or two from 30 million rows on"
+        "--cases", nargs="+", choices=CASES, help="default: all, or four from 30 million rows on"
     )
     parser.add_argument("--pairs", type=int, default=3)
     arguments = parser.parse_args()

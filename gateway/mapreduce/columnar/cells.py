@@ -50,6 +50,10 @@ class Cells:
         self._of_other_cells: list[str] = []
         self._texts: dict[str, Texts] = {}
 
+    def first_texts(self, at: int, count: int) -> list[str]:
+        """The cells of a column of text in the first rows, without the empty ones."""
+        return [text for (text,) in self._rows.project(text_of(at)).limit(count).fetchall() if text]
+
     def ask(self, expression: str) -> str:
         """Return the name under which an expression can be fetched."""
         return self._store(self.named(expression))
@@ -97,8 +101,8 @@ class Cells:
         """Name an intermediate result. It is computed once, and not stored."""
         return self._names.setdefault(expression, f"e{len(self._names)}")
 
-    def query(self) -> str:
-        """A subquery with all named expressions.
+    def query(self, rows: str = "chunk_rows") -> str:
+        """A subquery with all named expressions. `rows` may be other SQL for the same rows.
 
         Each is one level above those that it uses. Within a level, DuckDB would copy them for each use.
         """
@@ -106,9 +110,10 @@ class Cells:
         level_of: dict[str, int] = {}
         levels: dict[int, list[str]] = {0: []}
         for expression, name in self._names.items():
-            level_of[name] = max((level_of[used] + 1 for used in _NAME.findall(expression)), default=0)
+            used_levels = [level_of[used] for used in names_in(expression) if used in level_of]
+            level_of[name] = max(used_levels, default=-1) + 1
             levels.setdefault(level_of[name], ["*"]).append(f"{expression} as {name}")
-        query = "chunk_rows"
+        query = rows
         for columns in levels.values():
             query = f"(select {', '.join(columns)} from {query})"
         return query
@@ -194,6 +199,11 @@ class Cells:
 
     def run(self, statement: str, *parameters: str | None) -> Any:
         return self._database.execute(statement, parameters).fetchall()
+
+
+def names_in(sql: str) -> list[str]:
+    """The results of `Cells.named` that some SQL uses. A string in it may add a false one."""
+    return list(dict.fromkeys(_NAME.findall(sql)))
 
 
 def text_of(at: int) -> str:

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from io import BytesIO
 from itertools import groupby, islice
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 import numpy as np
 from msgspec.structs import replace
@@ -60,6 +60,8 @@ class Piece(NamedTuple):
     """The reason why many rows are unusual. Empty if only few are."""
     summaries: Sequence[Summary] = ()
     """Summaries of the records that DuckDB aggregated directly, without a batch."""
+    part: Literal["", "summarized", "rest"] = ""
+    """If its chunk was summarized: whether this is that part, or a batch of the other rows, which follow."""
 
 
 def obstacle(split: FileSplit) -> str:
@@ -96,13 +98,14 @@ def scan(
 
         Small chunks reuse memory, which saves page faults. But each chunk repeats some work for every device.
         """
-        if summarizer and summarizer.is_paying:
+        if summarizer and summarizer.wants_large_chunks:
             return rows_max
         return min(rows_max, max(_USUAL_ROWS, _ROWS_PER_DEVICE * devices))
 
     for chunk in _chunks(database, splits, wanted, budget_bytes, chunk_rows):
         for piece in _pieces(database, chunk, wanted, left_out, summarizer):
-            devices = max(devices, len(piece.batch.device.values))
+            columns = [piece.batch.device, *(summary.device for summary in piece.summaries)]
+            devices = max(devices, *(len(column.values) for column in columns))
             yield piece
         chunk.stretches.clear()  # frees its text before the next is read
 
@@ -148,7 +151,7 @@ def _pieces(
         unread_chunk = summarized.rest
         unselected = 0 if layout.wide else summarized.unselected
         empty = Batch.empty(wanted.fields)
-        yield Piece(layout, empty, others=iter(()), unselected=unselected, summaries=summarized.summaries)
+        yield Piece(layout, empty, iter(()), unselected, summaries=summarized.summaries, part="summarized")
     if is_unread.any():
         readings = Readings(database, unread_chunk, wanted)
         usual[is_unread] = readings.usual
@@ -156,7 +159,8 @@ def _pieces(
         batches_per_piece = max(1, _JOINED_RECORDS // len(usual))
         while next_batches := list(islice(batches, batches_per_piece)):
             unselected = 0 if layout.wide else readings.unselected
-            yield Piece(layout, Batch.joined(next_batches), others=iter(()), unselected=unselected)
+            batch = Batch.joined(next_batches)
+            yield Piece(layout, batch, iter(()), unselected, part="rest" if summarized else "")
     unusual = np.count_nonzero(~usual)
     if unusual or not all(stretch.is_complete for stretch in chunk.stretches):
         are_many = unusual > max(_UNUSUAL_SHARE * len(usual), _UNUSUAL_ROWS)

@@ -92,11 +92,15 @@ class Summarizer:
         self._database = database
         self._wanted = wanted
         self._windows = windows
-        self.is_paying = False
+        self._is_paying = False
         """Whether the last attempt succeeded, so that the next chunk needs no trial."""
         self._failures = self._chunks_to_skip = 0
         self._seeks_sentinels = False
         """The search takes a fifth of a query's time, so it starts once a group's range includes one."""
+
+    @property
+    def wants_large_chunks(self) -> bool:
+        return self._is_paying
 
     def summarize(self, chunk: Chunk) -> Summarized | None:
         """Aggregate a chunk inside DuckDB. None if all rows are left to `Readings`. Raises BadFile."""
@@ -105,15 +109,20 @@ class Summarizer:
         if self._chunks_to_skip:
             self._chunks_to_skip -= 1
             return None
-        if not self.is_paying and chunk.size > _TRIAL_ROWS:
+        if not self._is_paying and chunk.size > _TRIAL_ROWS:
             head = chunk.part(chunk.rows.limit(_TRIAL_ROWS), np.arange(chunk.size) < _TRIAL_ROWS)
             if not self._query(head):
                 return None
         summarized = self._query(chunk)
         if summarized:
-            self.is_paying = True
+            self._is_paying = True
             self._failures = 0
         return summarized
+
+    def _new_query(self, chunk: Chunk) -> GroupQuery:
+        return GroupQuery(
+            self._database, chunk, self._wanted, self._windows, seeks_sentinels=self._seeks_sentinels
+        )
 
     def _query(self, chunk: Chunk) -> Summarized | None:
         from duckdb import OutOfMemoryException  # noqa: PLC0415 - the row path must work without DuckDB
@@ -121,13 +130,10 @@ class Summarizer:
         summarized = None
         self._database.execute("drop table if exists chunk_rest")
         with reading_errors(chunk.stretches[0].table), suppress(OutOfMemoryException):
-            query = _Query(
-                self._database, chunk, self._wanted, self._windows, seeks_sentinels=self._seeks_sentinels
-            )
-            summarized = query.run()
+            summarized = self._new_query(chunk).run()
         self._database.execute("drop table if exists chunk_groups")
         if summarized is None:
-            self.is_paying = False
+            self._is_paying = False
             self._chunks_to_skip = 4**self._failures
             self._failures += 1
         elif not self._seeks_sentinels and any(map(_may_have_sentinel, summarized.summaries)):
@@ -156,7 +162,7 @@ def _is_supported(chunk: Chunk, wanted: Wanted) -> bool:
     return 0 < len(sources) <= _KINDS_MAX
 
 
-class _Groups(NamedTuple):
+class Groups(NamedTuple):
     """The groups of a chunk. An invalid time is NaN."""
 
     columns: dict[str, NDArray[Any]]
@@ -168,8 +174,11 @@ class _Groups(NamedTuple):
     last_s: Doubles
 
 
-class _Query:
-    """Creates and interprets the table `chunk_groups`."""
+class GroupQuery:
+    """Creates and interprets the table `chunk_groups`. `sql.kept_rows` extends it."""
+
+    digits: tuple[str, ...] = tuple(DIGITS)
+    """The digits of the exact sums. Without any, there are no sums."""
 
     def __init__(
         self, database: Any, chunk: Chunk, wanted: Wanted, windows: Windows | None, *, seeks_sentinels: bool
@@ -186,6 +195,8 @@ class _Query:
         self._clock = clock_of(self._cells, layout)
         value_fields = [fields[VALUE] for _, fields in sources_of(layout, wanted)]
         self._fields = [field for field in value_fields if field]
+        self._values: dict[Field, str] = {}
+        """The name of each field's number in `Cells.query`. It is NULL if the value is missing."""
         self._name_places = [at for at in (layout.device, *layout.tags, layout.kind) if at >= 0]
         self._texts = {f"name{at}": self._cells.named(text_of(at)) for at in self._name_places}
         self._texts |= {f"hour{n}": name for n, name in enumerate(self._clock.hour)}
@@ -244,7 +255,6 @@ class _Query:
         return self._database.sql("from whole_chunk positional join sources")
 
     def _sql(self) -> str:
-        cells = self._cells
         clock = self._clock
         keys = ", ".join(self._keys)
         columns = {name: f"coalesce({text}, '')" for name, text in self._texts.items()}
@@ -263,11 +273,15 @@ class _Query:
         }
         for field in self._fields:
             columns |= {f"v{field.at}_{name}": sql for name, sql in self._figures_sql(field).items()}
-        selected = ", ".join(f"{sql} as {name}" for name, sql in columns.items())
+        selected = ", ".join([keys, *(f"{sql} as {name}" for name, sql in columns.items())])
         return f"""
             create temp table chunk_groups as
-            select {keys}, {selected} from {cells.query()} group by {keys}
+            select {selected} from {self._rows_for(selected)} group by {keys}
         """
+
+    def _rows_for(self, selected: str) -> str:
+        """SQL for the chunk's rows, with at least the named expressions that occur in `selected`."""
+        return self._cells.query()
 
     def _has_odd_numbering(self) -> str:
         """SQL for whether a group has a bad sequence number or `t_gen`.
@@ -291,7 +305,7 @@ class _Query:
         is_text = named(cell.is_text)
         is_marker = [f"{cell.number} = '{marker!r}'::double" for marker in missing_numbers(layout)]
         has_no_value = " or ".join([is_text, *is_marker])
-        value = named(f"if({has_no_value}, null, {cell.number})")
+        value = self._values[field] = named(f"if({has_no_value}, null, {cell.number})")
         ordinary_value = value
         sentinels = "0"
         if self._seeks_sentinels:
@@ -311,20 +325,20 @@ class _Query:
             ticks = f"if({value} is null, null, {self._clock.ticks})"
             figures |= {"earliest": or_nan(f"min({ticks})"), "latest": or_nan(f"max({ticks})")}
         rest = value
-        for name in DIGITS:  # each step is exact, and so are sums of whole doubles below WHOLE_LIMIT
+        for name in self.digits:  # each step is exact, and so are sums of whole doubles below WHOLE_LIMIT
             digit = named(f"trunc({rest})")
             figures[name] = f"coalesce(sum({digit}), 0)"
             rest = named(f"({rest} - {digit}) * {1 << DIGIT_BITS}")
         # A cell is odd if it is text that does not mean "missing", or if it has bits below the last digit.
-        is_odd = (
-            f"if({is_text}, not list_contains({_missing_words(layout, field)}, {cell.text}), {rest} != 0)"
-        )
+        is_missing = f"list_contains({_missing_words(layout, field)}, {cell.text})"
+        has_rest = f"{rest} != 0" if self.digits else "false"
+        is_odd = named(f"if({is_text}, not {is_missing}, {has_rest})")
         # The group is also odd if the sum of one digit could be too large for a double to hold exactly.
         greatest = f"greatest(-min({value}), max({value}), {1 << DIGIT_BITS})"
         figures["is_odd"] = f"(bool_or({is_odd}) or {greatest} >= {WHOLE_LIMIT} / count(*)) is true"
         return figures
 
-    def _fetch(self) -> _Groups:
+    def _fetch(self) -> Groups:
         query = f"select * exclude ({', '.join(self._keys)}) from chunk_groups"
         layout = self._layout
         columns = self._database.execute(query).fetchnumpy()
@@ -338,9 +352,9 @@ class _Query:
         in_seconds = self._clock.converter(hour_columns)
         first_s = in_seconds(columns["earliest"])
         last_s = in_seconds(columns["latest"])
-        return _Groups(columns, texts, device, kind, in_seconds, first_s, last_s)
+        return Groups(columns, texts, device, kind, in_seconds, first_s, last_s)
 
-    def _valid(self, groups: _Groups) -> Mask:
+    def _valid(self, groups: Groups) -> Mask:
         """The groups without a bad row."""
         from_s, to_s = self._layout.time_range_s or (-inf, inf)
         valid: Mask = (from_s <= groups.first_s) & (groups.last_s <= to_s) & ~groups.columns["is_odd"]
@@ -348,7 +362,7 @@ class _Query:
             valid &= ~cells.test(lambda cell: "\r" in cell)  # the row reader changes line ends
         return valid
 
-    def _selected(self, groups: _Groups) -> Mask:
+    def _selected(self, groups: Groups) -> Mask:
         """The groups that may have a selected row."""
         selection = self._selection
         selected = (selection.since_s <= groups.last_s) & (groups.first_s < selection.until_s)
@@ -360,7 +374,7 @@ class _Query:
             selected &= groups.kind.test(takes_kind)
         return selected
 
-    def _clean(self, groups: _Groups, candidates: Mask) -> Mask:
+    def _clean(self, groups: Groups, candidates: Mask) -> Mask:
         first_s, last_s = groups.first_s, groups.last_s
         clean = candidates & (self._selection.since_s <= first_s) & (last_s < self._selection.until_s)
         clean &= groups.columns["is_ordered"] & (first_s // DAY_S == last_s // DAY_S)
@@ -372,7 +386,7 @@ class _Query:
             clean[np.flatnonzero(clean)] = first_panes == last_panes
         return clean
 
-    def _summaries(self, groups: _Groups, clean: Mask) -> Iterator[Summary]:
+    def _summaries(self, groups: Groups, clean: Mask) -> Iterator[Summary]:
         columns, kind = groups.columns, groups.kind
         files = np.array([table.number for table in self._tables])[columns["source"]]
         for field in self._fields:
@@ -420,7 +434,7 @@ class _Query:
 def _interval_s(windows: Windows | None) -> int:
     """Choose the time interval for grouping, so that a group rarely crosses the edge of a window.
 
-    This is only a guess. `_Query._clean` checks each group.
+    This is only a guess. `GroupQuery._clean` checks each group.
     """
     if windows is None:
         return DAY_S

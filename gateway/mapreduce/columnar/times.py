@@ -1,8 +1,8 @@
-"""Computes the times of a chunk with the row reader's parser, which alone knows formats and zones.
+"""Computes the times of a chunk. DuckDB knows Unix and ISO times, and the row reader's parser all others.
 
-Parsing each time would be slow. So a cell is cut at its first colon, into a *head* such as `27.10.2024 02:`
-and a *tail* such as `30:15 CET`. Both have few distinct values. The parser reads each hour, and the minutes
-and seconds are added to it.
+Parsing each of those would be slow. So a cell is cut at its first colon, into a *head* such as
+`27.10.2024 02:` and a *tail* such as `30:15 CET`. Both have few distinct values. The parser reads each hour,
+and the minutes and seconds are added to it.
 """
 
 from __future__ import annotations
@@ -30,6 +30,10 @@ _MICROSECONDS = {
 }
 _CLOCK = re.compile(r"(?P<minutes>[0-5]\d)(?::(?P<seconds>[0-5]\d)(?P<fraction>[.,]0{6})?)?", re.ASCII)
 _FRACTION = r"^([0-5]\d:[0-5]\d[.,])(\d{1,6})"
+_ISO_TIME = r"\d{4}-\d\d-\d\d[T ](?:[01]\d|2[0-3]):\d\d:\d\d(?:\.\d{1,9})?"
+_ISO_ZONES = {"": "timestamp", r"(?:Z|[-+](?:0\d|1[0-4])(?::?[0-5]\d)?)": "timestamptz"}
+"""The pattern of a zone or of none, and the type to which such a time is cast."""
+_SAMPLED_TIMES = 16
 _FEW_CLOCKS = 4
 """With so few distinct minutes and seconds, parsing every time is no more work than checking every hour."""
 
@@ -65,7 +69,8 @@ def ask_times(cells: Cells, layout: Layout) -> Callable[[Mask], Doubles]:
 
 
 def clock_of(cells: Cells, layout: Layout) -> Clock:
-    unix = _unix_seconds(cells, layout)
+    """The times for a summary. Only here may DuckDB parse text: a time that it misses is read again."""
+    unix = _unix_seconds(cells, layout) or _iso_seconds(cells, layout)
     if unix:
         seconds, last_s = unix
 
@@ -115,6 +120,24 @@ def _unix_seconds(cells: Cells, layout: Layout) -> tuple[str, float] | None:
     if form == "iso" and sql_type in _MICROSECONDS and not is_local_time:
         microseconds = _MICROSECONDS[sql_type].format(f"#{at + 1}")
         return f"({microseconds}) / 1e6", WHOLE_LIMIT // 10**6
+    return None
+
+
+def _iso_seconds(cells: Cells, layout: Layout) -> tuple[str, float] | None:
+    """Like `_unix_seconds`, for ISO text in the form that most of its first cells have.
+
+    A cast is fast but generous: it accepts `T 1:00`, `24:00` and `epoch`. So it gets only cells of that form.
+    """
+    if len(layout.time) > 1 or layout.time_format != "iso" or cells.types[layout.time[0]] != "VARCHAR":
+        return None
+    (at,) = layout.time
+    sample = cells.first_texts(at, _SAMPLED_TIMES)
+    for zone, sql_type in _ISO_ZONES.items():
+        is_local_time = not zone and layout.timezone not in ("", "UTC")
+        form = re.compile(_ISO_TIME + zone, re.ASCII)
+        if not is_local_time and 2 * sum(1 for text in sample if form.fullmatch(text)) > len(sample):
+            parsed = f"epoch_us(try_cast(#{at + 1} as {sql_type})) / 1e6"
+            return f"if(regexp_full_match(#{at + 1}, '{form.pattern}'), {parsed}, null)", WHOLE_LIMIT // 10**6
     return None
 
 

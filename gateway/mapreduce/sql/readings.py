@@ -1,6 +1,6 @@
 """The view `readings`: one row for each record that a job would get, from files or from the store.
 
-Either input is first loaded into the DuckDB table `exported`. The store's records come from the job in
+Either input first becomes `exported` in DuckDB (`exported_parts`). The store's records come from the job in
 `export`.
 """
 
@@ -14,7 +14,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from gateway.mapreduce.columnar.scan import Piece, Wanted, scan
+from gateway.mapreduce.columnar.scan import Wanted, scan
 from gateway.mapreduce.compute.examination import findings_in
 from gateway.mapreduce.compute.profiling import profiling
 from gateway.mapreduce.compute.requests import BUDGET_BYTES, MapRequest
@@ -28,21 +28,15 @@ from gateway.mapreduce.output.parquet import literal, quoted
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.sql.bad_rows import BadRows
 from gateway.mapreduce.sql.export import json_line, plain_batches, write_export
+from gateway.mapreduce.sql.exported_parts import COLUMNS, ExportedParts, create_table, field_names, make_table
+from gateway.mapreduce.sql.kept_rows import Keeper
 from gateway.mapreduce.sql.plain_readings import load_plain
-from gateway.observations.validation import UNNUMBERED, UNNUMBERED_MIN
-from underlay.data.tables.layout import Layout
 
 FIELDS_MAX = 200
 """The most frequent fields become columns. All of them are in the JSON column `fields`."""
 SORTED_RECORDS_MAX = 250_000
 """Up to this size, `readings` is in time order. Sorting more would take longer than most queries."""
 
-_EXPORTED = {
-    "device": "VARCHAR", "kind": "VARCHAR", "value": "DOUBLE", "text": "VARCHAR", "sequence": "HUGEINT",
-    "t_event": "DOUBLE", "t_gen": "DOUBLE", "fields": "JSON", "iso_times": "JSON",
-}  # fmt: skip
-_COLUMN_DEFINITIONS = ", ".join(f"{name} {sql_type}" for name, sql_type in _EXPORTED.items())
-_CREATE = f"CREATE TABLE exported ({_COLUMN_DEFINITIONS})"
 _JSON_TYPES_OF = {
     "HUGEINT": {"BIGINT", "UBIGINT"},
     "DOUBLE": {"BIGINT", "UBIGINT", "DOUBLE"},
@@ -53,13 +47,14 @@ _JSON_TYPES_OF = {
 
 def readings_of_export(database: Any, folder: Path, exported: Result) -> None:
     """Create `readings` from the result of the export job."""
-    database.execute(_CREATE)
+    create_table(database, "exported")
     load_plain(database, plain_batches(exported))
     database.execute("INSERT INTO exported BY NAME SELECT * EXCLUDE (series, is_whole) FROM plain_readings")
     lines = folder / "readings.jsonl.gz"
     with lines.open("wb") as file:
         write_export(exported, file)
-    _create_view(database, lines)
+    _load_lines(database, lines, "exported")
+    _create_view(database)
 
 
 def readings_of_files(database: Any, folder: Path, source: JobSource, plan: InputPlan) -> Result:
@@ -68,22 +63,29 @@ def readings_of_files(database: Any, folder: Path, source: JobSource, plan: Inpu
     splits = plan.splits(4 * BUDGET_BYTES)
     bad_rows = BadRows()
     scratch = DiskScratch(folder / "profiles", isolated=False)
-    database.execute(_CREATE)
+    parts = ExportedParts(database)
     lines = folder / "readings.jsonl"
     with lines.open("wb") as file:
         for n, split in enumerate(splits):
             wanted = Wanted(job.source, _fields_of_split(split))
             with profiling(MapRequest(source, split, f"m{n}", fingerprints=True), job, scratch) as profiler:
                 assert profiler is not None
-                for piece in scan(database, [split], wanted, bad_rows.add, BUDGET_BYTES):
+                keeper = Keeper(database, wanted, parts.table_names)
+                for piece in scan(database, [split], wanted, bad_rows.add, BUDGET_BYTES, keeper):
+                    for summary in piece.summaries:
+                        profiler.add_summary(summary)
                     profiler.add(piece.batch, piece.unselected)
-                    _insert(database, piece)
+                    if piece.part == "summarized":
+                        parts.add_kept(keeper.kept())
+                    parts.add_batch(piece)
                     for number, others in groupby(piece.others, itemgetter(0)):
                         records = map(itemgetter(1), others)
                         file.writelines(map(json_line, profiler.selected(records, number)))
-    loaded = bad_rows.result(_create_view(database, lines))
+    _load_lines(database, lines, parts.last_table())
+    parts.finish()
+    loaded = bad_rows.result(_create_view(database))
     facts = Facts(units=UnitWatch(source, job).report(plan.files))
-    return replace(loaded, facts=facts, findings=findings_in(folder / "profiles", splits))
+    return replace(loaded, facts=facts, findings=findings_in(folder / "profiles", splits, source))
 
 
 def field_columns(database: Any, rows: str) -> dict[str, str]:
@@ -115,48 +117,27 @@ def _fields_of_split(split: FileSplit) -> tuple[str, ...]:
     names: list[str] = []
     for file in split.files:
         if file.layout:
-            names += _fields(file.layout)
+            names += field_names(file.layout)
     return tuple(dict.fromkeys(names))
 
 
-def _fields(layout: Layout) -> list[str]:
-    """The names for the JSON column `fields`. As in `json_line`, a lone field `value` is omitted."""
-    names = [field.name for field in layout.fields]
-    if layout.wide or names == ["value"]:
-        return []
-    return names
-
-
-def _insert(database: Any, piece: Piece) -> None:
-    if not len(piece.batch):
-        return
-    entries = []
-    for name in _fields(piece.layout):
-        column = f"f{list(piece.batch.fields).index(name)}"
-        number = f"if({column}_int, to_json({column}::BIGINT), to_json({column}))"
-        entries.append(f"{literal(name)}, coalesce({number}, to_json({column}_text))")
-    fields = f"json_object({', '.join(entries)})" if entries else "NULL"
-    numbered = f"{piece.layout.sequence >= 0} AND sequence NOT BETWEEN {UNNUMBERED_MIN} AND {UNNUMBERED}"
-    with piece.batch.relation(database) as batch:
-        database.execute(f"""
-            INSERT INTO exported
-            SELECT device, kind, value, value_text, if({numbered}, sequence, NULL), t_event, t_gen,
-                {fields}, NULL FROM {batch}
-        """)
-
-
-def _create_view(database: Any, lines: Path) -> int:
-    """Load a file of `json_line`s, create the view `readings`, and return its number of records."""
+def _load_lines(database: Any, lines: Path, table: str) -> None:
+    """Add a file of `json_line`s to a table."""
     if lines.stat().st_size:
-        exported = database.read_json(glob.escape(str(lines)), format="newline_delimited", columns=_EXPORTED)
-        exported.insert_into("exported")
-    records = len(database.table("exported"))
+        rows = database.read_json(glob.escape(str(lines)), format="newline_delimited", columns=COLUMNS)
+        rows.insert_into(table)
+
+
+def _create_view(database: Any) -> int:
+    """Create the view `readings` over `exported`, and return its number of records."""
+    records = len(database.sql("FROM exported"))
     if records <= SORTED_RECORDS_MAX:
+        make_table(database)
         database.execute(
             "CREATE OR REPLACE TABLE exported AS FROM exported ORDER BY t_event, device, kind, sequence"
         )
     # The empty entries reserve the built-in names, so that no field can take one.
-    columns = dict.fromkeys((*_EXPORTED, "time"), "")
+    columns = dict.fromkeys((*COLUMNS, "time"), "")
     for name, expression in field_columns(database, "exported").items():
         columns.setdefault(name.lower(), f"{expression} AS {quoted(name)}, ")
     database.execute(f"""
