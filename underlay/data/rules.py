@@ -4,12 +4,13 @@ from underlay.diagnostics import Rule
 
 ENCODING_GUESSED = Rule("encoding-guessed", "assumption", "The file is not UTF-8; its encoding was guessed.")
 COLUMN_GUESSED = Rule("column-guessed", "assumption", "The header does not identify the value or the kind.")
+HEADER_GUESSED = Rule("header-guessed", "assumption", "A line that is not read as a row may be one.")
 TIME_COLUMN_GUESSED = Rule("time-column-guessed", "assumption", "Two columns could be the time, and differ.")
 TIME_FORMAT_GUESSED = Rule("time-format-guessed", "assumption", "The format of the times was guessed.")
 UTC_ASSUMED = Rule("utc-assumed", "assumption", "The times have no time zone and are read as UTC.")
 DATED_DEVICES = Rule("dated-devices", "assumption", "Files named after dates are read as different devices.")
 FILES_AS_DEVICES = Rule(
-    "files-as-devices", "assumption", "Each file is read as a device, although a column may name the devices."
+    "files-as-devices", "assumption", "Each file is read as a device, although several may share one."
 )
 DATE_FROM_NAME = Rule("date-from-name", "assumption", "The times have no date, so the file's name gives it.")
 REPEATED_HOUR = Rule("repeated-hour", "assumption", "A local time occurs twice when the clocks go back.")

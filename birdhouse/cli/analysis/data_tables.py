@@ -18,6 +18,7 @@ from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.inputs.splits import ExpectedInput, FileSplit, Selection, plan_inputs
 from underlay.data.tables.causes import once_per_cause
 from underlay.data.tables.checking.file_devices import about_file_devices
+from underlay.data.tables.checking.successive_files import device_spans
 from underlay.data.tables.columns.views import Wanted, as_rows
 from underlay.data.tables.detecting.headers import header_line_of
 from underlay.data.tables.layout import Layout
@@ -68,10 +69,11 @@ def print_look(
         options = TableOptions(schema=str(schema_file))
     else:
         schemas = schemas_of(files, options)
+    spans = device_spans((series.device, series.first_s, series.last_s) for series in survey.series)
     diagnostics = visible(
         [
             *_file_diagnostics(files, labels),
-            *about_file_devices(files, options),
+            *about_file_devices(files, options, spans),
             *_survey_diagnostics(survey, names),
         ]
     )

@@ -152,7 +152,7 @@ class InputFiles:
             layouts[path] = layout
             self.continued.append(path)
         check_losses(tables.values(), options)
-        if plan.files_are_devices:
+        if options.device == EACH_FILE:
             options = replace(options, device="")
         for schema, alike in schemas_of(layouts, options):
             text = schema.toml()

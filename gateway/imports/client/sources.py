@@ -28,8 +28,8 @@ from underlay.data.tables.copies import EACH_FILE
 from underlay.data.tables.detecting.headers import first_rows
 from underlay.data.tables.detecting.notations import has_local_times
 from underlay.data.tables.detecting.partial_schemas import fits
-from underlay.data.tables.detecting.sniffing import SUFFIXES
 from underlay.data.tables.detecting.styles import grouped
+from underlay.data.tables.device_patterns import SUFFIXES, is_pattern, matched_device
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing.cells import name_of
@@ -177,7 +177,7 @@ class SourceMemory:
     def _matching(self, path: Path, names: Sequence[str]) -> list[Remembered]:
         """The earlier imports that are most likely of this file's source, newest first."""
         headings = headings_of(names)
-        device = self.options.device
+        device = _stated_device(self.options.device, path)
         by_likeness: dict[tuple[bool, ...], list[Remembered]] = {}
         for earlier in self._remembered:
             same_file = path.name in earlier.file_names
@@ -244,11 +244,17 @@ def headings_of(names: Sequence[str]) -> frozenset[str]:
     return frozenset(filter(None, map(name_of, names)))
 
 
+def _stated_device(device: str, path: Path) -> str:
+    """The name that the option `device` gives a file. It is empty if a pattern does not match."""
+    return matched_device(device, path) if is_pattern(device) else device
+
+
 def _confirm_device(path: Path, layout: Layout, candidates: list[Remembered]) -> None:
     devices = [earlier.source.options.device for earlier in candidates if path.name in earlier.file_names]
-    devices = [device for device in dict.fromkeys(devices) if device not in ("", EACH_FILE)]
-    if devices and layout.device_name not in devices:
-        choices = [Choice(f"it is from {device}", TableOptions(device=device)) for device in devices]
+    devices = [device for device in dict.fromkeys(devices) if device != EACH_FILE]
+    names = {device: _stated_device(device, path) for device in devices if _stated_device(device, path)}
+    if names and layout.device_name not in names.values():
+        choices = [Choice(f"it is from {names[device]}", TableOptions(device=device)) for device in names]
         choices.append(Choice("its name is its device", TableOptions(device=EACH_FILE)))
         raise Ambiguous("a file of this name was imported with --device", choices, file=path)
 

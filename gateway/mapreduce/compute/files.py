@@ -14,7 +14,7 @@ from gateway.mapreduce.compute.text import lines_of
 from gateway.mapreduce.data.records import AnyRecord, Record, Row, UnnumberedRow
 from gateway.mapreduce.inputs.markers import is_gap_record
 from gateway.mapreduce.inputs.row_kinds import aliased
-from gateway.mapreduce.inputs.splits import BadFile, ExpectedInput, FileSplit, Selection, as_bad_file
+from gateway.mapreduce.inputs.splits import ExpectedInput, FileSplit, Selection, as_bad_file
 from gateway.mapreduce.inputs.stored.lookups import Lookups
 from gateway.mapreduce.inputs.stored.row_fields import Columns
 from gateway.observations.readings import from_cell
@@ -50,7 +50,7 @@ def _selected(
         return lines_of(split.file, split.name, *_extent(split))
     records: Iterator[Record]
     if layout.native:
-        records = (record for _, record in _documents(split, layout))
+        records = (record for _, record in _documents(split, layout, left_out))
     else:
         records = _rows(split, layout, blocks_of(split), left_out, lookups)
     if layout.has_payloads and not layout.gaps:
@@ -94,7 +94,7 @@ def records_by_line(split: FileSplit) -> Iterator[tuple[int, Record]]:
     layout = split.layout
     assert layout is not None
     if layout.native:
-        return _documents(split, layout)
+        return _documents(split, layout, lambda where, why: None)
     make_record = _maker(layout)
     is_numbered = layout.sequence >= 0
 
@@ -197,21 +197,19 @@ def _with_payload(
     return record
 
 
-def _documents(split: FileSplit, layout: Layout) -> Iterator[tuple[int, Record]]:
+def _documents(split: FileSplit, layout: Layout, left_out: OnSkipped) -> Iterator[tuple[int, Record]]:
     decode = msgspec.json.Decoder(_Document).decode
     with as_bad_file():
         for first, data in text_blocks(split.file, layout, *_extent(split)):
             for number, line in enumerate(data.split(b"\n"), first):
+                if not line.strip() or (layout.copies and layout.copies.has(number)):
+                    continue
                 try:
-                    if not line.strip():
-                        continue
-                    if layout.copies and layout.copies.has(number):
-                        continue
-                    yield number, decode(line).record()
-                except (msgspec.DecodeError, ValueError) as error:
-                    raise BadFile(
-                        f"line {number} is not a valid observation: {error}", file=split.file
-                    ) from error
+                    record = decode(line).record()
+                except (ValueError, RecursionError) as error:
+                    left_out(f"{split.name} line {number}", f"it is not a valid observation: {error}")
+                else:
+                    yield number, record
 
 
 class _Document(msgspec.Struct, frozen=True):

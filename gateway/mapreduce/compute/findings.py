@@ -31,6 +31,7 @@ from underlay.data.tables.checking.profile import (
     shared_instants,
     text_hashes,
 )
+from underlay.data.tables.checking.successive_files import device_spans
 
 ERAS_S = (-inf, -5_364_662_400, 0, 31_536_000, 315_532_800, 4_102_444_800, inf)
 """The boundaries of the eras in which times are counted: the years 1800, 1970, 1971, 1980 and 2100."""
@@ -109,6 +110,8 @@ class Findings(msgspec.Struct):
     examples: list[int] = []
     """The hashes of such instants and their series. The readings are in `example_files`."""
     example_files: list[FileSplit] = []
+    file_spans: dict[str, tuple[float, float]] = {}
+    """The first and the last time of each device that is named after its file."""
 
     def add(self, repeats: Repeats) -> None:
         """Add what the next range of hashes has."""
@@ -180,6 +183,10 @@ class InputProfile:
             sentinels.update(outliers(table[kinds.codes == kind], kinds.values[kind]))
         restarts = _restarts(self._tally.numbering)
         findings = Findings(self._files, self._tally, sorted(kinds.values), sorted(sentinels), restarts)
+        file_devices = {file.layout.device_name for file in self._files if file.layout}
+        devices = (device for device, _ in self._profile.rows)
+        spans = zip(devices, table["first_s"].tolist(), table["last_s"].tolist(), strict=True)
+        findings.file_spans = device_spans(span for span in spans if span[0] in file_devices)
         if self.has_suspects:
             self._compare(points, findings)
         return findings

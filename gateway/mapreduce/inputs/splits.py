@@ -33,7 +33,7 @@ from kv.slots import SLOTS, slot_of
 from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.columns.views import Wanted, view
 from underlay.data.tables.copies import EACH_FILE
-from underlay.data.tables.detecting.sniffing import SUFFIXES
+from underlay.data.tables.device_patterns import SUFFIXES, is_pattern
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import BLOCK_BYTES, END, count_lines, parts
 from underlay.data.tables.opening.containers import unpacked
@@ -299,7 +299,7 @@ class InputPlan(msgspec.Struct, frozen=True):
     files_are_devices: bool = False
     """Whether to skip the check for files that are exports of one device.
 
-    It is set if the user chose `EACH_FILE`, or if no number in the result depends on that check.
+    It is set if the user gave a device pattern, or if no number in the result depends on that check.
     """
     is_compared: bool = False
     """Whether `duplicates.planning` has marked the copies."""
@@ -362,8 +362,8 @@ def plan_inputs(inputs: Inputs, expected: ExpectedInput | None = None) -> InputP
     if isinstance(inputs, InputPlan):
         return inputs
     expected = expected or ExpectedInput()
-    files_are_devices = expected.options.device == EACH_FILE
-    if files_are_devices:
+    files_are_devices = is_pattern(expected.options.device)
+    if expected.options.device == EACH_FILE:
         expected = replace(expected, options=replace(expected.options, device=""))
     with as_bad_file():
         paths = input_files(inputs, text=not expected.records)

@@ -44,6 +44,7 @@ from underlay.data.rules import (
 )
 from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.causes import once_per_cause
+from underlay.data.tables.columns.views import Wanted, columns_read
 from underlay.data.tables.detecting.headers import first_rows
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.parsing.rows import time_cell
@@ -127,11 +128,19 @@ def layouts_as_read(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[
         else:
             values = tuple(field for field in layout.fields if layout.wide and fnmatchcase(field.name, kind))
         if values and not layout.has_payloads:
-            read = {*named, *(field.at for field in values)}
-            unread = {name for at, name in enumerate(layout.names) if at not in read} - {"", *wanted.columns}
-            kept = tuple(diagnostic for diagnostic in layout.diagnostics if diagnostic.key not in unread)
-            layout = replace(layout, wide=True, fields=values, named=tuple(named.values()), diagnostics=kept)
+            layout = _with_diagnostics_of({*named, *(field.at for field in values)}, layout, wanted)
+            layout = replace(layout, wide=True, fields=values, named=tuple(named.values()))
+        elif wanted.is_complete and not layout.has_payloads:
+            roles = {layout.device, layout.kind, *layout.tags, *layout.time}
+            layout = _with_diagnostics_of({*named, *roles, *columns_read(layout, wanted)}, layout, wanted)
         yield layout
+
+
+def _with_diagnostics_of(read: set[int], layout: Layout, wanted: Wanted) -> Layout:
+    """Drop the diagnostics about single columns, except for the columns at `read`."""
+    unread = {name for at, name in enumerate(layout.names) if at not in read} - {"", *wanted.columns}
+    kept = tuple(diagnostic for diagnostic in layout.diagnostics if diagnostic.key not in unread)
+    return replace(layout, diagnostics=kept)
 
 
 @contextmanager

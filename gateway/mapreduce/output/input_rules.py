@@ -91,17 +91,17 @@ def check_input(
 
 
 def _file_devices(source: JobSource, findings: Findings) -> Iterator[Diagnostic]:
-    """Point out files that became devices, if they have a column of names or differ only in a date."""
+    """Point out files that became devices, if their columns, names or times suggest other devices."""
     job = load(source)
     if "device" not in wanted_of(source, job).attributes:
         return
     layouts = {file.file: file.layout for file in findings.files if file.layout}
-    about_column = list(about_file_devices(layouts, job.table))
-    yield from about_column
     names = sorted({layout.device_name for layout in layouts.values()})
     undated = {_DATE.sub("", name) for name in names}
     differ_only_in_dates = len(names) >= _DATED_FILES_MIN and len(undated) == 1
-    if differ_only_in_dates and not about_column:
+    hints = list(about_file_devices(layouts, job.table, {} if differ_only_in_dates else findings.file_spans))
+    yield from hints
+    if differ_only_in_dates and not hints:
         yield DATED_DEVICES(
             f"{len(names)} files became devices named after dates, such as {names[0]!r}",
             "If they come from one device, use --device NAME.",

@@ -213,7 +213,7 @@ def test_a_bad_row_is_reported_and_spoils_no_other(row, why):
         (gzip.compress(PLAIN.encode(), mtime=0)[:-12], {}, "cannot be read"),
         (b"PAR1 and no more", {}, "not readable Parquet"),
         (b"\x89PNG\r\n\x1a\n\0\0\0\r", {}, "is not CSV"),
-        ('{"time":1,"t":1}\n{"time":', {}, "line 2 is not valid JSON"),
+        ('[{"time":1,"t":1},\n{"time":]', {}, "line 2 is not valid JSON"),
         ('// log\n{"time":1,"t":1}', {}, "comments"),
         ("", {}, "is empty"),
     ],

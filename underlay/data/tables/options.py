@@ -32,7 +32,8 @@ class TableOptions(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
     """The columns of `device`, `kind`, `t_event`, `value`, `sequence` and `t_gen`, by name or number.
     `t_event` and `device` may join several, as in `Date+Time`. Any other key is a kind with a column."""
     device: str = ""
-    """The device of a table without such a column. The default is the file's name."""
+    """The device of a table without such a column. The default is the file's name. `{folder}` is its
+    folder's name, and `{file}_*` is the part of its own name before the first `_`."""
     kind: str = ""
     """The kind of a table without such a column."""
     missing: tuple[str | float, ...] = ()

@@ -376,7 +376,7 @@ def test_the_command_counts_and_locates_bad_rows(service, tmp_path):
             HEADER + rows("refused", range(4)) + "refused,temperature,1700000004,9\n",
             "--keep-conflicts",
         ),
-        ("b.jsonl", '{"time":1700000000,"value":1}\n{"time":\n', "line 2"),
+        ("b.json", '[{"time":1700000000,"value":1},\n{"time":]', "line 2"),
         ("b.csv", "name,colour\nx,red\n", "column"),
         ("b.csv", "time,light\n22-08-04 09:01,1\n", "ymd"),
     ],

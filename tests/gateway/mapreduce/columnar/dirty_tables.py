@@ -217,7 +217,8 @@ def _json_lines(rng, rows):
         pairs = list(zip(HEADINGS, row, strict=True))
         if rng.random() < odd:
             pairs = rng.choice([pairs[::-1], pairs[1:], [*pairs, ("more", {"a": [1]})], []])
-        lines.append(json.dumps(dict(pairs)) if pairs else "")
+        line = json.dumps(dict(pairs)) if pairs else ""
+        lines.append(line[: len(line) // 2] if odd and len(lines) % 41 == 40 else line)  # as by a power cut
     return "\n".join(lines)
 
 

@@ -26,7 +26,7 @@ from underlay.data.tables.checking.profile import Coded, Profile
 from underlay.data.tables.checking.series_tags import check_tags
 from underlay.data.tables.columns.devices import may_be_shared
 from underlay.data.tables.detecting.headers import SAMPLE_ROWS
-from underlay.data.tables.detecting.sniffing import SUFFIXES
+from underlay.data.tables.device_patterns import SUFFIXES
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import Block, blocks, count_lines
 from underlay.data.tables.opening.per_file import each_file

@@ -19,6 +19,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import chain, combinations, islice, pairwise
 from pathlib import Path
+from statistics import fmean
 
 import numpy as np
 from msgspec.structs import replace
@@ -67,6 +68,8 @@ _COMBINATIONS_MAX = 200_000
 _ORDERED_ROWS_MAX = 400
 _VALUES_MAX = 4
 _STEPS_MIN = 4
+_VARYING_SHARE_MIN = 1 / 8
+"""Rule 3 needs this share of the steps to lie in series whose values change."""
 _SMOOTHER = 3
 """Rule 3 applies if splitting a series makes the steps between its values this many times smaller."""
 
@@ -382,16 +385,18 @@ def _alternating(layout: Layout, rows: Rows) -> Iterator[Diagnostic]:
             change_count = sum(before[at] != after[at] for _, before, after in sample.successive())
             if change_count < _STEPS_MIN:
                 continue  # a state that lasts, such as occupancy
-        others = [other for other in values if other != at][:_VALUES_MAX]
-        jumping = [other for other in others if _smooths(sample, at, other)]
+        others = [other for other in values if other != at]
+        jumping = [other for other in others[:_VALUES_MAX] if _smooths(sample, at, other)]
+        # A label that moves all examined columns concerns every job. Otherwise it concerns only the jobs
+        # that read a column which it moves, as occupancy moves the light.
+        moves_all = len(jumping) == len(others[:_VALUES_MAX]) > 1
+        if jumping and not moves_all and at not in values:
+            jumping += [other for other in others[_VALUES_MAX:] if _smooths(sample, at, other)]
         column = layout.names[at]
         hint = f"If it identifies devices, use --columns '{device_option(layout, [at])}'."
-        # A measurement that moves some others, as occupancy does the light, says nothing about the rest.
-        moves_all = len(jumping) == len(others) > 1
-        is_local = at in values and not moves_all
         for other in jumping:
             problem = f"the values of {layout.names[other]!r} jump back and forth with the column {column!r}"
-            yield rules.MIXED_SERIES(problem, hint, key=layout.names[other] if is_local else "")
+            yield rules.MIXED_SERIES(problem, hint, key="" if moves_all else layout.names[other])
 
 
 def _has_fractions(rows: Rows, at: int, decimal: str) -> bool:
@@ -409,17 +414,22 @@ def _smooths(sample: _Sample, at: int, value: int) -> bool:
                 numbers[cell] = number
     numeric = _Sample(sample.layout, [row for row in sample.rows if row[value] in numbers])
 
-    def step_sizes(*keys: int) -> list[float]:
-        pairs = numeric.successive(*keys)
-        return [abs(numbers[after[value]] - numbers[before[value]]) for _, before, after in pairs]
+    def steps_by_series(*keys: int) -> list[list[float]]:
+        by_series: dict[int, list[float]] = {}
+        for series, before, after in numeric.successive(*keys):
+            by_series.setdefault(series, []).append(abs(numbers[after[value]] - numbers[before[value]]))
+        return list(by_series.values())
 
-    mixed_steps = step_sizes()
-    divided_steps = step_sizes(at)
-    steps_needed = max(_STEPS_MIN, len(mixed_steps) / 2)
-    if len(divided_steps) < steps_needed or not any(divided_steps):
+    mixed_steps = list(chain.from_iterable(steps_by_series()))
+    divided = steps_by_series(at)
+    if sum(map(len, divided)) < max(_STEPS_MIN, len(mixed_steps) / 2):
         return False
-    mixed_mean = sum(mixed_steps) / len(mixed_steps)
-    return _SMOOTHER * sum(divided_steps) / len(divided_steps) < mixed_mean
+    # A constant series is no evidence. When nothing happens, a logger writes the same row again and again,
+    # and any of its columns sets those rows apart.
+    varying_steps = list(chain.from_iterable(filter(any, divided)))
+    if len(varying_steps) < _VARYING_SHARE_MIN * len(mixed_steps):
+        return False
+    return _SMOOTHER * fmean(varying_steps) < fmean(mixed_steps)
 
 
 def _timed(layout: Layout, rows: Rows) -> Iterator[tuple[float, list[str]]]:

@@ -18,7 +18,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
-from itertools import compress
+from itertools import compress, pairwise
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -59,6 +59,7 @@ from underlay.data.tables.columns.time_parts import column_with_digits
 from underlay.data.tables.columns.value_column import with_guessed_value, with_value_at
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.options import TableOptions
+from underlay.data.tables.parsing.cells import LONG_DIGITS
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
@@ -519,10 +520,16 @@ class _Table:
         values: list[int] = []
         if self.wide or len(fields) == 1:
             values = [field.at for field in fields]
-        counters = (
-            at for at in self.guessable if ROW_COUNTER.fullmatch(self._names[at]) and self._numeric[at]
-        )
+        counters = (at for at in self.guessable if self._numeric[at] and self._numbers_rows(at))
         return tuple(at for at in counters if at not in values)
+
+    def _numbers_rows(self, at: int) -> bool:
+        """Whether a heading says so. Without a header, the first column does if it counts up by one."""
+        if self._names[at] != "1" or at > 0:
+            return bool(ROW_COUNTER.fullmatch(self._names[at]))
+        numbers = [int(cell) for cell in self._sample[at] if cell.isdecimal() and len(cell) < LONG_DIGITS]
+        steps_of_one = sum(after == before + 1 for before, after in pairwise(numbers))
+        return 2 * steps_of_one > len(self._sample[at])
 
     def common_kind(self) -> str:
         """The kind of all rows, if no column gives one."""

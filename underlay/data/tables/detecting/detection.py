@@ -87,9 +87,9 @@ def renamed(layout: Layout, path: Path, options: TableOptions) -> Layout:
     """Adapt another file's layout to the file `path`, whose name may give its device or its start time."""
     form = format_for_file(layout.time_format, path.name, time_columns=len(layout.time))
     layout = replace(layout, time_format=form)
-    if layout.device >= 0 or options.device or "device" in partition_roles(path, layout, options):
+    if layout.device >= 0 or "device" in partition_roles(path, layout, options):
         return layout
-    return replace(layout, device_name=device_of_file(path, layout))
+    return replace(layout, device_name=device_of_file(path, layout, options.device))
 
 
 def _possible_decimal_signs(group: list[Alike]) -> set[str]:

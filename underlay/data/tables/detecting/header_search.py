@@ -201,7 +201,8 @@ def no_header_error(layout: Layout, row: list[str]) -> InputError:
     value_at = min(numbers, key=lambda at: (cells[at].isdigit(), at < time_at), default=time_at + 1)
     return NoTimeColumn(
         f"found no header above {layout.separator.join(row)!r:.60}",
-        hint=f"use column numbers, such as --columns t_event={time},value={value_at}, or use --header-line",
+        hint=f"use column numbers, such as --columns t_event={time},value={value_at}, or use --header-line; "
+        f"with a kind in place of value, as in temperature={value_at}, the other columns are ignored",
     )
 
 

@@ -22,7 +22,8 @@ from underlay.data.tables.detecting.header_rows import join_aligned_header, join
 from underlay.data.tables.detecting.headers import filled_rows, first_rows, header_line_of, skip_unit_rows
 from underlay.data.tables.detecting.notations import shown_day_order, shown_decimal, zone_of_times
 from underlay.data.tables.detecting.partial_schemas import skip_rules_of
-from underlay.data.tables.detecting.sniffing import SUFFIXES, blaming, device_of_file, partition_roles
+from underlay.data.tables.detecting.sniffing import blaming, device_of_file, partition_roles
+from underlay.data.tables.device_patterns import SUFFIXES
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.opening.per_file import reads_file
 from underlay.data.tables.options import TableOptions, mismatch
@@ -206,7 +207,7 @@ def _with_options(schema: Schema, path: Path, layout: Layout, options: TableOpti
         time_range_s = (times.WRONG_SCALE_S, UNIX_S_MAX)
     device = ""
     if layout.device < 0:
-        device = options.device or device_of_file(path, layout)
+        device = device_of_file(path, layout, options.device)
     if layout.wide or layout.kind >= 0:
         kind = ""
     elif schema.shape == "events" and not layout.value:

@@ -25,6 +25,7 @@ from underlay.data import rules
 from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.columns import roles
 from underlay.data.tables.columns.event_logs import EVENT_KIND
+from underlay.data.tables.copies import EACH_FILE
 from underlay.data.tables.detecting.distinct import later_values
 from underlay.data.tables.detecting.header_search import (
     detect_header,
@@ -32,11 +33,12 @@ from underlay.data.tables.detecting.header_search import (
 )
 from underlay.data.tables.detecting.headers import SAMPLE_ROWS, first_rows, header_line_of
 from underlay.data.tables.detecting.notations import evidence_in
+from underlay.data.tables.device_patterns import device_from, is_pattern, stem_of
 from underlay.data.tables.layout import Container, Layout
 from underlay.data.tables.opening import containers
-from underlay.data.tables.opening.blocks import BLOCK_BYTES, json_objects, json_value, text_blocks
+from underlay.data.tables.opening.blocks import BLOCK_BYTES, json_objects, text_blocks
 from underlay.data.tables.opening.encodings import encoding_of, foreign_cells, unicode_form
-from underlay.data.tables.opening.json_lines import objects_with_new_keys
+from underlay.data.tables.opening.json_lines import BrokenJson, objects_in, objects_with_new_keys
 from underlay.data.tables.option_checks import checked
 from underlay.data.tables.options import TableOptions, mismatch
 from underlay.data.tables.parsing.cells import name_of
@@ -46,9 +48,8 @@ from underlay.errors import InputError
 
 ENCODING_BYTES = 64 << 20
 """How many bytes of a text file that is not a table are searched for a character outside ASCII."""
-SUFFIXES = re.compile(
-    r"(\.(csv|tsv|tab|json|jsonl|ndjson|parquet|xls[xmb]?|ods|gz|bz2|xz|zip))+$", re.IGNORECASE
-)
+_TELLING_LINES = 20
+"""A file is JSON lines if most of this many first lines are objects."""
 
 
 def outline(path: Path, options: TableOptions) -> Layout:
@@ -157,7 +158,8 @@ def container_of(path: Path, packing: str, head: bytes, options: TableOptions) -
     is_binary = re.search("[\x01-\x08]|^\0|\x1a\n\0", text[:200])
     is_markup_or_pdf = re.match(r"<[?!]|<html|<table|%PDF", text, re.IGNORECASE)
     if is_binary or is_markup_or_pdf:
-        raise InputError("is not CSV, TSV, JSON, JSON lines, Parquet or a workbook")
+        hint = "in a folder, select the other files with a pattern such as 'logs/**/*.csv'"
+        raise InputError("is not CSV, TSV, JSON, JSON lines, Parquet or a workbook", hint=hint)
     if re.match(r'(//|```).*\s+(\[\s*)?\{\s*"', text):
         raise InputError("JSON cannot have comments or code fences", hint="remove them")
     line_end = _line_end(text)
@@ -179,6 +181,10 @@ def _line_end(text: str) -> str:
 
 def _text_container(path: Path, text: str, line_end: str) -> Container:
     """Tell delimited text, JSON and JSON lines apart, from the start of a file."""
+    lines = text.split(line_end, _TELLING_LINES)[:_TELLING_LINES]
+    object_count = sum(1 for line in lines if re.fullmatch(r'\{\s*".*\}\s*', line))
+    if object_count > 1 and 2 * object_count > sum(1 for line in lines if line.strip()):
+        return "jsonl"  # even if the first line is broken
     if not re.match(r"\{|\[\s*[][{]", text):
         return "text"
     first_line, _, rest = text.partition(line_end)
@@ -269,6 +275,8 @@ def with_roles(
     layout = roles.assign(
         layout, sample, options, device_of_file(path, layout), strings, later, known=known or {}, timed=timed
     )
+    if layout.device < 0 and is_pattern(options.device):
+        layout = replace(layout, device_name=device_of_file(path, layout, options.device))
     lacks_header = layout.container in ("text", "workbook") and not header_line_of(layout)
     needs_header = layout.shape != "events" and "t_event" not in options.column_map()
     if lacks_header and needs_header and rows:
@@ -295,15 +303,15 @@ def partition_roles(path: Path, layout: Layout, options: TableOptions) -> dict[s
     return by_role
 
 
-def device_of_file(path: Path, layout: Layout) -> str:
-    """The device of a table that names none."""
+def device_of_file(path: Path, layout: Layout, stated: str = "") -> str:
+    """The device of a table that names none. `stated` is `TableOptions.device`. Raises InputError."""
+    if stated not in ("", EACH_FILE):
+        return device_from(stated, path) if is_pattern(stated) else stated
     if layout.container == "parquet":
         device = containers.parquet_device(path)
         if device:
             return device
-    if SUFFIXES.search(path.name):
-        return name_of(SUFFIXES.sub("", path.name))
-    return name_of(path.stem)
+    return name_of(stem_of(path.name))
 
 
 # -- the keys of JSON
@@ -321,12 +329,13 @@ class _Exported(msgspec.Struct):
 def _json_header(path: Path, layout: Layout, options: TableOptions) -> Layout:
     objects = json_objects(path, layout)
     if layout.container == "jsonl":
-        objects = objects_with_new_keys(text_blocks(path, layout), partial(json_value, path))
+        objects = objects_with_new_keys(text_blocks(path, layout))
     exported = []
     if layout.container == "jsonl" and not options.columns and options.time_format in ("", "s"):
         _, head = next(text_blocks(path, layout))
-        with suppress(msgspec.DecodeError, UnicodeError):
-            exported = msgspec.json.Decoder(_Exported).decode_lines(head)
+        with suppress(msgspec.ValidationError):
+            rows = (row for row in objects_in(head) if isinstance(row, dict) and row)
+            exported = [msgspec.convert(row, _Exported) for row in rows]
             # The gateway's own export has payloads, and times in seconds.
             if exported and exported[0].t_event < 1e11 and any(map(_has_payload, exported)):
                 layout = replace(layout, native=True)
@@ -338,9 +347,19 @@ def _json_header(path: Path, layout: Layout, options: TableOptions) -> Layout:
             raise InputError(
                 f"has more than {SAMPLE_ROWS} different keys", hint="write one object per reading"
             )
+    if not names and layout.container == "jsonl":
+        _refuse_broken_lines(path, layout)
     if exported and "payload" in names:
         layout = replace(layout, native=True)
     return replace(layout, names=tuple(names))
+
+
+def _refuse_broken_lines(path: Path, layout: Layout) -> None:
+    """Name the cause if a file has no keys because none of its lines can be read."""
+    for first, data in text_blocks(path, layout):
+        for line, row in enumerate(objects_in(data), first):
+            if isinstance(row, BrokenJson):
+                raise InputError(f"no line can be read; line {line} is {row}")
 
 
 def _has_payload(line: _Exported) -> bool:

@@ -26,9 +26,10 @@ from underlay.data.tables.detecting.sniffing import (
     with_sheet,
 )
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.opening.blocks import BLOCK_BYTES, json_value
+from underlay.data.tables.opening.blocks import BLOCK_BYTES
 from underlay.data.tables.opening.containers import flattened, unpacked
 from underlay.data.tables.opening.encodings import disputed, foreign_cells
+from underlay.data.tables.opening.json_lines import BrokenJson, objects_in
 from underlay.data.tables.opening.per_file import each_file, reads_file
 from underlay.data.tables.opening.row_repairs import COMMA_IN_TIME
 from underlay.data.tables.options import TableOptions
@@ -163,7 +164,7 @@ class _Outlines:
             head = head.decode(layout.encoding, "replace").removeprefix("\ufeff").encode()
             if layout.container == "jsonl":
                 layout = with_names(path, layout, self._options)
-                style = _json_style(path, head) if is_whole else None
+                style = _json_style(head) if is_whole else None
             else:
                 layout, rows = self._with_names(path, layout, head, learns=learns)
                 style = _text_style(rows, layout.separator) if is_whole else None
@@ -266,17 +267,18 @@ def _split_rows(lines: bytes, separator: str) -> Iterator[list[str]]:
     return (cells for _, cells in cells_of((1, lines), separator))
 
 
-def _json_style(path: Path, data: bytes) -> Style | None:
+def _json_style(data: bytes) -> Style | None:
     """The style of some JSON lines.
 
-    None if strings may hold decimal commas, or dates whose order must be found.
+    None if the first or last is broken, or if strings may hold decimal commas or dates of unknown order.
     """
     first_line, _, _ = data.strip().partition(b"\n")
     _, _, last_line = data.strip().rpartition(b"\n")
     cells = []
-    for line in (first_line, last_line):
-        row = flattened(json_value(path, line, 1))
-        cells += [str(cell) for cell in row.values()]
+    for row in objects_in(first_line + b"\n" + last_line):
+        if isinstance(row, BrokenJson):
+            return None
+        cells += [str(cell) for cell in flattened(row).values()]
     if re.search(rb',\d[^]"]*"', data) or any(map(NUMERIC_DATE.search, cells)):
         return None
     return Style(frozenset(), tuple(map(_form_of, cells)))

@@ -6,6 +6,8 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from underlay.data import rules
+from underlay.data.tables.detecting.first_row import role_of_first_row
 from underlay.data.tables.detecting.header_rows import join_two_level_header
 from underlay.data.tables.detecting.headers import filled_rows, first_rows, has_data, skip_unit_rows
 from underlay.data.tables.detecting.known_formats import known_formats
@@ -18,10 +20,11 @@ from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import blocks
 from underlay.data.tables.opening.per_file import reads_file
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.parsing.cells import QUANTITY, decimal_sign
+from underlay.data.tables.parsing.cells import decimal_sign
 from underlay.data.tables.parsing.missing_times import has_time
 from underlay.data.tables.parsing.rows import aligned_cells
-from underlay.data.tables.parsing.times import is_date
+
+_ALL_ARE_DATA = "If it is a row of data, use --header-line 0."
 
 
 @reads_file
@@ -55,7 +58,7 @@ def note_empty_time_column(path: Path, layout: Layout) -> Layout:
 def untimed_outline(path: Path, options: TableOptions) -> Layout:
     """Find the header of a table without times.
 
-    Without times, any row of words looks like a header. So the first row of full width is taken.
+    Without times, any row of words looks like a header. So only the first row of full width can be one.
     """
     if options.header_line:
         return outline(path, options)
@@ -76,12 +79,26 @@ def untimed_outline(path: Path, options: TableOptions) -> Layout:
         is_full = len(filled) > width / 2 or len(cells) == width == 2
         if not is_full:
             continue
-        is_data = any(map(is_date, filled)) or all(map(QUANTITY.fullmatch, filled))
-        if is_data:
-            return replace(numbered, first_line=line)
+        below = [row for at, row in rows.items() if at > line]
+        role = role_of_first_row(cells, below)
+        if role == "data":
+            return _from_line(numbered, line, rows)
         layout = outline(path, replace(options, header_line=line))
         joined_layout = join_two_level_header(layout, rows, options)
         if joined_layout.header_rows > 1 and has_data(rows.get(joined_layout.first_line, [])):
             return replace(joined_layout, diagnostics=numbered.diagnostics)
+        if role == "unclear":
+            problem = f"line {line}, {layout.separator.join(cells)!r:.60}, is read as the header"
+            layout = layout.noting(rules.HEADER_GUESSED(problem, _ALL_ARE_DATA))
         return layout
     return numbered
+
+
+def _from_line(numbered: Layout, line: int, rows: dict[int, list[str]]) -> Layout:
+    """Start a table without a header at `line`. A mostly empty row above it may be a title, or data."""
+    layout = replace(numbered, first_line=line)
+    for at, cells in rows.items():
+        if at < line and len(cells) == len(numbered.names) and "".join(cells).strip():
+            problem = f"line {at}, {layout.separator.join(cells)!r:.60}, is read as a title"
+            return layout.noting(rules.HEADER_GUESSED(problem, _ALL_ARE_DATA))
+    return layout

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import codecs
 import csv
-import json
 import re
 import sys
 from collections.abc import Hashable, Iterable, Iterator
@@ -14,11 +13,9 @@ from itertools import islice, pairwise
 from pathlib import Path
 from typing import IO, Any
 
-import msgspec
-
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening import containers
-from underlay.data.tables.opening.json_lines import plain_text
+from underlay.data.tables.opening.json_lines import BrokenJson, decode_json, objects_in, plain_text
 from underlay.data.tables.opening.row_repairs import repaired
 from underlay.errors import InputError
 
@@ -28,6 +25,8 @@ Block = tuple[int, bytes]
 BLOCK_BYTES = 1 << 18
 ROW_BYTES_MAX = 1 << 20
 """The longest row. If a quote stays open for more bytes, the line that opened it is malformed."""
+BROKEN_LINE = "\0broken line: "
+"""Begins the only cell of a row that stands for a broken line of JSON. The reason follows."""
 END = sys.maxsize
 _PARQUET_ROW_BYTES = 32
 """A row of Parquet is as much work as this much text, however well it is compressed."""
@@ -48,7 +47,7 @@ def blocks(
             raw_blocks = _parquet_part(path, layout, start, end, size_bytes)
         case "jsonl":
             lines = text_blocks(path, layout, start, end, line, size_bytes)
-            raw_blocks = (_of_json_lines(path, layout, block) for block in lines)
+            raw_blocks = (_of_json_lines(layout, block) for block in lines)
         case _:
             rows = (map(row.get, layout.names) for row in json_objects(path, layout))
             raw_blocks = _numbered_by_row(_delimited(rows, line, size_bytes), line)
@@ -131,33 +130,22 @@ def text_blocks(
 
 
 def json_objects(path: Path, layout: Layout) -> Iterator[dict[str, Any]]:
-    """Yield the flattened objects of JSON or JSON lines. A blank line gives an empty one."""
-    return _objects(path, layout, text_blocks(path, layout), 1)
-
-
-def _objects(path: Path, layout: Layout, raw_blocks: Iterable[Block], line: int) -> Iterator[dict[str, Any]]:
-    rows: Iterable[Any]
-    if layout.container == "json":
-        try:
-            rows = containers.json_rows(json_value(path, b"".join(data for _, data in raw_blocks), 1))
-        except ValueError as error:
-            raise InputError(str(error), file=path) from error
-    else:
-        rows = _json_line_values(path, raw_blocks)
-    for number, row in enumerate(rows, line):
+    """Yield the flattened objects of JSON or JSON lines. Raises InputError, but skips a broken line."""
+    if layout.container == "jsonl":
+        for _, data in text_blocks(path, layout):
+            yield from (containers.flattened(row) for row in objects_in(data) if isinstance(row, dict))
+        return
+    text = b"".join(data for _, data in text_blocks(path, layout))
+    try:
+        rows = containers.json_rows(decode_json(text))
+    except BrokenJson as error:
+        raise InputError(f"line {error.line} is {error}", file=path) from error
+    except ValueError as error:
+        raise InputError(str(error), file=path) from error
+    for number, row in enumerate(rows, 1):
         if not isinstance(row, dict):
             raise InputError(f"entry {number} is not a JSON object: {row!r:.40}", file=path)
         yield containers.flattened(row)
-
-
-def _json_line_values(path: Path, raw_blocks: Iterable[Block]) -> Iterator[Any]:
-    for first, data in raw_blocks:
-        lines = data[:-1].split(b"\n")
-        for number, text in enumerate(lines, first):
-            if text.strip():
-                yield json_value(path, text, number)
-            else:
-                yield {}
 
 
 def count_lines(data: bytes) -> int:
@@ -172,12 +160,18 @@ def _parquet_part(path: Path, layout: Layout, start: int, end: int, size_bytes: 
         yield from parquet_blocks(rows, size_bytes)
 
 
-def _of_json_lines(path: Path, layout: Layout, block: Block) -> Block:
+def _of_json_lines(layout: Layout, block: Block) -> Block:
     first, data = block
     text = plain_text(data, layout)
     if text:
         return first, text
-    return first, _as_csv(map(row.get, layout.names) for row in _objects(path, layout, [block], first))
+    rows: list[Iterable[Any]] = []
+    for row in objects_in(data):
+        if isinstance(row, BrokenJson):
+            rows.append([f"{BROKEN_LINE}it is {row}"])
+        else:
+            rows.append(map(containers.flattened(row).get, layout.names))
+    return first, _as_csv(rows)
 
 
 def _numbered_by_row(raw_blocks: Iterable[Block], line: int) -> Iterator[Block]:
@@ -186,19 +180,6 @@ def _numbered_by_row(raw_blocks: Iterable[Block], line: int) -> Iterator[Block]:
         yield line, data
         # After a split at the quotes, every second piece lies outside them.
         line += count_lines(b"".join(data.split(b'"')[::2]))
-
-
-def json_value(path: Path, data: bytes, line: int) -> Any:
-    try:
-        try:
-            return msgspec.json.decode(data)
-        except msgspec.DecodeError:
-            return json.loads(data)  # accepts NaN, and names the line of an error
-    except (ValueError, RecursionError) as error:
-        line += getattr(error, "lineno", 1) - 1
-        raise InputError(
-            f"line {line} is not valid JSON: {getattr(error, 'msg', error)}", file=path
-        ) from error
 
 
 def _chunks(file: IO[bytes], layout: Layout, left_bytes: int, size_bytes: int) -> Iterator[bytes]:

@@ -20,6 +20,8 @@ _MARKS = (
     (codecs.BOM_UTF8, "utf-8"),
 )
 _CELL_ENDS = bytes.maketrans(b",;\t\r", b"\n\n\n\n")
+_CUT_JSON = re.compile(rb'\{".*[\x80-\xff]')
+"""A line of JSON that ends like this may have been cut within a character."""
 _CELLS_MAX = 1000
 _UNDECODABLE = -1
 """The plausibility of an encoding in which the bytes are invalid."""
@@ -59,7 +61,8 @@ def foreign_cells(data: bytes) -> list[bytes]:
     header, _, rows = data.partition(b"\n")
     if rows.isascii():  # often only a unit such as °C is foreign
         data = header
-    lines = b"\n".join([line for line in data.split(b"\n") if not line.isascii()])
+    foreign_lines = filterfalse(bytes.isascii, data.split(b"\n"))
+    lines = b"\n".join(filterfalse(_CUT_JSON.fullmatch, foreign_lines))
     cells = filterfalse(bytes.isascii, lines.translate(_CELL_ENDS).split(b"\n"))
     return list(islice(dict.fromkeys(cells), _CELLS_MAX))
 

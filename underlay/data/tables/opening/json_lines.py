@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+import json
+from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from typing import Any
 
@@ -10,13 +11,45 @@ import msgspec
 
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.containers import flattened
-from underlay.errors import InputError
 
 _Keys = tuple[str, ...]
 """The keys that lead to a value in nested objects."""
 _PLAIN_BYTES = bytes(range(256)).translate(None, b"[],\\\n")
 _NOT_BRACES = bytes(range(256)).translate(None, b"{}\n")
 _encode_lines = msgspec.json.Encoder().encode_lines
+
+
+class BrokenJson(ValueError):
+    """Text is not the JSON that is expected. `line` counts from the text's start."""
+
+    def __init__(self, problem: str, line: int = 1) -> None:
+        super().__init__(problem)
+        self.line = line
+
+
+def decode_json(text: bytes) -> Any:
+    """Decode JSON, which may have NaN. Raises BrokenJson."""
+    try:
+        try:
+            return msgspec.json.decode(text)
+        except msgspec.DecodeError:
+            return json.loads(text)  # accepts NaN, and names the line of an error
+    except json.JSONDecodeError as error:
+        problem = error.msg.removesuffix(" at").removesuffix(" starting")
+        raise BrokenJson(f"not valid JSON: {problem}", error.lineno) from error
+    except (ValueError, RecursionError) as error:
+        raise BrokenJson(f"not valid JSON: {error}") from error
+
+
+def objects_in(data: bytes) -> Iterator[dict[str, Any] | BrokenJson]:
+    """Yield the object of each line, or the reason why it has none. A blank line gives an empty object."""
+    for text in data.removesuffix(b"\n").split(b"\n"):
+        try:
+            row = decode_json(text) if text.strip() else {}
+        except BrokenJson as error:
+            yield error
+        else:
+            yield row if isinstance(row, dict) else BrokenJson(f"not a JSON object: {row!r:.40}")
 
 
 def plain_text(data: bytes, layout: Layout) -> bytes:
@@ -42,15 +75,13 @@ def plain_text(data: bytes, layout: Layout) -> bytes:
     return b""
 
 
-def objects_with_new_keys(
-    blocks: Iterable[tuple[int, bytes]], parse: Callable[[bytes, int], Any]
-) -> Iterator[dict[str, Any]]:
-    """Yield flattened objects, including the first object in which each key occurs. Raises InputError.
+def objects_with_new_keys(blocks: Iterable[tuple[int, bytes]]) -> Iterator[dict[str, Any]]:
+    """Yield flattened objects, including the first object in which each key occurs. Skip broken lines.
 
     A decoder that forbids unknown keys checks a whole block at once. Only a block that it rejects is read.
     """
     known: dict[_Keys, None] = {}
-    for line, data in blocks:
+    for _, data in blocks:
         # At the start, learn the keys from the first line, so that the whole block may pass the check.
         parts = [data]
         if not known:
@@ -60,12 +91,10 @@ def objects_with_new_keys(
             try:
                 msgspec.json.Decoder(_nested_struct(tuple(known))).decode_lines(part)
             except (msgspec.DecodeError, ValueError, RecursionError):
-                for number, text in enumerate(part.split(b"\n"), line):
-                    row = parse(text, number) if text.strip() else {}
-                    if not isinstance(row, dict):
-                        raise InputError(f"entry {number} is not a JSON object: {row!r:.40}") from None
-                    known |= dict.fromkeys(_keys_of(row))
-                    yield flattened(row)
+                for row in objects_in(part):
+                    if isinstance(row, dict):
+                        known |= dict.fromkeys(_keys_of(row))
+                        yield flattened(row)
 
 
 def _cell_types(layout: Layout) -> tuple[Any, ...]:

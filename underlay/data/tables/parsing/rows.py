@@ -17,7 +17,7 @@ from typing import Any, NamedTuple, TypeVar
 
 from underlay.data.meaning import convert, unit_name
 from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.opening.blocks import Block
+from underlay.data.tables.opening.blocks import BROKEN_LINE, Block
 from underlay.data.tables.parsing.cells import EMPTY_CELLS, GAP_FIELDS, name_of, number_of, value_parser
 from underlay.data.tables.parsing.missing_times import NO_TIME, is_data_without_time, lacks_time
 from underlay.data.tables.parsing.times import FORMATS, RepeatedTime, time_parser
@@ -66,12 +66,22 @@ def cells_of(
 def aligned_cells(
     block: Block, layout: Layout, on_bad: OnBadRow = lambda *_: None
 ) -> Iterator[tuple[int, list[str]]]:
-    """Like `cells_of`, but rows below a later header get the columns of the first."""
+    """Like `cells_of`, but for any container. Rows below a later header get the columns of the first."""
     rows = cells_of(block, layout.separator, on_bad)
     if layout.container in ("json", "jsonl", "parquet"):  # a line feed in a cell is no line of the file
         first_line, _ = block
         rows = enumerate((cells for _, cells in rows), first_line)
+    if layout.container == "jsonl" and BROKEN_LINE.encode() in block[1]:
+        return _unbroken(rows, on_bad)
     return _aligned(rows, layout, on_bad) if layout.sections else rows
+
+
+def _unbroken(rows: Iterable[tuple[int, list[str]]], on_bad: OnBadRow) -> Iterator[tuple[int, list[str]]]:
+    for line, cells in rows:
+        if len(cells) == 1 and cells[0].startswith(BROKEN_LINE):
+            on_bad(line, cells[0].removeprefix(BROKEN_LINE))
+        else:
+            yield line, cells
 
 
 def readings(
