@@ -278,6 +278,14 @@ class Latest(msgspec.Struct, frozen=True):
     """Empty if the payload exceeds 1 KiB."""
     t_rank: float | None = None
     """Replaces a `t_event` that was in the future on arrival; see `gateway.devices.registry`."""
+    full_kind: str | msgspec.UnsetType = msgspec.UNSET
+    """The full name of a shortened `kind`, if it is known (`gateway.observations.formats.full_kinds`)."""
+
+    def with_full_kind_of(self, other: Latest) -> Latest:
+        """Take the kind's full name from another observation of the series, if only that one has it."""
+        if self.full_kind or not other.full_kind:
+            return self
+        return msgspec.structs.replace(self, full_kind=other.full_kind)
 
     @property
     def rank(self) -> tuple[float, float]:

@@ -169,8 +169,11 @@ def merge(question: MergedQuestion, parts: Iterable[Sequence[Any]]) -> Rows:
 def _devices(a: DeviceState, b: DeviceState) -> DeviceState:
     latest: dict[str, Latest] = {reading.kind: reading for reading in a.latest}
     for candidate in b.latest:
-        if candidate.kind not in latest or latest[candidate.kind].rank < candidate.rank:
-            latest[candidate.kind] = candidate
+        known = latest.get(candidate.kind, candidate)
+        if known.rank < candidate.rank:
+            latest[candidate.kind] = candidate.with_full_kind_of(known)
+        else:
+            latest[candidate.kind] = known.with_full_kind_of(candidate)
     return msgspec.structs.replace(
         _summed(a, b, "kept", "duplicates", "dead_letters", "reused_numbers"),
         last_heard=max(a.last_heard, b.last_heard),

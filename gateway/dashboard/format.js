@@ -44,6 +44,9 @@ export function instant(seconds) {
 
 const CALENDAR = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "medium" });
 
+// A long kind is stored under a shortened name, which lacks the quantity at its end.
+export const kindName = (latest) => latest.full_kind ?? latest.kind;
+
 export const dateTime = (seconds) => CALENDAR.format(seconds * 1000);
 
 // Lists all fields of a reading that has several. The reading's value is the `text` that the server sends.

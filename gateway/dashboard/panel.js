@@ -4,7 +4,7 @@ import { inject } from "./api.js";
 import { armedButton } from "./armed.js";
 import { Keyed, byId, factsIn, put, set } from "./dom.js";
 import { wordsOf } from "./elections.js";
-import { bytes, counted, duration, figures } from "./format.js";
+import { bytes, counted, duration, figures, kindName } from "./format.js";
 import { failures, ledBy, linkKey, linkState, linkWords, sends, standing } from "./map.js";
 import { SensorFault } from "./sensor-fault.js";
 
@@ -77,7 +77,7 @@ function deviceFacts(device) {
     ["duplicates", counted(device.duplicates, "observation")],
     ...reused,
     ["dead letters", counted(device.dead_letters, "message")],
-    ...device.latest.filter(({ text }) => text).map(({ kind, text }) => [kind, text]),
+    ...device.latest.filter(({ text }) => text).map((latest) => [kindName(latest), latest.text]),
   ];
 }
 

@@ -3,7 +3,7 @@
 import { askChart } from "./api.js";
 import { chart } from "./chart.js";
 import { Keyed, byId, make, put } from "./dom.js";
-import { counted, dateTime, duration, fields } from "./format.js";
+import { counted, dateTime, duration, fields, kindName } from "./format.js";
 
 const REFRESH_MS_MIN = 3000;
 const UNCHANGED_REFRESH_MS = 60_000; // an import can add old readings without changing the latest
@@ -41,15 +41,17 @@ export class Readings {
   }
 }
 
-function build({ kind }) {
+function build() {
   const [value, all, when, note] = ["value", "counts fields", "counts", "counts"].map((name) => make("p", { class: name }));
   const plot = make("div", { class: "plot" });
-  const node = make("li", {}, make("h3", {}, kind), value, all, when, plot, note);
-  return { node, value, all, when, plot, note, loaded: null };
+  const title = make("h3");
+  const node = make("li", {}, title, value, all, when, plot, note);
+  return { node, title, value, all, when, plot, note, loaded: null };
 }
 
 function show(part, series, now) {
   part.series = series;
+  put(part.title, kindName(series));
   put(part.value, series.text || "no value");
   put(part.all, fields(series.value));
   const age = now - series.t_event;
@@ -72,7 +74,7 @@ async function load(part, span, signal) {
   if (part.loaded?.span !== span) put(part.note, "Loading…");
   try {
     const answer = await askChart(device, kind, Math.max(0, t_event - span), t_event + 0.002, signal);
-    part.plot.replaceChildren(...(answer.intervals.length ? [chart(answer, `${device} ${kind}`)] : []));
+    part.plot.replaceChildren(...(answer.intervals.length ? [chart(answer, `${device} ${kindName(part.series)}`)] : []));
     put(part.note, caption(answer));
     // The latest reading may still have been on its way to the store.
     if (answer.intervals.at(-1)?.last_s >= t_event) loaded.newest = t_event;

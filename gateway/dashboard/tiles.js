@@ -1,7 +1,7 @@
 // One tile for each device that sends: its latest picture, values and age. Silent devices come first.
 
 import { Keyed, byId, factsIn, make, put, set } from "./dom.js";
-import { duration } from "./format.js";
+import { duration, kindName } from "./format.js";
 import { sends, standing } from "./map.js";
 import { Thumbnail } from "./thumbnail.js";
 
@@ -20,7 +20,7 @@ export class Tiles {
     const senders = state.devices.filter(sends);
     const words = byId("tiles-filter").value.toLowerCase().split(/\s+/);
     const matching = senders.filter(({ name, latest }) => {
-      const text = [name, ...latest.map(({ kind }) => kind)].join(" ").toLowerCase();
+      const text = [name, ...latest.flatMap((series) => [series.kind, kindName(series)])].join(" ").toLowerCase();
       return words.every((word) => text.includes(word));
     });
     matching.sort((a, b) => b.silent - a.silent || NAMES.compare(a.name, b.name));
@@ -63,6 +63,6 @@ function show(part, device, state) {
   showAge(part.age, device, state);
   part.thumbnail.show(latestPicture(device)?.object_key ?? null);
   const values = device.latest.filter(({ object_key }) => !object_key);
-  part.values.show(values.slice(0, VALUES_MAX).map(({ kind, text }) => [kind, text || "no value"]));
+  part.values.show(values.slice(0, VALUES_MAX).map((latest) => [kindName(latest), latest.text || "no value"]));
   put(part.more, values.length > VALUES_MAX ? `and ${values.length - VALUES_MAX} more` : "");
 }

@@ -25,6 +25,7 @@ from msgspec.structs import replace
 from edge.intervals import Intervals
 from edge.observation import Observation, ObservationId
 from gateway.messages import DeviceState, Latest
+from gateway.observations.formats.full_kinds import noted_full_name
 from gateway.observations.readings import GAP_PAYLOAD
 from gateway.observations.times import (
     SKEW_S_MAX,
@@ -161,6 +162,9 @@ class Registry:
         previous = record.entries.get(observation.kind)
         if previous is None or self._rank(previous) <= self._rank(entry):
             self._put(entry)
+        elif latest.full_kind and not previous.latest.full_kind:
+            previous.latest = previous.latest.with_full_kind_of(latest)
+            self._save(previous)
         return reused
 
     def found(
@@ -368,6 +372,8 @@ class Registry:
 
     def _put(self, entry: LatestEntry) -> None:
         entries = self._devices[entry.device].entries
+        if entry.latest.kind in entries:
+            entry.latest = entry.latest.with_full_kind_of(entries[entry.latest.kind].latest)
         if entry.latest.kind in entries or len(entries) < KINDS_MAX:
             entries[entry.latest.kind] = entry
             self._save(entry)
@@ -428,4 +434,5 @@ def _latest(observation: Observation, key: bytes, size_bytes: int) -> Latest:
         size_bytes=size_bytes,
         key=key,
         payload=observation.payload if len(observation.payload) <= PAYLOAD_BYTES_MAX else b"",
+        full_kind=noted_full_name(observation.kind) or msgspec.UNSET,
     )

@@ -50,6 +50,7 @@ def delete(
     """
     with loading():
         from gateway.imports.client.results import Progress
+        from gateway.observations.formats.full_kinds import as_stored
         from gateway.service.admin.deletion import (
             is_disk_full,
             preview_deletion,
@@ -69,7 +70,7 @@ def delete(
             raise InputError("cannot be combined with --since or --until", key="--time")
         times_s = {round(_seconds("time", text, bounds.parse), 3) for text in time}
         ranges = [(time_s, time_s + 0.001) for time_s in sorted(times_s)]
-    kinds: list[str | None] = list(dict.fromkeys(kind)) if kind else [None]
+    kinds: list[str | None] = list(dict.fromkeys(map(as_stored, kind))) if kind else [None]
     client = gateway.client()
     devices = list(kinds_by_device(client))
     names = [device, *sensors_of(client, device, devices)]

@@ -11,6 +11,7 @@ import msgspec
 
 from edge.observation import Observation
 from gateway.delivery.reading_values import MainValue, condition_fields
+from gateway.observations.formats.full_kinds import noted_full_name
 from gateway.observations.readings import GAP_PAYLOAD
 
 STORE = "store"
@@ -192,7 +193,7 @@ class Table:
 
     def match(self, observation: Observation, size_bytes: int, age_s: float) -> tuple[Route, ...]:
         """Return the matching routes, only the first for each destination."""
-        cache_key = observation.kind, observation.id.device
+        cache_key = noted_full_name(observation.kind) or observation.kind, observation.id.device
         matching = self._names.get(cache_key)
         if matching is None:
             if len(self._names) >= CACHED_MAX:
@@ -252,7 +253,7 @@ class Table:
         """Return one step for each route that is tested."""
         steps = []
         for route in self.routes:
-            if not _fits(route.kind, observation.kind):
+            if not _has_kind(route, observation.kind):
                 problem = f"its kind is {observation.kind}"
             elif not _fits(route.device, observation.id.device):
                 problem = f"it comes from {observation.id.device}"
@@ -326,7 +327,15 @@ def _unused_name(destination: str, taken: Collection[str]) -> str:
 
 
 def _has_names(route: Route, kind: str, device: str) -> bool:
-    return _fits(route.kind, kind) and _fits(route.device, device)
+    return _has_kind(route, kind) and _fits(route.device, device)
+
+
+def _has_kind(route: Route, kind: str) -> bool:
+    """Whether a route matches a kind's stored name, or its full one."""
+    if _fits(route.kind, kind):
+        return True
+    full_name = noted_full_name(kind)
+    return bool(full_name) and _fits(route.kind, full_name)
 
 
 def _fits(names: Names, name: str) -> bool:

@@ -127,6 +127,8 @@ class LatestReading(msgspec.Struct):
     """A small payload as `value`, or the `object_key` of a large one or a picture."""
 
     kind: str
+    full_kind: str
+    """The same as `kind`, unless that is the shortened form of a name above 32 characters."""
     id: str
     t_event: float
     t_gen: float

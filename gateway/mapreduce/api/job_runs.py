@@ -6,7 +6,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from datetime import UTC
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -20,6 +20,7 @@ from gateway.mapreduce.data.errors import OBJECT_FILE, JobFailed
 from gateway.mapreduce.duplicates.planning import plan_job
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.inputs.splits import InputPlan, Inputs, plan_inputs
+from gateway.mapreduce.inputs.stored.long_kinds import about_unknown_names
 from gateway.mapreduce.loading.job_input import expected_input
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.loading.job_modules import file_source, fitted
@@ -162,7 +163,17 @@ def run(
         stored = gateway(at).series()
     if stored:
         check_stored_fields(source, result, stored, lambda probe: _run_over_store(probe, at))
-    return outcome_of(source, plan, result, state, stored=stored)
+    outcome = outcome_of(source, plan, result, state, stored=stored)
+    if not paths:
+        diagnostics = (*outcome.diagnostics, *_about_long_kinds(source, at))
+        outcome = msgspec.structs.replace(outcome, diagnostics=diagnostics)
+    return outcome
+
+
+def _about_long_kinds(source: JobSource, at: str | ApiClient) -> Iterator[Diagnostic]:
+    pattern = load(source).source.kind
+    if pattern != "*" and "*" in pattern:
+        yield from about_unknown_names(pattern, gateway(at).full_kinds())
 
 
 def _run_on_dask(source: JobSource, inputs: Inputs, scheduler: str, workers: int) -> Outcome:

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from gateway import rules
 from gateway.api_client import ApiClient, ApiError
-from gateway.mapreduce.api.job_runs import Outcome, outcome_of, run
+from gateway.mapreduce.api.job_runs import Outcome, gateway, outcome_of, run
 from gateway.mapreduce.columnar.scan import obstacle
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.duplicates.planning import mark_copies
@@ -30,11 +30,13 @@ from gateway.mapreduce.output.unknown_names import listed_names
 from gateway.mapreduce.sql.any_table import plan_source
 from gateway.mapreduce.sql.database import check_query, open_database, run_query, sql_zone
 from gateway.mapreduce.sql.export import export_source
+from gateway.mapreduce.sql.exported_parts import make_table
+from gateway.mapreduce.sql.file_changes import unchanged
 from gateway.mapreduce.sql.level_check import about_levels
 from gateway.mapreduce.sql.readings import readings_of_export, readings_of_files
 from gateway.mapreduce.sql.series_warnings import relevant_warnings
 from gateway.mapreduce.sql.source import FILE_COLUMN, source_of_files
-from gateway.mapreduce.sql.stored_readings import fill_units, spell_as_in_query
+from gateway.mapreduce.sql.stored_readings import fill_units, show_full_kinds, spell_as_in_query
 from gateway.mapreduce.sql.stored_source import views_of_store
 from gateway.mapreduce.sql.unit_check import may_convert, needed_conversions
 from gateway.mapreduce.sql.usage import QueryUsage, without_comments
@@ -70,6 +72,23 @@ def run_sql(
     `casts` are those of `job_frames.sql_casts`, if the file was written from a DataFrame. `units` are the
     conversions that a trial of the query has shown to be necessary. `parameters` may state a unit rule.
     """
+    check_query(query)
+    paths = input_files(inputs)
+    with unchanged(paths):
+        return _run_sql(query, paths, table, since, until, at, casts, units, parameters)
+
+
+def _run_sql(
+    query: str,
+    paths: Sequence[Path],
+    table: TableOptions,
+    since: str | None,
+    until: str | None,
+    at: str | ApiClient,
+    casts: dict[str, str] | None,
+    units: Conversions,
+    parameters: dict[str, Plain] | None,
+) -> Outcome:
     for name in parameters or ():
         if name != UNIT_RULE_PARAMETER:
             raise InputError(f"SQL takes no parameters except {UNIT_RULE_PARAMETER}", key=name)
@@ -80,10 +99,8 @@ def run_sql(
         selection = narrowed(Selection(), {"since": since, "until": until}, table.timezone)
     except ValueError as error:
         raise InputError(str(error)) from error
-    check_query(query)
     usage = QueryUsage(without_comments(query))
     query = usage.query
-    paths = input_files(inputs)
     needs_source = _needs_source(usage)
     needs_readings = _needs_readings(query, usage, from_files=bool(paths))
     reads_store = bool(at) and needs_readings and not paths
@@ -137,6 +154,7 @@ def run_sql(
             loaded = replace(loaded, records=len(database.view("readings")))  # without the remainders
         if reads_store:
             spell_as_in_query(database, imported, usage)
+            show_full_kinds(database, _full_kinds(at), usage)
             fill_units(database, usage)
         if needs_readings and not needs_source and selection == Selection():
             diagnostics += _about_kind(database, usage)
@@ -144,20 +162,12 @@ def run_sql(
         if not set(needed_units).issubset(units):
             # The query mixes units, so load the data again with conversions.
             units += needed_units
-            return run_sql(
-                query,
-                paths,
-                table,
-                since=since,
-                until=until,
-                at=at,
-                casts=casts,
-                units=units,
-                parameters=parameters,
-            )
+            return _run_sql(query, paths, table, since, until, at, casts, units, parameters)
         if needs_source:  # its columns have the units of their headings, not those of the readings
             loaded = replace(loaded, facts=replace(loaded.facts, units=None))
         diagnostics += about_levels(database, usage, plan)
+        if len(database.extract_statements(query)) > 1:
+            make_table(database)  # an earlier statement may turn off the access to files, or replace one
         announce("running the query")
         result = run_query(database, query, loaded, table.timezone, _headings(plan))
     diagnostics += _about_query(usage, plan, loaded, table.timezone)
@@ -216,6 +226,10 @@ def _imported_tables(at: str | ApiClient) -> tuple[ImportedTable, ...]:
     except ApiError as error:
         raise JobFailed(str(error)) from error
     return tables_of(entries)
+
+
+def _full_kinds(at: str | ApiClient) -> dict[str, str]:
+    return gateway(at).full_kinds()
 
 
 def _headings(plan: InputPlan) -> Iterator[str]:

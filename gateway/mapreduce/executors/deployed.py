@@ -18,6 +18,7 @@ from gateway.mapreduce.engine.messages import JobState, SplitPlan
 from gateway.mapreduce.engine.query_copies import is_query
 from gateway.mapreduce.inputs.key_ranges import KeyRanges
 from gateway.mapreduce.inputs.splits import BadFile
+from gateway.mapreduce.inputs.stored.long_kinds import imported_full_names
 from gateway.mapreduce.loading.job_input import with_names
 from gateway.mapreduce.loading.job_modules import fitted
 from gateway.mapreduce.model.job import JobSource
@@ -25,6 +26,7 @@ from gateway.mapreduce.output.empty_input import explain_empty_input
 from gateway.mapreduce.output.parts import keep_parts
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
+from gateway.storage.import_records.catalogue import fetch_catalogue, tables_of
 from underlay.diagnostics import Diagnostic
 from underlay.messages import MESSAGE_BYTES_MAX
 
@@ -71,6 +73,18 @@ class JobApiClient:
         """The kind and the device of each series that the gateway knows."""
         devices = msgspec.json.decode(self._request("GET", "/devices"))
         return [(latest["kind"], device["name"]) for device in devices for latest in device["latest"]]
+
+    def full_kinds(self) -> dict[str, str]:
+        """The full name of each kind that the gateway knows, by stored name. It is the same for most."""
+        devices = msgspec.json.decode(self._request("GET", "/devices"))
+        names: dict[str, str] = {}
+        for latest in (latest for device in devices for latest in device["latest"]):
+            kind = latest["kind"]
+            names[kind] = max(names.get(kind, kind), latest.get("full_kind", kind), key=len)
+        try:
+            return names | imported_full_names(tables_of(fetch_catalogue(self._api.request)))
+        except ApiError as error:
+            raise _failure(error) from error
 
     def diagnostics(self, state: JobState) -> tuple[Diagnostic, ...]:
         """What can be said about a job without its source."""

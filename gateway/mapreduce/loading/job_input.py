@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import csv
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
 import msgspec
@@ -13,6 +13,7 @@ from gateway.mapreduce.data.errors import OBJECT_FILE, JobFailed
 from gateway.mapreduce.inputs.bounds import BOUNDS
 from gateway.mapreduce.inputs.splits import ExpectedInput, Selection
 from gateway.mapreduce.inputs.stored.imported_kinds import ImportedNames, live_kinds
+from gateway.mapreduce.inputs.stored.long_kinds import names_for_job
 from gateway.mapreduce.loading.job_loading import (
     NAME_LENGTH_MAX,
     is_added_bound,
@@ -44,8 +45,12 @@ def with_imported(
     tables: tuple[ImportedTable, ...],
     stored_kinds: tuple[str, ...] = (),
     interval_series: Sequence[tuple[str, str]] = (),
+    full_kinds: Mapping[str, str] | None = None,
 ) -> JobSource:
-    """Add `IMPORTED_PARAMETER`. The gateway never executes a job, so any string in it may be a name."""
+    """Add `IMPORTED_PARAMETER`. The gateway never executes a job, so any string in it may be a name.
+
+    `full_kinds` has the full names of long kinds, by stored name. Raises JobFailed.
+    """
     names = strings_in(source.text)
     if source.file != OBJECT_FILE:  # its parameters hold its pickle
         names += [value for value in source.parameters.values() if isinstance(value, str) and value]
@@ -60,9 +65,10 @@ def with_imported(
     fields = [name for name in columns if name and name not in attributes]
     imported = ImportedNames.of(tables, names, fields)
     live = live_kinds(tables, names, stored_kinds)
-    imported = msgspec.structs.replace(imported, kinds=(*imported.kinds, *live))
+    shown = names_for_job(full_kinds or {}, names)
+    imported = msgspec.structs.replace(imported, kinds=(*imported.kinds, *live), full_kinds=shown)
     imported = imported.with_intervals(interval_series)
-    if not tables and not live and not interval_series:
+    if not tables and not live and not interval_series and not shown:
         return source
     parameters = {**source.parameters, IMPORTED_PARAMETER: msgspec.json.encode(imported).decode()}
     return msgspec.structs.replace(source, parameters=parameters)

@@ -13,6 +13,7 @@ from gateway.mapreduce.data.keys import Key
 from gateway.mapreduce.inputs.key_ranges import KeyRanges
 from gateway.mapreduce.inputs.splits import BadFile, Selection
 from gateway.mapreduce.inputs.stored.imported_kinds import ImportedNames
+from gateway.mapreduce.inputs.stored.long_kinds import fits
 from gateway.mapreduce.inputs.stored.stored_view import stored_kind
 from gateway.mapreduce.inputs.units import AS_WRITTEN, UNIT_RULE_PARAMETER, UNIT_RULES, Conversions
 from gateway.mapreduce.model.filling import Filling
@@ -28,6 +29,7 @@ from gateway.mapreduce.model.operators import (
     Reducer,
     lag_of,
 )
+from gateway.observations.formats.full_kinds import ANY_SHORTENED
 from underlay.data.meaning import unit_name
 from underlay.data.tables.options import TableOptions
 
@@ -160,6 +162,9 @@ class Job:
                 stored_kind(side.kind),
                 *(alias.kind for alias in self.imported.kinds if alias.name == side.kind),
             ]
+            full_kinds = self.imported.full_kinds.items()
+            if any(fits(side.kind, name) and not fits(side.kind, kind) for kind, name in full_kinds):
+                kinds.append(ANY_SHORTENED)
             imported += [Selection(kind, side.device) for kind in kinds]
         patterns = [side.stored.pattern for side in (*sides, *imported)]
         if self.rebuilds_rows:

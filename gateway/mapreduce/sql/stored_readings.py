@@ -6,11 +6,12 @@ stored as one record with all its fields.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from gateway.mapreduce.inputs.payload_units import unit_in_name
 from gateway.mapreduce.inputs.stored.imported_kinds import imported_kinds, live_kinds
+from gateway.mapreduce.inputs.stored.long_kinds import names_to_show
 from gateway.mapreduce.output.parquet import literal
 from gateway.mapreduce.sql.cell_table import is_present
 from gateway.mapreduce.sql.usage import QueryUsage
@@ -38,6 +39,16 @@ def spell_as_in_query(database: Any, tables: Sequence[ImportedTable], usage: Que
             if spelling.name in usage.strings and stored not in usage.strings:
                 update = f"UPDATE exported SET device = {literal(spelling.name)}"
                 database.execute(f"{update} WHERE device = {literal(stored)}")
+
+
+def show_full_kinds(database: Any, full_names: Mapping[str, str], usage: QueryUsage) -> None:
+    """Give long kinds their full names, by the rule of `long_kinds`. A string may be a pattern of LIKE."""
+    patterns = [text.replace("%", "*") for text in sorted(usage.strings)]
+    renamed = [(kind, name) for kind, name in names_to_show(full_names, patterns).items() if name != kind]
+    if renamed:
+        pairs = ", ".join(f"({literal(kind)}, {literal(name)})" for kind, name in renamed)
+        names = f"(VALUES {pairs}) names(stored, full_name)"
+        database.execute(f"UPDATE exported SET kind = full_name FROM {names} WHERE kind = stored")
 
 
 def fill_units(database: Any, usage: QueryUsage) -> None:

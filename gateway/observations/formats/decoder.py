@@ -34,7 +34,8 @@ from gateway.observations.formats.documents import (
 from gateway.observations.formats.exif import exif_time
 from gateway.observations.formats.filters import disjoint
 from gateway.observations.formats.forms import numbers_in, parse_form
-from gateway.observations.formats.reading import Reading, check_series, device_name, kind_name
+from gateway.observations.formats.full_kinds import note_kind
+from gateway.observations.formats.reading import Reading, check_series, device_name
 from gateway.observations.formats.senml import ABSOLUTE_S_MIN, parse_cbor, read_pack
 from gateway.observations.formats.source import Source, is_json, parse_message, repeats_setting
 from gateway.observations.formats.timestamps import Timestamp, is_creation_time, timestamps_in, yields_to
@@ -277,7 +278,7 @@ class Decoder:
         observations = []
         for reading in readings:
             device = device_name(reading.device)
-            kind = kind_name(reading.kind)
+            kind = note_kind(reading.kind)
             if reading.unix_s is None:
                 t_event = self._arrival_s((device, kind), unix_now)
                 t_gen = now

@@ -14,6 +14,7 @@ from underlay.data.meaning import DEVICE_NAMES, base_unit, convert, is_one_of, u
 
 _SEPARATORS = str.maketrans(" /:", "_.-")
 _INVALID = re.compile(r"[^A-Za-z0-9._-]")
+KIND_LENGTH_MAX = 32
 CELSIUS_DIGITS = 6
 """Converted temperatures are rounded, because most Fahrenheit values have no finite decimal in Celsius."""
 
@@ -111,7 +112,16 @@ def device_name(text: str) -> str:
 
 def kind_name(text: str) -> str:
     """A valid kind: like `device_name`, but shorter and in lower case."""
-    return _valid(text.lower(), length_max=32).lower()
+    return _valid(text.lower(), length_max=KIND_LENGTH_MAX).lower()
+
+
+def uncut_kind_name(text: str) -> str:
+    """Like `kind_name`, but without cutting it or dropping characters.
+
+    >>> uncut_kind_name("Tags/C4:11/Temperature")
+    'tags.c4-11.temperature'
+    """
+    return text.lower().strip().translate(_SEPARATORS)
 
 
 def stored_pattern(pattern: str, name_of: Callable[[str], str]) -> str:

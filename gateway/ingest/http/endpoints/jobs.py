@@ -17,9 +17,11 @@ from gateway.ingest.http.errors import Problem, json_response, tagged_response
 from gateway.mapreduce import jobs as ready
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.engine import messages
+from gateway.mapreduce.engine.query_copies import is_query
 from gateway.mapreduce.engine.replies import unreachable_problem
 from gateway.mapreduce.inputs.key_ranges import KeyRanges
 from gateway.mapreduce.inputs.splits import BadFile
+from gateway.mapreduce.inputs.stored.long_kinds import imported_full_names
 from gateway.mapreduce.loading.job_input import with_imported
 from gateway.mapreduce.model.job import SOURCE_BYTES_MAX, JobSource, Plain
 from gateway.mapreduce.output.results import Result
@@ -65,11 +67,7 @@ def add_jobs(app: FastAPI, coordinator: JobClient, node: NodeClient, bodies: Bod
         try:
             source = job_request.job()
             if not job_request.paths:
-                imports = await node.catalogue("list")
-                kinds = {latest.kind for device in await node.ask(Devices()) for latest in device.latest}
-                source = with_imported(
-                    source, tables_of(imports), tuple(sorted(kinds)), interval_series_of(imports)
-                )
+                source = await _with_stored_names(node, source)
             return json_response(await coordinator.submit(source, job_request.paths), 201)
         except BadFile as error:
             raise Problem(422, str(error), where="input") from error
@@ -140,6 +138,19 @@ def add_jobs(app: FastAPI, coordinator: JobClient, node: NodeClient, bodies: Bod
             raise Problem(404, f"part {part} is out of range (0 to {len(state.chunks) - 1})")
         data = await coordinator.part(state, part, first, count)
         return Response(data, media_type="application/octet-stream")
+
+
+async def _with_stored_names(node: NodeClient, source: JobSource) -> JobSource:
+    """Tell a job over the store what its names mean there. Raises JobFailed or NodeError."""
+    imports = await node.catalogue("list")
+    tables = tables_of(imports)
+    series = [latest for device in await node.ask(Devices()) for latest in device.latest]
+    full_kinds = {}
+    if not is_query(source):  # its client renames them
+        full_kinds = imported_full_names(tables)
+        full_kinds |= {latest.kind: latest.full_kind for latest in series if latest.full_kind}
+    kinds = tuple(sorted({latest.kind for latest in series}))
+    return with_imported(source, tables, kinds, interval_series_of(imports), full_kinds)
 
 
 async def _explained(node: NodeClient, states: Sequence[messages.JobState]) -> list[JobState]:

@@ -45,6 +45,7 @@ from gateway.messages import (
     TimeRange,
 )
 from gateway.observations.formats.documents import to_document
+from gateway.observations.formats.full_kinds import as_stored
 from gateway.observations.readings import GAP_PAYLOAD, JPEG_START, to_cell
 from gateway.observations.validation import EVENT_S_MAX
 from gateway.storage.import_records.catalogue import interval_series_of, tables_of
@@ -128,7 +129,7 @@ def add_reads(app: FastAPI, node: NodeClient) -> None:
         if format not in ("ndjson", "csv"):
             raise Problem(422, "format must be json, ndjson or csv", where="format")
         first = await node.ask(msgspec.structs.replace(wanted, limit=PAGE_MAX))
-        marks = [MARK] if await _ends_intervals(node, device, kind) else []
+        marks = [MARK] if await _ends_intervals(node, device, wanted.kind) else []
         pages = _pages_of(node, wanted, first)
         if format == "ndjson":
             return StreamingResponse(_ndjson(pages, marks), media_type="application/x-ndjson")
@@ -145,7 +146,7 @@ def add_reads(app: FastAPI, node: NodeClient) -> None:
         """Get the minimum, mean and maximum of each interval of a range."""
         since_s = _bound(since, "since", default_s=0.0)
         until_s = _bound(until, "until", default_s=node.unix_now())
-        wanted = TimeRange(device, kind, since_s, until_s)
+        wanted = TimeRange(device, as_stored(kind), since_s, until_s)
         return json_response(await _while_connected(request, read_chart(node, wanted)))
 
     @app.get("/api/v1/routes")
@@ -269,7 +270,7 @@ async def _latest(node: NodeClient, device: str, kind: str) -> Observation:
 async def _fetch_latest(node: NodeClient, device: str, kind: str) -> Observation:
     device_state = await _device(node, device)
     for latest in device_state.latest:
-        if latest.kind == kind:
+        if latest.kind == as_stored(kind):
             return await _fetch(node, latest.key)
     raise Problem(404, f"no {kind!r} has come from {device!r} {_SINCE_START}")
 
@@ -305,6 +306,7 @@ def _stored_letter(observation: Observation) -> StoredDeadLetter:
 def _time_range(device: str, kind: str, since: str, until: str, limit: int, after: str) -> TimeRange:
     since_s = _bound(since, "since", default_s=0.0)
     until_s = _bound(until, "until", default_s=EVENT_S_MAX + 1)
+    kind = as_stored(kind)
     start = _page_start(after, series_prefix(device, kind))
     return TimeRange(device, kind, since_s, until_s, limit, start)
 

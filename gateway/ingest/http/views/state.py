@@ -162,6 +162,7 @@ def latest_document(latest: Latest) -> dict[str, Any]:
     main = main_value(latest.kind, latest.payload)
     return {
         "kind": latest.kind,
+        "full_kind": latest.full_kind or latest.kind,
         "id": latest.id,
         "t_event": latest.t_event,
         "t_gen": latest.t_gen,

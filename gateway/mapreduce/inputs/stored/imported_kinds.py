@@ -64,6 +64,8 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
     """The stored kinds of the tables that have observation levels (`levels`)."""
     converted_kinds: tuple[str, ...] = ()
     """The kinds in columns whose unit an import has converted."""
+    full_kinds: dict[str, str] = {}
+    """The names under which the job sees long kinds, by stored name (`long_kinds`)."""
 
     @classmethod
     def of(

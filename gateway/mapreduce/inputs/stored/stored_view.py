@@ -95,7 +95,7 @@ class StoredView:
         self.operands = lru_cache(maxsize=1024)(self._find_operands)
         self._imported = [alias for alias in imported.kinds if _is_wanted(alias, wanted)]
         self._event_kinds = {alias.name for alias in self._imported if alias.field}
-        self._kinds: dict[str, str] = {}
+        self._kinds = dict(imported.full_kinds)
         """The job's name for each stored kind that it does not name directly."""
         for name in wanted.kinds:
             kind = stored_kind(name)

@@ -3,6 +3,7 @@
 import pytest
 
 from gateway.mapreduce.api import job_sql
+from gateway.mapreduce.inputs.stored.long_kinds import imported_full_names
 from tests.gateway.imports.client.list_store import Store
 
 
@@ -12,4 +13,5 @@ def store(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(job_sql, "run", store.run)
     monkeypatch.setattr(job_sql, "_imported_tables", lambda at: store.tables)
+    monkeypatch.setattr(job_sql, "_full_kinds", lambda at: imported_full_names(store.tables))
     return store
