@@ -10,8 +10,8 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from functools import partial
-from math import nan
-from typing import NamedTuple
+from math import isnan, nan
+from typing import Any, NamedTuple
 
 import numpy as np
 
@@ -33,6 +33,7 @@ _FRACTION = r"^([0-5]\d:[0-5]\d[.,])(\d{1,6})"
 _ISO_TIME = r"\d{4}-\d\d-\d\d[T ](?:[01]\d|2[0-3]):\d\d:\d\d(?:\.\d{1,9})?"
 _ISO_ZONES = {"": "timestamp", r"(?:Z|[-+](?:0\d|1[0-4])(?::?[0-5]\d)?)": "timestamptz"}
 """The pattern of a zone or of none, and the type to which such a time is cast."""
+_PLAIN_ISO = re.compile(r".{10}(?P<separator>[T ]).{8}(?P<zone>Z?)")
 _SAMPLED_TIMES = 16
 _FEW_CLOCKS = 4
 """With so few distinct minutes and seconds, parsing every time is no more work than checking every hour."""
@@ -136,9 +137,29 @@ def _iso_seconds(cells: Cells, layout: Layout) -> tuple[str, float] | None:
         is_local_time = not zone and layout.timezone not in ("", "UTC")
         form = re.compile(_ISO_TIME + zone, re.ASCII)
         if not is_local_time and 2 * sum(1 for text in sample if form.fullmatch(text)) > len(sample):
-            parsed = f"epoch_us(try_cast(#{at + 1} as {sql_type})) / 1e6"
-            return f"if(regexp_full_match(#{at + 1}, '{form.pattern}'), {parsed}, null)", WHOLE_LIMIT // 10**6
+            cell = f"#{at + 1}"
+            cast_us = f"epoch_us(try_cast({cell} as {sql_type}))"
+            ways_us = [f"if(regexp_full_match({cell}, '{form.pattern}'), {cast_us}, null)"]
+            plain = _PLAIN_ISO.fullmatch(sample[0])
+            if plain and form.fullmatch(sample[0]):
+                # The commonest form has a fixed length, and needs no regular expression.
+                pattern = f"%Y-%m-%d{plain['separator']}%H:%M:%S{plain['zone']}"
+                parsed_us = f"epoch_us(try_strptime({cell}, '{pattern}'))"
+                shape = re.sub(r"\d", "_", sample[0])
+                ways_us.insert(0, f"if({cell} like '{shape}', {parsed_us}, null)")
+            return f"coalesce({', '.join(ways_us)}) / 1e6", WHOLE_LIMIT // 10**6
     return None
+
+
+def has_other_notations(rows: Any, layout: Layout) -> bool:
+    """Whether a relation's column of ISO text has valid times that DuckDB leaves, such as a bare date."""
+    (at,) = layout.time
+    if str(rows.types[at]) != "VARCHAR" or layout.time_format != "iso":
+        return False
+    usual = f"{_ISO_TIME}(?:{'|'.join(_ISO_ZONES)})"
+    others = rows.project(f"#{at + 1} as cell").filter(f"not regexp_full_match(cell, '{usual}')").distinct()
+    parse = _parser(layout)
+    return any(not isnan(parse(cell)[0]) for (cell,) in others.fetchall())
 
 
 def _text_parts(cells: Cells, layout: Layout) -> tuple[str, str, str]:
@@ -194,13 +215,13 @@ def _of_text(heads: Texts, tails: Texts, fractions_us: Doubles, later: Mask, par
     clocks = list(map(_CLOCK.match, tails.values))
     is_zeroed = np.array([clock and clock["fraction"] for clock in clocks], bool)
     has_colons = heads.test(bool).mean() > 0.5
-    has_few_tails = len(clocks) <= _FEW_CLOCKS and not is_zeroed.any()
-    # If splitting saves nothing, parse each distinct time whole.
-    if not has_colons or has_few_tails:
+    # If splitting saves nothing, parse each distinct time whole. That needs its fraction.
+    if (not has_colons or len(clocks) <= _FEW_CLOCKS) and not is_zeroed.any():
         distinct, codes = combinations([heads, tails])
         moments_s = np.array([parse(head + tail) for head, tail in distinct])
         # Each time has an earlier and a later moment; `2 * codes + later` indexes the flattened pairs.
-        return np.where(is_zeroed[tails.codes], nan, moments_s.take(2 * codes + later))
+        times_s: Doubles = moments_s.take(2 * codes + later)
+        return times_s
     # Otherwise parse only the start of each hour, and add the time within it.
     seconds = np.array([_seconds_past_hour(clock) for clock in clocks])
     on_the_hour = Texts.of(_with_clock(tail, "00:00.000000") for tail in tails.values)

@@ -20,6 +20,7 @@ from gateway.mapreduce.columnar.cells import combinations, names_in
 from gateway.mapreduce.columnar.chunks import Chunk
 from gateway.mapreduce.columnar.readings import Wanted
 from gateway.mapreduce.columnar.summary import GroupQuery, Groups, Summarized, Summarizer
+from gateway.mapreduce.columnar.times import has_other_notations
 from gateway.mapreduce.output.parquet import literal
 from underlay.data.tables.opening.s3 import S3Path
 
@@ -87,12 +88,18 @@ class _KeepingQuery(GroupQuery):
         self._table = table
         self._rows = ""
         """SQL for the chunk's rows, which stays valid until the user's query has run."""
+        self._kinds: set[str] = set()
+        """The cells of the column of kinds that occur in clean rows."""
         self._left: Mask = np.zeros(0, bool)
 
     def run(self) -> Summarized | None:
         if self._clock.hour:  # only Python can turn such times into seconds
             return None
-        return super().run()
+        summarized = super().run()
+        # `Readings` takes such a time, or leaves it for the end, depending on the other times that it gets.
+        if summarized and summarized.rest.size and has_other_notations(summarized.rest.rows, self._layout):
+            return None
+        return summarized
 
     def kept(self) -> Kept:
         rows = self._rows
@@ -146,6 +153,7 @@ class _KeepingQuery(GroupQuery):
         if layout.kind >= 0:
             cells = groups.columns[f"name{layout.kind}"]
             clean &= (cells != "") & (cells == np.array(groups.kind.values, object)[groups.kind.codes])
+            self._kinds = set(cells[clean].tolist())
         return clean
 
     def _rows_of(self, families: NDArray[np.uint64]) -> tuple[Mask, Chunk]:
@@ -160,6 +168,8 @@ class _KeepingQuery(GroupQuery):
         return names[0] if len(names) == 1 else f"[{', '.join(names)}][{self._source} + 1]"
 
     def _kind_sql(self, kind_of_column: str) -> str:
+        if len(self._kinds) == 1:  # a constant takes no memory
+            return literal(*self._kinds)
         if self._layout.kind >= 0:
             return self._texts[f"name{self._layout.kind}"]
         return literal(kind_of_column or self._layout.kind_name)

@@ -26,7 +26,15 @@ pytestmark = pytest.mark.smoke
 START = datetime(2025, 5, 1, tzinfo=UTC)
 ROWS = 400
 TIME_FORMATS = ["%Y-%m-%dT%H:%M:%SZ", "%Y-%m-%d %H:%M:%S", "%Y-%m-%dT%H:%M:%S.%f+02:00", "%s"]
-BAD_TIMES = ["", "x", "epoch", "2025-05-01T 1:00:00Z", "2025-02-30T10:00:00Z", "2025-05-01T10:00Z"]
+BAD_TIMES = [
+    "",
+    "x",
+    "epoch",
+    "2025-05-01T 1:00:00Z",
+    "2025-02-30T10:00:00Z",
+    "2025-05-01T10:00Z",
+    "2025-05-03",
+]
 ODD_VALUES = ["", "NA", "-999", "85", "ERR", "on", "1e3", "-0", "1_0", "inf", " 3", "e1", str(2**60)]
 ODD_NAMES = [" cam1", "", "e\u0301", "o'x"]
 HEADERS = [
@@ -142,6 +150,18 @@ def test_a_word_slows_down_only_its_chunk_and_keeps_its_place(container, clean_f
     )
     assert [cell for (cell,) in eval(rows)] == ["ERR" if n == 200 else str(n) for n in range(ROWS)]
     assert kept == [False, True, False]
+
+
+@pytest.mark.parametrize("time", ["x", "2025-07-01"])
+def test_a_time_in_another_notation_does_not_change_the_order(time, kept, tmp_path, monkeypatch):
+    rows = [["cam", f"{START + timedelta(seconds=997 * n):%FT%T}.5Z", str(n)] for n in range(ROWS)]
+    rows[200][1] = rows[201][1] = time
+    rows[202][0] = " cam"
+    path = write_table(tmp_path / "log.csv", HEADERS[0], rows)
+    fast = answer([path])
+    assert kept
+    monkeypatch.setattr(kept_rows, "ROWS_MIN", inf)
+    assert fast == answer([path])
 
 
 def test_a_query_may_turn_off_the_access_to_files(clean_file, kept):
