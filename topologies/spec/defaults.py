@@ -14,7 +14,7 @@ from typing import Final, Literal
 
 from topologies.spec.profiles import link_profile
 
-Release = Literal["0.4", "0.5", "0.6", "0.9", "0.10"]
+Release = Literal["0.4", "0.5", "0.6", "0.7", "0.8", "0.9", "0.10"]
 CURRENT: Final = "0.10"
 BEFORE_THE_KEY: Final = "0.4"
 """The row of the runs and campaigns that were stored without one. `legacy` adds what changed before 0.4."""
@@ -137,6 +137,7 @@ DEFAULTS: Final[dict[Release, Defaults]] = {
         jobs_outlast_faults=True,
     ),
 }
+DEFAULTS["0.7"] = DEFAULTS["0.8"] = DEFAULTS["0.6"]  # These releases stored their runs with "0.6".
 DEFAULTS["0.9"] = replace(
     DEFAULTS["0.6"],
     data_time_is_run_time=True,

@@ -437,7 +437,7 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     """Initial period that the metrics ignore, while connections are set up. Sensors start halfway in.
     A run that is too short for the default gets a shorter one, and one with `tls` a longer one."""
     deadline_s: PositiveSeconds = 60.0
-    """An observation is on time if it arrives within this time of being generated.
+    """An observation is on time if it arrives within this time of being due, even if it is generated later.
     The default is at most half of the run, or `cooldown_s` if that is set."""
     cooldown_s: Seconds | None = None
     """Final period without new observations. Its default and minimum is `deadline_s`.
@@ -521,7 +521,8 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     """With `false`, files of positions are read as in earlier releases: points without a usual name are
     numbered, repeated names get a suffix, and altitudes are not read."""
     defaults: Release = CURRENT
-    """The release whose defaults apply to the keys that the spec omits (docs/formats.md)."""
+    """The release whose defaults apply to the keys that the spec omits (docs/formats.md).
+    `0.7` and `0.8` have the same defaults as `0.6`."""
     viewer: tuple[ViewerSettings, ...] = ()
     tls: bool | Literal["resumed"] = False
     """Whether the architectures pay for encryption. With `resumed`, a client of the star resumes its last TLS
