@@ -9,10 +9,33 @@ import typer
 
 from birdhouse.cli.app import app
 from birdhouse.cli.group import without_former_flags
+from birdhouse.cli.options import EXIT_UNMET
 from tools.make_reference.markdown import either, fence, link, paragraphs, table, text
 from tools.make_reference.source import required
+from underlay.errors import BirdhouseError, InputError
 
 _PLACEHOLDERS = {"str": "TEXT", "list[str]": "TEXT", "int": "N", "float": "NUMBER"}
+_EXIT_CODES = (
+    (0, "Success. A run with a bad verdict also exits with 0, unless it misses an `[expect]`"),
+    (
+        BirdhouseError.exit_code,
+        "The command failed: for example, a run or job failed, or a store did not answer",
+    ),
+    (InputError.exit_code, "Invalid input, such as an unknown flag, a wrong key in a spec or a missing file"),
+    (EXIT_UNMET, "A run missed an `[expect]`, or `--strict` found a warning. The results are still written"),
+    (130, "Ctrl-C, SIGTERM or a closed terminal interrupted the command"),
+)
+_OWN_EXIT_CODES = {
+    "campaign": "3 if a run violates a guarantee, raises an error or misses an expectation",
+    "doctor": "1 if Mininet cannot run",
+    "exec": "That of the command that it ran",
+    "send": "1 if a picture or a reading was refused",
+    "kv test": "3 for a violation, 4 for no progress, 5 for an error of the program, and 6 if undecided",
+    "kv status": "1 if the store is not healthy",
+    "kv check": "1 unless all replicas were compared and are equal",
+    "kv get": "1 if the key does not exist",
+    "kv refound": "1 without `--yes`, because it then changes nothing",
+}
 
 
 def page() -> Iterator[str]:
@@ -25,7 +48,9 @@ def page() -> Iterator[str]:
         if not hasattr(command, "commands")
     ]
     yield from ("# Commands", "`--help` or `-h` after any command prints its part of this page.")
+    yield "The [exit codes](#exit-codes) follow the list of commands."
     yield table(("Command", "What it does"), rows)
+    yield from _exit_codes()
     for name, command in commands.items():
         yield f"{'###' if name.count(' ') > 1 else '##'} `{name}`"
         yield from paragraphs(cleandoc(required(command.help, name)))
@@ -33,6 +58,16 @@ def page() -> Iterator[str]:
         rows_of_parameters = [_row(param, context) for param in command.params if not param.hidden]
         yield table(("Argument or option", "Meaning"), rows_of_parameters)
         yield from paragraphs(command.epilog or "")
+
+
+def _exit_codes() -> Iterator[str]:
+    yield "## Exit codes"
+    yield table(("Code", "Meaning"), [(str(code), meaning) for code, meaning in _EXIT_CODES])
+    yield "Some commands also give their answer as an exit code:"
+    rows = [
+        (link(f"`birdhouse {name}`", f"birdhouse {name}"), codes) for name, codes in _OWN_EXIT_CODES.items()
+    ]
+    yield table(("Command", "Exit code"), rows)
 
 
 def _commands(name: str, command: Any) -> Iterator[tuple[str, Any]]:
