@@ -107,8 +107,10 @@ nav:
           - Experiment rules: reference/experiment-rules.md
           - Network rules: reference/network-rules.md
           - Radio rules: reference/radio-rules.md
+          - Energy rules: reference/energy-rules.md
           - Architecture rules: reference/architecture-rules.md
           - Fault rules: reference/fault-rules.md
+          - Live network rules: reference/live-rules.md
           - Analysis rules: reference/analysis-rules.md
           - Job rules: reference/job-rules.md
           - Aggregate time series: data/time-series.md

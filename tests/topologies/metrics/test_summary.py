@@ -40,6 +40,7 @@ def test_every_field_is_documented() -> None:
         DOCS / "failures/why.md",
         DOCS / "reference/analysis-rules.md",
         DOCS / "compare/energy.md",
+        DOCS / "reference/energy-rules.md",
         DOCS / "failures/clients.md",
         DOCS / "compare/traffic.md",
         DOCS / "failures/viewers.md",
