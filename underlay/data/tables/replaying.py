@@ -8,6 +8,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from underlay.data.meaning import STATES
+from underlay.data.rules import HEADER_GUESSED
 from underlay.data.tables.columns.event_logs import EVENT_KIND
 from underlay.data.tables.columns.headings import heading_of
 from underlay.data.tables.columns.time_columns import NoTimeColumn
@@ -115,6 +116,7 @@ def _single_column(path: Path, layout: Layout, options: TableOptions, kind: str)
     is_numbered = heading == "1"
     if options.header_line is None and heading.casefold() in STATES:
         layout = replace(layout, names=("1",), first_line=layout.first_line - 1)
+        layout = layout.noting(replacing=HEADER_GUESSED)
     elif options.header_line is None and is_numbered and layout.first_line > 1:
         # The reader has taken the word above the numbers for a title.
         return _untimed(path, replace(options, header_line=layout.first_line - 1), kind)
@@ -128,7 +130,11 @@ def _as_states(path: Path, layout: Layout) -> Layout | None:
     if not _is_log(layout):
         return None
     fields = _state_columns(path, layout)
-    return replace(layout, shape="readings", wide=True, fields=fields) if fields else None
+    if not fields:
+        return None
+    if not any(layout.names[field.at].casefold() in STATES for field in fields):
+        layout = layout.noting(replacing=HEADER_GUESSED)  # Another word above states is their heading.
+    return replace(layout, shape="readings", wide=True, fields=fields)
 
 
 def _is_log(layout: Layout) -> bool:
