@@ -1,4 +1,4 @@
-# Birdhouse. `make demo` shows it, `make test` proves it; `make help` lists the rest.
+# Birdhouse. `make demo` shows it, `make test` tests it; `make help` lists the rest.
 #
 # Steps that measure or test real networks use sudo, unless you are root already, and leave
 # no file of root's in the checkout.
@@ -39,7 +39,7 @@ dev: ## install that, and what all tests and the checks need
 demo: setup ## compare star, caching and gossip on Mininet, or else in the simulation, and write the report
 	@$(BIN)/python -B -m tools.demo
 
-test: ## run the core's quick tests with one seed, each component end to end (also on Mininet), and only the first case of other unit tests, if not randomised
+test: ## run every test that is not marked as slow, or as needing more than this set-up provides
 	@tools/setup.sh test
 	@$(BIN)/python -B -m tools.run_tests short-mininet short
 

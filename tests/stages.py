@@ -2,39 +2,17 @@
 
 Every test belongs to exactly one stage, so none is lost and none runs twice. A test without a mark is a unit
 test. `pyproject.toml` defines the marks, and `missing_marks` checks them.
+
+`make test` runs every test that is not marked as slow, or as needing more than its set-up provides.
 """
 
 import json
 import re
 from pathlib import Path
 
-import hypothesis
 import pytest
 
 STAGES = ("short-mininet", "short", "user", "root", "compute", "alone", "long", "netem")
-
-CORE = (
-    # Star, caching and gossip.
-    "tests/edge/test_star",
-    "tests/edge/caching/",
-    "tests/edge/gossip/",
-    # Primary/backup, Paxos and sharding, with the state machine and expiry.
-    "tests/kv/machine/",
-    "tests/kv/paxos/",
-    "tests/kv/primary_backup/",
-    "tests/kv/sharding/",
-    "tests/kv/state/",
-    "tests/kv/test_",
-    # MapReduce.
-    "tests/gateway/mapreduce/aggregates/",
-    "tests/gateway/mapreduce/engine/",
-    # The spool.
-    "tests/gateway/delivery/test_",
-    "tests/gateway/test_acknowledgement_rules.py",
-    # The link model.
-    "tests/underlay/links/",
-)
-"""Path prefixes of the tests that `make test` runs with every quick case, and one seed of each sweep."""
 
 LONG = (
     # Sweeps and large tables of inputs.
@@ -66,7 +44,6 @@ LONG = (
     "tests/topologies/test_contributing.py",
     # Other programs, and other systems, versions and ways to install.
     "tests/compat/test_stored_service.py::test_a_restored_backup_the_packed_folder",
-    "tests/gateway/mapreduce/test_on_dask.py",
     "tests/gateway/mapreduce/test_s3.py::test_dask_",
     "tests/gateway/mapreduce/test_second_engine.py",
     "tests/gateway/service/test_outside_programs.py",
@@ -74,7 +51,6 @@ LONG = (
     "tests/gateway/service/test_upgrade.py::test_hosts_of_an_older_release_",
     "tests/platforms/test_systems.py",
     "tests/test_same_verdict.py",
-    "tests/tools/test_pip_install.py",
     "tests/tools/test_setup.py",
     "tests/tools/test_vagrant_commands.py",
 )
@@ -84,7 +60,9 @@ _CI_SEEDS = 2
 _CI_TRIES_ALL_SEEDS = ("tests/gateway/test_races.py", "tests/kv/races/", "tests/topologies/laws/")
 """These seeds are chosen samples. Of any other sweep in `compute`, `long` has all but the first few."""
 
-_NOT_SHORT = {"emulation", "experiment", "integration", "needs", "netem", "root", "slow"}
+_SLOW = {"experiment", "slow"}
+_NEEDS_MORE = {"emulation", "integration", "needs", "netem", "root"}
+_NOT_SHORT = _SLOW | _NEEDS_MORE
 _END_TO_END = Path(__file__).with_name("end_to_end")
 _FILE_MARKS = re.compile(r"^pytestmark = (?:\[.*?\]|[^\n]*)", re.MULTILINE | re.DOTALL)
 _COMPUTE_TIMEOUT_S = 900
@@ -92,22 +70,10 @@ _COMPUTE_TIMEOUT_S = 900
 
 
 def divide(items: list[pytest.Item]) -> dict[str, list[pytest.Item]]:
-    """The tests of each stage. The first two stages are `make test`.
-
-    `short` keeps all end-to-end tests and all unit tests of the core. Of each other unit test it keeps the
-    first case, unless the test is randomised. The rest goes to `user` and not to `compute`, because a unit
-    test may use real sockets and needs normal priority.
-    """
+    """The tests of each stage. The first two stages are `make test`."""
     by_stage: dict[str, list[pytest.Item]] = {stage: [] for stage in STAGES}
-    seen: set[str] = set()
     for item in items:
         stage = stage_of(item)
-        keeps_all_cases = item.nodeid.startswith(CORE) or item.path.is_relative_to(_END_TO_END)
-        if stage == "short" and not keeps_all_cases:
-            function = item.nodeid.partition("[")[0]
-            if function in seen or is_randomised(item):
-                stage = "user"
-            seen.add(function)
         if stage in ("user", "compute") and item.nodeid.startswith(LONG):
             stage = "long"
         if stage == "compute" and _is_extra_seed(item):
@@ -123,10 +89,6 @@ def _is_extra_seed(item: pytest.Item) -> bool:
     return isinstance(seed, int) and seed >= _CI_SEEDS
 
 
-def is_randomised(item: pytest.Item) -> bool:
-    return "sweep" in marks_of(item) or hypothesis.is_hypothesis_test(item.obj)
-
-
 def stage_of(item: pytest.Item) -> str:
     """The stage that this test's marks and folder qualify it for."""
     marks = marks_of(item)
@@ -140,7 +102,7 @@ def stage_of(item: pytest.Item) -> str:
         return "root"
     if marks & {"integration", "needs"} or marks >= {"smoke", "slow"}:
         return "user"
-    return "compute" if marks & _NOT_SHORT else "short"
+    return "compute" if marks & _SLOW else "short"
 
 
 def marks_of(item: pytest.Item) -> set[str]:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.stages import CORE, STAGES
+from tests.stages import LONG, STAGES
 from tools import run_tests
 
 pytestmark = pytest.mark.integration
@@ -113,28 +113,18 @@ def test_the_marks_decide_the_stage(tmp_path):
 @pytest.mark.parametrize(
     ("stage", "tests"),
     [
-        ("short", ["table[first]", "plain"]),
-        ("user", ["table[second]", "sweep[seed 0]", "property"]),
+        ("short", ["table[first]", "table[second]", "sweep[seed 0]", "property", "plain"]),
         ("compute", ["table[long]", "sweep[seed 1]"]),
     ],
 )
-def test_further_cases_and_randomised_tests_run_in_later_stages(tmp_path, stage, tests):
+def test_make_test_has_every_case_that_is_not_slow_and_one_seed(tmp_path, stage, tests):
     (tmp_path / "test_a.py").write_text(CASES)
     output = run_pytest(tmp_path, "--collect-only", f"--stage={stage}")
     assert re.findall(r"::test_(.*)", output) == tests
 
 
-def test_the_short_stage_has_every_quick_case_and_one_seed_of_the_core(tmp_path):
-    folder = tmp_path / "tests/kv/paxos"
-    folder.mkdir(parents=True)
-    (folder / "test_a.py").write_text(CASES)
-    output = run_pytest(tmp_path, "--collect-only", "--stage=short")
-    tests = ["table[first]", "table[second]", "sweep[seed 0]", "property", "plain"]
-    assert re.findall(r"::test_(.*)", output) == tests
-
-
-def test_each_prefix_of_the_core_matches_a_file():
-    assert [prefix for prefix in CORE if not any(ROOT.glob(f"{prefix}*"))] == []
+def test_each_prefix_of_the_long_tests_names_a_file():
+    assert [prefix for prefix in LONG if not (ROOT / prefix.partition("::")[0]).is_file()] == []
 
 
 def test_the_short_stage_imports_no_file_of_integration_tests(tmp_path):

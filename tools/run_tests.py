@@ -46,7 +46,7 @@ STAGES = {
     "short-mininet": Stage("each architecture and `up` on Mininet", "mininet", 3, "tests/end_to_end"),
     "short": Stage("unit tests, and each component end to end", "user", _WORKERS),
     # Tests of real processes wait for a third of their time.
-    "user": Stage("further cases, real processes and clients, and the manual", "user", _WORKERS * 3 // 2),
+    "user": Stage("real processes and clients, and the manual", "user", _WORKERS * 3 // 2),
     "root": Stage("tests that need root, side by side", "root", 3),
     "compute": Stage("whole experiments and extra seeds", "user", _WORKERS),
     "alone": Stage("tests on Mininet that need the machine to themselves", "root", 0),

@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from tests.gateway.service.served import served
+from tests.topologies.running.live_simulation import Network
 
 ROOT = Path(__file__).parents[2]
 OFFLINE = ("--no-index", "--no-deps", "--no-build-isolation", "--no-cache-dir")
@@ -26,12 +27,12 @@ sensor = [{ kind = "temperature", period_s = 1 }]
 pytestmark = pytest.mark.needs("git")
 
 
-def run(*command, cwd):
+def run(*command, cwd, status=0):
     environment = {
         name: value for name, value in os.environ.items() if not name.startswith(("GIT_", "PYTHONPATH"))
     }
     done = subprocess.run(command, cwd=cwd, env=environment, text=True, capture_output=True, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
+    assert done.returncode == status, done.stdout + done.stderr
     return done.stdout
 
 
@@ -76,12 +77,39 @@ def test_the_installed_command_works(clone, environment, tmp_path, monkeypatch):
     assert "bottleneck" in run(birdhouse, "question", cwd=tmp_path)
     (tmp_path / "tiny.toml").write_text(SPEC)
     run(birdhouse, "compare", "tiny.toml", "--fabric", "simulation", "--out", "result", cwd=tmp_path)
-    assert "<svg" in (tmp_path / "result/report.html").read_text(encoding="utf-8")
+    report = (tmp_path / "result/report.html").read_text(encoding="utf-8")
+    assert "<svg" in report
+    assert "paneElement" in report, "the playback needs the script that the wheel ships"
+    check_examples(environment, tmp_path)
 
     monkeypatch.chdir(tmp_path)
     monkeypatch.delenv("PYTHONPATH", raising=False)
+    check_live_comparison(birdhouse, tmp_path)
     (tmp_path / "oak.csv").write_text("time,temperature\n2025-05-01T10:00Z,4\n2025-05-01T10:30Z,7\n")
     with served(tmp_path / "data", command=(birdhouse,)):
         run(birdhouse, "import", "oak.csv", "--dir", "data", cwd=tmp_path)
         result = run(birdhouse, "job", "run", "hourly", "--dir", "data", "--format", "csv", cwd=tmp_path)
     assert result.splitlines()[1:] == ["oak,temperature,2025-05-01T10:00:00Z,2,5.5,4,7"]
+
+
+def check_examples(environment, folder):
+    python, birdhouse = environment / "bin/python", environment / "bin/birdhouse"
+    run(birdhouse, "new", "--examples", cwd=folder)
+    offloading = ("compare", "examples/squirrel.toml", "--fabric", "simulation", "--no-report")
+    assert "finished on time" in run(birdhouse, *offloading, cwd=folder)
+    # A lab starts without a solution, so its tests must fail, and say why.
+    failures = {"lab": "No progress", "lab-sharding": "No progress", "lab-mapreduce": "Nobody has mapped"}
+    for lab, words in failures.items():
+        assert words in run(python, "-m", "pytest", "-qx", f"examples/{lab}", cwd=folder, status=1)
+
+
+def check_live_comparison(birdhouse, folder):
+    command = [birdhouse, "up", "tiny.toml", "--fabric", "simulation", "--compare", "--json", "--port=http=0"]
+    with subprocess.Popen(command, cwd=folder, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            network = Network(process, folder, os.environ)
+            with network.http:
+                assert "gossip" in str(network.state()["comparison"])
+                assert "paneElement" in network.http.get("/dashboard/pane.js").text
+        finally:
+            process.terminate()

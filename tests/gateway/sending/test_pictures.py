@@ -1,7 +1,4 @@
-"""Each picture is stored once, at whichever step the service or the sender fails.
-
-The cases are loops, because `make test` runs only the first case of a parametrised test.
-"""
+"""Each picture is stored once, at whichever step the service or the sender fails."""
 
 from datetime import UTC, timedelta, timezone
 from math import inf

@@ -1,7 +1,4 @@
-"""A reading leaves the queue only when it is stored or refused, at whichever step something fails.
-
-The cases are loops, because `make test` runs only the first case of a parametrised test.
-"""
+"""A reading leaves the queue only when it is stored or refused, at whichever step something fails."""
 
 import json
 from contextlib import closing
