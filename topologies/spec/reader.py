@@ -1,6 +1,17 @@
 """Reads, validates and writes specs.
 
-`parse_spec` has the steps: apply the overrides, expand short forms, convert the tables, and check the rules.
+`parse_spec` turns a text into a `Spec` in numbered steps. The rule for their order is that a default is
+chosen only after everything that it depends on. For example, TLS lengthens the default warm-up, the warm-up
+lengthens the default run, and the run's length decides whether sensor data is replayed as a time-lapse.
+
+The steps collect their errors in a `Draft`, so that the user sees all mistakes at once:
+
+>>> try:
+...     parse_spec('seed = "one"\\nduration_s = "long"')
+... except InputError as error:
+...     [single.key for single in error.errors]
+['seed', 'duration_s']
+
 References to devices and links are checked later, in `topologies.network`.
 """
 
@@ -126,42 +137,82 @@ def parse_spec(
     default length.
     """
     with errors_in_file(file):
+        # 1. Read the tables, and apply the overrides. In the draft, an override counts as a written key.
         written = parse_toml(text)
-        is_old = file is not None and has_old_format(written) and is_stored(Path(file))
-        if is_old:
+        is_from_old_release = file is not None and has_old_format(written) and is_stored(Path(file))
+        if is_from_old_release:
+            # This override comes first, so that the caller's overrides can replace it.
             overrides = [("defaults", BEFORE_THE_KEY), *overrides]
         draft = _corrected_draft(_expanded(written, overrides))
-        draft.spec = with_own_names(_with_auto_profiles(draft))
-        draft.spec = with_sensors_on_all_birdhouses(draft.spec, draft.written("sensor"))
-        draft.spec = _with_default_broker(with_plain_kinds(draft.spec))
+
+        # 2. Resolve what the text leaves implicit, because the rules must see what will really run.
+        _resolve_network_and_sensors(draft)
+
+        # 3. Check all rules except those about time. Steps 4 and 5 derive defaults only from a valid spec.
         check_rules(draft)
-        if draft.written("architectures") is None and not draft.errors:
-            draft.spec = with_default_architectures(draft.spec)
-        if draft.spec.tls and draft.written("warmup_s") is None and not (draft.errors or unending):
-            extra_s = handshakes_s(draft.spec, Outline(draft.spec, Path(file or "").parent))
-            draft.spec = msgspec.structs.replace(draft.spec, warmup_s=draft.spec.warmup_s + extra_s)
-        unfitted = draft.spec
+
+        # 4. Choose the default architectures and warm-up. The default length depends on both.
+        _choose_architectures(draft)
+        if not unending:
+            _extend_warmup_for_tls(draft, file)
+
+        # 5. Choose the length, and fit the default deadline and warm-up into it. Only then can times be
+        # checked. A network that stays up has no length, and neither has a plain one.
+        before_fitting = draft.spec
         if not unending and not draft.spec.is_plain:
             if draft.has_default_length and not draft.errors:
                 draft.spec = _with_default_length(draft.spec, file, fabric, architectures)
             draft.spec = with_fitted_defaults(draft.spec, draft.raw)
             # A run that stayed short may end before a fault. Its stored spec must be valid too.
             check_times(draft, late_faults=draft.has_default_length or _repeats_a_run(draft, written))
+
+        # 6. Raise the errors of all steps together.
         if draft.errors and on_invalid:
             on_invalid(draft)
         draft.errors.raise_if_any()
 
+        # 7. Fill in the remaining defaults. The replay speed depends on the length from step 5.
         spec = _with_placement_seed(draft.spec, written.get("seed", Spec().seed))
         if draft.written("replay_speed") is None and not is_time_lapse(spec, unending=unending):
             spec = msgspec.structs.replace(spec, replay_speed=1.0)
-        _report_fitted_defaults(spec, unfitted)
-        if is_old:
+        _report_fitted_defaults(spec, before_fitting)
+
+        # 8. Restore what an old release assumed. This comes last, so that no default of today replaces it.
+        if is_from_old_release:
             return migrated(spec, written)
         return spec
 
 
+def _resolve_network_and_sensors(draft: Draft) -> None:
+    """Decide what kind of network the spec has, and fill in what follows from that."""
+    spec = _with_auto_profiles(draft)
+    spec = with_own_names(spec)
+    # The default devices of sensors and of the broker depend on the network that `with_own_names` has chosen.
+    spec = with_sensors_on_all_birdhouses(spec, draft.written("sensor"))
+    spec = with_plain_kinds(spec)
+    draft.spec = _with_default_broker(spec)
+
+
+def _choose_architectures(draft: Draft) -> None:
+    """Choose the architectures that suit the links, if a valid spec names none."""
+    if draft.written("architectures") is None and not draft.errors:
+        draft.spec = with_default_architectures(draft.spec)
+
+
+def _extend_warmup_for_tls(draft: Draft, file: Path | str | None) -> None:
+    """Add the time for the TLS handshakes to the default warm-up of a valid spec."""
+    spec = draft.spec
+    if spec.tls and draft.written("warmup_s") is None and not draft.errors:
+        extra_s = handshakes_s(spec, Outline(spec, Path(file or "").parent))
+        draft.spec = msgspec.structs.replace(spec, warmup_s=spec.warmup_s + extra_s)
+
+
 def _corrected_draft(raw: dict[str, Any]) -> Draft:
-    """The draft as if each hint with one candidate had been followed. Those errors come first in its list."""
+    """Convert the tables to a draft, and correct each mistake whose hint has only one candidate.
+
+    For example, the key `durration_s` is read as `duration_s`, so that its value is checked too. A corrected
+    mistake is still an error, and comes first in the draft's list.
+    """
     draft = Draft(raw)
     corrected: list[InputError] = []
     while followed := follow_hints(draft.raw, draft.errors):
@@ -178,6 +229,7 @@ def _corrected_draft(raw: dict[str, Any]) -> Draft:
 def _with_default_length(
     spec: Spec, file: Path | str | None, fabric: str | None, architectures: Sequence[str]
 ) -> Spec:
+    """Choose `duration_s` for the fabric and the architectures that will really run."""
     to_run = msgspec.structs.replace(spec, architectures=tuple(architectures) or spec.architectures)
     real_time = (fabric or spec.fabric.default) == "mininet"
     duration_s = default_duration_s(to_run, Path(file or "").parent, real_time=real_time)
@@ -305,7 +357,7 @@ def convert_options(values: dict[str, Any], kind: type[_Options], key: str) -> _
 
 
 def _with_default_broker(spec: Spec) -> Spec:
-    """With a NAT, the broker's default device is open until the network is built."""
+    """Leave the broker's default device undecided if there is a NAT. Building the network chooses it."""
     tables = (*msgspec.structs.astuple(spec.links), *spec.link, *spec.channel)
     if spec.is_plain or not any(table.nat for table in tables):
         return spec
