@@ -1,8 +1,15 @@
-"""Map and reduce tasks as functions from files to files. Errors in user code are returned, not raised.
+"""Runs map and reduce tasks, as functions from files to files.
 
 A map task reads a split and writes one sorted, combined run for each of the R partitions. Data beyond its
 memory budget is spilled and merged at the end. A reduce task merges one partition of all map outputs and
 writes the rows of each key.
+
+For example, a job counts readings by device, over three splits and with R = 2. Each of the three map tasks
+writes two runs of partial counts. Each of the two reduce tasks merges three runs, and adds up the counts of
+its devices.
+
+A task does not raise an error of the job. It returns the error as the `failure` of its outcome, so that the
+caller can decide whether to try again.
 
 Source: OSDI 2004, §3.1.
 """
@@ -38,6 +45,7 @@ from gateway.mapreduce.compute.requests import (
     Reduced,
     ReduceRequest,
 )
+from gateway.mapreduce.compute.restart import RestartWithJob
 from gateway.mapreduce.compute.scratch import Scratch, progress_buffer
 from gateway.mapreduce.data.counters import Counters
 from gateway.mapreduce.data.errors import JobFailed
@@ -46,7 +54,7 @@ from gateway.mapreduce.facts import Facts, Tally
 from gateway.mapreduce.inputs.splits import BadFile, FileSplit
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.loading.printing import printing_to_stderr
-from gateway.mapreduce.model.directions import InRadians, for_radians, noting_directions
+from gateway.mapreduce.model.directions import noting_directions
 from gateway.mapreduce.model.job import Job, JobSource
 from gateway.mapreduce.model.operators import BadValue, Grouping, UserCodeError
 from underlay.data.database import connect
@@ -68,60 +76,66 @@ __all__ = [
 ]
 
 _TASK_ERRORS = (JobFailed, UserCodeError, BadValue, Unsuitable)
-"""The last two come from an accumulated aggregate state, so no single record caused them."""
+"""The errors that a task returns. The last two come from an aggregate's state, not from a single record."""
 Outcome = TypeVar("Outcome", Mapped, Reduced)
 
 
 @printing_to_stderr()
-def map_task(order: MapRequest, scratch: Scratch) -> Mapped:
+def map_task(request: MapRequest, scratch: Scratch) -> Mapped:
+    """Run the job's map phase over one split, and write the output to `scratch`."""
     try:
-        job = _enter(order.job, scratch)
-        with progress_buffer(scratch.path(f"{order.output}.progress")) as progress:
+        job = _load_job(request.job, scratch)
+        with progress_buffer(scratch.path(f"{request.output}.progress")) as progress:
             try:
-                return MapAttempt(order, job, scratch, progress).run()
-            except InRadians:
-                return MapAttempt(order, for_radians(job), scratch, progress).run()
+                return MapAttempt(request, job, scratch, progress).run()
+            except RestartWithJob as restart:
+                return MapAttempt(request, restart.job, scratch, progress).run()
     except _TASK_ERRORS as error:
-        return _failed(Mapped, order, error)
+        return _failed(Mapped, request, error)
 
 
-def map_with_retries(order: MapRequest, scratch: Scratch) -> Mapped:
-    """Repeat a map task until all of its bad records have failed twice and are left out."""
+def map_with_retries(request: MapRequest, scratch: Scratch) -> Mapped:
+    """Repeat a map task until all of its bad records have failed twice and are left out.
+
+    For example, record 7 raises an error in the mapper. The first attempt fails and reports it. The second
+    attempt gets it as a suspect, sees it fail again, and succeeds without it.
+    """
     while True:
-        mapped = map_task(order, scratch)
-        new_suspects = {bad.index for bad in mapped.bad} - order.suspects
+        mapped = map_task(request, scratch)
+        new_suspects = {bad.index for bad in mapped.bad} - request.suspects
         if not mapped.failure or mapped.fatal or not new_suspects:
             return mapped
-        order = msgspec.structs.replace(order, suspects=order.suspects | new_suspects)
+        request = msgspec.structs.replace(request, suspects=request.suspects | new_suspects)
 
 
 @printing_to_stderr()
-def fingerprint_task(order: MapRequest, scratch: Scratch) -> Mapped:
-    """Write the profile of a table's split, without running the job."""
-    split = order.given
+def fingerprint_task(request: MapRequest, scratch: Scratch) -> Mapped:
+    """Write the profile of a table's split, without running the job. Unreadable rows are ignored."""
+    split = request.given
     assert isinstance(split, FileSplit)
     try:
-        job = _enter(order.job, scratch)
-        with profiling(order, job, scratch) as profiler:
+        job = _load_job(request.job, scratch)
+        with profiling(request, job, scratch) as profiler:
             assert profiler is not None
             if input_obstacle(split) or not is_worth_columns(split, scratch):
-                _consume(profiled(split, profiler, lambda where, why: None))
-                return Mapped(order.output)
+                _consume(profiled(split, profiler, _ignore_bad_row))
+                return Mapped(request.output)
             wanted = Wanted(job.source, profiler.fields)
             with connect() as database:
-                for piece in scan(database, [split], wanted, lambda where, why: None, budget_of(order, job)):
+                for piece in scan(database, [split], wanted, _ignore_bad_row, budget_of(request, job)):
                     profiler.add(piece.batch, piece.unselected)
                     for file, record in piece.others:
                         _consume(profiler.selected([record], file))
     except _TASK_ERRORS as error:
-        return _failed(Mapped, order, error)
-    return Mapped(order.output)
+        return _failed(Mapped, request, error)
+    return Mapped(request.output)
 
 
 @printing_to_stderr()
-def reduce_task(order: ReduceRequest, scratch: Scratch) -> Reduced:
+def reduce_task(request: ReduceRequest, scratch: Scratch) -> Reduced:
+    """Merge one partition of all map outputs, and write the result's rows in the order of their keys."""
     try:
-        job = _enter(order.job, scratch)
+        job = _load_job(request.job, scratch)
         operator = job.does
         counters = Counters()
         warnings: dict[str, int] = {}
@@ -129,15 +143,17 @@ def reduce_task(order: ReduceRequest, scratch: Scratch) -> Reduced:
         rows = 0
 
         def rows_of_pairs(pairs: Iterable[Pair]) -> Iterator[Pair]:
+            """Reduce the values of one key at a time."""
             for key, values in grouped(pairs):
-                for row in operator.finish(key, values, order.watermark_s):
+                for row in operator.finish(key, values, request.watermark_s):
                     yield key, row
                 counters.keep()
 
         def rows_of_blocks(grouping: Grouping, run: Iterator[Pair]) -> Iterator[list[Pair]]:
+            """Reduce a range of keys at a time, by columns. Windows that are still open give no row."""
             for states, pairs in key_ranges(grouping, run):
                 closed_rows = [
-                    row for row in states.rows() if not grouping.is_open(row[0], order.watermark_s)
+                    row for row in states.rows() if not grouping.is_open(row[0], request.watermark_s)
                 ]
                 if pairs:
                     yield sorted([*closed_rows, *rows_of_pairs(pairs)])
@@ -145,29 +161,34 @@ def reduce_task(order: ReduceRequest, scratch: Scratch) -> Reduced:
                     yield closed_rows
 
         def rows_with_progress() -> Iterator[Pair]:
+            """Yield the result's rows, and count them in the progress file."""
             nonlocal rows
             progress[0] = 0
-            pairs = merged_runs(scratch, order.inputs, f"{order.output}.m", operator)
+            pairs = merged_runs(scratch, request.inputs, f"{request.output}.m", operator)
             if has_columnar_states(operator):
                 pairs = chain.from_iterable(rows_of_blocks(operator, pairs))
             else:
                 pairs = rows_of_pairs(pairs)
-            result = job.filling.apply(pairs, order.watermark_s, incidents) if job.filling else pairs
-            for pair in noting_directions(order.job, job, result, warnings):
+            result = job.filling.apply(pairs, request.watermark_s, incidents) if job.filling else pairs
+            for pair in noting_directions(request.job, job, result, warnings):
                 yield pair
                 rows += 1
                 progress[0] = rows
 
         with (
-            progress_buffer(scratch.path(f"{order.output}.progress")) as progress,
+            progress_buffer(scratch.path(f"{request.output}.progress")) as progress,
             counters,
-            scratch.writing(order.output) as file,
+            scratch.writing(request.output) as file,
         ):
             size_bytes = write_run(file, rows_with_progress())
         facts = Facts(misuses=counters.misuses, incidents=incidents, suspect_series=warnings).or_none()
-        return Reduced(order.output, rows, size_bytes, counters.totals, facts=facts)
+        return Reduced(request.output, rows, size_bytes, counters.totals, facts=facts)
     except _TASK_ERRORS as error:
-        return _failed(Reduced, order, error)
+        return _failed(Reduced, request, error)
+
+
+def _ignore_bad_row(where: object, why: object) -> None:
+    """Ignore a row that cannot be read. The map task reports it later."""
 
 
 def _consume(records: Iterable[object]) -> None:
@@ -175,8 +196,8 @@ def _consume(records: Iterable[object]) -> None:
     deque(records, maxlen=0)
 
 
-def _enter(source: JobSource, scratch: Scratch) -> Job:
-    """Load the job. In a process of its own, drop privileges before and limit the memory afterwards."""
+def _load_job(source: JobSource, scratch: Scratch) -> Job:
+    """Load the job. A task in a process of its own first drops its privileges, and then limits its memory."""
     scratch.enter()
     job = load(source)
     if scratch.isolated:
@@ -185,13 +206,13 @@ def _enter(source: JobSource, scratch: Scratch) -> Job:
     return job
 
 
-def _failed(outcome: type[Outcome], order: MapRequest | ReduceRequest, error: Exception) -> Outcome:
-    """The outcome of a task that raised. Only an error in user code is worth a retry."""
-    job = order.job
+def _failed(outcome: type[Outcome], request: MapRequest | ReduceRequest, error: Exception) -> Outcome:
+    """Turn a task's error into its outcome. Only an error in user code is worth a retry."""
+    job = request.job
     if isinstance(error, UserCodeError):
-        return outcome(order.output, failure=f"job {job.name}: {error.describe(job.file)}")
+        return outcome(request.output, failure=f"job {job.name}: {error.describe(job.file)}")
     failure = str(error) if isinstance(error, JobFailed) else f"job {job.name}: {error}"
-    failed = outcome(order.output, failure=failure, fatal=True)
+    failed = outcome(request.output, failure=failure, fatal=True)
     if not isinstance(error, BadFile):
         return failed
     return msgspec.structs.replace(failed, bad_file=True)

@@ -29,6 +29,7 @@ from gateway.mapreduce.aggregates.direction import MeanOfRadians
 from gateway.mapreduce.columnar.batch import Batch
 from gateway.mapreduce.compute.key_watch import KeyWatch, column_units
 from gateway.mapreduce.compute.profiling import series_of
+from gateway.mapreduce.compute.restart import RestartWithJob
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.data.records import AnyRecord, Record
 from gateway.mapreduce.inputs.payload_units import stated_unit
@@ -43,7 +44,7 @@ from gateway.mapreduce.inputs.units import (
     Watch,
 )
 from gateway.mapreduce.loading.usage import find_usage, wanted_of
-from gateway.mapreduce.model.directions import InRadians, is_direction, names_radians
+from gateway.mapreduce.model.directions import for_radians, is_direction, names_radians
 from gateway.mapreduce.model.getters import DeclaresUsage, may_read_payloads
 from gateway.mapreduce.model.job import Job, JobSource, unit_rule
 from gateway.mapreduce.model.joining import NearestJoin
@@ -169,7 +170,11 @@ class UnitWatch:
         )
 
     def _check_degrees(self, value_units: list[tuple[str, str]]) -> None:
-        """Raise InRadians or JobFailed if `MeanDirection` has got radians."""
+        """Check that `MeanDirection` has got no radians.
+
+        A ready-made job has only assumed degrees, so its task restarts with a variant that accepts radians.
+        Any other job fails with JobFailed.
+        """
         for column in self._grouping.columns if self._grouping else ():
             if not isinstance(column.aggregate, MeanDirection) or isinstance(column.aggregate, MeanOfRadians):
                 continue
@@ -179,7 +184,7 @@ class UnitWatch:
                     (column.value.name, unit) for unit in sorted(self._field_units[column.value.name])
                 ]
             if column.assumes_degrees and any(names_radians(unit) for _, unit in named_units):
-                raise InRadians
+                raise RestartWithJob(for_radians(self._job))
             for name, unit in named_units:
                 if names_radians(unit) or (is_direction(name) and names_radians(name)):
                     raise JobFailed(

@@ -36,10 +36,6 @@ _UNNAMED_KINDS = ("value", "state", "sensor")
 """With these kinds, the device's name says what is measured, as in Home Assistant."""
 
 
-class InRadians(Exception):
-    """A map task assumed degrees, but has read radians. It must start again with `for_radians`."""
-
-
 def for_radians(job: Job) -> Job:
     """A ready-made job whose mean is circular for degrees, and plain for radians."""
     grouping = job.operator
