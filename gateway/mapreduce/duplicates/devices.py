@@ -1,12 +1,19 @@
 """Detects files that are read as different devices, but are overlapping exports of one logger.
 
-This happens when the files have no device column. If two exports overlap, the earliest rows of one also
-appear in the other. But different loggers can have equal rows too, and two rain gauges nearly always do. So
-only a *change*, a row whose values differ from the row above, counts as evidence.
+Files without a device column count as one device each. Suppose that `may.csv` ends on 3 June, and that
+`june.csv` of the same logger begins on 1 June. A sum over all devices would then count three days twice.
 
-A short or constant overlap has too few changes. The files then count as one logger if they agree at all
-shared times. The exception is a file that never changes: a weekly job over rain gauges must also run in a dry
-week.
+If two exports overlap, the earliest rows of one also appear in the other. But different loggers can have
+equal rows too, and two rain gauges nearly always do. So only a *change*, a row whose values differ from the
+row above, counts as evidence. A file's first row and its earliest changes are its *probes*, and they are
+looked up in the other files. A probe that is found is a *match*. A probe that is not found, although the
+other file covers its time, is a *miss*.
+
+Two files are from one logger if many changes match and few probes miss (`_is_certain`).
+
+A short or constant overlap has too few changes for that. If it has a match and no miss, the files count as
+one logger if they agree at all shared times. The exception is a file that never changes: a weekly job over
+rain gauges must also run in a dry week.
 """
 
 from __future__ import annotations
@@ -26,10 +33,19 @@ from gateway.mapreduce.duplicates.prefixes import prefixes
 from underlay.data.tables.checking.profile import hashed
 
 _PROBES = 64
-"""The number of early changes in each file that are looked up in the other files."""
+"""The number of early rows of each file that are looked up in the other files."""
 _MATCHES_MIN = 3
+"""Different loggers may share one or two changes by chance, so certainty needs this many."""
 _MATCHES_PER_MISS = 16
+"""Each miss must be outweighed by this many further matches.
+
+Two exports of one logger may differ in a few rows, for example after a correction, so one miss must not rule
+them out. But neighbouring loggers with coarse values share many changes, so a mere majority of matches proves
+nothing. The value is a heuristic between these cases: about 95 % of the probes must match, and at most 3 of
+the 64 may miss. With a lower value, more neighbours would be mistaken for one logger.
+"""
 _FILTER_SIZE = 1 << 22
+"""The number of slots in the filter for probes. With 100 files, about 1 in 650 other rows passes it."""
 
 _Probe = tuple[float, int]
 """A row's time and hash."""
@@ -47,36 +63,75 @@ class _Rows(NamedTuple):
     hashes: Extent
 
 
+class _Overlap(NamedTuple):
+    """Two tables of which one has some of the other's probes."""
+
+    numbers: tuple[int, int]
+    is_certain: bool
+    """Whether enough changes match. If not, no probe has missed, but the evidence is weak."""
+
+
+class _Verdict(NamedTuple):
+    """The result of one round of comparisons."""
+
+    same_logger: tuple[Compared, Compared] | None = None
+    undecided: Sequence[Compared] = ()
+    """The tables that have to be read in full for a decision."""
+
+
 def same_logger(tables: Sequence[Compared], workspace: Workspace) -> tuple[Compared, Compared] | None:
-    """Find two files that have different device names but repeat each other's rows. Raises BadFile."""
+    """Find two files that have different device names but repeat each other's rows. Raises BadFile.
+
+    There are at most two rounds. The first reads only the beginnings of long files (`prefixes`), which is
+    enough to look up the probes. Weak evidence needs all shared rows, so a second round reads those files in
+    full.
+    """
     single_device_tables = [table for table in tables if table.layout.device < 0]
     if len({table.layout.device_name for table in single_device_tables}) < 2:
         return None
-    by_number = {table.number: table for table in single_device_tables}
-    compared = {table.number: table for table in prefixes(single_device_tables)}
-    while compared:
-        parts: dict[int, list[_Rows]] = defaultdict(list)
-        for written in run_pass(_write_hashes, list(compared.values()), workspace):
-            for rows in written:
-                parts[rows.table].append(rows)
-        to_read_whole: dict[int, Compared] = {}
-        for numbers, is_certain in _repeating(parts, workspace):
-            one, other = (by_number[number] for number in sorted(numbers))
-            if one.layout.device_name == other.layout.device_name:
-                continue
-            if is_certain:
-                return one, other
-            was_cut_short = any(compared[table.number].file.end != table.file.end for table in (one, other))
-            if was_cut_short:
-                # The evidence is weak and a file was cut short, so compare both in full in the next round.
-                to_read_whole |= {one.number: one, other.number: other}
-            elif _agree(parts[one.number], parts[other.number], workspace):
-                return one, other
-        compared = dict(sorted(to_read_whole.items()))
-    return None
+    whole_tables = {table.number: table for table in single_device_tables}
+    verdict = _compare(prefixes(single_device_tables), whole_tables, workspace)
+    if verdict.undecided:
+        verdict = _compare(verdict.undecided, whole_tables, workspace)
+    return verdict.same_logger
+
+
+def _compare(tables: Sequence[Compared], whole_tables: dict[int, Compared], workspace: Workspace) -> _Verdict:
+    """Run one round. `tables` may be cut short, and `whole_tables` has their full versions by number."""
+    by_number = {table.number: table for table in tables}
+    parts: dict[int, list[_Rows]] = defaultdict(list)
+    for written in run_pass(_write_hashes, list(by_number.values()), workspace):
+        for rows in written:
+            parts[rows.table].append(rows)
+
+    undecided: set[int] = set()
+    for overlap in _find_overlaps(parts, workspace):
+        one, other = (whole_tables[number] for number in sorted(overlap.numbers))
+        if one.layout.device_name == other.layout.device_name:
+            continue
+        if overlap.is_certain:
+            return _Verdict(same_logger=(one, other))
+        was_cut_short = any(by_number[table.number].file.end != table.file.end for table in (one, other))
+        if was_cut_short:
+            undecided.update(overlap.numbers)
+        elif _agree(parts[one.number], parts[other.number], workspace):
+            return _Verdict(same_logger=(one, other))
+    return _Verdict(undecided=[whole_tables[number] for number in sorted(undecided)])
+
+
+def _is_certain(matching_changes: int, misses: int) -> bool:
+    """Whether the probes alone show that two files are from one logger.
+
+    >>> _is_certain(matching_changes=3, misses=0), _is_certain(matching_changes=2, misses=0)
+    (True, False)
+    >>> _is_certain(matching_changes=62, misses=1), _is_certain(matching_changes=50, misses=13)
+    (True, False)
+    """
+    return matching_changes >= _MATCHES_MIN + _MATCHES_PER_MISS * misses
 
 
 def _write_hashes(task: Task) -> list[_Rows]:
+    """Write the hashes of the task's rows to its output file, and collect the candidates for probes."""
     parts = []
     with task.output.open("wb") as file:
         for batch in task.batches():
@@ -106,12 +161,10 @@ def _write_hashes(task: Task) -> list[_Rows]:
     return parts
 
 
-def _repeating(parts: dict[int, list[_Rows]], workspace: Workspace) -> Iterator[tuple[tuple[int, int], bool]]:
-    """Yield pairs of tables where the first contains the earliest rows of the second.
-
-    The flag says whether enough changes match to be certain.
-    """
+def _find_overlaps(parts: dict[int, list[_Rows]], workspace: Workspace) -> Iterator[_Overlap]:
+    """Look up the probes of each table in all tables. Yield the pairs that may be from one logger."""
     probes = {table: _probes_of(table_parts) for table, table_parts in parts.items()}
+    # For the hash of each probe, the tables that it comes from.
     owners: dict[int, list[int]] = defaultdict(list)
     # A quick filter by the hash's low bits. It passes every probe, and few other rows.
     may_be_probe = np.zeros(_FILTER_SIZE, bool)
@@ -135,12 +188,13 @@ def _repeating(parts: dict[int, list[_Rows]], workspace: Workspace) -> Iterator[
             _, first_row = probes[owner][0]
             if first_row in candidates:
                 changes -= 1
-            is_certain = changes >= _MATCHES_MIN + _MATCHES_PER_MISS * misses
+            is_certain = _is_certain(changes, misses)
             if is_certain or not misses:
-                yield (table, owner), is_certain
+                yield _Overlap((table, owner), is_certain)
 
 
 def _filtered(may_be_probe: NDArray[np.bool_], data: bytes) -> set[int]:
+    """Return the hashes of the rows in `data` that pass the filter."""
     hashes = np.frombuffer(data, _HASHES)["row"]
     return set(hashes[may_be_probe[hashes % _FILTER_SIZE]].tolist())
 
@@ -162,6 +216,7 @@ def _agree(one: list[_Rows], other: list[_Rows], workspace: Workspace) -> bool:
 
 
 def _hashes_agree(left_bytes: int, data: bytes) -> bool:
+    """Compare the hashes of two tables for `_agree`. The first `left_bytes` of `data` belong to one table."""
     left, right = np.split(np.frombuffer(data, _HASHES), [left_bytes // _HASHES.itemsize])
     left = left[np.isin(left["instant"], right["instant"])]
     right = right[np.isin(right["instant"], left["instant"])]
