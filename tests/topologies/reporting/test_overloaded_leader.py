@@ -1,4 +1,8 @@
-"""Wherever a winner is chosen, an overload breaks a tie and overrules no measured share."""
+"""An overload only breaks a tie. It does not overrule a clearly higher on-time rate.
+
+Several reports and studies choose a winner, and all must follow this rule. They get the same two contenders:
+`full` is overloaded and has 95 % on time, and `steady` is not overloaded.
+"""
 
 import pytest
 
@@ -13,21 +17,69 @@ from topologies.studies.tuning.judging import improvement
 
 OVERLOAD = {"overload": "a link was saturated"}
 
+with_each_lead = pytest.mark.parametrize(
+    ("steady_rate", "best"),
+    [
+        pytest.param(0.64, "full", id="a large lead wins despite the overload"),
+        pytest.param(0.92, "full", id="a small lead wins despite the overload"),
+        pytest.param(0.945, "steady", id="the overload breaks a tie"),
+    ],
+)
 
-@pytest.mark.parametrize(("steady_rate", "best"), [(0.64, "full"), (0.92, "full"), (0.945, "steady")])
-def test_every_study_chooses_the_same_winner(steady_rate, best):
-    full = repeated(run("full", 0.95, bytes_per_delivered=10.0, **OVERLOAD))
-    steady = repeated(run("steady", steady_rate))
-    rows = full + steady
-    sweep = [row._replace(settings={"sensor.0.period_s": period_s}) for row in rows for period_s in (1, 2)]
-    assert [rank.name for rank in winner(rows).leaders] == [best]
-    assert [point.outcome.leaders for point in points_of(decide(sweep))] == [(best,), (best,)]
-    assert outcome(rows).winners == (best,)
-    assert ranking(contenders_of(rows), [SCHEDULED, BYTES]).leaders == [best]
+
+def full_runs():
+    """The overloaded contender. It also needs fewer bytes, so only its overload can make it lose a tie."""
+    return repeated(run("full", 0.95, bytes_per_delivered=10.0, **OVERLOAD))
+
+
+def steady_runs(on_time_rate):
+    return repeated(run("steady", on_time_rate))
+
+
+def comparison(steady_rate):
+    return full_runs() + steady_runs(steady_rate)
+
+
+def sweep(steady_rate):
+    """The same comparison at both points of a sweep."""
+    rows = comparison(steady_rate)
+    return [row._replace(settings={"sensor.0.period_s": period_s}) for row in rows for period_s in (1, 2)]
+
+
+@with_each_lead
+def test_the_winner_of_a_comparison(steady_rate, best):
+    assert [rank.name for rank in winner(comparison(steady_rate)).leaders] == [best]
+
+
+@with_each_lead
+def test_the_winner_at_each_point_of_a_sweep(steady_rate, best):
+    points = points_of(decide(sweep(steady_rate)))
+    assert [point.outcome.leaders for point in points] == [(best,), (best,)]
+
+
+@with_each_lead
+def test_the_winner_of_a_robustness_study(steady_rate, best):
+    assert outcome(comparison(steady_rate)).winners == (best,)
+
+
+@with_each_lead
+def test_the_winner_of_a_question(steady_rate, best):
+    contenders = contenders_of(comparison(steady_rate))
+    assert ranking(contenders, [SCHEDULED, BYTES]).leaders == [best]
+
+
+@with_each_lead
+def test_tuning_counts_only_a_change_to_the_winner_as_an_improvement(steady_rate, best):
+    full, steady = full_runs(), steady_runs(steady_rate)
     assert bool(improvement(full, steady)) == (best == "steady")
     assert bool(improvement(steady, full)) == (best == "full")
-    for runs in (rows, sweep):
-        assert ("raise duration_s" in " ".join(answer(runs))) == (best == "full")
+
+
+@with_each_lead
+@pytest.mark.parametrize("make_runs", [comparison, sweep])
+def test_the_answer_advises_a_longer_run_only_if_the_winner_is_overloaded(make_runs, steady_rate, best):
+    text = " ".join(answer(make_runs(steady_rate)))
+    assert ("raise duration_s" in text) == (best == "full")
 
 
 def test_an_overloaded_leader_wins_so_far():

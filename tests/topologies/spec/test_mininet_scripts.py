@@ -43,26 +43,39 @@ class Row(Topo):
 
 
 @pytest.fixture
-def load(tmp_path, monkeypatch):
-    """Mocks lie below the code under test, so that a fault in it cannot start a process."""
-    started = mmap.mmap(-1, 1)  # shared with the fork that executes the script
+def no_processes(monkeypatch):
+    """Replace the calls that start a process, and fail the test if one of them was reached.
 
-    def start(*_, **__):
-        started[0] = 1
+    The code under test must intercept a script's commands itself. These mocks lie below it, so that a bug in
+    it cannot start a real process.
+    """
+    # The script runs in a forked child. An anonymous memory map is shared with it, unlike a variable.
+    was_called = mmap.mmap(-1, 1)
 
-    monkeypatch.setattr(os, "system", start)
-    monkeypatch.setattr(subprocess.Popen, "__init__", start)
+    def note_call(*_, **__):
+        was_called[0] = 1
+
+    monkeypatch.setattr(os, "system", note_call)
+    # Patching the constructor also covers the modules that have already imported `Popen` by name.
+    monkeypatch.setattr(subprocess.Popen, "__init__", note_call)
+    yield
+    assert not was_called[0]
+
+
+@pytest.fixture
+def load(tmp_path, monkeypatch, no_processes):
+    """A function that saves a script as `t.py`, and builds the topology of a spec that names it."""
     monkeypatch.chdir(tmp_path)
 
     def load(script, call=""):
         (tmp_path / "t.py").write_text(IMPORTS + script)
         return build_topology(parse_spec(f'[network]\nshape = "file"\nfile = "t.py{call}"'), tmp_path)
 
-    yield load
-    assert not started[0]
+    return load
 
 
 def sent(topology, a, b):
+    """The settings of the link from `a` to `b`, in the same order as `shaped_by` gives them."""
     spec = topology.network.link(a, b).spec_from(a)
     return spec.rate_kbps, spec.delay_ms, spec.jitter_ms, spec.loss_ratio, spec.queue_bytes
 
@@ -108,39 +121,66 @@ STYLES = {
 }
 
 
+class TcSpy:
+    """Notes the links that Mininet's own classes create, and the commands that they give to tc."""
+
+    def __init__(self, monkeypatch):
+        self._links = []
+        self._commands_by_interface = {}
+        real_tc, real_make_pair = upstream.TCIntf.tc, upstream.Link.makeIntfPair
+
+        def tc(interface, command):
+            self._commands_by_interface.setdefault(interface, []).append(command)
+            return real_tc(interface, command)
+
+        def make_pair(link, *args, **options):
+            self._links.append(link)
+            return real_make_pair(*args, **options)
+
+        monkeypatch.setattr(upstream.TCIntf, "tc", tc)
+        monkeypatch.setattr(upstream.Link, "makeIntfPair", make_pair)
+
+    def directions(self):
+        """The sender, the receiver and the sender's commands, for both directions of each link."""
+        assert self._commands_by_interface
+        directions = []
+        for link in self._links:
+            if not link.intf1:  # The script has deleted this link.
+                continue
+            for sender, receiver in ((link.intf1, link.intf2), (link.intf2, link.intf1)):
+                commands = self._commands_by_interface.get(sender, [])
+                directions.append((sender.node.name, receiver.node.name, commands))
+        return directions
+
+
+@pytest.fixture
+def read_tc_commands(tmp_path, monkeypatch):
+    """A function that runs the script that `load` has saved, and returns `TcSpy.directions`.
+
+    The script runs in a forked child, so only the child's copy of the spy sees anything. The child sends the
+    network's graph back to this process. So the spy's notes are attached to that graph when it is complete.
+    """
+    spy = TcSpy(monkeypatch)
+    real_add_recorded = scripts.add_recorded
+
+    def add_recorded(graph, recorder):
+        real_add_recorded(graph, recorder)
+        graph.tc_directions = spy.directions()
+
+    monkeypatch.setattr(scripts, "add_recorded", add_recorded)
+    return lambda: read_file("t.py", tmp_path, seed=1).tc_directions
+
+
 @pytest.mark.parametrize("style", STYLES)
-def test_each_direction_has_what_mininets_tcintf_gives_to_tc(load, tmp_path, monkeypatch, style):
-    commands, links = {}, []
-    tc, make_pair = upstream.TCIntf.tc, upstream.Link.makeIntfPair
-
-    def note_command(intf, command):
-        commands.setdefault(intf, []).append(command)
-        return tc(intf, command)
-
-    def note_link(link, *args, **options):
-        links.append(link)
-        return make_pair(*args, **options)
-
-    monkeypatch.setattr(upstream.TCIntf, "tc", note_command)
-    monkeypatch.setattr(upstream.Link, "makeIntfPair", note_link)
-    add_recorded = scripts.add_recorded
-
-    def add_expected(graph, recorder):
-        """The mocks are called in the child process, so their notes return with the graph."""
-        add_recorded(graph, recorder)
-        pairs = [(link.intf1, link.intf2) for link in links if link.intf1]
-        assert commands
-        graph.expected = [
-            (start.node.name, end.node.name, commands.get(start, []))
-            for start, end in (*pairs, *(pair[::-1] for pair in pairs))
-        ]
-
-    monkeypatch.setattr(scripts, "add_recorded", add_expected)
+def test_each_direction_has_what_mininets_tcintf_gives_to_tc(load, read_tc_commands, style):
+    """However a script sets its links' options, Mininet's own commands for tc are the reference."""
     topology = load(STYLES[style])
-    expected = read_file("t.py", tmp_path, seed=1).expected
-    assert len(expected) == 2 * sum("sink" not in (link.a, link.b) for link in topology.network.links)
-    for start, end, shaping in expected:
-        assert sent(topology, start, end) == shaped_by(shaping)
+    directions = read_tc_commands()
+
+    links_of_script = [link for link in topology.network.links if "sink" not in (link.a, link.b)]
+    assert len(directions) == 2 * len(links_of_script)
+    for sender, receiver, commands in directions:
+        assert sent(topology, sender, receiver) == shaped_by(commands)
 
 
 def test_tbfs_latency_is_its_queue(load):

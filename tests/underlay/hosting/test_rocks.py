@@ -8,6 +8,7 @@ import traceback
 from contextlib import ExitStack, closing
 from itertools import count, islice
 from random import Random
+from typing import NamedTuple
 from unittest.mock import Mock
 
 import pytest
@@ -18,7 +19,7 @@ from underlay.hosting.disks.rocks import disk as rocks
 from underlay.hosting.disks.rocks import gaps, prefetch, reserve, tables
 from underlay.hosting.disks.rocks.journal import segments
 from underlay.kernel.system import folder_lock
-from underlay.store import Damaged, OrderedMap, delete_range, snapshot
+from underlay.store import Damaged, OrderedMap, Store, delete_range, snapshot
 
 NODES = ("g1", "g10")
 CRASHED = 9
@@ -61,8 +62,16 @@ def write(disk, batches):
         disk.commit()
 
 
+def run_without_closing(work):
+    """Run all of `work` in a process that then dies, without closing the disk that `work` returns."""
+    crashes(step=None, work=work)
+
+
 def crashes(step, work):
-    """Run `work` in a process that dies at its nth change to a file. Return whether it got that far."""
+    """Run `work` in a process that dies at its change to a file number `step`. Return whether it got there.
+
+    If that change is a write, a random part of it reaches the file.
+    """
     if pid := os.fork():
         status = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
         assert status in (0, CRASHED)
@@ -96,45 +105,96 @@ def crashes(step, work):
         os._exit(1)
 
 
+class StorePair(NamedTuple):
+    """A store on the real disk, and the simulation's map that it must equal. Both may be snapshots."""
+
+    real: Store
+    model: Store
+
+
+class RandomHistory:
+    """Applies the same random operations to a disk and to the simulation's maps, and compares their reads."""
+
+    def __init__(self, rng, disk, committed):
+        self.committed = committed
+        """Each node's records at the last commit. The disk must have exactly these when it is reopened."""
+        self._rng = rng
+        self._disk = disk
+        self._stores = {node: StorePair(disk.store(node), OrderedMap(committed[node])) for node in NODES}
+        self._views = list(self._stores.values())
+        """The live stores, and all snapshots so far."""
+        self._open_scans = []
+
+    def step(self):
+        """Apply one random operation, and then compare one lookup and one scan."""
+        rng = self._rng
+        stores = self._stores[rng.choice(NODES)]
+        key = self._random_key()
+        end = rng.choice([None, self._random_key(), self._random_key()])
+        # One number selects the operation: 87 % are writes, 3.5 % commits and 0.5 % snapshots.
+        roll = rng.random()
+        value = rng.randbytes(rng.randrange(40))
+        for store in stores:
+            self._write(store, roll, key, end, value)
+        if rng.random() < 0.05:  # A prefetch must not change what any read returns.
+            stores.real.prefetch([self._random_key() for _ in range(50)])
+        if roll > 0.995:
+            self._views.append(StorePair(snapshot(stores.real), snapshot(stores.model)))
+        elif roll > 0.96:
+            self._commit()
+
+        view = rng.choice([stores, rng.choice(self._views)])
+        read_key = self._random_key()
+        assert view.real.get(read_key) == view.model.get(read_key)
+        self._open_scan(view, read_key, end)
+        self._assert_an_open_scan_continues_equally()
+
+    def assert_all_views_are_equal(self):
+        for view in self._views:
+            assert list(view.real.scan()) == list(view.model.scan())
+
+    def _random_key(self):
+        """Keys are short and have few different bytes, so they often repeat or are prefixes of each other."""
+        return bytes(self._rng.choices(b"\0\1ab\xff", k=self._rng.randrange(5)))
+
+    @staticmethod
+    def _write(store, roll, key, end, value):
+        if roll < 0.7:
+            store.put(key, value)
+        elif roll < 0.85:
+            store.delete(key)
+        elif roll < 0.87:
+            delete_range(store, key, end)
+        elif roll < 0.872:
+            store.wipe()
+
+    def _commit(self):
+        self._disk.commit()
+        self.committed = {node: dict(stores.model.scan()) for node, stores in self._stores.items()}
+
+    def _open_scan(self, view, start, end):
+        """The last 20 scans stay open too, so that they are continued after later writes."""
+        scans = view.real.scan(start, end), view.model.scan(start, end)
+        self._open_scans = [*self._open_scans[-20:], scans]
+
+    def _assert_an_open_scan_continues_equally(self):
+        real, model = self._rng.choice(self._open_scans)
+        assert list(islice(real, 5)) == list(islice(model, 5))
+
+
 @pytest.mark.sweep(3)
 def test_one_history_gives_the_same_records_as_in_the_simulation(path, seed):
-    rng, durable = Random(seed), {node: {} for node in NODES}
-
-    def key():
-        return bytes(rng.choices(b"\0\1ab\xff", k=rng.randrange(5)))
-
+    """All reads equal those of the simulation's map. Reopening the disk keeps exactly what was committed."""
+    rng = Random(seed)
+    committed = {node: {} for node in NODES}
     for _ in range(3):
         with opened(path) as disk:
-            pairs = {node: (disk.store(node), OrderedMap(durable[node])) for node in NODES}
-            views, scans = list(pairs.values()), []
+            history = RandomHistory(rng, disk, committed)
             for _ in range(2500):
-                pair, at, end = pairs[rng.choice(NODES)], key(), rng.choice([None, key(), key()])
-                chance, value = rng.random(), rng.randbytes(rng.randrange(40))
-                for store in pair:
-                    if chance < 0.7:
-                        store.put(at, value)
-                    elif chance < 0.85:
-                        store.delete(at)
-                    elif chance < 0.87:
-                        delete_range(store, at, end)
-                    elif chance < 0.872:
-                        store.wipe()
-                if rng.random() < 0.05:
-                    pair[0].prefetch([key() for _ in range(50)])
-                if chance > 0.995:
-                    views.append([snapshot(store) for store in pair])
-                elif chance > 0.96:
-                    disk.commit()
-                    durable = {node: dict(model.scan()) for node, (_, model) in pairs.items()}
-                real, model = rng.choice([pair, rng.choice(views)])
-                at = key()
-                assert real.get(at) == model.get(at)
-                scans = [*scans[-20:], (real.scan(at, end), model.scan(at, end))]
-                real, model = rng.choice(scans)
-                assert list(islice(real, 5)) == list(islice(model, 5))
-            for real, model in views:
-                assert list(real.scan()) == list(model.scan())
-        assert contents(path) == list(durable.values())
+                history.step()
+            history.assert_all_views_are_equal()
+        committed = history.committed
+        assert contents(path) == list(committed.values())
         assert len(segments(path)) == 1
 
 
@@ -214,7 +274,7 @@ def test_harm_to_any_file_is_reported_or_loses_nothing(path, harm):
         write(disk := open_disk(path), batches[3:])
         return disk
 
-    crashes(None, killed_during_a_checkpoint)
+    run_without_closing(killed_during_a_checkpoint)
     assert len(segments(path)) == 2
     files, reported = [file for file in path.rglob("*") if file.is_file() and file.stat().st_size], set()
     for number, file in enumerate(files):
