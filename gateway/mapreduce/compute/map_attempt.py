@@ -40,7 +40,6 @@ from gateway.mapreduce.compute.format_watch import with_format_facts
 from gateway.mapreduce.compute.job_globals import JobGlobals
 from gateway.mapreduce.compute.map_output import MapOutput
 from gateway.mapreduce.compute.profiling import Profiler, profiling
-from gateway.mapreduce.compute.radians import marked_readings, marked_rows
 from gateway.mapreduce.compute.requests import SAMPLES_MAX, BadRecord, Mapped, MapRequest
 from gateway.mapreduce.compute.scratch import NO_RECORD, Scratch
 from gateway.mapreduce.compute.stored_series import StoredSeries
@@ -59,7 +58,6 @@ from gateway.mapreduce.inputs.stored.lookups import Lookups
 from gateway.mapreduce.inputs.stored.stored_view import StoredView
 from gateway.mapreduce.legacy import once_per_row
 from gateway.mapreduce.loading.usage import find_usage, may_only_read_columns, wanted_of
-from gateway.mapreduce.model.directions import expects_radians
 from gateway.mapreduce.model.getters import DeclaresUsage
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, target_units
 from gateway.mapreduce.model.operators import Collector, Grouping, UserCodeError
@@ -149,8 +147,8 @@ class MapAttempt:
         files_bytes = sum(map(_file_bytes, files))
         if isinstance(self._operator, TakesPieces) and isinstance(split, str):
             return self._by_pieces(self._operator, split)
-        needs_single_records = self._units.watches_keys or self._drops_stored_copies or self._rows
-        if needs_single_records or expects_radians(self._job) or not isinstance(self._operator, Grouping):
+        needs_single_records = self._units.needs_single_records or self._drops_stored_copies or self._rows
+        if needs_single_records or not isinstance(self._operator, Grouping):
             return self._by_records()
         mapped = self._aggregate(self._operator)
         if files_bytes >= NOTICE_BYTES_MIN:
@@ -484,8 +482,7 @@ class MapAttempt:
                     records = self._lookups.watch_absent_columns(records, self._affects_other_series)
                 else:
                     records = self._view.records(stored, selection)
-                if expects_radians(self._job):
-                    records = cast("Iterator[Record]", marked_readings(records))
+                records = cast("Iterator[Record]", self._units.marked(records))
                 if self._drops_stored_copies:
                     yield self._units.watched(distinct(records))
                 else:
@@ -516,8 +513,8 @@ class MapAttempt:
         )
         if profiler:
             records = profiler.selected(records, number)
-        if file.layout and expects_radians(self._job):
-            records = marked_rows(records, file.layout, self._wanted.aggregated)
+        if file.layout:
+            records = self._units.marked(records, file.layout)
         if file.layout and file.layout.has_payloads:
             return self._units.watched(map(self._convert, cast("Iterator[Record]", records)))
         return records

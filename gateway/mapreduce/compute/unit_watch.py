@@ -29,6 +29,7 @@ from gateway.mapreduce.aggregates.direction import MeanOfRadians
 from gateway.mapreduce.columnar.batch import Batch
 from gateway.mapreduce.compute.key_watch import KeyWatch, column_units
 from gateway.mapreduce.compute.profiling import series_of
+from gateway.mapreduce.compute.radians import marked_readings, marked_rows
 from gateway.mapreduce.compute.restart import RestartWithJob
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.data.records import AnyRecord, Record
@@ -44,7 +45,7 @@ from gateway.mapreduce.inputs.units import (
     Watch,
 )
 from gateway.mapreduce.loading.usage import find_usage, wanted_of
-from gateway.mapreduce.model.directions import for_radians, is_direction, names_radians
+from gateway.mapreduce.model.directions import expects_radians, for_radians, is_direction, names_radians
 from gateway.mapreduce.model.getters import DeclaresUsage, may_read_payloads
 from gateway.mapreduce.model.job import Job, JobSource, unit_rule
 from gateway.mapreduce.model.joining import NearestJoin
@@ -103,6 +104,19 @@ class UnitWatch:
         self._keys = KeyWatch(job, watched_kinds, with_trials=self._conversion() == "if-alike")
         self.watches_keys = bool(watched_kinds)
         """Whether a `KeyWatch` is active. Every record must then go through `collector`."""
+
+    @property
+    def needs_single_records(self) -> bool:
+        """Whether each record must be seen by itself, because its own unit matters."""
+        return self.watches_keys or expects_radians(self._job)
+
+    def marked(self, records: Iterator[AnyRecord], layout: Layout | None = None) -> Iterator[AnyRecord]:
+        """Tell each record what its aggregate must know of its unit. Stored readings have no `layout`."""
+        if not expects_radians(self._job):
+            return records
+        if layout is None:
+            return marked_readings(records)
+        return marked_rows(records, layout, self._wanted.aggregated)
 
     def collector(self, operator: Operator) -> Collector:
         if self.watches_keys:
