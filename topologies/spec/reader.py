@@ -35,7 +35,7 @@ from topologies.rules.specs import SHORTENED_DEFAULTS
 from topologies.spec import shorthands
 from topologies.spec.architectures.star import StarOptions
 from topologies.spec.contenders import with_default_architectures
-from topologies.spec.defaults import BEFORE_THE_KEY
+from topologies.spec.defaults import BEFORE_THE_KEY, DEFAULTS
 from topologies.spec.legacy.migration import has_old_format, is_stored, migrated
 from topologies.spec.length.choice import default_duration_s, with_time_for_jobs
 from topologies.spec.length.handshakes import handshakes_s
@@ -267,8 +267,9 @@ def _expanded(written: dict[str, Any], overrides: Iterable[Override]) -> dict[st
         raise InputError("lists or tables are nested too deeply") from error
     for key, value in overrides:
         put(raw, key, with_durations_read(value, key))
-    if isinstance(raw.get("defaults"), float):  # `--set defaults=0.4` gives a number.
-        raw["defaults"] = str(raw["defaults"])
+    if isinstance(raw.get("defaults"), float):  # `--set defaults=0.10` gives the number 0.1.
+        releases = {float(release): release for release in DEFAULTS}
+        raw["defaults"] = releases.get(raw["defaults"], str(raw["defaults"]))
     declare(raw)
     move_options(raw, Spec.__struct_fields__)
     _read_durations_of_built_in_variants(raw.get("variant"))

@@ -27,3 +27,8 @@ def test_a_release_that_changed_no_default_is_an_alias(release):
 def test_a_stored_spec_keeps_its_release(release):
     stored = parse_spec(to_toml(parse_spec(SPEC, [("defaults", release)])))
     assert (stored.defaults, stored.release_defaults) == (release, DEFAULTS["0.6"])
+
+
+@pytest.mark.parametrize("release", DEFAULTS)
+def test_a_release_may_be_written_without_quotes(release):
+    assert parse_spec(f"defaults = {release}\n{SPEC}").defaults == release
