@@ -46,6 +46,11 @@ def _as_text(content: bytes) -> str:
 
 INTENDED: list[Intended] = [
     Intended(
+        "A broken line of JSON is a bad row. It made the whole file unreadable.",
+        ("refusal became result",),
+        lambda comparison: comparison.case.has("file: cut JSON lines"),
+    ),
+    Intended(
         "A job that uses no times skips a row without one and warns. It added a footer's totals to the data.",
         ("readings", "warnings", "refusal became result"),
         _skips_a_row_without_a_time,

@@ -39,6 +39,7 @@ class Sheet:
     quoting: int = csv.QUOTE_MINIMAL
     line_end: str = "\n"
     has_last_line_end: bool = True
+    has_cut_line: bool = False
     encoding: str = "utf-8"
     is_json: bool = False
     options: dict[str, str] = field(default_factory=dict)
@@ -56,6 +57,8 @@ class Sheet:
             )
             for row in (*self.above, self.headings, *self.below_headings, *self.rows, *self.footer):
                 writer.writerow(map(self._text, row))
+        if self.has_cut_line:
+            return text.getvalue()[:-4].encode(self.encoding)
         if self.has_last_line_end:
             return text.getvalue().encode(self.encoding)
         return text.getvalue().rstrip("\r\n").encode(self.encoding)
@@ -381,6 +384,7 @@ FAMILIES = {
         "Windows-1252": _set(encoding="cp1252", line_end="\r\n"),
         "UTF-16": _set(encoding="utf-16", separator="\t"),
         "JSON lines": _set(is_json=True),
+        "cut JSON lines": _set(is_json=True, has_cut_line=True),
     },
     "option": {
         "timezone": _set(options={"timezone": "Europe/Berlin"}),
