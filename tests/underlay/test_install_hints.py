@@ -76,4 +76,4 @@ def test_no_other_module_writes_an_install_command():
 
 
 def test_the_manual_never_installs_birdhouse_by_its_name():
-    assert files_matching(r"""install (-\S+ )*['"]?birdhouse(?![-/\w])""", "*.md", "docs/**/*.md") == []
+    assert files_matching(r"""\binstall (-\S+ )*['"]?birdhouse(?![-/\w])""", "*.md", "docs/**/*.md") == []
