@@ -152,6 +152,18 @@ def test_a_word_slows_down_only_its_chunk_and_keeps_its_place(container, clean_f
     assert kept == [False, True, False]
 
 
+@pytest.mark.parametrize("container", ["csv", "parquet"])
+@pytest.mark.parametrize(("first", "end"), [(24, 240), (31, 247)], ids=["at midnight", "within a day"])
+def test_a_time_range_includes_its_start_and_not_its_end(first, end, container, clean_file, kept):
+    """Each temperature is the number of hours since `START`."""
+    path = as_parquet(clean_file, typed=True) if container == "parquet" else clean_file
+    since, until = (f"{START + timedelta(hours=hours):%FT%TZ}" for hours in (first, end))
+    query = "select value from readings where kind = 'temperature' order by 1"
+    rows, _ = answer([path], query, since=since, until=until)
+    assert [value for (value,) in eval(rows)] == list(range(first, end))
+    assert kept
+
+
 @pytest.mark.parametrize("time", ["x", "2025-07-01"])
 def test_a_time_in_another_notation_does_not_change_the_order(time, kept, tmp_path, monkeypatch):
     rows = [["cam", f"{START + timedelta(seconds=997 * n):%FT%T}.5Z", str(n)] for n in range(ROWS)]

@@ -68,6 +68,22 @@ def test_a_series_keeps_its_full_name_whichever_reading_is_the_latest(named_s):
         assert (latest.t_event, latest.full_kind) == (5.0, FULL)
 
 
+@pytest.mark.parametrize(
+    ("patterns", "shown"),
+    [
+        pytest.param([], FULL, id="no pattern"),
+        pytest.param(["humidity"], FULL, id="fits neither"),
+        pytest.param(["*temperature"], FULL, id="fits the full name"),
+        pytest.param(["data.*"], FULL, id="fits both"),
+        pytest.param(["*"], FULL, id="fits everything"),
+        pytest.param([STORED], STORED, id="fits the stored name"),
+        pytest.param(["data.*", "*5b34cf4e"], STORED, id="one of two fits only the stored name"),
+    ],
+)
+def test_a_job_sees_the_full_name_unless_a_pattern_fits_only_the_stored_one(patterns, shown):
+    assert names_for_job({STORED: FULL}, patterns).get(STORED, STORED) == shown
+
+
 def test_a_job_over_very_many_long_kinds_gets_the_names_that_it_needs():
     names = {kind_name(name): name for name in (f"{'tag.' * 9}{n}.level" for n in range(1000))}
     assert names_for_job(names, ["*"]) == {}

@@ -12,6 +12,7 @@ from kv.service.changes import _with_group
 from kv.service.diagnosis import is_healthy, missing_votes
 from kv.service.service import Service, host_named, load, save
 from kv.service.status import summarise
+from kv.sharding.config import leave
 from kv.slots import SLOTS
 from kv.tiers import tier
 from underlay.errors import InputError, RunFailed
@@ -83,6 +84,26 @@ def test_a_second_newcomer_retires_the_first_too(old, new):
     assert finished.tier.hosts == ("store1", "store2", "store5")
     assert not finished.tier.pending
     assert begin(as_released(finished), "store1")[1] == "store6"
+
+
+@pytest.mark.parametrize(
+    ("old", "left", "outdated"),
+    [
+        ("store1", None, ["g1", "g2"]),
+        ("store1", "g2", ["g1"]),
+        ("store3", None, ["g1"]),
+        ("store3", "g1", []),
+        ("store3", "g2", ["g1"]),
+    ],
+)
+def test_a_replacement_updates_only_the_joined_groups_of_the_old_host(old, left, outdated):
+    """g1 is on the hosts 1, 2 and 3, and g2 on 4, 1 and 2. To update a group that has left would join it."""
+    service = store("sharded", hosts=4)
+    configuration = leave(service.tier.initial(), left) if left else service.tier.initial()
+    after = replaced(service, old).tier
+    assert replacement.outdated_groups(configuration, after) == {
+        name: after.groups[name] for name in outdated
+    }
 
 
 def test_a_group_cannot_join_on_a_host_that_is_being_replaced():

@@ -123,6 +123,31 @@ def test_the_map_of_a_crowded_channel_has_only_the_cables():
     assert site_of(live_experiment(spec, "star").topology).links == [("hub", "sink")]
 
 
+@pytest.mark.parametrize(
+    ("subscribers", "arrivals_s", "on_time", "pairs"),
+    [
+        ("storage", {}, 0, 1),
+        ("storage", {"sink": 1, "beans": 1}, 1, 1),
+        ("all", {}, 0, 3),
+        ("all", {"sink": 1}, 1, 3),
+        ("all", {"sink": 1, "beans": 11}, 1, 3),
+        ("all", {"sink": 1, "beans": 2, "leeks": 10}, 3, 3),
+    ],
+)
+def test_a_reading_is_decided_once_for_each_subscriber(subscribers, arrivals_s, on_time, pairs):
+    """With `all`, the sink and the two other beds await each reading. Only kale's is ever made."""
+    spec = tomllib.loads(BEDS) | {"warmup_s": 0, "deadline_s": 10, "subscribers": subscribers}
+    experiment = live_experiment(spec, "star")
+    made_s = experiment.sources["kale"][0].start_s
+    scoreboard = Scoreboard(experiment)
+    scoreboard.on_record({"event": "generated", "t": made_s, "id": "kale:0", "device": "kale"})
+    for device, after_s in arrivals_s.items():
+        scoreboard.on_record({"event": "delivered", "t": made_s + after_s, "id": "kale:0", "device": device})
+    scoreboard.advance(made_s + 20)
+    expired = sum(sensor.start_s + 10 < made_s + 20 for (sensor,) in experiment.sources.values())
+    assert (scoreboard.on_time, scoreboard.decided) == (on_time, expired * pairs)
+
+
 def test_the_counts_need_no_more_memory_as_time_passes():
     """Every second reading is lost, which is the worst case for ranges of sequence numbers."""
     experiment = live_experiment(tomllib.loads(BEDS) | {"warmup_s": 0}, "star")
