@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import combinations
+from statistics import correlation
 
 import pytest
 from msgspec.structs import replace
 
+from edge.observation import Observed
 from edge.sensors.sensor import SensorConfig, Sensors
+from edge.sensors.values import number_in
+from tests.scripted import ScriptedContext
 from underlay.clock import DeviceClock
-from underlay.faults import AnyFault, Crash, Restart
+from underlay.faults import AnyFault, BadSensor, Crash, Restart
+from underlay.faults.kinds import SensorFault
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node
 from underlay.simulation import Simulation, plan_of
@@ -104,3 +110,32 @@ def test_jitter_is_scheduled_and_survives_restarts(jitter_s: float) -> None:
     for up_s in (20.55, 21.0, 21.45):
         resumed = generated(configs, [(10.0, Crash("cam1")), (up_s, Restart("cam1"))])
         assert [row[:2] for row in resumed] == [row[:2] for row in readings if not 10 <= row[2] < up_s]
+
+
+def errors(device: str, kind: str, seed: int, fault: BadSensor) -> list[float]:
+    """What a fault adds to each of 400 readings."""
+
+    def values(*faults: SensorFault) -> list[float]:
+        config = SensorConfig(kind, period_s=1.0, start_s=0.5, stop_s=400.0, index=0, seed=seed)
+        ctx = ScriptedContext(Sensors((config,), "listener"), f"{device}/sensors")
+        ctx.sensor_faults = faults
+        ctx.wait(400.0)
+        return [number_in(message.observation.payload) for message in ctx.take(Observed)]
+
+    return [wrong - true for wrong, true in zip(values(SensorFault(fault, 0.0)), values(), strict=True)]
+
+
+@pytest.mark.parametrize("mode", ["noise", "spikes"])
+def test_each_device_kind_and_seed_has_random_errors_of_its_own(mode: str) -> None:
+    series = [
+        errors(device, kind, seed, BadSensor(device, mode=mode, amount=5.0))
+        for device, kind, seed in [
+            ("cam1", "temperature", 7),
+            ("cam2", "temperature", 7),
+            ("cam1", "humidity", 7),
+            ("cam1", "temperature", 8),
+        ]
+    ]
+    for one, other in combinations(series, 2):
+        # For 400 independent pairs, this is four standard errors.
+        assert correlation(one, other) == pytest.approx(0, abs=0.2)
