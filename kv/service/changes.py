@@ -78,9 +78,9 @@ def replace(folder: Path, old: str, new: str | None = None, *, deadline_s: float
     new host is lost meanwhile, replace that one.
     """
     until_s = monotonic() + deadline_s
-    shrunk = vacancies(use(folder, fetch_status))
-    if shrunk:
-        raise InputError(shrunk[0], file=folder)
+    problems = vacancies(use(folder, fetch_status))
+    if problems:
+        raise InputError(problems[0], file=folder)
     with change_lock(folder):
         folders = [path.name for path in folder.iterdir()]
         service, successor = replacement.begin(load(folder), old, new, folders)

@@ -354,6 +354,9 @@ class ContendedChannel(ChannelBase):
 
         Arrival and acknowledgement are separate. A packet is delivered as soon as no addressee is `missing`
         its last fragment. If the acknowledgement is then lost, the sender still repeats the frame.
+
+        Three maps give the fate at each addressee without the data: `failed` for one attempt, `missing` for
+        this fragment, and `packet.missed` for the whole packet.
         """
         csma = self._csma
         target = packet.target
@@ -371,7 +374,7 @@ class ContendedChannel(ChannelBase):
             random = partial(draw, self._key, station.name, packet.number, fragment, attempt)
             may_send = yield from self._wait_for_turn(station, packet, frame_bytes, attempt, random)
             if not may_send:
-                if QUEUE_FULL in packet.missed.values():
+                if QUEUE_FULL in packet.missed.values():  # The frame can never fit the airtime budget.
                     return False
                 if attempt == 0:  # The medium was never clear.
                     missing = dict.fromkeys(missing, COLLIDED)

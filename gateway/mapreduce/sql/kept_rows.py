@@ -4,6 +4,9 @@ A job's summary (`columnar.summary`) checks groups of rows in one query. SQL use
 its checks: what they find gives the warnings, and the clean rows stay where they are. For Parquet that is the
 file itself. Text is parsed once, into a table. The other rows of the chunk become batches as usual, and are
 merged back by their lines. So `readings` has the same rows in the same order on both paths.
+
+For example, one of a chunk's 100,000 rows has `ERR` for its value. The rows of that device and day form a
+group that is not clean, so they become a batch. All other rows are kept.
 """
 
 from __future__ import annotations
@@ -57,7 +60,9 @@ class Keeper(Summarizer):
 
     def summarize(self, chunk: Chunk) -> Summarized | None:
         layout = chunk.stretches[0].table.layout
-        has_more_cells = self._wanted.fields or layout.gaps or max(layout.sequence, layout.t_gen) >= 0
+        # A kept row has only a device, a kind, a value and a time.
+        has_numbering = layout.sequence >= 0 or layout.t_gen >= 0
+        has_more_cells = self._wanted.fields or layout.gaps or has_numbering
         if has_more_cells or chunk.size < ROWS_MIN:
             return None
         self._table = next(self._tables)
@@ -79,7 +84,10 @@ class Keeper(Summarizer):
 
 
 class _KeepingQuery(GroupQuery):
+    """The summary's query, which also remembers how to select the clean rows again."""
+
     digits = ()
+    """The user's query does its own sums, so the checks need none."""
 
     def __init__(
         self, database: Any, chunk: Chunk, wanted: Wanted, table: str, *, seeks_sentinels: bool
@@ -96,7 +104,8 @@ class _KeepingQuery(GroupQuery):
         if self._clock.hour:  # only Python can turn such times into seconds
             return None
         summarized = super().run()
-        # `Readings` takes such a time, or leaves it for the end, depending on the other times that it gets.
+        # A valid time in another notation, such as a bare date, either keeps its place or moves to the end of
+        # `readings`. That depends on the other times of its batch, so such a chunk must stay whole.
         if summarized and summarized.rest.size and has_other_notations(summarized.rest.rows, self._layout):
             return None
         return summarized
@@ -157,6 +166,7 @@ class _KeepingQuery(GroupQuery):
         return clean
 
     def _rows_of(self, families: NDArray[np.uint64]) -> tuple[Mask, Chunk]:
+        """Also note which rows are in the groups that are not clean. `families` are their hashes."""
         self._left, rest = super()._rows_of(families)
         return self._left, rest
 

@@ -4,6 +4,9 @@ Every LoRaWAN gateway in range receives an uplink, so the uplink is lost only if
 was down and the others missed the frame, the outage is a cause of the loss, although no route needed that
 gateway. The fabrics record a drop for each gateway. For such a frame, they record `down` or `cut` only if
 that gateway had a chance to receive it (`underlay.access.gateways`).
+
+For example, gw1 is down from 20 to 30 s. A frame at 25 s has the drops `down` at gw1 and `loss` at gw2. Its
+loss is then charged to the crash of gw1.
 """
 
 from __future__ import annotations
@@ -34,7 +37,7 @@ class GatewayOutages:
 
     def behind(self, drops: Iterable[Drop]) -> tuple[Outage, ...]:
         """The outages that kept gateways from receiving these copies."""
-        return tuple(dict.fromkeys(outage for drop in drops for outage in self._closing(drop)))
+        return tuple(dict.fromkeys(outage for drop in drops for outage in self._outages_behind(drop)))
 
     def during(self, sender: str, start_s: float, end_s: float) -> tuple[Outage, ...]:
         """The outages of gateways while the other gateways missed a sender's observations, in a period."""
@@ -47,25 +50,31 @@ class GatewayOutages:
         gateways = self._trace.reception.gateways.get(drop.link, ())
         return drop.peer in gateways and drop.device not in gateways
 
-    def _closing(self, drop: Drop) -> list[Outage]:
+    def _outages_behind(self, drop: Drop) -> list[Outage]:
+        """The crashes and cuts that kept one gateway from receiving an uplink. Empty for any other drop."""
         if drop.reason not in ("down", "cut") or not self.is_uplink(drop):
             return []
         if drop.device in self._outage_index.stations:
             return []  # A roaming station uses only its access point, whether the others are up or not.
         at_hop = self._outage_index.at((drop.device, drop.peer))
         if any(outage.kind == "out-of-range" for outage in at_hop.during(drop.t_s, drop.t_s)):
-            return []  # Earlier releases recorded `down` even then, and so does a frame that was never sent.
+            # A gateway that is out of range would have missed the frame anyway. The drop may still say
+            # `down`, if an earlier release recorded it or the frame was never sent.
+            return []
         period = drop.t_s - RECORD_LAG_S, drop.t_s + RECORD_LAG_S
         outages = (*self._outage_index.at(drop.peer).during(*period), *at_hop.during(*period))
         return [outage for outage in outages if outage.kind in ("crash", *CUTTING_FAULTS)]
 
     @cached_property
     def _blocked_by_sender(self) -> dict[str, list[Drop]]:
-        """The drops at a dead or cut gateway of observations that another one missed, in order of time."""
+        """By sender and in order of time, the drops at gateways that were down or cut off.
+
+        A drop counts only if a working gateway lost the same observation on the air.
+        """
         blocked: defaultdict[str, list[Drop]] = defaultdict(list)
         for drops in self._trace.copies.drops.values():
             senders = {drop.device for drop in drops if drop.reason == "loss" and self.is_uplink(drop)}
             for drop in drops:
-                if drop.device in senders and self._closing(drop):
+                if drop.device in senders and self._outages_behind(drop):
                     blocked[drop.device].append(drop)
         return {sender: sorted(drops, key=_TIME) for sender, drops in blocked.items()}

@@ -2,6 +2,12 @@
 
 A *pair* is one observation and one subscriber. It is *decided* when it arrives or its deadline passes. The
 rate so far is the share of the decided pairs that were on time, so it ends at the ledger's rate.
+
+For example, a pair is made at 10 s with a deadline of 5 s, and arrives at 18 s. It waits from 10 to 15 s, is
+late from 15 to 18 s, and counts as a miss from 15 s on.
+
+Every figure counts such periods: `Axis.count(starts_s, ends_s, weights)` gives, for each frame, how many of
+them are open. A period that ends at infinity stays open, which makes the count a running total.
 """
 
 from __future__ import annotations
@@ -37,7 +43,7 @@ class Backlog:
         self.harm = axis.count(
             [miss.due_s for miss in self._misses], [*map(self._harm_ends_s, self._misses)], weights
         )
-        """The misses that have not arrived, while their cause lasts."""
+        """The misses that are in progress: from the due time until the pair arrives or its faults end."""
 
     def piles(self) -> dict[str, list[list[int]]]:
         """By source: the pairs that wait within their deadline, that are past it, and that never arrive."""
@@ -50,6 +56,8 @@ class Backlog:
             misses[miss.source].append(miss)
         piles = {}
         for source in dict.fromkeys((*rows, *misses)):
+            # This has a row for each observation and a column for each subscriber. It holds infinity for a
+            # pair that never arrives, and NaN where the subscriber is not meant to get the observation.
             arrived_s = pairs.arrived_s[rows[source]]
             is_pair = ~np.isnan(arrived_s)
             made_s = np.broadcast_to(pairs.made_s[rows[source], None], arrived_s.shape)[is_pair]

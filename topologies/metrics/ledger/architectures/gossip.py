@@ -17,6 +17,11 @@ from underlay.links.link import LinkSpec
 
 _GOSSIP = GossipConfig(neighbours=())
 
+_CATCH_UP_S = 30.0
+"""The time that is allowed for fetching what a device has missed. It is an assumption."""
+_PACING_SHARE = 0.25
+"""Pacing is blamed for this share of a wait, so that a cause which explains most of the wait outranks it."""
+
 
 class Gossip(Architecture):
     """Neighbours pass observations on. A large one is announced, and then pulled in parts."""
@@ -26,10 +31,11 @@ class Gossip(Architecture):
 
     def __init__(self, trace: TraceData, routes: Routes) -> None:
         super().__init__(trace, routes)
-        # A repair is noticed at the next retry or announcement. Fetching then takes up to 30 s.
+        # `patience_s` is how long an outage can still delay deliveries after its end. A device notices that
+        # the route works again at its next retry or announcement, and then has to fetch what it missed.
         announce_s = self.options.get("announce_interval_s") or ANNOUNCE_TURNS * self._longest_turn_s()
         retry_s = self.options.get("retry_max_s", _GOSSIP.retry_max_s)
-        self.patience_s = max(retry_s, ANNOUNCE_SLOWEST * announce_s) + 30.0
+        self.patience_s = max(retry_s, ANNOUNCE_SLOWEST * announce_s) + _CATCH_UP_S
         self.repair_timer_s = self.options.get("graft_timeout_s") or _GOSSIP.graft_timeout_s
         self._part_bytes = self.options.get("part_bytes") or _GOSSIP.part_bytes
         self._bytes_per_s = self._per_s(
@@ -45,7 +51,7 @@ class Gossip(Architecture):
             yield from self._window_claims(wait)
         for device in wait.route.hosts:
             if wait.count(self.trace.sightings.paced_s.get(device, ())):
-                yield DelayClaim(wait.seconds / 4, Finding("paced", device))
+                yield DelayClaim(_PACING_SHARE * wait.seconds, Finding("paced", device))
 
     def _window_claims(self, wait: Wait) -> Iterator[DelayClaim]:
         """One claim for each link on which the window limits the transfer of a large item."""
@@ -75,7 +81,11 @@ class Gossip(Architecture):
         return device not in self.trace.schedule.sleepers
 
     def _longest_turn_s(self) -> float:
-        """Estimate the longest turn from the manifest, as `topologies.planning.architectures.gossip` does."""
+        """Estimate the longest turn from the manifest, as `topologies.planning.architectures.gossip` does.
+
+        A *turn* is the time in which each member of a channel can send one control frame. Under a duty
+        cycle, it lasts at least for the frame and the pause after it.
+        """
         links = self.trace.manifest.links
         members: defaultdict[str, set[str]] = defaultdict(set)
         for link in links:
