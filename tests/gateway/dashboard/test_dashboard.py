@@ -60,6 +60,18 @@ def test_ages_follow_the_gateways_clock_after_a_second_start(browser: Browser, g
 
 
 @pytest.mark.needs(*CHROMIUM)
+def test_a_tile_shows_the_whole_name_of_a_long_kind(browser: Browser, gateway: StandIn) -> None:
+    name = "data.tags.c4-11-22-33-44-55.temperature"
+    for device in gateway.state["devices"]:
+        for latest in device["latest"]:
+            latest["full_kind"] = name
+    opened(browser, gateway)
+    term = 'document.querySelector("#tiles dt")'
+    assert browser.value(f"{term}.innerText") == name
+    assert browser.value(f"{term}.scrollWidth <= {term}.clientWidth")
+
+
+@pytest.mark.needs(*CHROMIUM)
 def test_it_shows_every_part_of_the_state(browser: Browser, gateway: StandIn) -> None:
     opened(browser, gateway)
     for part in (
