@@ -8,7 +8,8 @@ rebinding) therefore need the token too.
 
 Some firmware can send only a user name and a password, so the token may be a Basic password (RFC 7617). A
 browser remembers such a password, and adds it to any site's requests by itself. So it counts only for posting
-readings, and not in a request that another site's page has caused.
+readings, and not in a request that another site's page has caused. The owner needs no password, so an unknown
+one from the owner is ignored: a local proxy may pass on its own.
 """
 
 from __future__ import annotations
@@ -61,7 +62,10 @@ def add_auth(
         token = _bearer_token(request)
         takes_password = not token and _posts_readings(app, request) and not _is_cross_site(request)
         if takes_password:
-            token = _basic_password(request)
+            password = _basic_password(request)
+            needs_token = not is_owner or _is_foreign(request)
+            if needs_token or accepted.authenticate(password):
+                token = password
         principal = _authenticate(request, token, accepted, is_owner=is_owner, is_exposed=is_exposed)
         if isinstance(principal, Response):
             if takes_password and principal.status_code == 401:  # some clients send it only if asked

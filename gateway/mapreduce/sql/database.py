@@ -49,9 +49,8 @@ def open_database(timezone: str = "") -> Iterator[tuple[duckdb.DuckDBPyConnectio
             try:
                 connection.execute(f"SET timezone = {literal(sql_zone(timezone))}")
                 hide_progress_bar(connection)
-                connection.execute(
-                    "SET parquet_metadata_cache = true"
-                )  # or each chunk parses the footer again
+                # Without the cache, each chunk parses the footer again.
+                connection.execute("SET parquet_metadata_cache = true")
                 yield connection, Path(folder)
             except duckdb.Error as error:
                 raise InputError(_one_line(error)) from error

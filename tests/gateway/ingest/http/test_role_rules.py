@@ -110,15 +110,15 @@ def test_only_the_dashboards_pages_are_open_to_all(path, is_open):
     assert role_or_status(FAR, path=path) == (404 if is_open else 401)
 
 
-def ask_with_password(method, path, password, headers=None, *, is_exposed=False):
-    """Send a Basic password as a stranger. The routes only answer with the client's role."""
+def ask_with_password(method, path, password, headers=None, *, is_exposed=False, is_owner=False):
+    """Send a Basic password, by default as a stranger. The routes do nothing."""
     app = FastAPI(openapi_url=None)
     add_auth(app, "", frozenset(), Credentials({Role.READ: "r", Role.INGEST: "i:1", Role.ADMIN: "secret"}))
     for route in ("observations", "topics/{topic:path}", "jobs", "devices/{device}/offers"):
         app.post(f"/api/v1/{route}")(lambda: None)
 
     async def behind_listener(scope, receive, send):
-        await app(scope | {"state": {"peer": Peer(False, Mock(), is_exposed=is_exposed)}}, receive, send)
+        await app(scope | {"state": {"peer": Peer(is_owner, Mock(), is_exposed=is_exposed)}}, receive, send)
 
     async def ask():
         transport = httpx.ASGITransport(behind_listener)
@@ -159,6 +159,20 @@ def test_another_site_cannot_post_with_a_remembered_password(headers, status):
     response = ask_with_password("POST", "observations", "secret", headers)
     assert response.status_code == status
     assert "Basic" not in response.headers.get("www-authenticate", "")
+
+
+@pytest.mark.parametrize(
+    ("host", "password", "status"),
+    [
+        ("localhost", "a proxy's own", 200),
+        ("localhost", "r", 403),
+        ("farm.example", "a proxy's own", 401),
+        ("farm.example", "i:1", 200),
+    ],
+)
+def test_an_unknown_password_is_ignored_where_the_owner_needs_none(host, password, status):
+    response = ask_with_password("POST", "observations", password, {"Host": host}, is_owner=True)
+    assert response.status_code == status
 
 
 def test_only_the_routes_for_readings_ask_for_a_password():
