@@ -130,8 +130,8 @@ class Farm:
         until(lambda: all(group.passed for group in check(store_of(self.admin))), POLL_S)
         assert not any(replica.damage_count for replica in self.replicas())  # none had to be rebuilt
 
-    def status(self):
-        return birdhouse("kv", "status", "--dir", self.admin)
+    def status(self, exit_code=0):
+        return birdhouse("kv", "status", "--dir", self.admin, exit_code=exit_code)
 
     def replicas(self):
         return service.status(store_of(self.admin)).replicas
@@ -187,9 +187,9 @@ def check_that_an_old_host_is_refused(farm, release):
     farm.start("c", farm.old)
     refusal = f"are refused: upgrade c (release {release})"
     farm.machines["a"].until(refusal)
-    assert refusal in farm.status()
     # A host that is still creating its files may need more than the usual second to answer.
     with patch("kv.service.connection._TLS_TRY_S", PATIENCE_S):
+        assert refusal in farm.status(exit_code=1)  # c answers, but has no vote
         replicas = farm.replicas()
     assert {(replica.role, replica.keys) for replica in replicas if replica.host == "c"} == {("joining", 0)}
     assert farm.values_at("a") == farm.acknowledged
