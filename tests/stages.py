@@ -42,14 +42,13 @@ LONG = (
     "tests/docs/test_commands.py::test_page_works_without_root[docs/compare/",
     "tests/docs/test_commands.py::test_page_works_without_root[docs/failures/",
     "tests/topologies/test_contributing.py",
-    # Other programs, and other systems, versions and ways to install.
+    # Other programs, versions and ways to install.
     "tests/compat/test_stored_service.py::test_a_restored_backup_the_packed_folder",
     "tests/gateway/mapreduce/test_s3.py::test_dask_",
     "tests/gateway/mapreduce/test_second_engine.py",
     "tests/gateway/service/test_outside_programs.py",
     "tests/gateway/service/test_upgrade.py::test_0_6_0_",
     "tests/gateway/service/test_upgrade.py::test_hosts_of_an_older_release_",
-    "tests/platforms/test_systems.py",
     "tests/test_same_verdict.py",
     "tests/tools/test_setup.py",
     "tests/tools/test_vagrant_commands.py",

@@ -6,7 +6,6 @@ answer. Only what a file had at the start is read, so a logger may append to it.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -64,7 +63,8 @@ def _version(path: Path, end: int | None = None) -> _Version | None:
         end = status.st_size if end is None else end
         start = max(0, end - _END_BYTES)
         with path.open("rb") as file:
-            checksum = crc32(os.pread(file.fileno(), end - start, start))
+            file.seek(start)
+            checksum = crc32(file.read(end - start))
     except OSError:
         return None
     return _Version(status.st_ino, status.st_size, status.st_mtime_ns, checksum)
