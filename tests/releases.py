@@ -12,6 +12,7 @@ COMMITS = {
     "0.5.0": "655defdc",
     "0.6.0": "bbeac72e",
     "0.9.0": "31dee8a8",
+    "0.10.0": "e00c6254",
 }
 """The releases whose code a test runs, oldest first."""
 LAST_RELEASE = list(COMMITS)[-1]
