@@ -18,6 +18,7 @@ from tests.compat.interface import RELEASED
         "dbc936d1",
         "3a1bec65",
         "31dee8a8",
+        "e00c6254",
     ]
 )
 def release(request):

@@ -23,6 +23,7 @@ from redis.cluster import RedisCluster
 import birdhouse as api
 from tests.compat import paused_store, small_records
 from tests.compat.interface import INPUTS, PARTS, RELEASED, birdhouse, keys, released
+from tests.compat.named_service import record_named_service
 from tests.compat.packed_service import record_packed_service
 from tests.compat.sender import record_sender
 from tests.compat.service import record_cluster
@@ -32,7 +33,8 @@ from tests.processes import reset_signals
 from tests.topologies.running.live_system import await_, up
 
 STORES = ("primary-backup", "paxos", "sharded")
-STUDIES = ("campaign", "interrupted", "lifetime", "walk", "meadow", "sleepers", "tuning")
+STUDIES = ("campaign", "interrupted", "lifetime", "walk", "meadow", "sleepers", "tuning", "feeder", "burrow")
+SERVICES = ("kept", "packed", "named", "cluster", "sender")
 VALUES = {b"key:\xff%d" % n: b"\0value" * n for n in range(40)} | {b"large": bytes(range(256)) * 400}
 INCREMENTS = 1200
 """Enough for a checkpoint and some log entries after it."""
@@ -41,6 +43,8 @@ LAST_TRANSACTION = {b"{last}a": b"1", b"{last}b": b"2"}
 """Written just before the hosts are killed, so that only their journals have it."""
 MOVED_SLOTS = [0, 99]
 """The first and the last of the slots that a sharded store has moved to `g2`."""
+RETIRED = {"store3": "store4", "store1": "store5"}
+"""The successor of each host that the store `replaced` has retired, in order."""
 RUNS_BEFORE_INTERRUPT = 3
 
 
@@ -57,16 +61,20 @@ def main(release):
     with tempfile.TemporaryDirectory() as scratch, chdir(shutil.copytree(INPUTS, Path(scratch, "inputs"))):
         for kind in STORES:
             record_store(Path(kind), target)
+        record_replaced_store(Path("replaced"))
         record_studies()
-        record_protocol()
+        record_comparison("meadow")
         record_tuning()
+        record_comparison("feeder")
+        record_comparison("burrow")
         birdhouse("question", "propagation", "--copy")
         shutil.copy("propagation.toml", target)
         record_kept(Path("kept").absolute())
         record_packed_service(Path("packed").absolute())
+        record_named_service(Path("named").absolute())
         record_cluster(Path("cluster").absolute())
         record_sender(Path("sender").absolute())
-        for name in (*STORES, *STUDIES, "backup", "kept", "packed", "cluster", "sender"):
+        for name in (*STORES, *STUDIES, *SERVICES, "replaced", "backup"):
             make_paths_relative(Path(name))
             with tarfile.open(target / f"{name}.tar.xz", "w:xz") as archive:
                 archive.add(name, filter=only_data)
@@ -106,6 +114,16 @@ def record_store(folder, target):
             os.kill(store.pid_of(host.name), signal.SIGKILL)
 
 
+def record_replaced_store(folder):
+    """The retired hosts' folders are deleted, so that only `service.json` knows their names."""
+    with serving(folder, "--hosts", "3", "--groups", "1", "--port", str(free_port())) as store:
+        done("put", "before", "replacements", "--dir", folder)
+        for old, new in RETIRED.items():
+            assert done("replace", old, "--dir", folder).decode().strip() == new
+            store.until(f"{old} was removed")
+            shutil.rmtree(folder / old)
+
+
 def record_studies():
     birdhouse("campaign", "flaky.toml", "--seeds", 4, "--workers", 1, "--out", "campaign", codes=(3,))
     # What an interrupt leaves: the plan, and a line for each finished run.
@@ -120,15 +138,15 @@ def record_studies():
     Path("sleepers/why.json").write_text(birdhouse("why", "sleepers", "--json"))
 
 
-def record_protocol():
-    birdhouse("compare", "meadow.toml", "--fabric", "simulation", "--out", "meadow")
-    for run in (Path("meadow/polled"), Path("meadow/star")):
-        (run / "why.json").write_text(birdhouse("why", run, "--json"))
-
-
 def record_tuning():
     options = ("--fabric", "simulation", "--tune", "--workers", 1)
     birdhouse("compare", "flaky.toml", *options, "--out", "tuning", codes=(0, 3))
+
+
+def record_comparison(name):
+    birdhouse("compare", f"{name}.toml", "--fabric", "simulation", "--out", name)
+    for run in api.load(name).runs:
+        (run.folder / "why.json").write_text(birdhouse("why", run.folder, "--json"))
 
 
 def make_paths_relative(folder):

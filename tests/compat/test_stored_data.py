@@ -19,12 +19,14 @@ from tests.compat.record import (
     INCREMENTS,
     LAST_TRANSACTION,
     MOVED_SLOTS,
+    RETIRED,
     STORES,
     VALUES,
     YEAR_2100_S,
     status_keys,
 )
 from tests.kv.command_line import done, serving
+from tests.kv.command_line import kv as kv_command
 from tests.ports import free_port
 from topologies.metrics import read_summary, summarize, to_csv
 from topologies.reporting.playback.section import playback_section
@@ -60,6 +62,17 @@ def test_a_killed_store_on_rocksdb_has_its_keys_revisions_and_slots(stored, rele
         if kind == "sharded":
             assert MOVED_SLOTS in next(each["ranges"] for each in status["groups"] if each["group"] == "g2")
             assert broken(released("kv_status"), status_keys(folder)) == []
+
+
+@pytest.mark.slow
+def test_a_store_remembers_its_retired_hosts(stored):
+    folder = stored("e00c6254/replaced")
+    for old, new in RETIRED.items():
+        refused = kv_command("serve", "--dir", folder, "--host", old)
+        assert (refused.returncode, f"{new} has replaced it" in refused.stderr.decode()) == (2, True)
+    with serving(folder, "--port", str(free_port())):
+        assert done("replace", "store2", "--dir", folder) == b"store6\n"
+        assert done("get", "before", "--dir", folder).strip() == b"replacements"
 
 
 def test_a_backup_is_restored(stored, release, tmp_path):

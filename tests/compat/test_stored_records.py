@@ -1,4 +1,4 @@
-"""The records and small files of releases 0.5.0 to 0.7.0 keep their meaning."""
+"""The records and small files of the releases since 0.5.0 keep their meaning."""
 
 import json
 from functools import partial
@@ -20,7 +20,7 @@ from tests.compat.wrong_dates import digest_of_replays
 from topologies.explaining.stored_observations import stored_observations
 
 
-@pytest.mark.parametrize("release", ["655defdc", "bbeac72e", "dbc936d1", "3a1bec65", "31dee8a8"])
+@pytest.mark.parametrize("release", ["655defdc", "bbeac72e", "dbc936d1", "3a1bec65", "31dee8a8", "e00c6254"])
 def test_gap_limit_and_integrity_records_are_read(release):
     recorded = json.loads((RELEASED / release / FILE).read_text())
     values = {key.encode(): bytes.fromhex(value) for key, value in recorded.items()}
@@ -58,7 +58,7 @@ def test_a_slot_from_0_6_0_gets_its_pause_back_only_before_the_upgrade(first, li
 
 
 @pytest.mark.parametrize("is_upgraded", [True, False])
-@pytest.mark.parametrize("release", ["bbeac72e", "dbc936d1", "3a1bec65", "31dee8a8"])
+@pytest.mark.parametrize("release", ["bbeac72e", "dbc936d1", "3a1bec65", "31dee8a8", "e00c6254"])
 def test_a_key_that_was_set_aside_returns_only_before_the_upgrade(release, is_upgraded):
     records = Records()
     for key, value in json.loads((RELEASED / release / paused_store.FILE).read_text()).items():
@@ -87,6 +87,7 @@ def test_a_key_that_was_set_aside_returns_only_before_the_upgrade(release, is_up
         ("dbc936d1", 5, Level.FINAL_EXPIRY),
         ("3a1bec65", 5, Level.FINAL_EXPIRY),
         ("31dee8a8", 5, Level.FINAL_EXPIRY),
+        ("e00c6254", 5, Level.FINAL_EXPIRY),
     ],
 )
 def test_a_stamp_gives_its_feature_level(stored, release, version, level):

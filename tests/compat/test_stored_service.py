@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from tests.compat import packed_service
+from tests.compat import named_service, packed_service
 from tests.compat.corrected import changed
 from tests.compat.credentials import restore_secrets
 from tests.compat.service import API, IMPORTS, Owner
@@ -26,6 +26,7 @@ pytestmark = [*map(pytest.mark.needs, ("curl", "redis-cli", "mosquitto")), pytes
         pytest.param("dbc936d1/cluster", marks=pytest.mark.slow),
         pytest.param("3a1bec65/cluster", marks=pytest.mark.slow),
         pytest.param("31dee8a8/cluster", marks=pytest.mark.slow),
+        pytest.param("e00c6254/cluster", marks=pytest.mark.slow),
     ],
 )
 def test_a_folder_is_served_whole_and_takes_readings(stored, name):
@@ -41,6 +42,22 @@ def test_a_folder_is_served_whole_and_takes_readings(stored, name):
         owner.output(f"curl -sf {API}/topics/birdhouse/nest/level -d 43.5 -H 'Authorization: Bearer {token}'")
         levels = json.loads(owner.output(f"curl -sf {API}/devices/nest/level/observations"))["observations"]
     assert sorted(level["payload"] for level in levels) == [41.5, 42.5, 43.5]
+
+
+@pytest.mark.slow
+def test_a_folder_keeps_its_long_kinds_its_job_and_its_device_pattern(stored):
+    folder = stored("e00c6254/named")
+    restore_secrets(folder)
+    released = json.loads((folder / "answers.json").read_text())
+    assert released["full_kind"] == named_service.LIVE_KIND
+    for name in (named_service.LIVE_KIND, named_service.IMPORTED_KIND, *named_service.HIVES):
+        assert name in released["result"]
+    with Owner(folder) as owner:
+        owner.serve()
+        assert changed(released, named_service.answers(owner)) == []
+        assert owner.output(named_service.JOB) == released["result"]
+        repeated = json.loads(owner.output(named_service.IMPORT))
+    assert (repeated["new"], repeated["known"]) == (0, len(named_service.HIVES))
 
 
 def exports(owner):

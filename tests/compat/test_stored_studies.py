@@ -76,6 +76,7 @@ def test_a_run_gives_its_stored_summary(stored, release, read):
         "dbc936d1": 16,
         "3a1bec65": 16,
         "31dee8a8": 19,
+        "e00c6254": 20,
     }
     assert then.pop("revision") == revisions[release]
     assert changed(then, plain(read(folder))) == []
@@ -105,7 +106,8 @@ def test_a_report_is_written(stored, release, name, word, tmp_path):
 
 
 @pytest.mark.parametrize(
-    "release", ["9b1b428f", "ff4af002", "655defdc", "bbeac72e", "dbc936d1", "3a1bec65", "31dee8a8"]
+    "release",
+    ["9b1b428f", "ff4af002", "655defdc", "bbeac72e", "dbc936d1", "3a1bec65", "31dee8a8", "e00c6254"],
 )
 def test_a_run_with_sleeping_devices_reads_as_it_did(stored, release):
     folder = stored(f"{release}/sleepers")
@@ -117,7 +119,7 @@ def test_a_run_with_sleeping_devices_reads_as_it_did(stored, release):
     birdhouse("report", folder)
 
 
-@pytest.mark.parametrize("release", ["bbeac72e", "dbc936d1", "3a1bec65", "31dee8a8"])
+@pytest.mark.parametrize("release", ["bbeac72e", "dbc936d1", "3a1bec65", "31dee8a8", "e00c6254"])
 def test_a_tuned_comparison_keeps_its_settings_and_runs(stored, release):
     folder = stored(f"{release}/tuning")
     comparison = api.load(folder)
@@ -125,6 +127,29 @@ def test_a_tuned_comparison_keeps_its_settings_and_runs(stored, release):
     assert len(comparison.tuned.table()) == 6
     birdhouse("report", folder)
     assert "the broker on the sink" in (folder / "report.html").read_text(encoding="utf-8")
+
+
+@pytest.mark.parametrize(
+    ("study", "name", "events"),
+    [
+        ("feeder", "on the hub", {"worked", "finished"}),
+        ("feeder", "cloud", {"worked", "finished"}),
+        ("burrow", "polled", {"sent-to-sleeper", "sleeper-received"}),
+        ("burrow", "star", {"ticket-received"}),
+    ],
+)
+def test_a_run_with_the_events_of_0_10_0_reads_as_it_did(stored, study, name, events):
+    comparison = stored(f"e00c6254/{study}")
+    folder = comparison / name
+    assert events <= {record["event"] for record in api.load(folder).trace()}
+    summary = json.loads((folder / "summary.json").read_text())
+    del summary["revision"]
+    assert changed(summary, plain(summarize(folder))) == []
+    then, now = json.loads((folder / "why.json").read_text()), json.loads(birdhouse("why", folder, "--json"))
+    assert changed(then["fates"], now["fates"]) == []
+    assert broken(keys("", then), keys("", now)) == []
+    birdhouse("report", comparison)
+    assert name in (comparison / "report.html").read_text(encoding="utf-8")
 
 
 def cases(folder):

@@ -12,7 +12,17 @@ pytestmark = pytest.mark.integration
 
 
 @pytest.fixture(
-    params=["f252d00", "9b1b428f", "ff4af002", "655defdc", "bbeac72e", "dbc936d1", "3a1bec65", "31dee8a8"]
+    params=[
+        "f252d00",
+        "9b1b428f",
+        "ff4af002",
+        "655defdc",
+        "bbeac72e",
+        "dbc936d1",
+        "3a1bec65",
+        "31dee8a8",
+        "e00c6254",
+    ]
 )
 def release(request):
     """The releases that ran a user's protocol."""
