@@ -310,14 +310,16 @@ class Election:
             self.hand_over(ctx)
 
     def on_prepare(self, ctx: Context, sender: Address, asked: Prepare) -> None:
+        """Promise each ballot only once, so that it has one leader even if two hosts share a disk id."""
+        acceptor = self._acceptor
+        if asked.ballot == acceptor.promised:
+            return
         if not self._may_promise(ctx, sender, asked.ballot, asked.chosen):
             return
-        acceptor = self._acceptor
-        if asked.ballot > acceptor.promised:
-            self._replica.step_down(ctx)
-            self.candidacy = None
-            acceptor.promise(self._replica.disk(ctx), asked.ballot)
-            self.await_leader(ctx)
+        self._replica.step_down(ctx)
+        self.candidacy = None
+        acceptor.promise(self._replica.disk(ctx), asked.ballot)
+        self.await_leader(ctx)
         if self._asked_by == sender:  # a repeat: the stream with the last promise may be stuck
             ctx.reset_stream(sender)
         self._asked_by = sender

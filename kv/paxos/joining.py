@@ -60,8 +60,12 @@ class Joiner:
             ctx.send(sender, Empty(self._me.disk, greet.disk))
 
     def founders(self) -> Members | None:
-        """The initial members, if this replica is the founder and all others are empty."""
-        if not self._is_founder or len(self._empty) < len(self._others):
+        """The initial members, if this replica is the founder and all others are empty.
+
+        A folder that was copied before the group began does not count, because it repeats a disk id.
+        """
+        other_disks = set(self._empty.values()) - {self._me.disk}
+        if not self._is_founder or len(other_disks) < len(self._others):
             return None
         others = [Member(address, disk) for address, disk in self._empty.items()]
         return tuple(sorted([self._me, *others]))

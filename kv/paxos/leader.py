@@ -236,8 +236,11 @@ class Leader:
     def admit(self, ctx: Context, newcomer: Member, replaces: Address, *, empty: bool) -> None:
         """Bring a new replica up to date and schedule it to replace a member.
 
-        A member's new disk replaces only its old disk, so the group keeps its size and its addresses.
+        A member's new disk replaces only its old disk, so the group keeps its size and its addresses. A copy
+        of a member's disk is never admitted, because the two would prepare the same ballots.
         """
+        if any(member.disk == newcomer.disk for member in self.members):
+            return
         addresses = [member.address for member in self.members]
         if newcomer.address in addresses:
             replaces = newcomer.address

@@ -14,7 +14,7 @@ from underlay.node import Address
 
 
 class Ballot(msgspec.Struct, frozen=True, array_like=True, order=True):
-    """A ballot number. It is unique because a disk never prepares the same round twice."""
+    """A ballot number. A disk never prepares the same round twice, and no acceptor promises it twice."""
 
     round: int
     disk: int

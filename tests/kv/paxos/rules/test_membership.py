@@ -78,6 +78,14 @@ def test_an_empty_member_is_bound_to_the_latest_disk_of_the_founder(crash):
     assert replica.paxos.is_member
 
 
+@pytest.mark.parametrize("original", [A, B], ids=["founder", "member"])
+def test_no_group_is_founded_with_a_copied_disk(original):
+    replica = Replica(A)
+    replica.receive(B, m.Empty(B.disk, A.disk))
+    assert replica.receive(C, m.Empty(original.disk, A.disk)) == []
+    assert replica.receive(C, m.Empty(C.disk, A.disk)) == [m.Founded(THREE)] * 2
+
+
 def test_an_empty_member_does_not_answer_a_stranger():
     assert Replica().receive(D, m.Greet(D.disk, "", True)) == []
 
@@ -346,6 +354,21 @@ def test_a_newcomer_that_has_stopped_asking_gets_no_vote():
 def test_a_members_new_disk_replaces_only_its_old_disk():
     replica = leader()
     replica.receive(NEW_C, m.Greet(NEW_C.disk, A.address, empty=False))
+    replica.accepted_by(NEW_C, 1)
+    assert proposed_members(replica) == (A, B, NEW_C)
+
+
+@pytest.mark.parametrize(
+    ("host", "original"),
+    [(C, A), (C, B), (D, A), (D, C)],
+    ids=["follower", "leader", "new host", "predecessor"],
+)
+def test_a_copy_of_a_members_disk_is_not_admitted(host, original):
+    copy = m.Member(host.address, original.disk)
+    replica = admitting(copy)
+    replica.accepted_by(copy, 1)
+    assert proposed_members(replica) == ()
+    replica.receive(NEW_C, m.Greet(NEW_C.disk, "", empty=False))
     replica.accepted_by(NEW_C, 1)
     assert proposed_members(replica) == (A, B, NEW_C)
 

@@ -52,8 +52,8 @@ def test_a_promise_gives_the_candidate_a_whole_timeout():
 
 def test_a_repeated_promise_uses_a_new_stream():
     replica = follower()
-    for resets in ([], [A.address]):
-        replica.receive(A, m.Prepare(LOW, 0))
+    for ballot, resets in ((LOW, []), (HIGH, [A.address])):
+        replica.receive(A, m.Prepare(ballot, 0))
         assert replica.resets == resets
 
 

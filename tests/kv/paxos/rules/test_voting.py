@@ -71,10 +71,17 @@ def test_a_promise_reports_every_vote_above_the_position_of_the_candidate():
     replica = follower()
     replica.receive(A, m.Accept(LOW, 1, (X, Y, Z), 2))
     votes = m.Vote(2, LOW, Y), m.Vote(3, LOW, Z)
-    for _ in range(2):
-        assert replica.receive_later(C, m.Prepare(MIDDLE, 1)) == [
-            m.Promise(MIDDLE, B.disk, 2, votes, 0, True)
-        ]
+    assert replica.receive_later(C, m.Prepare(MIDDLE, 1)) == [m.Promise(MIDDLE, B.disk, 2, votes, 0, True)]
+
+
+@pytest.mark.parametrize("crash", [False, True])
+def test_a_ballot_is_promised_only_once_even_if_two_members_prepare_it(crash):
+    replica = follower()
+    assert replica.receive(A, m.Prepare(LOW, 0)) == [m.Promise(LOW, B.disk, 0, (), 0, True)]
+    if crash:
+        replica.lose_power()
+    assert replica.receive_later(C, m.Prepare(LOW, 0)) == []
+    assert replica.receive_later(C, m.Prepare(HIGH, 0)) == [m.Promise(HIGH, B.disk, 0, (), 0, True)]
 
 
 def test_a_large_promise_has_every_vote_once_in_numbered_parts():
