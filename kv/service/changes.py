@@ -19,7 +19,7 @@ from kv.client.tcp_client import StoreFailed, value_of
 from kv.operations import Command
 from kv.service import replacement
 from kv.service.connection import Connection, SecureStore, Where, use
-from kv.service.diagnosis import vacancies
+from kv.service.diagnosis import forgotten_successors, unlisted_members, vacancies
 from kv.service.service import Service, change_lock, load, number_of, save
 from kv.service.status import StoreStatus, fetch_status
 from kv.sharding.config import Configuration, read_ranges
@@ -75,15 +75,22 @@ def replace(folder: Path, old: str, new: str | None = None, *, deadline_s: float
 
     Each new replica catches up and then takes over its predecessor's vote. Raises InputError, or RunFailed at
     the deadline. A repeated call resumes the replacement, and changes no host once that is finished. If the
-    new host is lost meanwhile, replace that one.
+    new host is lost meanwhile, replace that one. If `service.json` is from before a replacement of `old`, the
+    successor is listed again.
     """
     until_s = monotonic() + deadline_s
-    problems = vacancies(use(folder, fetch_status))
+    before = use(folder, fetch_status)
+    problems = vacancies(before)
     if problems:
         raise InputError(problems[0], file=folder)
     with change_lock(folder):
-        folders = [path.name for path in folder.iterdir()]
-        service, successor = replacement.begin(load(folder), old, new, folders)
+        used = {*(path.name for path in folder.iterdir()), *unlisted_members(before)}
+        if forgotten := forgotten_successors(before).get(old):
+            if new not in (None, forgotten):
+                raise InputError(f"{forgotten} has replaced {old}", hint="omit the new host's name")
+            new = forgotten
+            used.remove(forgotten)
+        service, successor = replacement.begin(load(folder), old, new, used)
         save(folder, service)
     if old in service.tier.hosts:
         problem = (

@@ -12,28 +12,84 @@ _VOTELESS_ROLES = ("joining", "fenced", "diverged", "suspended")
 
 
 def is_healthy(now: StoreStatus) -> bool:
-    """Whether all slots are served, no replicas differ, and every member that answers has its vote.
-
-    A silent member keeps its vote, and is seen to be down.
-    """
-    if now.slots != SLOTS or any(replica.differs for replica in now.replicas):
+    """Whether all slots are served, all replicas answer and agree, and every member has a vote of its own."""
+    if now.slots != SLOTS or outages(now):
         return False
-    return not _voteless_members(now) and not vacancies(now)
+    if any(replica.role == "silent" or replica.differs or replica.copy_of for replica in now.replicas):
+        return False
+    return not (_voteless_members(now) or vacancies(now) or unlisted_members(now) or _failovers(now))
 
 
 def missing_votes(now: StoreStatus) -> list[str]:
-    """One sentence for each group with too few members, and for each replica that waits for a vote."""
-    reports = vacancies(now)
+    """One sentence for each group that lacks a member or a backup, and each replica that waits for a vote."""
+    reports = [*vacancies(now), *_unlisted(now), *_failovers(now)]
+    if reports:  # these also explain why a replica has no vote
+        return reports
     members = _voteless_members(now)
     led = [group.group for group in now.groups if group.leader]  # `outages` explains the others
     for replica in now.replicas:
         name = f"{replica.host}/{replica.group}"
-        if replica.role != "joining" or replica.group not in led or vacancies(now):
+        if replica.role != "joining" or replica.group not in led or replica.copy_of:
             continue
         if replica in members:
             reports.append(f"{name} does not count towards a majority until it has caught up")
         else:
             reports.append(f"{name} has no vote; if `birdhouse kv replace` was interrupted, repeat it")
+    return reports
+
+
+def unlisted_members(now: StoreStatus) -> dict[str, set[str]]:
+    """The groups of each host that is a member of them, although the layout gives it no replica there."""
+    listed = {(replica.host, replica.group) for replica in now.replicas}
+    groups: dict[str, set[str]] = {}
+    for group in now.groups:
+        for host in group.members:
+            if (host, group.group) not in listed:
+                groups.setdefault(host, set()).add(group.group)
+    return groups
+
+
+def forgotten_successors(now: StoreStatus) -> dict[str, str]:
+    """Maps a host to the unlisted member that has its votes, as after an earlier layout was put back."""
+    members = {(host, group.group) for group in now.groups for host in group.members}
+    left: dict[str, set[str]] = {}
+    for replica in now.replicas:
+        if (replica.host, replica.group) not in members:
+            left.setdefault(replica.host, set()).add(replica.group)
+    successors: dict[str, str] = {}
+    for new, groups in unlisted_members(now).items():
+        old = next((host for host in left if left[host] == groups and host not in successors), None)
+        if old is not None:
+            successors[old] = new
+    return successors
+
+
+def _unlisted(now: StoreStatus) -> list[str]:
+    predecessors = {new: old for old, new in forgotten_successors(now).items()}
+    reports = []
+    for host, groups in unlisted_members(now).items():
+        remedy = "put the latest one back"
+        if host in predecessors:
+            remedy = f"`birdhouse kv replace {predecessors[host]}` lists it again"
+        reports.append(
+            f"{host} is a member of {', '.join(sorted(groups))}, but service.json lacks it; {remedy}"
+        )
+    return reports
+
+
+def _failovers(now: StoreStatus) -> list[str]:
+    """One sentence if the primary of a primary/backup store could not be replaced."""
+    reports = []
+    for group in now.groups:
+        if group.failover == "unsynced":
+            reports.append(f"{group.group} cannot fail over until a backup has all its data")
+        elif group.failover == "silent":
+            reports.append(f"{group.group} cannot fail over, because the view service does not answer")
+        elif group.failover == "lost":
+            reports.append(
+                f"{group.group} cannot fail over, because the view service has lost its state; stop the "
+                f"store and run `birdhouse kv refound {group.group} --yes`"
+            )
     return reports
 
 
@@ -54,13 +110,15 @@ def _voteless_members(now: StoreStatus) -> list[ReplicaStatus]:
 
 
 def disk_reports(replicas: Iterable[ReplicaStatus]) -> list[str]:
-    """One sentence for each replica whose disk was damaged, is full, or holds data of an old group."""
+    """One sentence for each replica whose disk was damaged, is full, or holds data that is not its own."""
     reports = []
     for replica in replicas:
         name = f"{replica.host}/{replica.group}"
         if replica.damage_count > len(replica.kept):  # A rebuilding is recorded as damage too.
             reports.append(f"{name} {_damage(replica)}")
-        if replica.role == "suspended":
+        if replica.copy_of:
+            reports.append(_copy(replica))
+        elif replica.role == "suspended":
             reports.append(f"{name} has a full disk; its group serves without it until there is room")
         elif replica.disk_full and replica.role in ("joining", "idle"):
             reports.append(f"{name} has a full disk; it cannot join its group until there is room")
@@ -127,9 +185,24 @@ def outages(now: StoreStatus) -> list[str]:
     sentences: list[str] = []
     for group in now.groups:
         if not group.leader:
-            replicas = [replica for replica in now.replicas if replica.group == group.group]
-            sentences.append(f"{group.group}: {_cause(replicas)}")
+            listed = {replica.host: replica for replica in now.replicas if replica.group == group.group}
+            members = [listed.get(host, ReplicaStatus(host, group.group, "silent")) for host in group.members]
+            sentences.append(f"{group.group}: {_cause(members)}")
     return sentences
+
+
+def _copy(replica: ReplicaStatus) -> str:
+    """The sentence names no group, so that it appears once for each host."""
+    host = replica.host
+    if replica.role == "joining":
+        return (
+            f"{host} has a copy of the data of {replica.copy_of}, and gets no vote; "
+            f"stop {host}, put its own folder back or empty the folder, and start it"
+        )
+    return (
+        f"{host} and {replica.copy_of} share one identity, because a folder was copied; "
+        f"while all other members vote, stop {host}, empty its folder, and start it"
+    )
 
 
 def _damage(replica: ReplicaStatus) -> str:
@@ -152,7 +225,7 @@ def _is_empty(replica: ReplicaStatus) -> bool:
 
 
 def _cause(replicas: Sequence[ReplicaStatus]) -> str:
-    """Why a group with these replicas is not served."""
+    """Why a group with these members is not served."""
     answering = [replica for replica in replicas if replica.role != "silent"]
     if not answering:
         return "no replica answers"
@@ -180,6 +253,6 @@ def _cause(replicas: Sequence[ReplicaStatus]) -> str:
     if not joining:
         return f"{count}, and a majority is {majority}"
     return (
-        f"{count}, but {', '.join(joining)} cannot vote (a new, lost or damaged disk), "
+        f"{count}, but {', '.join(joining)} cannot vote (a new, lost, copied or damaged disk), "
         f"and a majority is {majority}; {remedy}"
     )

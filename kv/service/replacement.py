@@ -20,10 +20,10 @@ from underlay.errors import InputError, RunFailed
 from underlay.node import Address, device_of
 
 
-def begin(service: Service, old: str, new: str | None, folders: Collection[str]) -> tuple[Service, str]:
+def begin(service: Service, old: str, new: str | None, taken: Collection[str]) -> tuple[Service, str]:
     """Add a successor of `old`, unless it has one. Return the service and the successor. Raises InputError.
 
-    `folders` are the names in the store's folder. They count as used, because they may hold data.
+    The names in `taken` count as used too. Those in the store's folder do, because they may hold data.
     """
     tier = service.tier
     if old not in tier.hosts and (successor := retired(service).get(old)):
@@ -35,7 +35,7 @@ def begin(service: Service, old: str, new: str | None, folders: Collection[str])
     if old in succession[:-1] and new in (None, succession[-1]):
         return service, succession[-1]
 
-    used = {*retired(service), *folders}
+    used = {*retired(service), *taken}
     if new is None:
         new = _first_name_not_in({*tier.hosts, *used})
     number_of(new)  # only to validate the name

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
+from typing import Literal
 
 import msgspec
 
@@ -11,11 +12,13 @@ from kv.integrity.messages import Findings, Verdict
 from kv.messages import LEADS, Status, group_of
 from kv.service.connection import Connection, Where, fetch_statuses, use
 from kv.service.hosting import read_damage
-from kv.tiers import CONTROLLER, Tier
+from kv.tiers import CONTROLLER, VIEWS, Tier
 from underlay.node import Address, device_of
 
 VOTER_ROLES = ("leader", "follower", "candidate")
 """The roles of a Paxos replica that knows that it is a member."""
+
+Failover = Literal["ready", "unsynced", "silent", "lost"]
 
 
 class ReplicaStatus(msgspec.Struct, frozen=True):
@@ -62,6 +65,8 @@ class ReplicaStatus(msgspec.Struct, frozen=True):
     """What delays the rebuilding of a diverged replica."""
     kept: tuple[str, ...] = ()
     """The folders on its host that have the data with which it diverged."""
+    copy_of: str = ""
+    """The host of another member that has the same identity, because a folder was copied or swapped."""
 
     @property
     def differs(self) -> bool:
@@ -76,7 +81,7 @@ class GroupStatus(msgspec.Struct, frozen=True):
     leader: str
     """The leader's host; empty without a leader."""
     members: tuple[str, ...]
-    """Hosts of the voters, according to the leader."""
+    """Hosts of the voters, according to the leader, or else to the most recent replica or the layout."""
     slots: int
     """Number of served slots."""
     ranges: tuple[tuple[int, int], ...]
@@ -88,6 +93,10 @@ class GroupStatus(msgspec.Struct, frozen=True):
     """Number of the last applied configuration, if any."""
     vacancies: int = 0
     """How many voters the group has fewer than the store's layout gives it."""
+    failover: Failover | None = None
+    """In primary/backup with a primary: "ready"; "unsynced" until a backup has all data; "silent" if the view
+    service does not answer; or "lost" if that has lost its state. An only server counts as "ready".
+    """
 
     @property
     def settled(self) -> bool:
@@ -111,13 +120,22 @@ class StoreStatus(msgspec.Struct, frozen=True):
 
 
 def status(where: Where) -> StoreStatus:
-    """Query all replicas, waiting half a second for silent ones. Raises InputError if there is no store."""
-    return use(where, fetch_status)
+    """Query all replicas, waiting about a second for silent ones. Raises InputError if there is no store."""
+
+    async def fetch_patiently(client: Connection) -> StoreStatus:
+        now = await fetch_status(client)
+        # On a busy machine, connecting can use up the time for an answer.
+        if any(replica.role == "silent" and not replica.refusal for replica in now.replicas):
+            return await fetch_status(client)
+        return now
+
+    return use(where, fetch_patiently)
 
 
 async def fetch_status(client: Connection) -> StoreStatus:
     """Like `status`, with an open client."""
-    statuses = await fetch_statuses(client.store, client.replicas)
+    views = (client.tier.views,) if client.tier and client.tier.views else ()
+    statuses = await fetch_statuses(client.store, (*client.replicas, *views))
     summary = summarise(statuses, client.tier, client.store.refusals)
     replicas = tuple(_with_damage(replica, client.folder) for replica in summary.replicas)
     return StoreStatus(replicas, summary.groups)
@@ -126,10 +144,11 @@ async def fetch_status(client: Connection) -> StoreStatus:
 def summarise(
     statuses: Mapping[Address, Status | None], tier: Tier | None, refusals: Mapping[Address, str]
 ) -> StoreStatus:
-    """Combine the replicas' answers. `refusals` says why the connection to a silent one failed."""
+    """Combine the answers of the replicas and the view service. `refusals` says why a connection failed."""
     members: dict[str, list[Address]] = {}
     for replica in statuses:
-        members.setdefault(group_of(replica), []).append(replica)
+        if group_of(replica) != VIEWS:
+            members.setdefault(group_of(replica), []).append(replica)
     groups = {group: _group(group, replicas, statuses, tier) for group, replicas in members.items()}
     # The controller comes first. Sorting by length puts g2 before g10.
     order = sorted(groups, key=lambda group: (group != CONTROLLER, len(group), group))
@@ -154,14 +173,14 @@ def _leader(group: str, statuses: Mapping[Address, Status | None]) -> Status | N
 
 
 def _group(
-    group: str, replicas: Iterable[Address], statuses: Mapping[Address, Status | None], tier: Tier | None
+    group: str, replicas: Sequence[Address], statuses: Mapping[Address, Status | None], tier: Tier | None
 ) -> GroupStatus:
     leader = _leader(group, statuses)
     if leader is None:
         return GroupStatus(
             group=group,
             leader="",
-            members=tuple(map(device_of, replicas)),
+            members=tuple(map(device_of, _presumed_members(group, replicas, statuses, tier))),
             slots=0,
             ranges=(),
             moving={},
@@ -183,20 +202,70 @@ def _group(
         keys=leader.keys,
         configuration=leader.details.get("configuration"),
         vacancies=max(0, size - len(leader.members)),
+        failover=_failover(statuses.get(tier.views), len(replicas)) if tier and tier.views else None,
     )
 
 
+def _presumed_members(
+    group: str, replicas: Sequence[Address], statuses: Mapping[Address, Status | None], tier: Tier | None
+) -> Sequence[Address]:
+    """The members of a group without a leader. A newcomer is none until a replica knows of its admission."""
+    if tier is None or tier.views:
+        return replicas
+    newest = _newest(group, statuses)
+    known = newest.members if newest else ()
+    retired = {*tier.replaces, *tier.replaces.values()} - set(replicas)
+    if known and retired.isdisjoint(known):  # otherwise that replica has missed a replacement
+        return known
+    return [replica for replica in replicas if replica not in tier.pending]
+
+
+def _failover(views: Status | None, servers: int) -> Failover:
+    if views is None:
+        return "silent"
+    if views.details["lost"]:
+        return "lost"
+    return "ready" if views.details["synced"] or servers == 1 else "unsynced"
+
+
+def _newest(group: str, statuses: Mapping[Address, Status | None]) -> Status | None:
+    """Of the replicas that know members, the one that has executed the most."""
+    answers = [status for status in statuses.values() if status and status.group == group and status.members]
+    return max(answers, key=lambda status: status.applied, default=None)
+
+
+def _voting_disks(reported: Status, statuses: Mapping[Address, Status | None]) -> dict[Address, int]:
+    """The disk id of each member of a Paxos replica's group, as known to it or to a more recent replica."""
+    newest = _newest(reported.group, statuses)
+    if newest is None or (reported.members and newest.applied == reported.applied):
+        newest = reported
+    return dict(zip(newest.members, newest.details.get("disks", ()), strict=False))
+
+
 def _has_lost_its_vote(replica: Address, reported: Status, statuses: Mapping[Address, Status | None]) -> bool:
-    """Whether a more recent replica knows that another disk has this one's place.
+    """Whether another disk has this one's place.
 
     Hosts up to release 0.9.0 report no disks. Under such a leader, the replica notices that it is ignored.
     """
     if reported.details.get("ignored"):
         return True
-    peers = [peer for peer in statuses.values() if peer and peer.group == reported.group]
-    newest = max(peers, key=lambda peer: (peer.applied, peer is reported))
-    disks = dict(zip(newest.members, newest.details.get("disks", ()), strict=False))
-    return "disk" in reported.details and disks.get(replica) not in (None, reported.details["disk"])
+    voting_disk = _voting_disks(reported, statuses).get(replica)
+    return "disk" in reported.details and voting_disk not in (None, reported.details["disk"])
+
+
+def _original(replica: Address, reported: Status, statuses: Mapping[Address, Status | None]) -> Address:
+    """The other member that has this replica's disk id, if any. Before a group begins, all replicas count.
+
+    Of two members with one id, the later by name counts as the copy. So all groups name the same host.
+    """
+    disks = _voting_disks(reported, statuses) or {
+        peer: status.details["disk"]
+        for peer, status in statuses.items()
+        if status and status.group == reported.group and "disk" in status.details
+    }
+    owners = [member for member, disk in disks.items() if disk == reported.details.get("disk")]
+    first = min(owners, key=_natural, default=replica)
+    return "" if first == replica else first
 
 
 def _replica(replica: Address, statuses: Mapping[Address, Status | None], refusal: str) -> ReplicaStatus:
@@ -227,6 +296,7 @@ def _replica(replica: Address, statuses: Mapping[Address, Status | None], refusa
         compared_unix_s=findings.compared_unix_s,
         waits_for=findings.waits_for,
         kept=findings.kept,
+        copy_of=device_of(_original(replica, reported, statuses)),
     )
 
 

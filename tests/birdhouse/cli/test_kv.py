@@ -59,7 +59,9 @@ def test_a_sharded_store_is_served_used_broken_changed_and_found_again(tmp_path:
 
         os.kill(running.pid_of("store2"), signal.SIGKILL)
         running.until("store2 has ended")
-        assert re.match(rb"No answer from .*store2", kv("status", *at).stdout)
+        degraded = kv("status", *at)
+        assert degraded.returncode == 1
+        assert re.match(rb"No answer from .*store2", degraded.stdout)
         done("put", "hello", "again", *at)
         assert client.get("photo") == PHOTOGRAPH
 
@@ -196,6 +198,34 @@ def test_a_host_that_missed_a_replacement_serves_with_the_newcomer(tmp_path: Pat
         until(lambda: not any(group.leader for group in kv_service.status(folder).groups))
         assert kv("replace", "store4", "--dir", folder, "--deadline", "1").returncode == 1
         assert "store4" in load(folder).tier.hosts
+
+
+@pytest.mark.timeout(180)
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "layout", [("--kind", "paxos"), ("--hosts", "4", "--groups", "2")], ids=["paxos", "sharded"]
+)
+def test_a_layout_from_before_a_replacement_fails_the_status_until_that_is_repeated(tmp_path, layout):
+    folder = tmp_path / "store"
+    at = ("--dir", folder, "--deadline", str(PATIENCE_S))
+    with serving(folder, *layout, "--port", str(free_port())):
+        done("put", "k", "v", *at)
+        earlier = (folder / "service.json").read_bytes()
+        new = done("replace", "store3", *at).decode().strip()
+        latest = load(folder)
+    (folder / "service.json").write_bytes(earlier)
+    with serving(folder):
+        remedy = "but service.json lacks it; `birdhouse kv replace store3` lists it again"
+        status = until(
+            lambda: remedy in " ".join((now := kv("status", "--dir", folder)).stdout.decode().split()) and now
+        )
+        assert status.returncode == 1
+        assert f"{new} is a member of".encode() in status.stdout
+        assert f"{new} has replaced store3".encode() in kv("replace", "store3", "store9", *at).stderr
+        assert done("replace", "store3", *at).decode().strip() == new
+        assert load(folder) == latest
+        until(lambda: kv("status", "--dir", folder).returncode == 0)
+        assert done("get", "k", *at) == b"v"
 
 
 @pytest.mark.timeout(180)

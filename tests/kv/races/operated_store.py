@@ -5,6 +5,7 @@ The replicas, the client, the steps of `kv replace` and the verdict of `kv statu
 
 from collections import deque
 from functools import partial
+from itertools import chain
 from random import Random
 
 from kv.client import Client, RetryPolicy
@@ -39,15 +40,22 @@ class Absent(Node):
 
 
 class WatchedReplica(CheckedReplica):
-    """Adds each membership that it learns to `history`, which has the group's by their log position."""
+    """Adds each membership that it learns to `history`, which has the group's by their log position.
 
-    def __init__(self, server, history):
+    `authors` has the address that has led in each ballot of the group.
+    """
+
+    def __init__(self, server, history, authors):
         super().__init__(server, MemoryArchive(), IntegritySettings())
         self._history = history
+        self._authors = authors
 
     def on_message(self, ctx, sender, message):
         super().on_message(ctx, sender, message)
         self._note_members()
+        if leader := self.server.replication.leads:
+            author = self._authors.setdefault(leader.ballot, ctx.address)
+            assert author == ctx.address, f"two leaders in ballot {leader.ballot}: {author}, {ctx.address}"
 
     def on_timer(self, ctx, timer):
         super().on_timer(ctx, timer)
@@ -121,6 +129,7 @@ class OperatedStore:
         self._names = set(layout.hosts)
         """All that the store has ever had."""
         self._history = {group: [] for group in self.groups}
+        self._authors = {group: {} for group in self.groups}
         self._configs = {host: self.service.role(host) for host in layout.hosts}
         nodes = {
             f"{host}/{group}": partial(self._node, host, group) for host in NAMES for group in self.groups
@@ -227,6 +236,17 @@ class OperatedStore:
         self.assert_serves()
         self._until(self._all_members_keep_up)
 
+    def assert_is_refused(self, copy, original):
+        """`kv status` names the copy in each group of both hosts, and no two members have had one disk id."""
+        for _, members in chain(*self._history.values()):
+            assert len({member.disk for member in members}) == len(members), f"one identity: {members}"
+        shared = [g for g in self.groups if self.replica(f"{copy}/{g}") and self.replica(f"{original}/{g}")]
+        expected = {(copy, group, original) for group in shared}
+        self._until(
+            lambda: {(r.host, r.group, r.copy_of) for r in self.status().replicas if r.copy_of} == expected
+        )
+        assert not (shared and is_healthy(self.status()))
+
     def _all_members_keep_up(self):
         chosen = {
             group: max(replica.acceptor.chosen for replica in self._running(group)) for group in self.groups
@@ -302,5 +322,5 @@ class OperatedStore:
     def _node(self, host, group):
         for node in self.service.tier.nodes().get(host, ()):
             if node.name == group:
-                return WatchedReplica(node.make(), self._history[group])
+                return WatchedReplica(node.make(), self._history[group], self._authors[group])
         return Absent()

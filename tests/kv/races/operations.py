@@ -120,6 +120,22 @@ def restore_an_old_copy(store):
     store.restore_folder(host, copy)
 
 
+def copy_another_hosts_folder(store):
+    """A host gets a copy of its neighbour's folder. Much later, the operator does what `kv status` says."""
+    host, neighbour = store.rng.sample(store.hosts, 2)
+    store.stop(host)
+    own = store.copy_folder(host)
+    store.restore_folder(host, store.copy_folder(neighbour))
+    store.start(host)
+    store.races.run(2)
+    store.races.attack(10)
+    store.start(*store.hosts)
+    store.assert_is_refused(host, neighbour)
+    store.assert_serves()
+    store.stop(host)
+    store.restore_folder(host, store.rng.choice([own, {}]))
+
+
 OPERATIONS = (
     replace_a_host,
     replace_and_delete_the_folder,
@@ -130,6 +146,7 @@ OPERATIONS = (
     forget_to_mount_a_disk,
     delete_a_folder,
     restore_an_old_copy,
+    copy_another_hosts_folder,
 )
 
 

@@ -53,7 +53,7 @@ def test_the_store_is_linearizable_and_a_majority_serves(scenario, schedules, se
             id="an earlier ping confirms a view",
         ),
         pytest.param(
-            *(replacement, "begin", "{*retired(service), *folders}", "set(folders)"),
+            *(replacement, "begin", "{*retired(service), *taken}", "set(taken)"),
             *(operations.an_operated_paxos_store, "given out again"),
             id="only a folder marks a name as used",
         ),
@@ -85,11 +85,27 @@ def test_the_store_is_linearizable_and_a_majority_serves(scenario, schedules, se
     ],
 )
 def test_a_planted_race_is_found(owner, method, old, new, scenario, symptom, monkeypatch):
+    plant(monkeypatch, owner, method, old, new)
+    problems = (problem_of(scenario, Schedule(seed)) for seed in range(200))
+    assert symptom in str(next(filter(None, problems)))
+
+
+@pytest.mark.slow
+def test_a_copied_folder_gives_two_leaders_only_without_both_rules(monkeypatch):
+    def problem(seed):
+        return str(problem_of(operations.an_operated_paxos_store, Schedule(seed)))
+
+    plant(monkeypatch, Leader, "admit", "member.disk == newcomer.disk", "False")
+    with monkeypatch.context() as both:
+        plant(both, Election, "on_prepare", "asked.ballot == acceptor.promised", "False")
+        seed = next(seed for seed in range(200) if "two leaders" in problem(seed))
+    assert "one identity" in problem(seed)
+
+
+def plant(monkeypatch, owner, method, old, new):
     function = getattr(owner, method)
     source = textwrap.dedent(inspect.getsource(function))
     assert source.count(old) == 1
     changed = {}
     exec(source.replace(old, new), function.__globals__, changed)
     monkeypatch.setattr(owner, method, changed[method])
-    problems = (problem_of(scenario, Schedule(seed)) for seed in range(200))
-    assert symptom in str(next(filter(None, problems)))

@@ -80,9 +80,12 @@ def test_an_altered_primary_is_disputed_until_the_group_is_refounded(tmp_path, m
     ],
 )
 def test_status_fails_while_replicas_differ(verdict, healthy, sentence, capsys):
-    replica = ReplicaStatus("store1", "g1", "follower", verdict=verdict)
+    replicas = (
+        ReplicaStatus("store1", "g1", "follower", verdict=verdict),
+        ReplicaStatus("store2", "g1", "leader"),
+    )
     group = GroupStatus("g1", "store2", ("store1", "store2"), SLOTS, ((0, SLOTS - 1),), {}, 0, None)
-    assert show(StoreStatus((replica,), (group,)), as_json=False) is healthy
+    assert show(StoreStatus(replicas, (group,)), as_json=False) is healthy
     assert sentence in capsys.readouterr().out
 
 

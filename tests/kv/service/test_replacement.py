@@ -1,4 +1,4 @@
-"""The names and steps of `kv replace`, the layouts that release 0.9.0 could leave, and who has a vote."""
+"""The names and steps of `kv replace`, and the layouts that release 0.9.0 could leave."""
 
 import json
 import re
@@ -6,14 +6,10 @@ import re
 import msgspec
 import pytest
 
-from kv.messages import Status
 from kv.service import replacement
 from kv.service.changes import _with_group
-from kv.service.diagnosis import is_healthy, missing_votes
 from kv.service.service import Service, host_named, load, save
-from kv.service.status import summarise
 from kv.sharding.config import leave
-from kv.slots import SLOTS
 from kv.tiers import tier
 from underlay.errors import InputError, RunFailed
 
@@ -23,7 +19,7 @@ def store(kind="paxos", hosts=3):
 
 
 def begin(service, old, new=None):
-    return replacement.begin(service, old, new, folders=())
+    return replacement.begin(service, old, new, taken=())
 
 
 def replaced(service, old):
@@ -149,53 +145,3 @@ def test_the_error_for_a_host_that_is_listed_twice_has_the_edit_that_repairs_it(
     repaired = load(tmp_path).tier
     assert sorted(repaired.hosts) == sorted(intact.tier.hosts)
     assert sorted(repaired._members()) == sorted(intact.tier._members())
-
-
-def status_of(*, third_disk=3, third_role="follower", voters=3, leader_role="leader", reports_disks=True):
-    members = ("store1/g1", "store2/g1", "store3/g1")
-
-    def answer(role, applied, disk, disks):
-        details = {"disk": disk, "disks": disks} if reports_disks else {}
-        slots = ((0, SLOTS - 1),)
-        return Status(
-            0, "g1", role, members[0], "", members[: len(disks)], applied, applied, 1, 0, 0, slots, details
-        )
-
-    answers = {
-        members[0]: answer(leader_role, 9, 1, [1, 2, 3][:voters]),
-        members[1]: answer("follower", 9, 2, [1, 2, 3][:voters]),
-        members[2]: answer(third_role, 5, third_disk, [1, 2, third_disk]) if third_role else None,
-    }
-    return summarise(answers, store().tier, refusals={})
-
-
-@pytest.mark.parametrize("case", [{}, {"third_role": None}, {"third_disk": 33, "reports_disks": False}])
-def test_the_status_passes_if_no_member_is_known_to_lack_its_vote(case):
-    assert is_healthy(status_of(**case))
-    assert missing_votes(status_of(**case)) == []
-
-
-@pytest.mark.parametrize("role", ["joining", "fenced", "diverged", "suspended"])
-def test_the_status_fails_while_a_member_cannot_vote(role):
-    assert not is_healthy(status_of(third_role=role))
-
-
-def test_an_earlier_disk_is_joining_although_it_takes_itself_for_a_follower():
-    status = status_of(third_disk=33)
-    assert not is_healthy(status)
-    assert missing_votes(status) == ["store3/g1 does not count towards a majority until it has caught up"]
-    assert status_of(third_disk=33, leader_role="candidate").replicas[2].role == "joining"
-
-
-def test_a_group_that_has_shrunk_fails_the_status_with_its_repair():
-    status = status_of(voters=2, third_role="joining")
-    assert not is_healthy(status)
-    (note,) = missing_votes(status)
-    assert "2 of its 3 members" in note
-    assert "kv refound g1 --yes" in note
-
-
-def test_a_follower_that_an_old_leader_ignores_is_joining():
-    members = ("store1/g1", "store2/g1", "store3/g1")
-    ignored = Status(0, "g1", "follower", members[0], "", members, 5, 5, 1, 0, 0, (), {"ignored": True})
-    assert summarise({members[2]: ignored}, store().tier, refusals={}).replicas[0].role == "joining"

@@ -34,7 +34,7 @@ def test_a_restarted_host_is_back_once_it_has_rejoined_its_earlier_groups(
     [
         ("candidate silent silent", "1 of 3 replicas answers, and a majority is 2"),
         ("candidate follower silent", "no leader is elected yet"),
-        ("follower joining joining", "store2, store3 cannot vote (a new, lost or damaged disk)"),
+        ("follower joining joining", "store2, store3 cannot vote (a new, lost, copied or damaged disk)"),
         ("joining silent joining", "waiting for store2: the other disks are empty"),
         ("silent backup", "none is primary"),
         ("silent silent silent", "no replica answers"),
@@ -42,5 +42,6 @@ def test_a_restarted_host_is_back_once_it_has_rejoined_its_earlier_groups(
 )
 def test_a_group_without_a_leader_says_why(roles: str, cause: str) -> None:
     replicas = tuple(ReplicaStatus(f"store{n}", "g1", role) for n, role in enumerate(roles.split(), 1))
-    (reported,) = outages(StoreStatus(replicas, (GroupStatus("g1", "", (), 0, (), {}, 0, None),)))
+    members = tuple(replica.host for replica in replicas)
+    (reported,) = outages(StoreStatus(replicas, (GroupStatus("g1", "", members, 0, (), {}, 0, None),)))
     assert cause in reported
