@@ -16,6 +16,7 @@ needed_packages() {
     echo "gcc libc6-dev libbearssl-dev libmbedtls-dev: to test with the TLS libraries of small boards"
     echo "iperf3 babeld: real flows and routing to compare with (no service is started)"
     echo "systemd: to check the unit file in the manual (no service is started)"
+    echo "nginx: to run the proxy configuration in the manual (no service is started)"
     echo "prometheus: promtool checks the example alert rules (no service is started)"
     echo "xz-utils: to unpack what earlier releases stored"
     # Ubuntu's "chromium" is a shim that fetches a snap, and Ubuntu 24.04 has no "vagrant". The tests use what they find.

@@ -6,14 +6,17 @@ gateway's own device and those of other local users from `GUEST_IP`; its one tok
 Any website can make a local browser send requests. Cross-origin requests and public host names (DNS
 rebinding) therefore need the token too.
 
+A proxy that the owner or root runs connects as the owner, on behalf of anybody. So a request with a proxy's
+header is never the owner's. These headers only remove access, so forging one gains nothing.
+
 Some firmware can send only a user name and a password, so the token may be a Basic password (RFC 7617). A
 browser remembers such a password, and adds it to any site's requests by itself. So it counts only for posting
-readings, and not in a request that another site's page has caused. The owner needs no password, so an unknown
-one from the owner is ignored: a local proxy may pass on its own.
+readings, and not in a request that another site's page has caused.
 """
 
 from __future__ import annotations
 
+import re
 from base64 import b64decode
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
@@ -32,6 +35,15 @@ from underlay.security.credentials import Credentials, Principal, Role
 
 _PAGES = "/dashboard"
 """Served without authentication, because the page itself prompts for the token."""
+
+_PROXY_HEADER = re.compile(r"(.*-)?(forwarded|via|(real|client|connecting)-?ip)(-.*)?")
+"""Such as Forwarded (RFC 7239), Via (RFC 9110 §7.6.3), X-Forwarded-For, X-Real-IP and CF-Connecting-IP."""
+
+_BASIC_OR_BEARER = 'Basic realm="Birdhouse", Bearer'
+"""One header with Basic first (RFC 9110 §11.3), because some firmware reads only the start of one header.
+
+Only the routes for readings send it. On the dashboard's routes, it would open the browser's password dialog.
+"""
 
 
 @dataclass(frozen=True)
@@ -62,14 +74,11 @@ def add_auth(
         token = _bearer_token(request)
         takes_password = not token and _posts_readings(app, request) and not _is_cross_site(request)
         if takes_password:
-            password = _basic_password(request)
-            needs_token = not is_owner or _is_foreign(request)
-            if needs_token or accepted.authenticate(password):
-                token = password
+            token = _basic_password(request)
         principal = _authenticate(request, token, accepted, is_owner=is_owner, is_exposed=is_exposed)
         if isinstance(principal, Response):
             if takes_password and principal.status_code == 401:  # some clients send it only if asked
-                principal.headers.append("WWW-Authenticate", 'Basic realm="Birdhouse"')
+                principal.headers["WWW-Authenticate"] = _BASIC_OR_BEARER
             return principal
         if peer:
             peer.on_authenticated()
@@ -173,6 +182,8 @@ def _authenticate(
         return _unauthorized("the token is wrong", accepted)
     if not is_owner:
         return _unauthorized("a token is needed", accepted)
+    if _is_proxied(request):
+        return _unauthorized("a request through a proxy needs a token", accepted)
     if _is_foreign(request):
         hint = "use an IP address or localhost from the same origin, or send the bearer token"
         return json_response({"problem": f"untrusted Host or Origin: {hint}"}, 403)
@@ -229,6 +240,11 @@ def _is_trusted(request: Request, trusted: frozenset[str]) -> bool:
         return host in trusted or ip_address(host).is_loopback
     except ValueError:
         return False
+
+
+def _is_proxied(request: Request) -> bool:
+    """Whether the request says that it came through a proxy. The header's value does not matter."""
+    return any(_PROXY_HEADER.fullmatch(name.replace("_", "-")) for name in request.headers)
 
 
 def _is_foreign(request: Request) -> bool:

@@ -61,8 +61,8 @@ def test_only_the_owner_needs_no_token(tmp_path, monkeypatch):
         assert users_of_a_job(system) == {CALLER}
         for request, success in requests.items():
             assert status(system, GUEST, *request) == 401
-            assert status(system, GUEST, *request, "-H", "X-Forwarded-For: 127.0.0.1") == 401
             for uid in (ROOT, CALLER, GUEST):
+                assert status(system, uid, *request, "-H", "X-Forwarded-For: 127.0.0.1") == 401
                 assert status(system, uid, *request, "--oauth2-bearer", "wrong") == 401
             assert status(system, GUEST, *request, "--oauth2-bearer", TOKEN) == success
         for uid in (ROOT, CALLER):

@@ -96,6 +96,46 @@ def test_foreign_hosts_and_origins_need_the_token(headers, expected):
     assert role_or_status("127.0.0.1", headers) == expected
 
 
+OWNERS = {
+    "of a live network": {},
+    "of a simulated network": {"peer": Peer(is_owner=True, on_authenticated=Mock())},
+    "of a service": {"peer": Peer(is_owner=True, on_authenticated=Mock()), "credentials": SERVICE},
+}
+PROXY_HEADERS = [
+    "Forwarded",
+    "X-Forwarded-For",
+    "X-Forwarded-Host",
+    "X-Forwarded-Proto",
+    "X-Forwarded",
+    "X-Original-Forwarded-For",
+    "X_Forwarded_For",
+    "Via",
+    "X-Real-IP",
+    "Client-IP",
+    "True-Client-IP",
+    "X-Cluster-Client-IP",
+    "CF-Connecting-IP",
+    "X-Azure-ClientIP",
+]
+
+
+@pytest.mark.parametrize("owner", OWNERS.values(), ids=OWNERS)
+@pytest.mark.parametrize("name", PROXY_HEADERS)
+def test_a_request_through_a_proxy_is_never_the_owners(name, owner):
+    for value in ("203.0.113.9", "127.0.0.1", ""):
+        assert role_or_status("127.0.0.1", {name: value}, **owner) == 401
+    assert role_or_status("127.0.0.1", {name: "x", "Host": "farm.example"}, **owner) == 401
+    assert role_or_status("127.0.0.1", {name: "x", "Authorization": "Bearer secret"}, **owner) == "admin"
+
+
+@pytest.mark.parametrize("owner", OWNERS.values(), ids=OWNERS)
+@pytest.mark.parametrize(
+    "name", ["X-Request-Id", "X-Trivia", "Sec-Fetch-Site", "Max-Forwards", "X-Client-Id"]
+)
+def test_other_headers_leave_the_owner_alone(name, owner):
+    assert role_or_status("127.0.0.1", {name: "via"}, **owner) == "admin"
+
+
 @pytest.mark.parametrize(
     ("path", "is_open"),
     [
@@ -162,21 +202,29 @@ def test_another_site_cannot_post_with_a_remembered_password(headers, status):
 
 
 @pytest.mark.parametrize(
-    ("host", "password", "status"),
+    ("headers", "password", "status"),
     [
-        ("localhost", "a proxy's own", 200),
-        ("localhost", "r", 403),
-        ("farm.example", "a proxy's own", 401),
-        ("farm.example", "i:1", 200),
+        ({}, "", 200),
+        ({}, "wrong", 401),
+        ({}, "r", 403),
+        ({"Via": "1.1 proxy"}, "", 401),
+        ({"Via": "1.1 proxy"}, "wrong", 401),
+        ({"Via": "1.1 proxy"}, "i:1", 200),
     ],
+    ids=str,
 )
-def test_an_unknown_password_is_ignored_where_the_owner_needs_none(host, password, status):
-    response = ask_with_password("POST", "observations", password, {"Host": host}, is_owner=True)
+def test_the_owners_password_is_checked_like_a_bearer_token(headers, password, status):
+    response = ask_with_password(
+        "POST", "observations", password, {"Host": "localhost"} | headers, is_owner=True
+    )
     assert response.status_code == status
 
 
 def test_only_the_routes_for_readings_ask_for_a_password():
-    assert "Basic" in ask_with_password("POST", "observations", "").headers["www-authenticate"]
+    """Some firmware reads only the start of one header. Elsewhere, browsers would ask for a password."""
+    challenges = ask_with_password("POST", "observations", "").headers.get_list("www-authenticate")
+    assert challenges == ['Basic realm="Birdhouse", Bearer']
+    assert ask_with_password("POST", "jobs", "").headers["www-authenticate"] == "Bearer"
     assert ask_with_password("GET", "access", "").headers["www-authenticate"] == "Bearer"
 
 
