@@ -51,7 +51,7 @@ from underlay.hosting.disks.opening import lose
 from underlay.plan import NodePlan
 from underlay.security.credentials import Credentials
 from underlay.security.tls import Identity
-from underlay.support.files import create_folder, replacing, sync_path
+from underlay.support.files import create_folder, make_private, replacing, sync_path
 
 DATA = "data"
 CA_KEY = "ca.key"
@@ -143,9 +143,7 @@ class Machine(msgspec.Struct, frozen=True):
     def _restrict_access(self) -> None:
         """Make the data, key and tokens private. Copying the folder may have widened their permissions."""
         for path in (self.data, self.identity.key, self.tokens, *self.tokens.glob("*.token")):
-            mode = path.stat().st_mode
-            if mode & 0o077:
-                path.chmod(mode & 0o700)
+            make_private(path)
 
 
 def open_machine(folder: Path, host: str = "") -> Machine:

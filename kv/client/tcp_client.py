@@ -28,9 +28,10 @@ from kv.transactions import Transaction, split
 from underlay.errors import InputError
 from underlay.errors import StoreFailed as StoreFailed  # noqa: PLC0414
 from underlay.hosting.mutual_tls import MutualTls, is_worth_keeping
-from underlay.hosting.streams import Hello, framed
+from underlay.hosting.streams import Hello, check_server, framed
 from underlay.messages import MalformedMessage, Message, Protocol
 from underlay.node import Address, Timer
+from underlay.security.node_access import NodeAccess
 from underlay.security.tls import Identity
 
 __all__ = ["OutcomeUnknown", "Page", "Store", "StoreFailed", "value_of"]
@@ -60,7 +61,8 @@ class Store:
     """A connection to the store, for use in `async with`. At most `lanes` writes run concurrently.
 
     With an `identity` it uses mutual TLS. `hosts` then gives the name in each device's certificate, if that
-    is not the device's own. A command raises InputError if it fails because TLS lets it reach no replica.
+    is not the device's own. A store of `kv serve` has `access` instead. A command raises InputError if it
+    fails because these checks let it reach no replica.
     """
 
     def __init__(
@@ -72,17 +74,18 @@ class Store:
         lanes: int = LANES,
         identity: Identity | None = None,
         hosts: Mapping[str, str] | None = None,
+        access: NodeAccess | None = None,
     ) -> None:
         self.directory = directory
         self._client: Client[_LoopContext] = Client(directory, patience, lanes=lanes)
         tls = None
         if identity:
             tls = MutualTls(identity, hosts or {})
-        self._context = _LoopContext(self._client, locate, tls)
+        self._context = _LoopContext(self._client, locate, tls, access)
 
     @property
     def refusals(self) -> Mapping[Address, str]:
-        """Why TLS failed, for each replica that has not answered since."""
+        """Why TLS or `access` refused the connection, for each replica that has not answered since."""
         return self._context.refusals
 
     async def __aenter__(self) -> Store:
@@ -111,7 +114,7 @@ class Store:
             self._context, command, done, deadline_s=deadline_s, stale=stale, group=group, to=to
         )
         reply = await future
-        # No replica has ever answered, and TLS has failed: report that as the cause.
+        # No replica has ever answered, and a connection was refused: report that as the cause.
         if self.refusals and not self._context.answered:
             raise InputError(next(iter(self.refusals.values())))
         return reply
@@ -246,7 +249,11 @@ def _int(value: object) -> int:
 class _LoopContext:
     """Implements `Surroundings` on the running event loop."""
 
-    def __init__(self, client: Client[_LoopContext], locate: Locate, tls: MutualTls | None) -> None:
+    def __init__(
+        self, client: Client[_LoopContext], locate: Locate, tls: MutualTls | None, access: NodeAccess | None
+    ) -> None:
+        self.hello = Hello("", token=access.token if access else "")
+        self._access = access
         self.refusals: dict[Address, str] = {}
         self.answered = False
         self._tls = tls
@@ -289,6 +296,12 @@ class _LoopContext:
         peer = connection.peer
         return self._tls.outgoing(connection, peer, partial(self.refusals.__setitem__, peer))
 
+    def may_use(self, peer: Address, transport: asyncio.Transport) -> bool:
+        """Whether anything may be sent or received on a connection that has just opened."""
+        if self._access is None:
+            return True
+        return check_server(self._access, transport, partial(self.refusals.__setitem__, peer))
+
     def received(self, peer: Address, frame: bytes) -> None:
         self.answered = True
         self.refusals.pop(peer, None)
@@ -321,7 +334,7 @@ class _Connection(asyncio.Protocol):
         self._context = context
         self._transport: asyncio.Transport | None = None
         self._opening: asyncio.Task[None] | None = None
-        self._waiting = bytearray(framed(msgspec.msgpack.encode(Hello(""))))
+        self._waiting = bytearray(framed(msgspec.msgpack.encode(context.hello)))
         self._received = bytearray()
 
     @property
@@ -346,7 +359,10 @@ class _Connection(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.Transport", transport)  # uvloop's is not a subclass
-        self._transport.write(bytes(self._waiting))
+        if self._context.may_use(self.peer, self._transport):
+            self._transport.write(bytes(self._waiting))
+        else:
+            self.close()
         self._waiting.clear()
 
     def data_received(self, data: bytes) -> None:

@@ -4,6 +4,7 @@ Start at `service`, the desired state of a store. `bootstrap` creates it, `chang
 applies it.
 
 - How is a host replaced, and which names are free? `replacement`, `layout_check`
+- Who may use it? `access`
 - How do commands reach a running store? `connection`, `data`
 - Is it healthy, and if not, why? `status`, `diagnosis`
 - What guards against damaged or outdated disks? `hosting`, `scrubbing`, `view_copy`

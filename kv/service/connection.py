@@ -14,6 +14,7 @@ import msgspec
 from kv.client import Directory, RetryPolicy, Sharded, Static
 from kv.client.tcp_client import Store
 from kv.messages import Status
+from kv.service.access import node_access, read_tokens
 from kv.service.service import Service, is_served, load
 from kv.tiers import CONTROLLER, Tier, port_of
 from underlay.errors import InputError, RunFailed
@@ -89,7 +90,11 @@ async def connect(where: Where, deadline_s: float = DEADLINE_S, lanes: int = 1) 
         layout = service.tier
         replicas = _replicas(layout)
         _refuse_another_store(where, service, replicas)
-        async with Store(layout.directory(), service.locate, retry_policy, lanes=lanes) as store:
+        credentials, _ = read_tokens(where)  # The owner needs none.
+        access = node_access(where, credentials)
+        async with Store(
+            layout.directory(), service.locate, retry_policy, lanes=lanes, access=access
+        ) as store:
             yield Connection(store, replicas, where, layout)
     elif isinstance(where, SecureStore):
         layout = where.tier

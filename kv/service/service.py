@@ -23,6 +23,7 @@ import msgspec
 
 from kv.messages import group_of
 from kv.redis.binding import Listener, redis_port
+from kv.service.access import node_access
 from kv.service.hosting import hosted
 from kv.service.layout_check import check_hosts
 from kv.sharding.config import GROUPS_MAX
@@ -31,6 +32,8 @@ from underlay.errors import InputError
 from underlay.hosting.loopback import Site
 from underlay.node import Address, device_of
 from underlay.plan import DevicePlan, NodePlan
+from underlay.security.access import Access
+from underlay.security.credentials import Credentials
 from underlay.support.files import create_folder, replacing
 
 DEFAULT_PORT = 7001
@@ -42,6 +45,7 @@ LOOPBACK = "127.0.0.1"
 """The address for Redis clients."""
 
 _FILE = "service.json"
+_PARTIAL_FILE = f"{_FILE}.new"
 _LOCK = "changes.lock"
 _ROUTER_PORT = 7000
 _CLAIM_TRIES = 10
@@ -92,15 +96,21 @@ class Service(msgspec.Struct, frozen=True):
         host, _, node = replica.partition("/")
         return self.address(host), port_of(node)
 
-    def site(self, folder: Path) -> Site:
-        """Describe each host as a device with replicas, a router and a Redis port."""
+    def site(self, folder: Path, credentials: Credentials | None = None) -> Site:
+        """Describe each host as a device with replicas, a router and a Redis port.
+
+        Without `credentials`, only the owner has access.
+        """
+        credentials = credentials or Credentials({})
         router = self.tier.router(_ROUTER_PORT)
         advertised = {host: (LOOPBACK, self.redis_port(host)) for host in _NAMES}
         devices: dict[str, DevicePlan] = {}
         for host, nodes in self.tier.nodes().items():
             replicas = [self._hosted(node, folder, host) for node in nodes]
             ip, port = advertised[host]
-            binding = redis_port(_NAMES, [Listener(ip, port, advertised=advertised)])
+            binding = redis_port(
+                _NAMES, [Listener(ip, port, advertised=advertised, access=Access(credentials))]
+            )
             devices[host] = DevicePlan(nodes=(router, *replicas), bindings=(binding,))
         groups = [f"g{number}" for number in range(1, GROUPS_MAX + 1)]
         return Site(
@@ -108,6 +118,7 @@ class Service(msgspec.Struct, frozen=True):
             devices,
             addresses={host: self.address(host) for host in _NAMES},
             ports={group: port_of(group) for group in groups},
+            access=node_access(folder, credentials),
         )
 
     def role(self, host: str) -> HostConfig | None:
@@ -141,14 +152,19 @@ class HostConfig(msgspec.Struct, frozen=True):
     """Empty in a sharded store, where hosts learn the groups from the controller."""
     contacts: tuple[Address, ...] = ()
     """In a sharded store, the replicas that a new host asks for admission."""
+    credentials: Credentials | None = None
 
     def outdated(self, now: HostConfig) -> bool:
-        """Whether the host must restart: its replicas changed, or it knows no majority of the controller."""
+        """Whether the host must restart: its replicas or tokens changed, or it has lost the controller.
+
+        A host finds the controller as long as it knows a majority of its members.
+        """
         if not now.controller:
             return True  # Only a controller can tell a running host about a change.
         if (
             self.nodes != now.nodes
             or self.groups != now.groups
+            or self.credentials != now.credentials
             or not set(now.contacts) <= set(self.contacts)
         ):
             return True
@@ -190,7 +206,7 @@ def load(folder: Path) -> Service:
 def save(folder: Path, service: Service) -> None:
     """Replace `service.json` atomically. Raises InputError if it cannot be written."""
     try:
-        with replacing(folder / _FILE, partial=folder / f"{_FILE}.new") as fresh:
+        with replacing(folder / _FILE, partial=folder / _PARTIAL_FILE) as fresh:
             fresh.write_bytes(msgspec.json.format(msgspec.json.encode(service), indent=2))
     except OSError as error:
         raise InputError(f"cannot be written: {error.strerror}", file=folder / _FILE) from error
@@ -203,7 +219,9 @@ def exists(folder: Path) -> bool:
 
 def has_foreign_files(folder: Path) -> bool:
     """Whether the folder has files but no store."""
-    return not exists(folder) and any(path.name != _LOCK for path in folder.iterdir())
+    # Another process may be creating the store. It writes nothing else before `service.json`, so list first.
+    has_files = any(path.name not in (_LOCK, _PARTIAL_FILE) for path in folder.iterdir())
+    return has_files and not exists(folder)
 
 
 def file_version(folder: Path) -> object:

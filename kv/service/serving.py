@@ -1,7 +1,7 @@
 """`birdhouse kv serve`: supervises one process for each storage host, without root.
 
-The supervisor follows `service.json`. A lock file in each host's data folder prevents two supervisors from
-running the same host.
+The supervisor follows `service.json` and the tokens. A lock file in each host's data folder prevents two
+supervisors from running the same host.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from typing import IO
 import msgspec
 
 from kv.paxos import Settings
+from kv.service.access import protect, read_tokens
 from kv.service.bootstrap import check_ports, ensure_store
 from kv.service.connection import Where, connect
 from kv.service.diagnosis import disk_reports, outages
@@ -27,6 +28,7 @@ from kv.tiers import Kind
 from underlay.errors import InputError, RunFailed, unknown
 from underlay.hosting.loopback import Site
 from underlay.hosting.supervisor import POLL_S, Say, Supervisor
+from underlay.security.credentials import Role
 from underlay.support.packages import require
 
 SETTINGS = Settings(election_timeout_s=1.0)
@@ -74,6 +76,7 @@ def serve(
             raise InputError(
                 f"the store uses port {service.port}", file=folder, hint="omit --port when using --host"
             )
+        protect(folder)
         supervisor = _Supervisor(folder, requested_service, only, respawn, say)
         try:
             supervisor.claim_all()
@@ -96,7 +99,9 @@ class _Supervisor(Supervisor[HostConfig]):
             raise InputError(f"{only} is retired: {retired(service)[only]} has replaced it", file=folder)
         if only and only not in service.tier.hosts:
             raise unknown("host", only, service.tier.hosts, file=folder)
-        super().__init__(service.site(folder), say)
+        self._credentials, token_errors = read_tokens(folder)
+        super().__init__(service.site(folder, self._credentials), say)
+        self._report_tokens(token_errors)
         self._folder = folder
         self._only = only
         self._respawn = respawn
@@ -119,14 +124,19 @@ class _Supervisor(Supervisor[HostConfig]):
 
     def reload(self) -> Site | None:
         version = file_version(self._folder)
-        if version == self._version:
+        credentials, token_errors = read_tokens(self._folder)
+        has_new_tokens = credentials != self._credentials
+        if version == self._version and not has_new_tokens:
             return None
         service = load(self._folder)
         self._version = version
-        if service == self._service:  # as after this process has saved a new port
+        if has_new_tokens:
+            self._credentials = credentials
+            self._report_tokens(token_errors)
+        elif service == self._service:  # as after this process has saved a new port
             return None
         self._adopt(service)
-        return self._service.site(self._folder)
+        return service.site(self._folder, credentials)
 
     def check_ports(self) -> None:
         check_ports(self._service, self.wanted())
@@ -193,8 +203,15 @@ class _Supervisor(Supervisor[HostConfig]):
     def _adopt(self, service: Service) -> None:
         self._service = service
         hosts = [self._only] if self._only else service.tier.hosts
-        roles = {host: service.role(host) for host in hosts}
-        self._roles = {host: role for host, role in roles.items() if role is not None}
+        self._roles: dict[str, HostConfig] = {}
+        for host in hosts:
+            role = service.role(host)
+            if role is not None:
+                self._roles[host] = msgspec.structs.replace(role, credentials=self._credentials)
+
+    def _report_tokens(self, errors: Mapping[Role, InputError]) -> None:
+        for role, error in errors.items():
+            self.say(f"{error}; no {role} token is accepted")
 
     def _report_damage(self, host: str) -> None:
         def replicas_on_host(status: StoreStatus) -> list[ReplicaStatus]:

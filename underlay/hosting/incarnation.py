@@ -10,6 +10,7 @@ import msgspec
 from underlay.clock import DeviceClock
 from underlay.hosting.membership import Membership
 from underlay.plan import DevicePlan
+from underlay.security.node_access import NodeAccess
 from underlay.security.tls import Identity
 from underlay.tracing.message_log import Describe
 
@@ -52,3 +53,5 @@ class Incarnation(msgspec.Struct, frozen=True):
     """The certificate name of each member device. Used only with an `identity`."""
     membership: Membership | None = None
     """None: all devices run the same code."""
+    access: NodeAccess | None = None
+    """Protects plain node traffic on loopback from other users."""

@@ -40,6 +40,7 @@ from underlay.hosting.process import (
 from underlay.kernel.processes import wait_for_exit
 from underlay.kernel.sockets import require_loopback
 from underlay.plan import DevicePlan
+from underlay.security.node_access import NodeAccess
 from underlay.security.tls import Identity
 from underlay.support.files import create_folder, replacing
 
@@ -65,6 +66,8 @@ class Site(msgspec.Struct, frozen=True):
     """The name in the certificate of each member's device. By default, every device has its own name."""
     membership: Membership | None = None
     """Decides which remote devices are too old. It needs an `identity`."""
+    access: NodeAccess | None = None
+    """Protects the nodes' ports from other users, instead of an `identity`."""
 
     def store(self, device: str) -> Path:
         """Return the path of the device's store."""
@@ -103,6 +106,7 @@ class Site(msgspec.Struct, frozen=True):
             identity=self.identity,
             hosts=self.hosts or {name: name for name in self.addresses},
             membership=self.membership,
+            access=self.access,
         )
 
 

@@ -22,6 +22,7 @@ from underlay.messages import MalformedMessage, Message
 from underlay.network import seeded
 from underlay.node import Address, Node, Timer, Work, address
 from underlay.plan import Binding, BindingPlan, NodePlan
+from underlay.security.node_access import DatagramGuard
 from underlay.tracing.trace import Event, Malformed
 
 
@@ -48,6 +49,7 @@ class NodeContext:
         self.switch: NetworkSwitch | None = None
         """Set by the device's process."""
         self._datagrams: Datagrams | None = None
+        self._guard: DatagramGuard | None = None
         membership = incarnation.membership
         self._streams = Streams(
             device_loop.loop,
@@ -62,6 +64,7 @@ class NodeContext:
             on_refused=device_loop.notify,
             on_datagram=self._datagram_from,
             membership=membership,
+            access=incarnation.access,
         )
         self._tls_datagrams: TlsDatagrams | None = None
         if device_loop.tls is not None:
@@ -170,6 +173,8 @@ class NodeContext:
         await self._streams.close()
         if self._datagrams is not None:
             self._datagrams.close()
+        if self._guard is not None:
+            self._guard.close()
         if self._tls_datagrams is not None:
             self._tls_datagrams.close()
 
@@ -213,10 +218,16 @@ class NodeContext:
                 copies = self._socket().broadcast(port, data, device_loop.idle_interfaces)
                 hops = 1
             elif device in addresses:
-                self._socket().send(addresses[device], port, data)
+                self._send_datagram((addresses[device], port), data)
         # A message to an unknown address is dropped but still counted.
         kind = message.counted_as or type(message).__name__
         device_loop.count(self.plan.name, kind, message.carries_payload, size_bytes, hops, copies)
+
+    def _send_datagram(self, target: tuple[str, int], data: bytes) -> None:
+        datagrams = self._socket()
+        if self._guard is not None:
+            data = self._guard.seal(data, target)
+        datagrams.send(*target, data)
 
     def _socket(self) -> Datagrams:
         if self._datagrams is None:
@@ -229,9 +240,16 @@ class NodeContext:
                 self._datagram,
                 hears_broadcasts=not device_loop.incarnation.on_loopback,
             )
+            if device_loop.incarnation.access is not None:
+                self._guard = DatagramGuard(device_loop.incarnation.access, (ip, self.plan.port))
         return self._datagrams
 
     def _datagram(self, ip: str, port: int, data: memoryview) -> None:
+        if self._guard is not None:
+            message = self._guard.unseal(data, (ip, port))
+            if message is None:  # This is not logged: the last datagrams of a host that has exited end here.
+                return
+            data = message
         sender = self._device_loop.address_at(ip, port)
         if sender is None:
             self._device_loop.trace(Malformed(f"{ip}:{port}", "unknown source address"), self.plan.name)

@@ -1,7 +1,7 @@
 """Accepts a service's clients: starts TLS, identifies the owner, and bounds unauthenticated connections.
 
-A port speaks TLS to everybody, and also plain text to clients on loopback. The first byte tells which.
-So `curl http://127.0.0.1` needs no certificate, and a local client can still verify the server.
+A port with a certificate speaks TLS to everybody, and also plain text to clients on loopback. The first byte
+tells which. So `curl http://127.0.0.1` needs no certificate, and a local client can still verify the server.
 
 asyncio's own server shows a connection only after its handshake, so it cannot limit unfinished handshakes.
 Here a connection is a *stranger* from `accept` until its protocol releases it. The protocol checks the
@@ -137,7 +137,7 @@ class SecureListener:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         await self._readable(connection)
         first_byte = connection.recv(1, socket.MSG_PEEK)
-        if first_byte == _TLS_HANDSHAKE:
+        if first_byte == _TLS_HANDSHAKE and self._context is not None:
             return await self._start_tls(connection, caller)
         caller.is_exposed = not is_loopback(caller.ip)
         if caller.is_exposed and not self._access.plain_text:

@@ -8,7 +8,8 @@ A *caller* is an external client. It sends an empty address and gets a handle fo
 Callers are untrusted, so their number, their time to send a hello and their buffers are bounded.
 
 Without TLS, a hello must come from the IP address of the node that it names. With TLS, it must come with the
-certificate of that node's host, and callers need a certificate too.
+certificate of that node's host, and callers need a certificate too. A `NodeAccess` keeps other local users
+out without TLS.
 
 Source: tcp(7), RFC 5482 (TCP_USER_TIMEOUT), RFC 9293 §3.8.4 (keepalives).
 """
@@ -31,6 +32,7 @@ from underlay.kernel.dilation import real_s
 from underlay.kernel.sockets import detect_dead_peer
 from underlay.messages import FRAME_BYTES_MAX
 from underlay.node import Address
+from underlay.security.node_access import NodeAccess
 
 USER_TIMEOUT_MS = 30_000
 """Data that stays unacknowledged, or a handshake unanswered, for this long ends a stream."""
@@ -45,6 +47,7 @@ CALLERS_MAX = 1024
 """Limit on callers plus connections without a hello. Further connections are reset."""
 
 _CALLER = "caller:"
+_NO_ACCESS = "refused a client that is not the owner and lacks the admin token"
 _LENGTH = struct.Struct("!I")
 # SO_LINGER with a timeout of 0 makes a close send a reset.
 _RESET_ON_CLOSE = struct.pack("ii", 1, 0)
@@ -60,6 +63,8 @@ class Hello(msgspec.Struct, frozen=True, array_like=True):
     """Whether the connection carries the sender's datagrams (`tls_datagrams`) instead of a stream."""
     level: int = 0
     """The sender's `Membership.own_level`. Releases up to 0.4.0 send none, and ignore it."""
+    token: str = ""
+    """The sender's `NodeAccess.token`."""
 
 
 class Streams:
@@ -72,9 +77,10 @@ class Streams:
         on_malformed: called when a connection is reset for invalid data.
         busy: whether to stop reading from callers until `resume_callers`.
         tls: secures all connections.
-        on_refused: called when either side refuses a TLS connection.
+        on_refused: called when either side refuses a TLS connection, or `access` refuses one.
         on_datagram: replaces `on_frame` for datagram messages.
         membership: learns the peers' levels, and decides whose messages are delivered.
+        access: checks the user at the other end of each connection.
     """
 
     def __init__(
@@ -92,8 +98,10 @@ class Streams:
         on_refused: OnRefused = lambda _: None,
         on_datagram: Callable[[Address, memoryview], None] | None = None,
         membership: Membership | None = None,
+        access: NodeAccess | None = None,
     ) -> None:
-        self.hello = hello
+        self.hello = msgspec.structs.replace(hello, token=access.token) if access else hello
+        self._access = access
         self.membership = membership
         self.busy = busy
         self.locate = locate
@@ -182,8 +190,17 @@ class Streams:
         self._untrusted[connection] = None
         self._loop.call_later(HELLO_TIMEOUT_S, self._end_if_silent, connection)
 
+    def may_use(self, transport: asyncio.Transport) -> bool:
+        """Whether anything may be sent or received on an outgoing connection that has just opened."""
+        if self._access is None:
+            return True
+        return check_server(self._access, transport, self._on_refused)
+
     def on_hello(self, connection: _Connection, ip: str, hello: Hello) -> str | None:
         """Handle a hello. Return the reason if it is invalid."""
+        if self._access is not None and not connection.is_admitted_by(self._access, hello.token):
+            self._on_refused(_NO_ACCESS)
+            return _NO_ACCESS
         if not hello.address:
             if not descriptors.admits_client(connection.descriptor):
                 return "too many clients for the limit of open files"
@@ -290,6 +307,11 @@ class _Connection(asyncio.Protocol):
     def is_worth_keeping(self) -> bool:
         return is_worth_keeping(self._transport)
 
+    def is_admitted_by(self, access: NodeAccess, token: str) -> bool:
+        assert self._transport is not None
+        client, server = map(self._transport.get_extra_info, ("peername", "sockname"))
+        return client is not None and access.admits_client(client, server, token)
+
     def send(self, data: bytes) -> bool:
         """Queue a frame, and return whether it is the first since the last `flush`."""
         first = not self._waiting
@@ -325,11 +347,13 @@ class _Connection(asyncio.Protocol):
         self._transport = cast("asyncio.Transport", transport)  # uvloop's is not a subclass.
         if self._failed:
             self.reset()
-        elif self._outgoing:
+        elif not self._outgoing:
+            self._streams.accepted(self)
+        elif self._streams.may_use(self._transport):
             self._transport.write(framed(msgspec.msgpack.encode(self._streams.hello)))
             self.flush()
         else:
-            self._streams.accepted(self)
+            self.reset()
 
     def data_received(self, data: bytes) -> None:
         self._received += data
@@ -421,6 +445,18 @@ class _Connection(asyncio.Protocol):
 
 def framed(data: bytes) -> bytes:
     return _LENGTH.pack(len(data)) + data
+
+
+def check_server(access: NodeAccess, transport: asyncio.Transport, on_refused: OnRefused) -> bool:
+    """Return whether an outgoing connection leads to the owner, and report it if not."""
+    client, server = map(transport.get_extra_info, ("sockname", "peername"))
+    if server is None:  # It was reset already.
+        return False
+    if access.trusts_server(client, server):
+        return True
+    ip, port = server
+    on_refused(f"no connection with {ip}:{port}: that port does not belong to the store's owner")
+    return False
 
 
 async def connect(tcp: socket.socket, where: tuple[str, int], protocol: asyncio.Protocol) -> None:

@@ -52,6 +52,21 @@ class LocalUsers:
             return None
         return answer.uid
 
+    def server_uid(self, client: tuple[str, int], server: tuple[str, int]) -> int | None:
+        """Return the user who owns the server's end of a TCP connection, or None if it is closed."""
+        # Until `accept`, that end has no user, and belongs to the listener. Find the listener first: a server
+        # that accepts and then stops listening must not pass for the next listener on its port.
+        listener = self._find(socket.IPPROTO_TCP, server, (client[0], 0))
+        accepted_uid = self.uid(server, client)
+        if accepted_uid is None and listener is not None:
+            return listener.uid
+        return accepted_uid
+
+    def bound_uid(self, client: tuple[str, int], server: tuple[str, int]) -> int | None:
+        """Like `sender_uid`, on any port. Use it only for ports that are known not to be shared."""
+        answer = self._find(socket.IPPROTO_UDP, server, client)
+        return answer.uid if answer else None
+
     def sender_uid(self, client: tuple[str, int], server: tuple[str, int]) -> int | None:
         """Return the user whose UDP socket would receive the reply to a datagram, or None.
 

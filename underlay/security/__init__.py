@@ -4,6 +4,7 @@ Start at `access`, which says what protects a port. `underlay.hosting` applies i
 
 - Which clients and tokens are there? `credentials`
 - Who needs no token? `owner`
+- What protects the nodes' ports without TLS? `node_access`
 - How do hosts prove who they are? `certificates` creates the files, and `tls` loads them
 - Which certificates does an experiment with `tls` use? `run_certificates`
 """

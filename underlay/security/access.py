@@ -15,7 +15,8 @@ class Access(msgspec.Struct, frozen=True):
     """The settings of a `SecureListener`."""
 
     credentials: Credentials
-    identity: Identity
+    identity: Identity | None = None
+    """None: the port has no TLS, so it serves only loopback."""
     own_certificate: tuple[Path, Path] | None = None
     """The user's certificate chain and key, for clients that connect by a DNS name (SNI). Clients that
     connect by address, as Birdhouse's commands do, still get the cluster's certificate."""
@@ -26,7 +27,9 @@ class Access(msgspec.Struct, frozen=True):
     plain_text: bool = False
     """Whether clients beyond loopback may omit TLS. The protocol must then check `Caller.is_exposed`."""
 
-    def server_context(self) -> ssl.SSLContext:
+    def server_context(self) -> ssl.SSLContext | None:
+        if self.identity is None:
+            return None
         context = self.identity.server_context()
         if self.own_certificate is not None:
             certificate, key = self.own_certificate

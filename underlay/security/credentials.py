@@ -11,7 +11,7 @@ import hmac
 import os
 import re
 import secrets
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -108,30 +108,32 @@ class Credentials:
         return cls({role: generate_token() for role in Role})
 
     @classmethod
-    def create(cls, folder: Path) -> Credentials:
+    def create(cls, folder: Path, roles: Sequence[Role] = tuple(Role)) -> Credentials:
         """Generate the tokens that `folder` lacks, and load all. Raises InputError."""
-        for role, token in cls.generate().tokens.items():
-            if not token_file(folder, role).exists():
-                _write(token_file(folder, role), token)
-        return cls.load(folder)
+        for role in roles:
+            if not os.path.exists(token_file(folder, role)):
+                _write(token_file(folder, role), generate_token())
+        return cls.load(folder, roles)
 
     @classmethod
-    def load(cls, folder: Path) -> Credentials:
+    def load(cls, folder: Path, roles: Sequence[Role] = tuple(Role)) -> Credentials:
         """Read the tokens in a folder.
 
         Raises InputError if a token is missing, too short, or shared by two roles.
         """
-        credentials, errors = cls.load_usable(folder)
+        credentials, errors = cls.load_usable(folder, roles)
         if errors:
             raise next(iter(errors.values()))
         return credentials
 
     @classmethod
-    def load_usable(cls, folder: Path) -> tuple[Credentials, dict[Role, InputError]]:
+    def load_usable(
+        cls, folder: Path, roles: Sequence[Role] = tuple(Role)
+    ) -> tuple[Credentials, dict[Role, InputError]]:
         """Return the usable tokens, and why the other roles have none."""
         tokens: dict[Role, str] = {}
         errors: dict[Role, InputError] = {}
-        for role in Role:
+        for role in roles:
             try:
                 token = load_token(folder, role)
                 if token in tokens.values():  # ADMIN comes last, so a shared token never gets that role.

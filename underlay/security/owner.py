@@ -5,11 +5,19 @@ Only Linux can name the user behind a socket. Elsewhere nobody is the owner, and
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import closing
 from ipaddress import ip_address
+from typing import TYPE_CHECKING
 
 from underlay.kernel.system import LINUX
 from underlay.kernel.users import is_owner
+
+if TYPE_CHECKING:
+    from underlay.kernel.sock_diag import LocalUsers
+
+Endpoint = tuple[str, int]
+"""An IP address and a port."""
 
 
 def is_loopback(host: str) -> bool:
@@ -20,16 +28,34 @@ def is_loopback(host: str) -> bool:
         return False
 
 
-def from_owner(client: tuple[str, int], server: tuple[str, int], *, datagram: bool = False) -> bool:
+def from_owner(client: Endpoint, server: Endpoint, *, datagram: bool = False) -> bool:
     """Whether the owner made this TCP connection, or sent this datagram, over IPv4 loopback."""
-    if not (LINUX and is_loopback(client[0])):
+    if not is_loopback(client[0]):
         return False
+    if datagram:
+        return is_owner(find_user(lambda users: users.sender_uid(client, server)))
+    return is_owner(find_user(lambda users: users.uid(client, server)))
+
+
+def find_user(query: Callable[[LocalUsers], int | None]) -> int | None:
+    """Ask the kernel for the user of a socket. Return None if the system cannot tell."""
+    users = open_users()
+    if users is None:
+        return None
+    with closing(users):
+        try:
+            return query(users)
+        except OSError:  # IPv6
+            return None
+
+
+def open_users() -> LocalUsers | None:
+    """Open a channel for such queries. Return None if the system has none."""
+    if not LINUX:
+        return None
     from underlay.kernel.sock_diag import LocalUsers
 
     try:
-        with closing(LocalUsers()) as users:
-            if datagram:
-                return is_owner(users.sender_uid(client, server))
-            return is_owner(users.uid(client, server))
-    except OSError:  # IPv6, or a sandbox that forbids netlink
-        return False
+        return LocalUsers()
+    except OSError:  # a sandbox that forbids netlink
+        return None

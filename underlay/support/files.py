@@ -20,6 +20,13 @@ def create_folder(folder: Path, mode: int = 0o777) -> None:
         sync_path(path.parent)
 
 
+def make_private(path: Path) -> None:
+    """Remove the permissions of the group and of other users, if they have any."""
+    mode = path.stat().st_mode
+    if mode & 0o077:
+        path.chmod(mode & 0o700)
+
+
 @contextmanager
 def replacing(path: Path, *, durable: bool = True, partial: Path | None = None) -> Iterator[Path]:
     """Give the block a file to write, and rename it to `path` if the block succeeds. Otherwise remove it.

@@ -105,7 +105,10 @@ def serve(
     host: Annotated[str, typer.Option(metavar="HOST", help="Serve only this host.")] = "",
     respawn: Annotated[bool, typer.Option("--respawn", help="Restart hosts that exit.")] = False,
 ) -> None:
-    """Serve a store until Ctrl-C, with one process per host. The data stays in --dir."""
+    """Serve a store until Ctrl-C, with one process per host. The data stays in --dir.
+
+    You need no password. Other users of this machine need a token from the folder's `tokens/`.
+    """
     with loading():
         from kv import service
 
@@ -135,7 +138,7 @@ def status(
 ) -> None:
     """Show leaders, log positions and slots. Exit code 1 if the store is not healthy.
 
-    It is healthy if all slots are served, no replicas differ, and every member that answers has its vote.
+    It is healthy if all slots are served, no replicas differ, and every member answers and has its vote.
     For `birdhouse serve`, also show rejected settings and expiring certificates.
     """
     from birdhouse.cli.store.kv_tables import full_status, show, watch_lines, watch_live

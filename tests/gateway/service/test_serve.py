@@ -10,18 +10,23 @@ import tempfile
 import time
 from pathlib import Path
 
+import msgspec
+import psutil
 import pytest
 
 import birdhouse
 from tests.gateway.service.served import descendants, served
 from tests.launcher import BIRDHOUSE
-from tests.waiting import until
+from tests.underlay.security.ports import IP, read_to_end
+from tests.waiting import PATIENCE_S, until
+from underlay.hosting.streams import Hello, framed
 from underlay.hosting.supervisor import LOG_BYTES_MAX
 from underlay.kernel.processes import Identity
 
 pytestmark = pytest.mark.integration
 
 NOBODY = 65534
+TLS_ALERT = b"\x15"
 DROP_ROOT = f"""
 import os, sys
 from underlay.kernel.privileges import User, become
@@ -88,6 +93,24 @@ def test_a_file_that_fails_in_a_task_is_invalid_input(service):
     command = ["job", "run", "hourly", "--executor", "birdhouse", "--input", path, "--dir", service.folder]
     done = subprocess.run([*BIRDHOUSE, *command], capture_output=True, text=True, check=False)
     assert (done.returncode, "a.csv line 202" in done.stderr) == (2, True), done.stderr
+
+
+@pytest.mark.linux
+def test_every_port_that_is_not_for_clients_refuses_plain_text(service):
+    """Those ports need a certificate from the folder, even from the owner."""
+    processes = psutil.Process(service.process.pid).children(recursive=True)
+    sockets = [each for process in processes for each in process.net_connections()]
+    assert {each.laddr.port for each in sockets if each.type == socket.SOCK_DGRAM} == {service.port("coap")}
+    listening = {each.laddr for each in sockets if each.status == psutil.CONN_LISTEN}
+    client_ports = range(service.port("http"), service.port("redis") + 3)
+    node_ports = [
+        endpoint for endpoint in listening if endpoint.ip != IP or endpoint.port not in client_ports
+    ]
+    assert node_ports
+    for endpoint in node_ports:
+        with socket.create_connection(endpoint, PATIENCE_S) as plain:
+            plain.sendall(framed(msgspec.msgpack.encode(Hello(""))))
+            assert read_to_end(plain)[:1] in (b"", TLS_ALERT), endpoint
 
 
 def test_second_service_on_the_folder_is_refused(service):
