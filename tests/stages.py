@@ -48,6 +48,7 @@ LONG = (
     "tests/gateway/mapreduce/test_second_engine.py",
     "tests/gateway/service/test_outside_programs.py",
     "tests/gateway/service/test_upgrade.py::test_0_6_0_",
+    "tests/gateway/service/test_upgrade.py::test_hosts_of_a_recent_release_are_upgraded_one_at_a_time[0.9.0]",
     "tests/gateway/service/test_upgrade.py::test_hosts_of_an_older_release_",
     "tests/test_same_verdict.py",
     "tests/tools/test_setup.py",

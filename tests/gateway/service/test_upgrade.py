@@ -217,13 +217,14 @@ def upgrade_while_sending(farm, check_mixed_cluster):
     farm.assert_replicas_are_equal()
 
 
-def test_hosts_of_the_last_release_are_upgraded_one_at_a_time(tmp_path):
+@pytest.mark.parametrize("release", ["0.9.0", LAST_RELEASE])
+def test_hosts_of_a_recent_release_are_upgraded_one_at_a_time(tmp_path, release):
     def check_that_the_old_host_serves_packed_readings():
         until(lambda: blocks_in(farm.admin), POLL_S)
         acknowledged = set(farm.acknowledged)
         until(lambda: acknowledged <= set(farm.values_at("c")), POLL_S)
 
-    with closing(Farm(tmp_path, LAST_RELEASE)) as farm:
+    with closing(Farm(tmp_path, release)) as farm:
         upgrade_while_sending(farm, check_that_the_old_host_serves_packed_readings)
 
 
