@@ -27,6 +27,7 @@ from topologies.explaining.why import Why
 from topologies.metrics.across_runs.difference import Diff
 from topologies.metrics.across_runs.difference import diff as compare_runs
 from topologies.network.topology import Topology
+from topologies.reporting.tuning import FOLDER as TUNED_FOLDER
 from topologies.results import Comparison as Comparison
 from topologies.results import Run as Run
 from topologies.results import load as load
@@ -191,6 +192,7 @@ def compare(
             repeat_late=repeat_late,
             workers=workers,
             figure=figure,
+            reserved=[TUNED_FOLDER] if tune else [],
         )
         if study:
             kept = f"the comparison is kept; {report_hint(comparison.folder)}"

@@ -25,6 +25,7 @@ from topologies.metrics.ledger.reachability import spec_of
 from topologies.packets import frames
 from underlay import ipv6
 from underlay.errors import InputError
+from underlay.run_files import capture_files
 from underlay.tracing.trace import read_trace
 from underlay.wording import size
 
@@ -93,12 +94,13 @@ def analyse(folder: Path) -> CaptureAnalysis:
     files = sorted((folder / "captures").glob("*.pcapng"))
     if not files:
         raise InputError("the run has no captures", file=folder, hint="run it with --pcap")
-    links = {link.name: link for link in manifest.links}
+    file_of = capture_files(link.name for link in manifest.links)
+    links = {file_of[link.name]: link for link in manifest.links}
     names = {port: name for name, port in manifest.ports.items()}
     counter = _ProtocolCounter(names)
     captured: dict[tuple[str, str], _Traffic] = defaultdict(_Traffic)
     for file in files:
-        link = links[file.stem]
+        link = links[file.name]
         for frame in frames(file):
             if frame.comment.startswith(_NOT_TRANSMITTED):
                 continue
@@ -109,7 +111,7 @@ def analyse(folder: Path) -> CaptureAnalysis:
             total.size_bytes += len(packet) + framing
             counter.bytes["link framing"] += framing
             ethertype = int.from_bytes(frame.data[12:14])
-            counter.packet(file.stem, ethertype, packet)
+            counter.packet(link.name, ethertype, packet)
     analysis = CaptureAnalysis(
         by_protocol=dict(counter.bytes.most_common()),
         messages=dict(counter.messages.most_common()),

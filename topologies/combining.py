@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 
 from msgspec import Struct, json, structs
 
+from topologies.protocols.source import copy_names
 from topologies.results import CaseRecord, Comparison, Run, load, setting_labels
 from topologies.rules.reports import FOLDERS_DIFFER
 from topologies.spec.inputs import with_files, written_name
@@ -123,7 +124,7 @@ def _definition(run: Run) -> str:
     variant = spec.variant.get(name)
     protocol_name = variant.of if variant else name
     protocol = spec.protocol.get(protocol_name)
-    copy = run.folder / f"{protocol_name}.py"
+    copy = run.folder / copy_names([protocol_name])[0]
     code = ""
     if protocol and copy.is_file():
         code = copy.read_text(encoding="utf-8")

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import re
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +12,7 @@ import msgspec
 from topologies.rules.reports import INCOMPLETE_COMPARISON
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
+from underlay.support.file_names import file_names
 
 FILE = "comparison.json"
 INCOMPLETE = "incomplete.txt"
@@ -43,18 +45,31 @@ def incompleteness(folder: Path) -> tuple[Diagnostic, ...]:
     return (INCOMPLETE_COMPARISON("some runs are missing", marker.read_text(encoding="utf-8").strip()),)
 
 
-def page_name(settings: Mapping[str, Any]) -> str:
-    """The file name of the page on one point of a sweep."""
-    return ",".join(["report", *settings_label(settings)]) + ".html"
+class SweepPages:
+    """The file names of the pages on the points of a sweep. `settings` has those of each run, in order."""
+
+    def __init__(self, settings: Iterable[Mapping[str, Any]]) -> None:
+        stems = {_point(values): ",".join(["report", *settings_label(values)]) for values in settings}
+        files = [f"{stem}.html" for stem in file_names(list(stems.values()))]
+        self._files = dict(zip(stems, files, strict=True))
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._files.values())
+
+    def name(self, settings: Mapping[str, Any]) -> str:
+        return self._files[_point(settings)]
+
+
+def _point(settings: Mapping[str, Any]) -> bytes:
+    """Identifies the settings, also after they were stored in the index."""
+    return msgspec.json.encode(settings)
 
 
 def settings_label(settings: Mapping[str, Any]) -> list[str]:
+    """A word such as `loss_ratio=0.1` for each setting. Different settings can have the same words."""
     parts: list[str] = []
     for key, value in settings.items():
         _, _, short_key = key.rpartition(".")
-        parts.append(f"{short_key}={folder_safe(value)}")
+        word = re.sub(r"[^\w.-]", "_", str(value))
+        parts.append(f"{short_key}={word}")
     return parts
-
-
-def folder_safe(value: Any) -> str:
-    return "".join(c if c.isalnum() or c in "._-" else "_" for c in str(value))

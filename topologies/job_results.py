@@ -28,6 +28,7 @@ from topologies.manifest import JOBS_FILE
 from topologies.notebook_view import ROWS_MAX, Displayed, View
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
+from underlay.support.file_names import file_names
 from underlay.tracing.trace import read_trace
 from underlay.wording import counted
 
@@ -177,11 +178,7 @@ def read_jobs(folder: Path) -> tuple[JobResult, ...]:
 
 def file_name(found: Sequence[JobResult], n: int, suffix: str) -> str:
     """Return the file name for job `n`. Repeated job names get a number."""
-    name = found[n].name
-    earlier_count = sum(earlier.name == name for earlier in found[:n])
-    if earlier_count:
-        return f"job-{name}-{earlier_count + 1}{suffix}"
-    return f"job-{name}{suffix}"
+    return file_names([f"job-{job.name}" for job in found])[n] + suffix
 
 
 def _done_only_if_saved(job: JobResult) -> JobResult:

@@ -13,7 +13,7 @@ Start at `node`, which is all that a protocol sees, and then `plan`, which is al
 - Which route does a packet take? `paths`. Does a NAT let it in? `nat`. What differs with IPv6? `ipv6`
 - How much energy does a device use, and what are its sleep settings? `power`
 - What can fail? `faults`. Which order of events breaks a protocol? `races`
-- What does a run record? `tracing`
+- What does a run record? `tracing`. What are its captures and logs called? `run_files`
 - How do nodes run in real processes? `hosting`, with `kernel` and `security`
 - When do our own protocols retry? `retry`
 - How are events ordered in virtual time? `event_queue`

@@ -176,10 +176,6 @@ class ProgramPlan(msgspec.Struct, frozen=True):
             return self.deferred
         return self.lose_unsynced_writes
 
-    def log_name(self, device: str) -> str:
-        """The name of the file that receives the program's output."""
-        return f"{device}-{self.name}.log"
-
 
 def expand_placeholders(text: str, folder: Path, ip: str) -> str:
     """Replace `{dir}` and `{ip}` in an argument, a file or a variable of a `ProgramPlan`."""

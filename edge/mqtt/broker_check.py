@@ -22,6 +22,7 @@ from edge.mqtt.private_broker import ACL_FILE, FOLDER, LOG_FILE, SOCKET, Private
 from edge.mqtt.saved_sessions import DATABASE_FILE
 from underlay.errors import Unavailable
 from underlay.plan import expand_placeholders
+from underlay.run_files import program_logs
 
 APPARMOR_PROFILES = Path("/etc/apparmor.d")
 APPARMOR_RULES = (
@@ -50,7 +51,7 @@ def check_star_broker(folder: Path) -> None:
     expand = partial(expand_placeholders, folder=folder, ip=LOOPBACK)
     for name, text in plan.files.items():
         (folder / name).write_text(expand(text))
-    log = folder / plan.log_name("hub")
+    log = folder / program_logs("hub", [plan.name])[plan.name]
 
     def start() -> subprocess.Popen[bytes]:
         argv = [expand(word) for word in plan.argv]

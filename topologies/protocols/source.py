@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from importlib.util import find_spec
 from pathlib import Path
 
@@ -11,6 +12,7 @@ import msgspec
 from topologies.spec.tables.protocols import ProtocolSettings, split_class
 from topologies.spec.text_files import decode
 from underlay.errors import InputError
+from underlay.support.file_names import file_names
 
 SOURCE_BYTES_MAX = 1_000_000
 ORIGIN = "# From {file}, line {line}"
@@ -43,12 +45,19 @@ class ProtocolSource(msgspec.Struct, frozen=True):
     def line(self, number: int) -> str:
         return self.text.split("\n")[number - 1].strip()
 
-    def keep_in(self, folder: Path) -> str:
-        """Write a copy into a result's folder, and return the `file` that names it there."""
-        (folder / f"{self.name}.py").write_text(self.text, encoding="utf-8")
-        if self.class_name:
-            return f"{self.name}.py:{self.class_name}"
-        return f"{self.name}.py"
+
+def copy_names(protocols: Sequence[str]) -> list[str]:
+    """The files in which one folder of results keeps the protocols with these names."""
+    return [f"{stem}.py" for stem in file_names(protocols)]
+
+
+def keep_copies(sources: Sequence[ProtocolSource], folder: Path) -> list[str]:
+    """Write the texts into a folder of results, and return the `file` that names each protocol there."""
+    files = []
+    for source, file in zip(sources, copy_names([source.name for source in sources]), strict=True):
+        (folder / file).write_text(source.text, encoding="utf-8")
+        files.append(f"{file}:{source.class_name}" if source.class_name else file)
+    return files
 
 
 def read_source(name: str, settings: ProtocolSettings, folder: Path) -> ProtocolSource:

@@ -8,6 +8,7 @@ Simulations run in parallel. Runs on Mininet are sequential, because they would 
 from __future__ import annotations
 
 import functools
+import re
 import shutil
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import groupby, product
@@ -16,7 +17,7 @@ from typing import Any
 
 import msgspec
 
-from topologies.comparison_index import CaseRecord, folder_safe, page_name, settings_label
+from topologies.comparison_index import CaseRecord, SweepPages, settings_label
 from topologies.faults.victims import FailureSet, busiest_first
 from topologies.formats import run_time
 from topologies.manifest import FabricChoice
@@ -34,14 +35,17 @@ from topologies.running.progress import OnStep, Progress, watched
 from topologies.running.runner import OnMessage, keep_run, known_before, quiet, run_experiment, write_page
 from topologies.running.time_budget import TimeBudget
 from topologies.spec.model import Spec
-from topologies.spec.reader import errors_in_file
 from topologies.spec_source import AnySpec, Architectures, SpecSource, source_of
 from underlay import diagnostics
 from underlay.errors import InputError
+from underlay.support.file_names import file_names
 from underlay.support.pool import Workers, send_note
 
 SET_ASIDE = "set-aside"
 """The subfolder for invalid attempts that were repeated. They count in no metric."""
+_LIKE_A_RESULT_FILE = re.compile(r"[\w-]+\.(csv|html|jsonl?|svg|toml|txt)", re.IGNORECASE)
+"""No run's folder gets such a name. Files such as `report.html` are written beside the runs, and others,
+such as `manifest.json`, tell a reader which kind of results a folder holds."""
 _BATCH = "batch"
 _CAMPAIGN_HINT = "for runs that resume after an interrupt, give the spec to `birdhouse campaign`"
 
@@ -54,6 +58,8 @@ class Case(msgspec.Struct, frozen=True):
     kills: int | None = None
     failures: FailureSet | None = None
     """None without `kills`, or while targeted victims are still unknown."""
+    folder: str = ""
+    """The name of the run's folder. It depends on the other runs, so it is chosen when they start."""
 
     @property
     def spec(self) -> Spec:
@@ -65,12 +71,12 @@ class Case(msgspec.Struct, frozen=True):
         victims, _weight = self.failures
         return with_crashes(self.experiment, victims)
 
-    def record(self, label: str) -> CaseRecord:
+    def record(self) -> CaseRecord:
         victims, _weight = self.failures or (None, 1.0)
-        return CaseRecord(label, self.experiment.name, self.spec.seed, self.settings, victims)
+        return CaseRecord(self.folder, self.experiment.name, self.spec.seed, self.settings, victims)
 
     def label(self, many_seeds: bool) -> str:
-        """The name of the run's folder, made of what distinguishes it from the other runs."""
+        """What distinguishes the run from the others, such as `star,loss_ratio=0.1,seed=2`."""
         parts = [self.experiment.name]
         parts += settings_label(self.settings)
         if self.kills is not None:
@@ -96,9 +102,7 @@ def plan_comparison(
     source = spec if isinstance(spec, SpecSource) else source_of(spec, architectures)
     path = source.file
     names = source.architectures
-    _check_distinct("--architecture", "an architecture", names)
-    for key, choices in settings.items():
-        _check_distinct("--set", f"a value of {key}", choices)
+    _check_distinct("--architecture", names)
     if len(settings.get("seed", ())) > 1 and seeds > 1:
         hint = "give the first seed with --seed, and their number with --seeds"
         raise InputError("a sweep of seed cannot be combined with --seeds", key="--set", hint=hint)
@@ -119,8 +123,6 @@ def plan_comparison(
 def _cases_of(grid: Grid, targeted: bool) -> list[Case]:
     cases = []
     for point in grid.points:
-        with errors_in_file(point.file):
-            _check_distinct("architectures", "an architecture", point.spec.architectures)
         experiments = [experiment for seed in point.seeds for experiment in point.experiments(seed)]
         for kills, experiment in product(grid.kills, experiments):
             # Targeted victims are chosen later, from the results of the runs without failures.
@@ -145,12 +147,13 @@ def run_comparison(
     announce: bool = True,
     warn: bool = True,
     figure: str | None = None,
+    reserved: Sequence[str] = (),
 ) -> Comparison:
     """Run all cases. The comparison's folder appears at the end. Raises RunFailed.
 
     After an interrupt or a failed run, the folder holds the finished runs, if there are any.
     With `announce`, the fabric and each run get a progress line. Call it within `warnings_to`.
-    Without `warn`, the caller reports the diagnostics.
+    Without `warn`, the caller reports the diagnostics. `reserved` names the subfolders that it will add.
     """
     spec = cases[0].spec
     chosen = fabric_of(cases, fabric)
@@ -167,6 +170,7 @@ def run_comparison(
         pool_size = 1
     preload = ["matplotlib.figure"] if spec.job else []  # each run draws the results of its jobs
     many_seeds = len({case.spec.seed for case in cases}) > 1
+    cases = _with_folders(cases, many_seeds, reserved)
     if out is not None and Path(out, Comparison.INCOMPLETE).exists():
         problem = "holds an interrupted comparison, which cannot be resumed"
         raise InputError(problem, file=out, hint=f"choose another --out; {_CAMPAIGN_HINT}")
@@ -178,7 +182,7 @@ def run_comparison(
     records: list[CaseRecord] = []
 
     def keep(unfinished: Path) -> str | None:
-        count = _keep_finished(unfinished, cases, records, many_seeds)
+        count = _keep_finished(unfinished, cases, records)
         if not count:
             return None
         message = f"{count} of {len(cases)} runs were finished and are kept; {report_hint(folder)}"
@@ -221,6 +225,7 @@ def simulate_batches(
         for batch, name in enumerate(names)
         for case in batches[name]
     ]
+    cases = _with_folders(cases, many_seeds=True)
     records: list[CaseRecord] = []
 
     def announce(_: str) -> None:
@@ -242,6 +247,15 @@ def simulate_batches(
     return rows
 
 
+def _with_folders(cases: Sequence[Case], many_seeds: bool, reserved: Sequence[str] = ()) -> list[Case]:
+    """Give each case a folder of its own, named after its label."""
+    labels = [case.label(many_seeds) for case in cases]
+    pages = SweepPages(case.settings for case in cases)
+    like_files = filter(_LIKE_A_RESULT_FILE.fullmatch, file_names(labels))
+    folders = file_names(labels, [SET_ASIDE, *reserved, *pages, *like_files])
+    return [msgspec.structs.replace(case, folder=folder) for case, folder in zip(cases, folders, strict=True)]
+
+
 def _warn_in_advance(cases: Sequence[Case], chosen: FabricChoice) -> None:
     """Report the first seed's problems. Those of other seeds or victims are reported with the results."""
     seed = cases[0].spec.seed
@@ -256,22 +270,20 @@ def _write_index(partial: Path, records: Sequence[CaseRecord]) -> None:
         write_csv(Comparison(partial).table(), partial / "summary.csv")
 
 
-def _keep_finished(
-    partial: Path, cases: Sequence[Case], reported: Sequence[CaseRecord], many_seeds: bool
-) -> int:
+def _keep_finished(partial: Path, cases: Sequence[Case], reported: Sequence[CaseRecord]) -> int:
     """Remove incomplete output, index the finished runs, and return their number."""
     records = list(reported)
     # A later run may have overtaken an earlier one, or may lack only its summary.
     for case in cases[len(reported) :]:
-        label = case.label(many_seeds)
-        earlier_attempt = partial / SET_ASIDE / label
-        if earlier_attempt.exists() and not (partial / label / "manifest.json").exists():
-            shutil.rmtree(partial / label, ignore_errors=True)
-            earlier_attempt.rename(partial / label)
-        if (partial / label).exists():
+        folder = partial / case.folder
+        earlier_attempt = partial / SET_ASIDE / case.folder
+        if earlier_attempt.exists() and not (folder / "manifest.json").exists():
+            shutil.rmtree(folder, ignore_errors=True)
+            earlier_attempt.rename(folder)
+        if folder.exists():
             started = _with_busiest(case, partial, reported) if _awaits_victims(case) else case
-            if keep_run(started.with_victims(), partial / label):
-                records.append(started.record(label))
+            if keep_run(started.with_victims(), folder):
+                records.append(started.record())
     if not records:
         return 0
     planned = len(cases)
@@ -328,11 +340,11 @@ class _Runner(msgspec.Struct, frozen=True):
         _victims, weight = case.failures or (None, 1.0)
         experiment = case.with_victims()
         label = case.label(self.many_seeds)
-        folder = self.partial / label
+        folder = self.partial / case.folder
         fields: dict[str, Any] = {"command": self.command, "kills": case.kills, "weight": weight}
         fields["budget"] = self.budget
         folder.mkdir()
-        with watched(on_step, label, experiment) as pauses:
+        with watched(on_step, case.folder, experiment) as pauses:
             manifest = run_experiment(
                 experiment, self.chosen, folder, say, pauses, repeat_late=self.repeat_late, **fields
             )
@@ -340,12 +352,12 @@ class _Runner(msgspec.Struct, frozen=True):
         if self.repeat_late and validity.may_be_valid_if_repeated and has_fixed_factor(experiment):
             say(f"{label}: the machine fell behind; moving the run to {SET_ASIDE}/ and repeating it once")
             (self.partial / SET_ASIDE).mkdir(exist_ok=True)
-            folder.rename(self.partial / SET_ASIDE / label)
+            folder.rename(self.partial / SET_ASIDE / case.folder)
             folder.mkdir()
             if self.budget is not None:
                 self.budget.add(self.budget.current)
             run_experiment(experiment, self.chosen, folder, say, **fields, set_aside=(validity.reason,))
-        return case.record(label)
+        return case.record()
 
 
 def _awaits_victims(case: Case) -> bool:
@@ -364,25 +376,18 @@ def _with_busiest(case: Case, partial: Path, before: Iterable[CaseRecord]) -> Ca
     return msgspec.structs.replace(case, failures=FailureSet(tuple(victims)))
 
 
-def _check_distinct(option: str, what: str, values: Iterable[Any]) -> None:
-    """Reject values that would give the same folder name."""
-    seen: dict[str, Any] = {}
-    for value in values:
-        word = folder_safe(value)
-        if word not in seen:
-            seen[word] = value
-        elif seen[word] == value:
-            raise InputError(f"{what} is given twice: {value!r}", key=option, hint="name each once")
-        else:
-            problem = f"{seen[word]!r} and {value!r} give the same folder name"
-            raise InputError(problem, key=option, hint="rename one, or run them separately")
+def _check_distinct(option: str, names: Sequence[str]) -> None:
+    for index, name in enumerate(names):
+        if name in names[:index]:
+            raise InputError(f"an architecture is given twice: {name!r}", key=option, hint="name each once")
 
 
 def write_reports(comparison: Comparison, figure: str | None = None) -> None:
     """Write `report.html`, after the pages on each point of a sweep to which it links."""
+    pages = SweepPages(case.settings for case in comparison.cases)
     for group in comparison.together():
         if group.settings:
             folders = [run.folder for run in group.runs]
-            write_page(folders, comparison.folder / page_name(group.settings), group.names)
+            write_page(folders, comparison.folder / pages.name(group.settings), group.names)
     folders = [run.folder for run in comparison.runs]
     write_page(folders, comparison.folder / "report.html", comparison.names(), (), figure)

@@ -8,8 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import AbstractContextManager, nullcontext
+from pathlib import PurePosixPath
 from typing import Literal, get_args
 
+from gateway.delivery.routing.targets import Lines, place_of
 from topologies.manifest import FabricChoice
 from topologies.planning.commands import not_simulated
 from topologies.spec.architectures.program import PROGRAM
@@ -76,7 +78,9 @@ def require_enforceable(spec: Spec) -> None:
     """Raises Unavailable for a limit or a fault, even a conditional one, that needs root on Mininet.
 
     It also raises if a program needs a disk of its own, and this machine cannot provide one.
+    Raises InputError for a destination that would write outside the run's folder.
     """
+    _check_destinations(spec)
     for index, program in enumerate(spec.program):
         if program.lose_unsynced_writes:
             from underlay.emulation.run.program_disk import refusal  # needs Linux
@@ -108,6 +112,23 @@ def priority_for(chosen: FabricChoice) -> AbstractContextManager[None]:
 def enforcer_of(chosen: FabricChoice) -> Literal["ether", "netem"]:
     """The link emulator for Mininet."""
     return "netem" if chosen.enforcer == "netem" else "ether"
+
+
+def _check_destinations(spec: Spec) -> None:
+    """Only Mininet writes these files, so a simulation and a stored run may have any path."""
+    routings = {"gateway": spec.gateway} | {
+        f"gateways.{name}": table for name, table in spec.gateways.items()
+    }
+    for table, routing in routings.items():
+        for name, destination in routing.destination.items():
+            place = PurePosixPath(place_of(destination) or "")
+            if place.is_absolute() or ".." in place.parts:
+                key = "file" if isinstance(destination, Lines) else "folder"
+                raise InputError(
+                    f"{str(place)!r} is outside the device's files/ in the run's folder",
+                    key=f"{table}.destination.{name}.{key}",
+                    hint="use a relative path such as 'alarms', and choose the run's folder with --out",
+                )
 
 
 def _first_with_programs(spec: Spec, architectures: Sequence[str]) -> str | None:

@@ -116,7 +116,7 @@ def _keep_logs(source: Path, folder: Path, error: BaseException) -> None:
     try:
         failed.mkdir()
         for logs in sorted(source.rglob("logs")):
-            shutil.copytree(logs, failed / logs.relative_to(source))
+            shutil.copytree(logs, failed / logs.relative_to(source), dirs_exist_ok=True)
         (failed / "error.log").write_text(f"{type(error).__name__}: {error}\n", encoding="utf-8")
     except OSError:  # a full disk has no room for a log either
         shutil.rmtree(failed, ignore_errors=True)

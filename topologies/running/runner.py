@@ -29,6 +29,7 @@ from topologies.planning.load.workloads import workloads
 from topologies.planning.plan import build_plan
 from topologies.planning.run_schedule import schedule_of
 from topologies.planning.timing.dilation_factors import has_own_clocks, larger_factor
+from topologies.protocols.source import keep_copies
 from topologies.rules import runs as rules
 from topologies.rules.reports import JOB_UNFINISHED
 from topologies.running.dilation import Attempts, Outcome, StopRule
@@ -370,7 +371,8 @@ def _with_copy(experiment: Experiment, folder: Path) -> Spec:
     spec, source = experiment.spec, experiment.protocol
     if source is None:
         return spec
-    copy = replace(spec.protocol[source.name], source=None, class_name=None, file=source.keep_in(folder))
+    (file,) = keep_copies([source], folder)
+    copy = replace(spec.protocol[source.name], source=None, class_name=None, file=file)
     if copy.module:  # it may import the rest of its package
         return spec
     return replace(spec, protocol={**spec.protocol, source.name: copy})

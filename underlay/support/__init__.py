@@ -2,6 +2,7 @@
 
 - A map of bounded size: `bounded`
 - Writing a file atomically, and decoding a text file: `files`, `text`
+- File names for names that a user chose: `file_names`
 - Periods of time, and running totals over time: `intervals`, `accumulators`
 - Fewer pauses of Python's garbage collector: `garbage_collection`
 - Worker processes and Dask: `pool`, `dask_cluster`, `dask_release`

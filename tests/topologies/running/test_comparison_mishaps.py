@@ -130,11 +130,10 @@ def test_swept_settings_have_curves_of_their_own(compare):
     ("options", "message"),
     [
         ({"settings": {"deadline_s": [3, 3]}}, "a value of deadline_s is given twice: 3"),
-        ({"settings": {"name": ["a/b", "a_b"]}}, "give the same folder name"),
         ({"architectures": ["star", "star"]}, "an architecture is given twice"),
     ],
 )
-def test_runs_that_would_share_a_folder_are_refused_at_once(compare, tmp_path, options, message):
+def test_a_run_that_is_given_twice_is_refused_at_once(compare, tmp_path, options, message):
     with pytest.raises(InputError, match=message):
         compare(**options)
     assert [path.name for path in tmp_path.iterdir()] == ["small.toml"]

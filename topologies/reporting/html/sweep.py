@@ -7,7 +7,7 @@ from os.path import relpath
 from pathlib import Path
 from typing import Any
 
-from topologies.comparison_index import page_name
+from topologies.comparison_index import SweepPages, read_cases
 from topologies.reporting.answer.contenders import contenders_of, naming
 from topologies.reporting.charts.sweeps import PAGE_CAPTION
 from topologies.reporting.key_figures import entries, footnotes, heading
@@ -35,9 +35,11 @@ def sweep_table(shown: Sequence[ShownRun], page_folder: Path) -> dict[str, Any]:
     most_victims = max(row.k for row in rows)
     summaries = [run.summary.called(name_of(run.row)) for run in shown if run.row.k == most_victims]
     figures = entries(contenders, summaries)
+    folder = shown[0].folder.parent
+    pages = SweepPages(case.settings for case in read_cases(folder))
     links = {}
     for contender in contenders:
-        page = shown[0].folder.parent / page_name(contender.runs[0].settings)
+        page = folder / pages.name(contender.runs[0].settings)
         links[heading(contender)] = Path(relpath(page, page_folder)).as_posix() if page.exists() else ""
     return {
         "figures": figures,

@@ -31,6 +31,7 @@ from underlay.errors import (
     unknown,
 )
 from underlay.faults.requests import parse_request
+from underlay.run_files import capture_files, program_logs
 from underlay.tracing.trace import Record, read_written
 
 if TYPE_CHECKING:  # the emulation's modules need Linux, so the methods import them
@@ -217,11 +218,9 @@ class LiveNetwork:
         programs = self._programs[device]
         if program is not None and program not in programs:
             raise unknown("program", program, programs, device)
-        if program:
-            names = [f"{device}-{program}"]
-        else:
-            names = [device, *(f"{device}-{name}" for name in programs)]
-        return "".join(_read(file) for name in names for file in files_of(self.folder / f"logs/{name}.log"))
+        logs = program_logs(device, programs)
+        names = [logs[program]] if program else [f"{device}.log", *logs.values()]
+        return "".join(_read(file) for name in names for file in files_of(self.folder / "logs" / name))
 
     def log_tails(self, lines: int = LOG_LINES) -> dict[str, str]:
         """The last lines of each log that is not empty, by file name. `birdhouse.log` lists failures.
@@ -268,7 +267,8 @@ class LiveNetwork:
         media = [name for name, members in captured.items() if all(device in members for device in devices)]
         if len(devices) > 1 and not media:
             raise InputError(f"no link joins {' and '.join(devices)}", hint="name only one of them")
-        return read_packets([self.folder / "captures" / f"{medium}.pcapng" for medium in media])
+        files = capture_files(captured)
+        return read_packets([self.folder / "captures" / files[medium] for medium in media])
 
     def log_files(self) -> dict[str, Path]:
         """The logs and captures, by names such as `logs/hub.log`. Copy them before the network stops."""

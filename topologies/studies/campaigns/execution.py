@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from topologies.arguments import whole
 from topologies.formats import seconds
+from topologies.protocols.source import keep_copies
 from topologies.results import write_csv
 from topologies.running.grid import check_sweep, swept
 from topologies.running.interrupts import keeping
@@ -119,8 +120,7 @@ def campaign(
         with locked(folder) as scratch, stack:  # the workers end before their files are removed
             extend(folder, grid)
             record_coverage(folder, grid)
-            for source in grid.protocols.values():
-                source.keep_in(folder)
+            keep_copies(list(grid.protocols.values()), folder)
             for point in grid.points:
                 with_network_copy(point.spec, Path(), folder)
             local_scratch = None if scheduler else scratch

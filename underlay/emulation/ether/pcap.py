@@ -16,6 +16,7 @@ from typing import BinaryIO
 from underlay.emulation.ether.hops import Media, Outcome, Tap
 from underlay.kernel.dilation import monotonic, unix_s
 from underlay.links.link import ASLEEP, COLLIDED, CUT, LOST, QUEUE_FULL
+from underlay.run_files import capture_files
 
 FLUSH_BYTES = 1 << 18
 """Buffer size, large so that the ether rarely waits for the disk."""
@@ -67,8 +68,9 @@ class FrameCapture:
         taps: dict[str, list[Tap]] = {}
         for tap in media.taps:
             taps.setdefault(tap.port.medium, []).append(tap)
+        files = capture_files(taps)
         for medium, senders in taps.items():
-            file = (folder / f"{medium}.pcapng").open("wb")
+            file = (folder / files[medium]).open("wb")
             writer = PcapngWriter(file, [_interface_name(tap) for tap in senders])
             self._files.append(file)
             self._writers.append(writer)

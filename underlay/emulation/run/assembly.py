@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from functools import cached_property
 from math import inf
+from pathlib import Path
 
 from underlay.emulation.mininet.multicast import enable_multicast
 from underlay.emulation.mininet.net import Network
@@ -24,6 +25,7 @@ from underlay.kernel.cgroups import Cgroup, RunGroups
 from underlay.kernel.reactor import Reactor
 from underlay.network import Device
 from underlay.plan import DevicePlan, Plan, ProgramPlan
+from underlay.run_files import STORE, program_folders, program_logs
 
 Hops = Mapping[str, Mapping[str, int]]
 """`hops[source][destination]`."""
@@ -112,7 +114,7 @@ class Assembly:
             clock=device.clock,
             duration_s=plan.duration_s,
             usage_interval_s=plan.usage_interval_s,
-            store=disk / "store",
+            store=disk / STORE,
             trace=layout.shard(name, number),
             trace_bytes_max=layout.shard_bytes_max,
             log=layout.logs / f"{name}.log",
@@ -123,19 +125,23 @@ class Assembly:
 
     def _programs(self, network: Network, device: str) -> list[Program]:
         layout = self._layout
+        device_plan = self._device_plan(device)
+        names = [program.name for program in device_plan.programs]
+        folders = program_folders(names, has_store=bool(device_plan.nodes or device_plan.bindings))
+        logs = program_logs(device, names)
         return [
             Program(
                 plan=program,
                 host=network[device],
                 ip=self._addresses[device],
-                folder=layout.devices / device / program.name,
-                log=layout.logs / program.log_name(device),
+                folder=layout.devices / device / folders[program.name],
+                log=layout.logs / logs[program.name],
                 run=self._journal.run,
                 neighbours=self._neighbours[device],
-                disk=self._disk(device, program),
+                disk=self._disk(layout.devices / device / folders[program.name], program),
                 clock=self._clock(device, program),
             )
-            for program in self._device_plan(device).programs
+            for program in device_plan.programs
         ]
 
     def _clock(self, device: str, program: ProgramPlan) -> ProgramClock | None:
@@ -144,13 +150,13 @@ class Assembly:
             uses_faketime = self._plan.plain and device in self._skewed
         return self._clocks[device] if uses_faketime else None
 
-    def _disk(self, device: str, program: ProgramPlan) -> ProgramDisk | None:
+    def _disk(self, folder: Path, program: ProgramPlan) -> ProgramDisk | None:
         gets_disk = program.lose_unsynced_writes
         if not gets_disk and program.wants_disk:
             gets_disk = self._has_disks
         if not gets_disk:
             return None
-        disk = ProgramDisk(self._layout.devices.absolute() / device / program.name)
+        disk = ProgramDisk(folder.absolute())
         disk.pack(self._journal.directory)
         return disk
 
