@@ -359,7 +359,11 @@ class DestinationState(msgspec.Struct, frozen=True):
     oldest_s: float
     """Age of the oldest spooled observation."""
     trouble: str
-    """A lack of disk space, or the last write error. A successful write clears the error."""
+    """Why it is failing: a lack of disk space, a stuck observation, or the rejection of the latest one."""
+
+    @property
+    def failing(self) -> bool:
+        return bool(self.trouble)
 
 
 class GroupState(msgspec.Struct, frozen=True):

@@ -35,7 +35,7 @@ from gateway.delivery.routing.routes import DEAD_LETTER, STORE, Counts, Route
 from gateway.delivery.routing.targets import type_of
 from gateway.delivery.spool import END, PREFIX, Bounds, Spool
 from gateway.delivery.undated import SharedDates
-from gateway.delivery.writer import Write, Writer
+from gateway.delivery.writer import STUCK_S, Write, Writer
 from gateway.devices.recovery import RECOVER, Recovery
 from gateway.devices.registry import Registry, last_arrival_s
 from gateway.devices.silence import WATCH, Change, SilenceWatch
@@ -160,8 +160,9 @@ class Gateway(Node):
             self._client, self._sweeper.recorder, self._on_stored, takes_imports=self._config.takes_imports
         )
         store_spool = self._create_store_spool()
+        stuck_s = STUCK_S * self._client.patience.stretch
         self._writers = {
-            STORE: self._writer(STORE, STORE, self._store_destination.write, store_spool, writes_max)
+            STORE: self._writer(STORE, STORE, self._store_destination.write, store_spool, writes_max, stuck_s)
         }
         self._add_other_writers()
         self._writers_by_timer = {writer.pace: writer for writer in self._writers.values()}
@@ -453,7 +454,8 @@ class Gateway(Node):
             spool_name = name + SPOOL_SUFFIX if name in routing.webhooks else name
             routes = [paced(route, destination) for route in self._table.leading_to(name)]
             spool = Spool(bounds, spool_name, routes)
-            self._writers[name] = self._writer(name, type_of(destination), write, spool, lanes)
+            stuck_s = self._destinations.stuck_s(destination)
+            self._writers[name] = self._writer(name, type_of(destination), write, spool, lanes, stuck_s)
 
     # -- delivery
 
@@ -462,7 +464,7 @@ class Gateway(Node):
         for writer in self._writers.values():
             writer.pump(ctx)
 
-    def _writer(self, name: str, kind: str, write: Write, spool: Spool, lanes: int) -> Writer:
+    def _writer(self, name: str, kind: str, write: Write, spool: Spool, lanes: int, stuck_s: float) -> Writer:
         def on_written(ctx: Context, entry: Entry, _data: bytes) -> None:
             self._counters[entry.route].written += 1
             if name != STORE:
@@ -480,7 +482,7 @@ class Gateway(Node):
                     self._registry.refused(entry.device, ctx.now)
                 self._dead_letters.keep(ctx, letter)
 
-        return Writer(name, kind, spool, lanes, write, on_written, on_rejected)
+        return Writer(name, kind, spool, lanes, write, on_written, on_rejected, stuck_s)
 
     def _report_silence(self, ctx: Context, device: str, change: Change) -> None:
         """Spool a notice for the webhooks. Notices are small and rare, so even a full spool takes them."""
@@ -495,8 +497,8 @@ class Gateway(Node):
         self._admitter.spool_alert(ctx, route, message)
         self._pump(ctx)
 
-    def _on_failed(self, name: str, trouble: str) -> None:
-        self._writers[name].failed(trouble)
+    def _on_failed(self, name: str, device: str, error: str) -> None:
+        self._writers[name].failed(device, error)
 
     def _on_imported(self, ctx: Context, key: bytes, newest: Observation) -> None:
         size_bytes = len(newest.encode())

@@ -211,7 +211,7 @@ def _broker_problem(state: BrokerState) -> str:
 def _destination(writer: Writer, ctx: Context) -> DestinationState:
     spool = writer.spool
     oldest_s = spool.oldest_s()
-    troubles = spool.bounds.shortage(ctx.room_bytes), writer.trouble
+    troubles = spool.bounds.shortage(ctx.room_bytes), writer.trouble(ctx.now)
     return DestinationState(
         name=writer.name,
         type=writer.type,

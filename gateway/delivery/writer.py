@@ -1,11 +1,15 @@
 """Drains a spool into its destination, through the `Write` of a `Driver`.
 
 A rejected batch is split before anything is dead-lettered, so that only the bad observation is affected.
+
+A batch is *stuck* from its first failed attempt, or once it has taken too long, until it is written or
+rejected. The destination is failing while any batch is stuck, even if those of other devices get through.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from functools import partial
 from typing import Literal
 
@@ -28,10 +32,12 @@ Write = Callable[[Context, tuple[Entry, ...], list[bytes], Finish], None]
 
 OnWritten = Callable[[Context, Entry, bytes], None]
 OnRejected = Callable[[Context, Entry, bytes, str], None]
-Failed = Callable[[str], None]
-"""Reports the error of an attempt that the driver will retry."""
+Failed = Callable[[str, str], None]
+"""Reports an attempt that the driver will retry. Takes the `Entry.device` of the batch, and the error."""
 RETRY_S = 1.0
 """Delay before a driver retries a failed write."""
+STUCK_S = 10.0
+"""A write that takes longer than this is stuck, even if no error has been reported."""
 
 
 class Driver:
@@ -50,10 +56,20 @@ class Driver:
         return False
 
 
+@dataclass(slots=True)
+class _InFlight:
+    """A device's unfinished batch."""
+
+    since_s: float
+    error: str = ""
+    """That of its last failed attempt."""
+
+
 class Writer:
     """Writes to the destination `name` of type `kind`, with up to `lanes` batches in flight.
 
     Each observation ends in one call: `written`, or `rejected` with the reason.
+    `stuck_s` replaces `STUCK_S` for a destination whose writes are slow by design.
     """
 
     def __init__(
@@ -65,6 +81,7 @@ class Writer:
         write: Write,
         written: OnWritten,
         rejected: OnRejected,
+        stuck_s: float = STUCK_S,
     ) -> None:
         self.name = name
         self.type = kind
@@ -72,8 +89,11 @@ class Writer:
         self.pace: Timer = ("pace", name)
         """The rate limit timer. Call `pump` when it fires."""
         self.delivered = self.failures = 0
-        self.trouble = ""
-        """The last write error. A successful write clears it."""
+        self._stuck_s = stuck_s
+        self._in_flight: dict[str, _InFlight] = {}
+        """By device, the oldest first."""
+        self._rejection = ""
+        """Why the destination rejected an observation, until it accepts another."""
         self._free = lanes
         """The number of further batches that may be in flight."""
         self._write_batch = write
@@ -89,6 +109,7 @@ class Writer:
             if not batch:
                 break
             self._free -= 1
+            self._in_flight[batch[0].device] = _InFlight(ctx.now)
             self._write(ctx, batch)
         # Without a free lane, no timer is needed: the next batch that finishes calls `pump`.
         wait_s = self.spool.wait_s(ctx.now) if self._free else None
@@ -98,10 +119,19 @@ class Writer:
             ctx.cancel_timer(self.pace)
         self._waits = wait_s is not None
 
-    def failed(self, trouble: str) -> None:
-        """Record a failed attempt."""
+    def failed(self, device: str, error: str) -> None:
+        """Record a failed attempt to write the device's batch."""
         self.failures += 1
-        self.trouble = trouble
+        self._in_flight[device].error = error
+
+    def trouble(self, now: float) -> str:
+        """Why the destination is failing, or an empty string."""
+        for batch in self._in_flight.values():
+            if batch.error:
+                return batch.error
+        if any(now - batch.since_s > self._stuck_s for batch in self._in_flight.values()):
+            return f"a write has taken more than {self._stuck_s:.0f} s"
+        return self._rejection
 
     def _write(self, ctx: Context, batch: tuple[Entry, ...]) -> None:
         data = [ctx.store.get(entry.spool_key) or b"" for entry in batch]
@@ -113,13 +143,13 @@ class Writer:
     ) -> None:
         device = batch[0].device
         if outcome == "written":
-            self.trouble = ""
+            self._rejection = ""
             self.delivered += len(batch)
             self._end(ctx, device)
             for entry, value in zip(batch, data, strict=True):
                 self._written(ctx, entry, value)
         else:
-            self.failed(trouble)
+            self.failed(device, trouble)
             if outcome == "again":
                 self._write(ctx, batch)
                 return
@@ -128,10 +158,12 @@ class Writer:
                 first_entry = self.spool.shrink_batch(device)
                 self._write(ctx, (first_entry,))
                 return
+            self._rejection = trouble
             self._end(ctx, device)
             self._rejected(ctx, batch[0], data[0], trouble)
         self.pump(ctx)
 
     def _end(self, ctx: Context, device: str) -> None:
         self.spool.done(ctx.store, device)
+        del self._in_flight[device]
         self._free += 1

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections import Counter
 from functools import partial
 
 import msgspec
@@ -38,14 +39,22 @@ class Receiver(Node):
             retry_after_s = limit.wait_s(ctx.now) if self._site.states_retry_after else None
             ctx.send(sender, Posted(message.token, "again", "429", True, retry_after_s))
             return
+        text = json.loads(message.body)["text"]
+        self._site.attempts[text] += 1
+        failure = self._site.failures.get(text)
+        if failure:
+            ctx.send(sender, Posted(message.token, "again", failure, failure=failure))
+            return
         if self._site.outcome == "written":
-            self._site.texts.append(json.loads(message.body)["text"])
+            self._site.texts.append(text)
         ctx.send(sender, Posted(message.token, self._site.outcome))
 
 
 class Site:
     def __init__(self, *gateways, report_silence=True, are_peers=True, routes=(HOT,), seed=1):
         self.texts, self.outcome = [], "written"
+        self.failures, self.attempts = {}, Counter()
+        """How the attempts for a text fail, and how many there were."""
         self.limit, self.states_retry_after, self.refused_s = None, False, []
         self.routing = Routing(routes, {"phone": Webhook("unused", report_silence)})
         self._sequence = 0

@@ -140,16 +140,18 @@ class StoreClient(Node):
 
 
 class Scene:
-    """A sink that stores into a tier of three hosts, all of them in range of each other."""
+    """A sink that stores into a tier, by default of three hosts, all of them in range of each other."""
 
     def __init__(
         self,
         kind: Kind = "paxos",
         config: GatewayConfig | None = None,
         more: Mapping[str, DevicePlan] | None = None,
+        hosts: Sequence[str] = HOSTS,
+        replicas: int = 3,
     ) -> None:
         config = config or GatewayConfig()
-        store = tier(kind, HOSTS)
+        store = tier(kind, hosts, replicas=replicas)
         nodes = store.nodes()
         connect = partial(client_of, store)
         nodes["sink"] = (

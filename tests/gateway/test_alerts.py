@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import pytest
 
+from gateway.delivery.destinations.webhook import ATTEMPTS_MAX
 from gateway.delivery.routing.config import Routing
 from gateway.delivery.routing.rate import TokenBucket
 from gateway.delivery.routing.routes import Condition, Route
 from gateway.devices.recovery import tombstone_key
 from gateway.devices.tokens import TokenRequest
-from gateway.messages import DeadLetters, Devices, Fetch, RouteStates
+from gateway.messages import DeadLetters, DestinationStates, Devices, Fetch, RouteStates
 from gateway.storage.import_records.readings import Import, Imported
 from tests.gateway.alert_site import AFTER_S, LONG_S, Site
 from tests.gateway.scene import ToGateway
 from underlay.faults import Crash, Restart
 
 SILENT, BACK = "nest has gone silent", "nest is back"
+FIRST, SECOND = "nest: temperature 41", "nest: temperature 42"
 
 
 def test_three_gateways_report_each_change_once_across_restarts():
@@ -179,3 +181,56 @@ def test_a_silence_is_not_reported_again_when_another_device_arrives():
     site.send(device="pond")
     site.run(AFTER_S / 2)
     assert site.texts == [SILENT]
+
+
+@pytest.mark.parametrize(("failure", "attempts"), [("redirect", 3), ("error", 5)])
+def test_an_alert_that_keeps_failing_becomes_a_dead_letter_and_the_next_is_sent(
+    failure, attempts, monkeypatch
+):
+    monkeypatch.setitem(ATTEMPTS_MAX, "error", 5)
+    site = Site("a", report_silence=False)
+    site.failures[FIRST] = failure
+    site.send(value=41)
+    site.send(value=42)
+    site.run(LONG_S)
+    assert site.attempts == {FIRST: attempts, SECOND: 1}
+    (letter,) = site.ask(DeadLetters())
+    assert (letter.door, letter.reason) == ("phone", f"{failure}; gave up after {attempts} attempts")
+
+
+def test_attempts_while_a_webhook_is_unreachable_do_not_count(monkeypatch):
+    monkeypatch.setitem(ATTEMPTS_MAX, "error", 5)
+    site = Site("a", report_silence=False)
+    site.failures[FIRST] = "unreachable"
+    site.send(value=41)
+    site.run(200)
+    site.failures[FIRST] = "redirect"
+    site.run(60)
+    site.failures.clear()
+    site.run(60)
+    assert site.attempts[FIRST] > 5
+    assert (site.texts, site.ask(DeadLetters())) == ([FIRST], ())
+
+
+def test_a_webhook_is_failing_while_one_device_is_stuck_and_another_gets_through():
+    site = Site("a", report_silence=False)
+    site.failures[FIRST] = "error"
+    site.send(value=41)
+    site.send(value=45, device="pond")
+    assert site.texts == ["pond: temperature 45"]
+    assert [state.trouble for state in site.ask(DestinationStates())] == ["", "error"]
+    site.failures.clear()
+    site.run(5)
+    assert [state.trouble for state in site.ask(DestinationStates())] == ["", ""]
+
+
+def test_a_webhook_that_has_rejected_an_alert_is_failing_until_it_accepts_one():
+    site = Site("a", report_silence=False)
+    site.failures[FIRST] = "redirect"
+    site.send(value=41)
+    site.run(LONG_S)
+    _, phone = site.ask(DestinationStates())
+    assert (phone.waiting, phone.failing) == (0, True)
+    site.send(value=42)
+    _, phone = site.ask(DestinationStates())
+    assert not phone.failing

@@ -7,5 +7,5 @@ the gateway node, so it leaves real I/O to a binding.
 - Another gateway: `upstream`, and `parts` for large observations.
 - Files: the driver `files` and its binding `disk`, with `lines` for JSON Lines and `columnar` for Parquet.
 - MQTT: `topics`.
-- Webhooks: the driver `webhook`, its `webhook_messages`, and `webhook_binding`.
+- Webhooks: the driver `webhook`, its `webhook_messages`, and `webhook_binding` with `final_response`.
 """

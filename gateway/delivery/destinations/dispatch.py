@@ -23,7 +23,7 @@ from gateway.delivery.routing.targets import (
     Webhook,
 )
 from gateway.delivery.spool import Bounds
-from gateway.delivery.writer import Driver, Failed, Write
+from gateway.delivery.writer import STUCK_S, Driver, Failed, Write
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer
 from underlay.plan import BindingPlan
@@ -40,6 +40,7 @@ class Destinations(Driver):
     """Dispatches the node's events to all drivers."""
 
     def __init__(self, upstream_timeout_s: float = TIMEOUT_S) -> None:
+        self._upstream_timeout_s = upstream_timeout_s
         self._files = Files()
         self._topics = Topics()
         self._upstream = Upstream(upstream_timeout_s)
@@ -57,6 +58,15 @@ class Destinations(Driver):
                 return self._upstream.write_to(device, failed)
             case Webhook():
                 return self._webhooks.write_to(name, failed)
+
+    def stuck_s(self, destination: Destination) -> float:
+        """How long a write to a destination may take before it counts as stuck."""
+        match destination:
+            case Columnar():
+                return STUCK_S + destination.gather_s
+            case UpstreamGateway():
+                return max(STUCK_S, self._upstream_timeout_s)
+        return STUCK_S
 
     def on_start(self, ctx: Context) -> None:
         for driver in self._drivers:

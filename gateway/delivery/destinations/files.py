@@ -32,6 +32,7 @@ class FilesWritten(Message, frozen=True, array_like=True, tag=2):
 @dataclass(slots=True)
 class _PendingWrite:
     destination: str
+    device: str
     observations: tuple[bytes, ...]
     finish: Finish
     failed: Failed
@@ -48,9 +49,9 @@ class Files(Driver):
     def write_to(self, name: str, failed: Failed) -> Write:
         """Return the write function for the named destination."""
 
-        def write(ctx: Context, _batch: tuple[Entry, ...], data: list[bytes], finish: Finish) -> None:
+        def write(ctx: Context, batch: tuple[Entry, ...], data: list[bytes], finish: Finish) -> None:
             self._number += 1
-            self._waiting[self._number] = _PendingWrite(name, tuple(data), finish, failed)
+            self._waiting[self._number] = _PendingWrite(name, batch[0].device, tuple(data), finish, failed)
             self._ask(ctx, self._number)
 
         return write
@@ -61,7 +62,7 @@ class Files(Driver):
         pending = self._waiting.get(message.token)
         if pending is not None:
             if message.problem:
-                pending.failed(message.problem)
+                pending.failed(pending.device, message.problem)
                 ctx.set_timer((ENDPOINT, message.token), RETRY_S)
             else:
                 del self._waiting[message.token]

@@ -34,6 +34,7 @@ class _Batch(msgspec.Struct):
     """One device's unfinished batch."""
 
     topic: Topic
+    device: str
     left: deque[Observation]
     finish: Finish
     failed: Failed
@@ -63,11 +64,11 @@ class Topics(Driver):
         """Return the write function for a topic."""
         self._names[topic.broker] = None
 
-        def write(ctx: Context, _batch: tuple[Entry, ...], data: list[bytes], finish: Finish) -> None:
+        def write(ctx: Context, batch: tuple[Entry, ...], data: list[bytes], finish: Finish) -> None:
             broker = self._brokers[topic.broker]
             self._number += 1
             observations = deque(Observation.decode(value) for value in data)
-            broker.batches[self._number] = _Batch(topic, observations, finish, failed)
+            broker.batches[self._number] = _Batch(topic, batch[0].device, observations, finish, failed)
             broker.waiting.append(self._number)
             self._publish(ctx, broker)
 
@@ -134,9 +135,8 @@ class Topics(Driver):
         del broker.in_flight[token]
         batch = broker.batches[token]
         if reason_code >= REFUSED:
-            batch.failed(
-                f"the broker on {broker.session.broker} refused a publish (reason code {reason_code:#x})"
-            )
+            error = f"the broker on {broker.session.broker} refused a publish (reason code {reason_code:#x})"
+            batch.failed(batch.device, error)
             ctx.set_timer((ENDPOINT, broker.session.broker, token), RETRY_S)
         else:
             batch.left.popleft()
@@ -153,9 +153,8 @@ class Topics(Driver):
         broker.waiting.extendleft(reversed(broker.in_flight))
         broker.in_flight.clear()
         broker.session.on_disconnected(ctx, message)
-        # The batches of one destination share a callback, which is called only once.
-        for failed in dict.fromkeys(batch.failed for batch in broker.batches.values()):
-            failed(f"no connection to the broker on {message.broker}: {reason}")
+        for batch in broker.batches.values():
+            batch.failed(batch.device, f"no connection to the broker on {message.broker}: {reason}")
 
 
 def topics_binding(engine: Callable[[], Binding] | None = None, port: int = PORT) -> BindingPlan:

@@ -28,6 +28,7 @@ _NAME = "upstream"
 
 class _Batch(msgspec.Struct):
     peer: Address
+    device: str
     left: tuple[Observation, ...]
     hops: int
     finish: Finish
@@ -56,7 +57,7 @@ class Upstream(Driver):
             observations = tuple(Observation.decode(value) for value in data)
             manifest = Manifest.of(observations[0]) if len(data[0]) > WHOLE_BYTES_MAX else None
             hops = 1 + max(entry.hops for entry in batch)
-            self._begin(ctx, _Batch(peer, observations, hops, finish, failed, manifest))
+            self._begin(ctx, _Batch(peer, batch[0].device, observations, hops, finish, failed, manifest))
 
         def write(ctx: Context, batch: tuple[Entry, ...], data: list[bytes], finish: Finish) -> None:
             def release(ctx: Context, outcome: Outcome, trouble: str) -> None:
@@ -143,14 +144,11 @@ class Upstream(Driver):
     def _retry_all(
         self, ctx: Context, peer: Address, trouble: str, retry: Callable[[Context, _Batch], None]
     ) -> None:
-        """Apply `retry` to the peer's unanswered batches, and report one failure per destination."""
-        callbacks: dict[Failed, None] = {}
+        """Apply `retry` to the peer's unanswered batches, and report that each has failed."""
         for token in self._unanswered(peer):
             batch = self._batches.pop(token)
-            callbacks[batch.failed] = None
+            batch.failed(batch.device, f"the gateway {peer} {trouble}")
             retry(ctx, batch)
-        for failed in callbacks:
-            failed(f"the gateway {peer} {trouble}")
 
     def _on_decisions(self, ctx: Context, token: int, batch: _Batch, decisions: tuple[Decision, ...]) -> None:
         if len(decisions) != len(batch.left):
@@ -162,7 +160,7 @@ class Upstream(Driver):
             ctx.cancel_timer((_NAME, batch.peer))
         for position, decision in enumerate(decisions):
             if decision.outcome == "busy":
-                batch.failed(f"the gateway {batch.peer} is busy: {decision.reason}")
+                batch.failed(batch.device, f"the gateway {batch.peer} is busy: {decision.reason}")
                 batch.left = batch.left[position:]
                 self._pause(ctx, batch, max(decision.retry_after_s, _PAUSE_S_MIN))
                 return

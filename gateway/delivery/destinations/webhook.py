@@ -3,9 +3,15 @@
 A failed message is retried on its own. A rate limit, however, applies to the whole webhook: then all its
 messages wait for the pause to end, and leave one at a time. Notices of silence go first, so that readings
 cannot use up the few requests that are allowed.
+
+A device's later messages wait behind a failed one, so the attempts that reach the webhook are limited. While
+the webhook is unreachable or asks for a pause, no other message would get through, and there is no limit.
 """
 
 from __future__ import annotations
+
+from collections import Counter
+from typing import Literal
 
 import msgspec
 
@@ -23,6 +29,15 @@ SPOOL_SUFFIX = ".webhook"
 _RETRY = RetryPolicy(floor_s=RETRY_S, ceiling_s=60.0)
 PAUSE_S = 5.0
 """The first pause for a rate limit that states no time. ntfy allows one request in this time."""
+
+Failure = Literal["unreachable", "redirect", "error"]
+"""Why an attempt failed. With an `error`, the webhook got the request, and gave a bad answer or none."""
+ATTEMPTS_MAX: dict[Failure, int] = {"redirect": 3, "error": 1440}
+"""After this many such failures, a message becomes a dead letter.
+
+A webhook that redirects may have acted on the message each time. Errors are retried for about a day, so that
+the owner can repair the server or the URL.
+"""
 
 
 class Post(Message, frozen=True, array_like=True, tag=1):
@@ -45,14 +60,18 @@ class Posted(Message, frozen=True, array_like=True, tag=2):
     """Whether the webhook asked for a pause."""
     retry_after_s: float | None = None
     """How long that should be, if it said so."""
+    failure: Failure = "unreachable"
+    """Applies to the outcome `again`, unless the webhook asked for a pause."""
 
 
 class _Pending(msgspec.Struct):
     post: Post
+    device: str
     finish: Finish
     failed: Failed
     is_notice: bool
     retry_s: float = RETRY_S
+    failures: Counter[Failure] = msgspec.field(default_factory=Counter)
 
 
 class _RateLimit(msgspec.Struct):
@@ -78,7 +97,9 @@ class Webhooks(Driver):
             self._number += 1
             observation = Observation.decode(data[0])
             post = Post(self._number, name, msgspec.json.encode(message_of(observation)))
-            self._pending[post.token] = _Pending(post, finish, failed, is_notice(observation))
+            self._pending[post.token] = _Pending(
+                post, batch[0].device, finish, failed, is_notice(observation)
+            )
             self._send(ctx, self._pending[post.token])
 
         return write
@@ -88,16 +109,13 @@ class Webhooks(Driver):
             return False
         pending = self._pending[message.token]
         if message.is_limited:
-            pending.failed(message.problem)
+            pending.failed(pending.device, message.problem)
             self._pause(ctx, pending, message.retry_after_s)
             return True
         if message.outcome == "again":
-            pending.failed(message.problem)
-            ctx.set_timer((ENDPOINT, message.token), pending.retry_s)
-            pending.retry_s = _RETRY.backed_off_s(pending.retry_s, failures=1)
+            self._on_failure(ctx, pending, message)
         else:
-            del self._pending[message.token]
-            pending.finish(ctx, message.outcome, message.problem)
+            self._finish(ctx, pending, message.outcome, message.problem)
         limit = self._limits.get(pending.post.destination)
         if limit and limit.paused_until_s is None:
             limit.pause_s = PAUSE_S
@@ -114,6 +132,21 @@ class Webhooks(Driver):
                 self._limits[name].paused_until_s = None
                 self._release_one(ctx, name)
         return True
+
+    def _on_failure(self, ctx: Context, pending: _Pending, result: Posted) -> None:
+        """Retry a message later, or give it up."""
+        pending.failures[result.failure] += 1
+        attempts = pending.failures[result.failure]
+        if attempts == ATTEMPTS_MAX.get(result.failure):
+            self._finish(ctx, pending, "refused", f"{result.problem}; gave up after {attempts} attempts")
+            return
+        pending.failed(pending.device, result.problem)
+        ctx.set_timer((ENDPOINT, result.token), pending.retry_s)
+        pending.retry_s = _RETRY.backed_off_s(pending.retry_s, failures=1)
+
+    def _finish(self, ctx: Context, pending: _Pending, outcome: Outcome, problem: str) -> None:
+        del self._pending[pending.post.token]
+        pending.finish(ctx, outcome, problem)
 
     def _send(self, ctx: Context, pending: _Pending) -> None:
         limit = self._limits.get(pending.post.destination)

@@ -14,11 +14,13 @@ from collections.abc import Mapping
 from contextlib import closing, suppress
 from email.utils import parsedate_to_datetime
 from functools import partial
+from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from threading import Thread
 from urllib.parse import parse_qs, unquote_to_bytes, urlsplit, urlunsplit
 
-from gateway.delivery.destinations.webhook import ENDPOINT, Post, Posted
+from gateway.delivery.destinations.final_response import FinalResponse
+from gateway.delivery.destinations.webhook import ENDPOINT, Failure, Post, Posted
 from gateway.delivery.destinations.webhook_messages import NTFY_HEADERS
 from gateway.delivery.routing.targets import Webhook
 from underlay.messages import Message
@@ -28,7 +30,6 @@ from underlay.plan import BindingHost, BindingPlan
 TIMEOUT_S = 10.0
 _BAD_MESSAGE = (400, 413, 422)
 """Statuses that reject a message for good. Others are retried: the owner may fix the URL or the server."""
-_TOO_MANY_REQUESTS = 429
 RETRY_AFTER_S_MAX = 60.0
 """Asking too early costs one more refusal, but waiting too long delays alerts.
 
@@ -73,21 +74,31 @@ def webhooks_binding(webhooks: Mapping[str, Webhook]) -> BindingPlan:
 
 def post(url: str, message: Post) -> Posted:
     """Make one attempt. Blocks."""
+    failure: Failure = "unreachable"
     try:
-        status, retry_after = _request(url, message.body)
+        with closing(_connection_to(url)) as connection:
+            _send(connection, url, message.body)
+            failure = "error"
+            with connection.getresponse() as response:
+                status, retry_after = response.status, response.getheader("Retry-After", "")
     except ssl.SSLError as error:
+        # In TLS 1.3, a server's refusal of the handshake arrives only after the request is sent.
         return Posted(message.token, "again", f"TLS with the webhook failed: {error.reason}")
     except (OSError, HTTPException, ValueError) as error:
         reason = getattr(error, "strerror", None) or type(error).__name__
-        return Posted(message.token, "again", f"cannot reach the webhook: {reason}")
-    if 200 <= status < 300:
+        problem = "cannot reach the webhook" if failure == "unreachable" else "the webhook did not answer"
+        return Posted(message.token, "again", f"{problem}: {reason}", failure=failure)
+    # 303 points to the result of a request that was handled (RFC 9110, 15.4.4).
+    if 200 <= status < 300 or status == HTTPStatus.SEE_OTHER:
         return Posted(message.token, "written")
     problem = f"the webhook answered with status {status}"
     if status in _BAD_MESSAGE:
         return Posted(message.token, "refused", problem)
+    if 300 <= status < 400:
+        return Posted(message.token, "again", f"{problem}, a redirect", failure="redirect")
     retry_after_s = _delay_s(retry_after)
-    is_limited = status == _TOO_MANY_REQUESTS or retry_after_s is not None
-    return Posted(message.token, "again", problem, is_limited, retry_after_s)
+    is_limited = status == HTTPStatus.TOO_MANY_REQUESTS or retry_after_s is not None
+    return Posted(message.token, "again", problem, is_limited, retry_after_s, failure="error")
 
 
 def _delay_s(retry_after: str) -> float | None:
@@ -102,8 +113,16 @@ def _delay_s(retry_after: str) -> float | None:
     return min(delay_s, RETRY_AFTER_S_MAX) if delay_s >= 0 else None
 
 
-def _request(url: str, body: bytes) -> tuple[int, str]:
-    """Return the answer's status, and its Retry-After header or an empty string."""
+def _connection_to(url: str) -> HTTPConnection:
+    parts = urlsplit(url)
+    connect = HTTPSConnection if parts.scheme == "https" else HTTPConnection
+    _user_and_password, _, host_and_port = parts.netloc.rpartition("@")
+    connection = connect(host_and_port, timeout=TIMEOUT_S)
+    connection.response_class = FinalResponse
+    return connection
+
+
+def _send(connection: HTTPConnection, url: str, body: bytes) -> None:
     parts = urlsplit(url)
     headers = {"Content-Type": "application/json", "User-Agent": "birdhouse"}
     if _NTFY_TEMPLATE_PARAMETERS.isdisjoint(parse_qs(parts.query)):
@@ -111,10 +130,5 @@ def _request(url: str, body: bytes) -> tuple[int, str]:
     if parts.username is not None:
         credentials = unquote_to_bytes(f"{parts.username}:{parts.password or ''}")
         headers["Authorization"] = f"Basic {b64encode(credentials).decode()}"
-    connect = HTTPSConnection if parts.scheme == "https" else HTTPConnection
-    _user_and_password, _, host_and_port = parts.netloc.rpartition("@")
     path_and_query = urlunsplit(("", "", parts.path or "/", parts.query, ""))
-    with closing(connect(host_and_port, timeout=TIMEOUT_S)) as connection:
-        connection.request("POST", path_and_query, body, headers)
-        with connection.getresponse() as response:
-            return response.status, response.getheader("Retry-After", "")
+    connection.request("POST", path_and_query, body, headers)

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import json
 import re
+import socket
 import ssl
 import subprocess
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from itertools import repeat
 from pathlib import Path
 from threading import Thread
 
@@ -16,6 +18,7 @@ import pytest
 import birdhouse
 from gateway.cluster.config import parse
 from gateway.cluster.folder import ensure_local
+from gateway.delivery.destinations import final_response
 from gateway.delivery.destinations.webhook import Post
 from gateway.delivery.destinations.webhook_binding import post
 from gateway.service.ports import chosen_ports
@@ -48,13 +51,17 @@ class Handler(BaseHTTPRequestHandler):
         self.server.requests.append((self.path, self.headers["Authorization"]))
         if status == 200:
             self.server.texts.append(body["text"])
-        self.wfile.write(f"HTTP/1.0 {status} {self.path}\r\nLocation: /other\r\n\r\n".encode())
+        with suppress(ConnectionError):  # The client has given up.
+            for interim in self.server.interim:
+                self.wfile.write(b"HTTP/1.1 %d Wait\r\nRetry-After: 9\r\n\r\n" % interim)
+            self.wfile.write(f"HTTP/1.0 {status} {self.path}\r\nLocation: /other\r\n\r\n".encode())
 
 
 @contextmanager
-def webhook(status, tls=None):
+def webhook(status, tls=None, interim=()):
     with HTTPServer(("127.0.0.1", 0), Handler) as server:
         server.status, server.requests, server.texts = status, [], []
+        server.interim = interim
         scheme = "https" if tls else "http"
         server.url = f"{scheme}://me:SECRET@127.0.0.1:{server.server_port}/SECRET?key=SECRET"
         if tls:
@@ -84,16 +91,39 @@ def folder(tmp_path_factory):
     return folder
 
 
+@pytest.mark.parametrize("interim", [(), (103,), (100, 102, 103, 199, 100)], ids=str)
 @pytest.mark.parametrize(
-    ("status", "outcome"),
-    [(204, "written"), (307, "again"), (400, "refused"), (404, "again"), (503, "again"), ("junk", "again")],
+    ("status", "outcome", "failure"),
+    [
+        (204, "written", None),
+        (303, "written", None),
+        *((status, "again", "redirect") for status in (301, 302, 307, 308)),
+        (400, "refused", None),
+        *((status, "again", "error") for status in (404, 503, "junk")),
+    ],
 )
-def test_the_status_decides_and_no_error_has_the_url(status, outcome):
-    with webhook(status) as server:
+def test_the_final_status_decides_and_no_error_has_the_url(status, outcome, failure, interim):
+    with webhook(status, interim=interim) as server:
         result = post(server.url, Post(1, "phone", b"{}"))
     assert server.requests == [("/SECRET?key=SECRET", "Basic bWU6U0VDUkVU")]
-    assert result.outcome == outcome
+    assert (result.outcome, result.is_limited) == (outcome, False)
+    assert outcome != "again" or result.failure == failure
     assert "SECRET" not in result.problem
+
+
+@pytest.mark.parametrize("interim", [100, 102])
+def test_endless_interim_answers_are_a_failed_attempt(interim, monkeypatch):
+    monkeypatch.setattr(final_response, "ANSWER_S_MAX", 0.1)
+    with webhook(200, interim=repeat(interim)) as server:
+        result = post(server.url, Post(1, "phone", b"{}"))
+    assert (result.outcome, result.failure) == ("again", "error")
+
+
+def test_a_refused_connection_is_no_failure_of_the_message():
+    with socket.socket() as closed_port:
+        closed_port.bind(("127.0.0.1", 0))
+        result = post(f"http://127.0.0.1:{closed_port.getsockname()[1]}/", Post(1, "phone", b"{}"))
+    assert (result.outcome, result.failure) == ("again", "unreachable")
 
 
 def test_https_needs_a_trusted_certificate(folder, monkeypatch):

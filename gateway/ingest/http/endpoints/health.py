@@ -102,6 +102,7 @@ _ROUTE: tuple[_Figure, ...] = (
 _DESTINATION: tuple[_Figure, ...] = (
     ("taken", "taken_total", "Observations accepted for a destination."),
     ("delivered", "delivered_total", "Observations written to a destination."),
+    ("failing", "failing", "Whether an observation is stuck, the latest was rejected, or the disk is full."),
     ("failures", "failures_total", "Failed write attempts."),
     ("waiting", "waiting", "Observations in the spool."),
     ("waiting_bytes", "waiting_bytes", "Bytes in the spool."),

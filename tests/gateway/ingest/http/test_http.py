@@ -255,6 +255,7 @@ def test_metrics_storage_routes_and_the_description(client: httpx.Client) -> Non
     assert 'birdhouse_device_kept_total{device="x"} 1' in lines
     assert 'birdhouse_route_refused_total{route="unmatched"} 0' in lines
     assert 'birdhouse_destination_failures_total{destination="store"} 0' in lines
+    assert 'birdhouse_destination_failing{destination="store"} 0' in lines
     assert 'birdhouse_group_has_majority{group="g1"} 1' in lines
     assert sorted(line[-1] for line in lines if line.startswith("birdhouse_replica_is_leader")) == [
         "0",
