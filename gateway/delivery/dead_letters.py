@@ -25,7 +25,8 @@ from gateway.delivery.writer import Writer
 from gateway.events import DeadLettered
 from gateway.ingest_log import IngestLog
 from gateway.messages import DeadLetter, Decision
-from gateway.observations.formats.forms import with_hidden_credentials
+from gateway.observations.formats.forms import FORM_BYTES_MAX
+from gateway.observations.formats.redaction import with_hidden_credentials
 from gateway.observations.validation import EVENT_S_MAX, PAYLOAD_LIMIT_DEFAULT
 from underlay.node import Context
 from underlay.store import Store
@@ -87,7 +88,9 @@ class DeadLetterRouter:
             self._spool(ctx, STORE, _wrap(ctx, DEAD_LETTERS, letter))
 
     def _route(self, ctx: Context, letter: DeadLetter, *, whole: bool) -> bytes:
-        letter = msgspec.structs.replace(letter, sample=with_hidden_credentials(letter.sample))
+        if not whole:  # Only its start is kept, and searching megabytes would hold up all senders.
+            letter = msgspec.structs.replace(letter, sample=letter.sample[:FORM_BYTES_MAX])
+        letter = _without_credentials(letter)
         short = truncated(letter)
         ctx.emit(DeadLettered(short.id, short.reason))
         self._counts.matched += 1
@@ -145,10 +148,10 @@ class DeadLetterTable:
             self._evict(store)
 
     def newest(self, store: Store, limit: int) -> tuple[DeadLetter, ...]:
-        """Return up to `limit` letters, newest first."""
+        """Return up to `limit` letters, newest first. Hide any credentials that earlier releases saved."""
         numbers = islice(reversed(self._sender_of), max(0, limit))
         encoded = (store.get(_key(number)) for number in numbers)
-        return tuple(_decode(data) for data in encoded if data is not None)
+        return tuple(_without_credentials(_decode(data)) for data in encoded if data is not None)
 
     def _evict(self, store: Store) -> None:
         """Delete the oldest letter of the sender that has the most."""
@@ -200,6 +203,12 @@ def truncated(letter: DeadLetter) -> DeadLetter:
         sender=letter.sender[:_TEXT_MAX],
         sample=letter.sample[:SAMPLE_BYTES_MAX],
     )
+
+
+def _without_credentials(letter: DeadLetter) -> DeadLetter:
+    if letter.id:  # It was decoded, which has removed them.
+        return letter
+    return msgspec.structs.replace(letter, sample=with_hidden_credentials(letter.sample))
 
 
 def _decode(data: bytes) -> DeadLetter:

@@ -110,3 +110,20 @@ def test_dead_letters_can_be_dropped() -> None:
     assert route_state(scene, "dead-letter").matched == 1
     assert [record["id"] for record in scene.traced("dead-lettered")] == ["cam1:1"]
     assert scene.world.durable("sink/gateway") == {}
+
+
+def test_no_copy_of_a_dead_letter_has_its_credential() -> None:
+    scene = Scene(config=GatewayConfig(keep_dead_letters=True))
+    told = Unreadable("mqtt", "any/x", "truncated", b'{"token": "tulip", "level": ', "#1")
+    scene.world.inject("sink/gateway", told, sender="sink/feeder")
+    scene.run(2.0)
+    assert [letter.sample for letter in scene.ask(DeadLetters(10))] == [b'{"token": "***", "level": ']
+    (key,) = scene.do(b"KEYS", b"dead:*", group="g1")
+    assert b'{"token": "***", "level": ' in scene.do(b"GET", key)
+
+
+def test_a_decoded_observation_stays_whole_whatever_its_names() -> None:
+    scene = Scene()
+    late = Observation(ObservationId("secret-garden", 1), "token", 0.0, 1e9, b"?")
+    scene.offer(late)
+    assert [letter.sample for letter in scene.ask(DeadLetters(10))] == [late.encode()]

@@ -20,6 +20,7 @@ from gateway.events import DeadLettered
 from gateway.ingest_log import IngestLog
 from gateway.messages import Undated
 from gateway.observations.duplicates import Duplicates
+from gateway.observations.formats.redaction import with_hidden_credentials
 from gateway.observations.times import on_gateway_clock
 from gateway.observations.validation import Limits, validation_error
 from underlay.messages import Message
@@ -42,7 +43,8 @@ class ValidatingSink(Sink):
                 _, _, door = sender.rpartition("/")
                 message = Arrived(self._judged(ctx, door, observation), alias=message.receipt)
             case Unreadable(door, origin, reason, payload, observation_id):
-                letter = Wrapped(door=door, id="", reason=reason, sample=payload, sender=origin)
+                sample = with_hidden_credentials(payload)
+                letter = Wrapped(door=door, id="", reason=reason, sample=sample, sender=origin)
                 message = Arrived(self._dead_letter(ctx, letter), alias=observation_id)
         super().on_message(ctx, sender, message)
 

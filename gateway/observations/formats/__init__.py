@@ -5,6 +5,7 @@
 - How does a spec map a topic's messages to readings? `source`, with the topic filters in `filters`.
 - Which field of a platform's message is which reading? `dialects`. Add a new platform there.
 - What does a field mean? `values` reads numbers, states and times, and `units` finds stated units.
+- Which fields are never stored? `credentials`. `redaction` hides them in dead letters.
 - Which fields of a source's message are times? `timestamps`.
 - Which name and unit does a value get in the store? `reading`.
 - When was a photograph taken? `exif`.

@@ -23,6 +23,7 @@ from gateway.observations.formats.batches import (
     is_senml,
     long_list,
 )
+from gateway.observations.formats.credentials import remove_credentials
 from gateway.observations.formats.documents import (
     Malformed,
     check_length,
@@ -231,6 +232,7 @@ class Decoder:
         if has_documents(value):  # the topic supplies a missing device or kind
             observations = from_documents(value, {"device": device, "kind": kind}, now, unix_now)
             return _under_topic(observations, topic)
+        remove_credentials(value, kind)
         if has_timed_objects(value):
             check_length(len(value))
             return self._observations([_of_object(device, kind, item) for item in value], now, unix_now)

@@ -11,6 +11,7 @@ import msgspec
 
 from edge.observation import Observation, ObservationId
 from gateway.messages import Undated
+from gateway.observations.formats.credentials import remove_credentials
 from gateway.observations.readings import json_value
 from gateway.observations.times import as_unix, gateway_time, parse_time
 
@@ -63,6 +64,7 @@ class Document(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     def _bytes(self, where: str) -> bytes:
         if not isinstance(self.payload, str):
+            remove_credentials(self.payload, self.kind)
             return packed(self.payload, f"{where}.payload")
         try:
             return b64decode(self.payload, validate=True)

@@ -8,20 +8,16 @@ from __future__ import annotations
 
 import re
 from typing import Any
-from urllib.parse import parse_qsl, unquote_plus
+from urllib.parse import parse_qsl
 
+from gateway.observations.formats.credentials import is_credential_name
 from gateway.observations.formats.values import scalar
-from underlay.data.meaning import key_of
 
 FORM_BYTES_MAX = 64 * 1024
 _NAME = r"[\w.%+*~\[\]-]+"
 """A name as encoders write it."""
 _LONE_FIELD = re.compile(_NAME + "=[^=]*=*")
 """A value may end with the padding of base64."""
-_CREDENTIAL = re.compile(
-    r"pass|key|auth|psk|.*(pass(word|wd|phrase|key|code)|pwd|pincode|secret|token|credentials?)\d*"
-    r"|.*(api|app|access|auth|authentication|device|private|read|secret|station|write)key\d*"
-)
 
 
 def parse_form(body: bytes) -> dict[str, Any]:
@@ -65,32 +61,7 @@ def _is_form(text: str) -> bool:
 
 def has_credential_among_fields(form: dict[str, Any]) -> bool:
     """Whether a form has a credential and further fields. Such a body must never be kept as it is."""
-    return len(form) > 1 and any(map(is_credential, form))
-
-
-def with_hidden_credentials(body: bytes) -> bytes:
-    """Remove the values of a form's credentials. Any other body is unchanged.
-
-    >>> with_hidden_credentials(b"level=3,5&api%5Fkey=abc"), with_hidden_credentials(b"key=blue")
-    (b'level=3,5&api%5Fkey=***', b'key=blue')
-    """
-    if not has_credential_among_fields(parse_form(body)):
-        return body
-    fields = []
-    for field in body.split(b"&"):
-        name, _, value = field.partition(b"=")
-        is_secret = value and is_credential(unquote_plus(name.decode(errors="replace")))
-        fields.append(name + b"=***" if is_secret else field)
-    return b"&".join(fields)
-
-
-def is_credential(name: str) -> bool:
-    """Whether a field's name says that it holds a password, a token or a key.
-
-    >>> [is_credential(name) for name in ("PASSWORD", "api_key", "wifi[pwd]", "passengers", "compass")]
-    [True, True, True, False, False]
-    """
-    return _CREDENTIAL.fullmatch(key_of(name)) is not None
+    return len(form) > 1 and any(map(is_credential_name, form))
 
 
 def numbers_in(form: dict[str, Any]) -> dict[str, Any]:
@@ -99,6 +70,6 @@ def numbers_in(form: dict[str, Any]) -> dict[str, Any]:
     for name, written in form.items():
         texts = written if isinstance(written, list) else [written]
         values = [scalar(text, name) for text in texts]
-        if all(isinstance(value, int | float) for value in values) and not is_credential(name):
+        if all(isinstance(value, int | float) for value in values) and not is_credential_name(name):
             numbers[name] = values if isinstance(written, list) else values[0]
     return numbers

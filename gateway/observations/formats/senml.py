@@ -10,6 +10,7 @@ from typing import Annotated, Any
 import cbor2
 import msgspec
 
+from gateway.observations.formats.credentials import is_credential
 from gateway.observations.formats.documents import Malformed, check_length, converted
 from gateway.observations.formats.reading import Reading
 
@@ -124,6 +125,8 @@ def _readings(record: SenmlRecord, unix_now: float, device: str, kind: str) -> l
     device, named_kind = _split_name(record, device)
     if not device:
         raise Malformed('a SenML record needs a name, such as "shed/temperature"', ".n")
+    if named_kind != kind:  # A kind from the topic or the source is wanted, whatever its name.
+        values = [value for value in values if not is_credential([named_kind], value)]
     kind = named_kind or _KIND_OF_UNIT.get(unit, unit) or kind or "value"
     time_s = record.bt + record.t
     if time_s >= ABSOLUTE_S_MIN:

@@ -11,15 +11,11 @@ from typing import Any, Literal
 import msgspec
 
 from edge.mqtt.messages import topic_matches
+from gateway.observations.formats.credentials import is_credential, is_credential_name
 from gateway.observations.formats.dialects import DIALECTS, Dialect, Fields, Path
 from gateway.observations.formats.documents import BATCH_MAX, Malformed, packed, parse_json
 from gateway.observations.formats.filters import is_filter, wildcard_values
-from gateway.observations.formats.forms import (
-    has_credential_among_fields,
-    is_credential,
-    numbers_in,
-    parse_form,
-)
+from gateway.observations.formats.forms import has_credential_among_fields, numbers_in, parse_form
 from gateway.observations.formats.reading import Reading, kind_name
 from gateway.observations.formats.senml import parse_cbor, read_pack
 from gateway.observations.formats.timestamps import Envelope, Timestamp, named_timestamp, timestamps_in
@@ -176,7 +172,7 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
         form = self._form(topic, body)
         message: Any
         if form:
-            message = self._without_credentials(form)
+            message = self._form_values(form)
         else:
             message = parse_message(body) if is_json(body) else _text(body)
         fields = dict(islice(_flatten(message), BATCH_MAX + 1))
@@ -184,6 +180,7 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
             raise Malformed(f"the message has more than {BATCH_MAX} fields")
         is_batch = isinstance(message, list) and all(isinstance(item, dict) for item in message)
         items = [dict(_flatten(item)) for item in message] if is_batch else [fields]
+        items = [self._without_credentials(topic, item) for item in items]
         read = self._read_event if self.event else self._read_fields
         # A form's texts often include a password, so they are stored only if the source names them.
         keeps_texts = not form or bool(self.fields) or (bool(self.kind) and not self.event)
@@ -197,7 +194,7 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
         if self.fields or has_credential_among_fields(form):
             return form
         if not self.kind:
-            return form if numbers_in(form) or any(map(is_credential, form)) else {}
+            return form if numbers_in(form) or any(map(is_credential_name, form)) else {}
         if self.event:
             return form if numbers_in(form) else {}
         return form if self._names_fields or self._has_value_of_kind(topic, form) else {}
@@ -211,18 +208,41 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
     def _has_value_of_kind(self, topic: str, form: dict[str, Any]) -> bool:
         """Whether a form has a value for the source's kind. Without a number, `state=open` is a text."""
         _, kind = self._names(topic, form)
-        values = self._without_credentials(form)
+        values = self._form_values(form)
         (name,) = self._chosen_fields(kind, {}, values).values()
         if name not in values or isinstance(values[name], list):
             return False
         return bool(numbers_in(form)) or not isinstance(scalar(values[name], kind), str)
 
-    def _without_credentials(self, form: dict[str, Any]) -> dict[str, Any]:
+    def _form_values(self, form: dict[str, Any]) -> dict[str, Any]:
         """Leave out a form's empty fields, and its credentials unless the source names them."""
-        named = {*self.fields.values(), *_PLACEHOLDER.findall(self.device)}
+        named = self._named_fields
         return {
-            name: text for name, text in form.items() if text and (name in named or not is_credential(name))
+            name: text
+            for name, text in form.items()
+            if text and (name in named or not is_credential_name(name))
         }
+
+    def _without_credentials(self, topic: str, fields: Fields) -> Fields:
+        """Leave out a message's credentials, unless the source names them."""
+        credentials = {path for path, value in fields.items() if is_credential(path, value)}
+        if not credentials:
+            return fields
+        named = self._named_fields
+        if not self.event:
+            values = {".".join(path): value for path, value in fields.items()}
+            _, kind = self._names(topic, values)
+            named.update(self._chosen_fields(kind, fields, values).values())
+        return {
+            path: value
+            for path, value in fields.items()
+            if path not in credentials or ".".join(path) in named
+        }
+
+    @property
+    def _named_fields(self) -> set[str]:
+        """The fields that `fields`, `time` or a placeholder names."""
+        return {*self.fields.values(), self.time, *_PLACEHOLDER.findall(self.device + self.kind)}
 
     def _with_own_unit(self, reading: Reading) -> Reading:
         return reading._replace(unit=self.units.get(kind_name(reading.kind), reading.unit))

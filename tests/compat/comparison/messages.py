@@ -59,6 +59,8 @@ OBJECTS = {
     "states": {"status": "ON", "open": True},
     "only text": {"status": "door open"},
     "credential": {"api_key": "K3Y", "temperature": 21.5},
+    "nested credential": {"wifi": {"rssi": -60, "password": "K3Y"}, "temperature": 21.5},
+    "pressed key": {"key": "blue", "level": 3},
     "wrapped": {"data": {"temperature": 21.5, "level": 3}},
     "two sensors": {"inside": {"temperature": 21.5}, "outside": {"temperature": 9}},
     "list": {"temperature": [21.5, 21.75]},

@@ -24,3 +24,9 @@ def test_the_largest_sender_loses_its_oldest_letter() -> None:
     assert len(letters) == len(list(store.scan())) == KEPT_MAX
     assert [letter.id for letter in letters[:2]] == ["cam3:1", f"cam1:{KEPT_MAX - 1}"]
     assert [letter.id or letter.sender for letter in letters[-3:]] == ["cam1:3", "10.0.0.1", "cam2:1"]
+
+
+def test_a_credential_that_an_earlier_release_saved_is_not_shown() -> None:
+    store, dead = OrderedMap(), DeadLetterTable()
+    dead.add(store, DeadLetter(0.0, "http", "", "truncated", b'{"token":"tulip",', "10.0.0.1"))
+    assert [letter.sample for letter in dead.newest(store, 1)] == [b'{"token":"***",']

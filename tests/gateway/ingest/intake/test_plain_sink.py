@@ -91,3 +91,11 @@ def test_equal_values_within_a_millisecond_are_each_kept_once(publish):
     pack = msgspec.json.encode([{"t": NOW_S + offset_s, "v": 5} for offset_s in (0, 1e-4, 2e-4, 4e-4)])
     readings, _ = publish(TOPIC, pack, pack)
     assert len(readings) == 4
+
+
+def test_neither_a_reading_nor_a_dead_letter_has_a_credential(publish):
+    readings, letters = publish(
+        TOPIC, b'{"air": 3, "token": "tulip"}', b'{"token": "tulip", ', b"air=3,5&pwd=tulip"
+    )
+    assert readings == [{"air": 3}]
+    assert [letter["sample"] for letter in letters] == [b'{"token": "***", ', b"air=3,5&pwd=***"]

@@ -1,0 +1,203 @@
+"""No format stores a credential unless it is asked to, and ordinary values stay."""
+
+import json
+from random import Random
+
+import cbor2
+import msgspec
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from gateway.ingest.cbor import cbor_to_json
+from gateway.observations.formats.decoder import JSON, SENML_CBOR, SENML_JSON, Decoder
+from gateway.observations.formats.redaction import with_hidden_credentials
+from gateway.observations.formats.source import READY_MADE, Source
+from gateway.observations.readings import decode_reading
+from tests.gateway.observations.formats.decoding import NOON
+
+SECRET, PIN = "tulip4711", 47114711
+CREDENTIALS = [
+    {"token": SECRET},
+    {"API-Key": "tulip"},
+    {"password": PIN},
+    {"pin_code": "4711"},
+    {"wifiPass": "tulip"},
+    {"pass": "tulip"},
+    {"psk": "tulip"},
+    {"auth": "Bearer tulip"},
+    {"key": SECRET},
+    {"key": "tulipQWERTYUIOPAS"},
+    {"headers": {"Authorization": "Basic tulip"}},
+    {"wifi": {"networks": [{"rssi": -60, "password": SECRET}]}},
+    {"credentials": {"user": "tulip", "codes": [PIN, [SECRET]]}},
+    {"token": {"id": SECRET, "value": "tulip"}},
+    {"auth": [SECRET]},
+]
+ORDINARY = [
+    {"key": "blue"},
+    {"key": "KEY_VOLUMEUP"},
+    {"key": "button_12"},
+    {"key": 1234},
+    {"pass": True},
+    {"pass": 3},
+    {"auth": "ok"},
+    {"has_password": False},
+    {"passengers": 12},
+    {"low_pass": 1000},
+    {"keyboard": "qwerty123"},
+    {"note": "the token is lost"},
+]
+READERS = {
+    "source": ("in/shed", {}),
+    "event": ("in/shed", {"event": True}),
+    "own topic": ("birdhouse/shed/level", {}),
+    "Zigbee2MQTT": ("zigbee2mqtt/shed", {}),
+    "Home Assistant": ("homeassistant/sensor/shed/state", {}),
+}
+in_each_reader = pytest.mark.parametrize(("topic", "settings"), READERS.values(), ids=READERS)
+
+
+def decode(message, topic="in/shed", **settings):
+    body = message if isinstance(message, bytes) else json.dumps(message).encode()
+    return Decoder([Source("in/+", **settings), *READY_MADE]).by_topic(topic, body, NOON, NOON)
+
+
+def contents(observations):
+    return [(row.id.device, row.kind, decode_reading(row.kind, row.payload)) for row in observations]
+
+
+def has_secret(kept):
+    return "tulip" in str(kept) or "4711" in str(kept)
+
+
+@in_each_reader
+@pytest.mark.parametrize("fields", CREDENTIALS, ids=json.dumps)
+def test_a_credential_is_not_stored_and_the_reading_is(fields, topic, settings):
+    message = fields | {"level": 21.5}
+    batch = [message | {"time": NOON - age_s} for age_s in (60, 120)]
+    for body in message, batch, cbor_to_json(cbor2.dumps(message), topic):
+        stored = contents(decode(body, topic, **settings))
+        assert "21.5" in str(stored)
+        assert not has_secret(stored)
+
+
+@pytest.mark.parametrize("fields", CREDENTIALS, ids=json.dumps)
+def test_platforms_and_whole_observations_follow_the_rule(fields):
+    message = fields | {"level": 21.5}
+    document = json.dumps({"device": "shed", "sequence": 1, "kind": "level", "payload": message}).encode()
+    for observations in (
+        decode({"Probe": message}, "tele/shed/SENSOR"),
+        decode({"uplink_message": {"decoded_payload": message}}, "v3/app/devices/shed/up"),
+        decode({"object": message}, "application/1/device/shed/event/up"),
+        decode(document, "birdhouse/shed/level"),
+        Decoder().by_media_type(JSON, document, NOON, NOON),
+    ):
+        assert "21.5" in str(contents(observations))
+        assert not has_secret(contents(observations))
+
+
+@pytest.mark.parametrize("fields", ORDINARY, ids=json.dumps)
+def test_an_ordinary_value_stays(fields):
+    message = fields | {"level": 21.5}
+    assert contents(decode(message, event=True)) == [("shed", "event", message)]
+    assert contents(decode(message, "birdhouse/shed/level")) == [("shed", "level", message)]
+    assert [row.kind for row in decode(message)] == list(message)
+    cut_off = json.dumps(message).encode()[:-1]
+    assert with_hidden_credentials(cut_off) == cut_off
+
+
+@pytest.mark.parametrize(
+    ("settings", "stored"),
+    [
+        ({"fields": {"card": "token"}}, ("shed", "card", {"value": "t1"})),
+        ({"fields": {"card": "auth.token.1"}}, ("shed", "card", {"value": "t3"})),
+        ({"fields": {"card": "token"}, "event": True}, ("shed", "event", {"card": "t1"})),
+        ({"kind": "token"}, ("shed", "token", {"value": "t1"})),
+        ({"kind": "token", "event": True}, ("shed", "token", {"level": 3})),
+        ({"device": "{token}"}, ("t1", "level", 3)),
+    ],
+)
+def test_a_source_stores_only_the_credential_that_it_names(settings, stored):
+    message = {"token": "t1", "auth": {"token": ["t2", "t3"]}, "level": 3}
+    assert contents(decode(message, **settings)) == [stored]
+
+
+def test_the_kind_of_an_own_topic_names_its_field():
+    stored = contents(decode({"Token": 7, "password": SECRET}, "birdhouse/shed/token"))
+    assert stored == [("shed", "token", {"Token": 7})]
+
+
+def test_a_credential_does_not_become_the_label_of_a_series():
+    decoder = Decoder([Source("in/+", fields={"level": "level"})])
+    for secret in "first", SECRET:
+        body = json.dumps({"level": 3, "token": {"id": secret}}).encode()
+        assert contents(decoder.by_topic("in/shed", body, NOON, NOON)) == [("shed", "level", 3)]
+
+
+def test_a_senml_record_is_judged_by_its_name():
+    records = [("token", SECRET), ("key", "blue")]
+    in_json = json.dumps([{"n": f"shed/{name}", "vs": text} for name, text in records]).encode()
+    in_cbor = cbor2.dumps([{0: f"shed/{name}", 3: text} for name, text in records])
+    for media_type, body in (SENML_JSON, in_json), (SENML_CBOR, in_cbor):
+        stored = contents(Decoder().by_media_type(media_type, body, NOON, NOON))
+        assert stored == [("shed", "key", {"value": "blue"})]
+        assert not has_secret(with_hidden_credentials(body))
+    assert [row.kind for row in decode(in_json, "birdhouse/shed/token")] == ["token", "key"]
+
+
+@pytest.mark.parametrize("encode", [msgspec.json.encode, cbor2.dumps, msgspec.msgpack.encode])
+@pytest.mark.parametrize("fields", CREDENTIALS, ids=json.dumps)
+def test_a_dead_letter_has_no_credential_wherever_it_is_cut_off(fields, encode):
+    body = encode({"level": 3} | fields | {"battery": 97})
+    for length in range(len(body) + 1):
+        assert not has_secret(with_hidden_credentials(body[:length]))
+    assert b"level" in with_hidden_credentials(body)
+
+
+@pytest.mark.parametrize(
+    ("body", "kept"),
+    [
+        (b'{"token" : "a\\"b,c}", "level": 3,5}', b'{"token" : "***", "level": 3,5}'),
+        (b"{'password': 'a,b', 'level': 3}", b"{'password': \"***\", 'level': 3}"),
+        (b"{level: 3, api_key: abc}", b'{level: 3, api_key: "***"}'),
+        (b'{"\\u0074oken":"abc","t":nan}', b'{"\\u0074oken":"***","t":nan}'),
+        (b'\xef\xbb\xbf{"unit":"\xb0C","pwd":"\xe4"}', b'\xef\xbb\xbf{"unit":"\xb0C","pwd":"***"}'),
+        (b'{"secret":{"a":["]}"]},"level":3}', b'{"secret":"***","level":3}'),
+        (b'[{"vs":"a}b","n":"token"},{"n":"t","v":3}]', b'[{"vs":"***","n":"token"},{"n":"t","v":3}]'),
+        (b"data=%7B%22token%22%3A+%22abc%22%7D&t=3,5", b"data=%7B%22token%22%3A+%22***%22%7D&t=3,5"),
+    ],
+)
+def test_a_dead_letter_keeps_all_but_the_credential(body, kept):
+    assert with_hidden_credentials(body) == kept
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        b"\xff\xd8 \x63key token",
+        b"\x89PNG" + Random(1).randbytes(1_000_000),
+        b"the token: is lost",
+    ],
+    ids=["a photograph", "random bytes", "a sentence"],
+)
+def test_other_dead_letters_stay_whole(body):
+    assert with_hidden_credentials(body) == body
+
+
+PIECES = [
+    b"token",
+    b"key",
+    b'"n"',
+    b"v",
+    b"\\u",
+    b"\x95",
+    b"\xff",
+    *(bytes([byte]) for byte in b"{}[]\"':,=&\\ 1"),
+]
+
+
+@given(st.lists(st.sampled_from(PIECES)).map(b"".join))
+def test_any_input_can_be_searched(body):
+    kept = with_hidden_credentials(body)
+    assert kept == body or b"token" in body or b"key" in body
