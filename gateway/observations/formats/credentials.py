@@ -27,6 +27,8 @@ _EVERYDAY_NAMES = ("key", "pass", "auth")
 """These also name ordinary values, such as a pressed key or a test's result. So the value decides."""
 _SECRET_LENGTH_MIN = 4
 _LONG_WORD = re.compile(r"[A-Za-z0-9]{16}")
+_PLAIN_WORD = re.compile(r"[A-Za-z_]{1,15}")
+"""A state such as `denied`."""
 _GENERATED_DIGITS_MIN = 3
 
 
@@ -94,9 +96,11 @@ def _cached_word(name: str) -> str:
 def _is_secret(word: str, value: Any) -> bool:
     if word not in _EVERYDAY_NAMES:
         return True
+    if not isinstance(value, str) or len(value) < _SECRET_LENGTH_MIN:  # a count, or a state such as `ok`
+        return False
     if word == "key":
-        return isinstance(value, str) and _looks_generated(value)
-    return len(str(value)) >= _SECRET_LENGTH_MIN  # unlike `ok`, `yes` or 3
+        return _looks_generated(value)
+    return word == "pass" or not _PLAIN_WORD.fullmatch(value)
 
 
 def _looks_generated(text: str) -> bool:
