@@ -15,7 +15,7 @@ from underlay.data.meaning import key_of
 
 SHORT_NAMES = "key|pass|auth|psk|pwd"
 LONG_NAMES = (
-    r"pass(?:word|wd|phrase|key|code)|pin[_-]?code|secret|token|credentials?|authorization"
+    r"pass(?:word|wd|phrase|key|code)|(?:pin|action)[_-]?code|secret|token|credentials?|authorization"
     r"|(?:admin|mqtt|user|wifi|wlan)[_-]?(?:pass|psk)"
     r"|(?:api|apps?|access|auth|authentication|device|encryption|network|nwks?|private|read|secret|station"
     r"|write)[_-]?key"
@@ -23,8 +23,11 @@ LONG_NAMES = (
 """A name that ends with one of these is a credential's. Both constants are regular expressions."""
 _NAME = re.compile(rf"{SHORT_NAMES}|.*(?:{LONG_NAMES}|pwd)\d*")
 _NAME_LENGTH_MAX = 64
-_EVERYDAY_NAMES = ("key", "pass", "auth")
-"""These also name ordinary values, such as a pressed key or a test's result. So the value decides."""
+_EVERYDAY_NAMES = ("key", "pass", "auth", "actioncode")
+"""These also name ordinary values, such as a pressed key or a test's result. So the value decides.
+
+Zigbee2MQTT publishes the PIN that was typed on a keypad as `action_code`.
+"""
 _SECRET_LENGTH_MIN = 4
 _LONG_WORD = re.compile(r"[A-Za-z0-9]{16}")
 _PLAIN_WORD = re.compile(r"[A-Za-z_]{1,15}")
@@ -100,7 +103,7 @@ def _is_secret(word: str, value: Any) -> bool:
         return False
     if word == "key":
         return _looks_generated(value)
-    return word == "pass" or not _PLAIN_WORD.fullmatch(value)
+    return word != "auth" or not _PLAIN_WORD.fullmatch(value)
 
 
 def _looks_generated(text: str) -> bool:
