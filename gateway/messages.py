@@ -395,6 +395,11 @@ class ReplicaHealth(msgspec.Struct, frozen=True):
     kept_copies: int | None = None
     """How many copies its host keeps of data that differed from a majority's."""
 
+    @property
+    def joining(self) -> bool | None:
+        """Whether it waits for a vote."""
+        return self.role == "joining" if self.up else None
+
 
 class GroupHealth(msgspec.Struct, frozen=True):
     """A storage group. `problem` says why it cannot store data, and is empty if it can."""

@@ -41,7 +41,8 @@ function trouble({ up, role, lag, disk_full, differs }) {
   if (!up) return "(unreachable)";
   if (differs) return "(data differs)";
   if (disk_full) return "(disk full)";
-  return role === "joining" || lag >= LAG_SHOWN_MIN ? "(catching up)" : "";
+  if (role === "joining") return "(no vote)";
+  return lag >= LAG_SHOWN_MIN ? "(catching up)" : "";
 }
 
 const remark = (replica) => trouble(replica) || (replica.kept_copies ? "(old data kept)" : "");

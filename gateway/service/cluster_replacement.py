@@ -92,8 +92,9 @@ def replace_local(folder: Path, host: str, deadline_s: float) -> None:
             if other_request != request:
                 raise RunFailed(f"nothing was changed: {other_request.parent.name} is being replaced")
         host_replicas = _check_replaceable(store, host, even_running=True)
-        # A host that is already joining need not discard its store again.
-        if not any(replica.role == "joining" for replica in host_replicas):
+        # A host that is already joining need not discard its store again. A copy would never be admitted.
+        is_joining = any(replica.role == "joining" for replica in host_replicas)
+        if not is_joining or any(replica.copy_of for replica in host_replicas):
             request.touch()
         try:
             obstacle = wait_until_clear(pending, deadline_s)

@@ -194,14 +194,15 @@ def outages(now: StoreStatus) -> list[str]:
 def _copy(replica: ReplicaStatus) -> str:
     """The sentence names no group, so that it appears once for each host."""
     host = replica.host
+    see = 'see "Another host\'s folder" in docs/data/store-repair.md'
     if replica.role == "joining":
         return (
             f"{host} has a copy of the data of {replica.copy_of}, and gets no vote; "
-            f"stop {host}, put its own folder back or empty the folder, and start it"
+            f"start {host} with its own data or with none; {see}"
         )
     return (
         f"{host} and {replica.copy_of} share one identity, because a folder was copied; "
-        f"while all other members vote, stop {host}, empty its folder, and start it"
+        f"while all other members vote, start {host} without its data; {see}"
     )
 
 

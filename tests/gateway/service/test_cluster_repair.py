@@ -14,6 +14,7 @@ from gateway.service import cluster_admin, cluster_replacement
 from gateway.service.cluster_replacement import begin, finish
 from gateway.service.ports import chosen_ports
 from kv import service
+from kv.service.diagnosis import is_healthy
 from tests.gateway.service.administration import birdhouse, init_cluster
 from tests.gateway.service.served import Served, served
 from tests.ports import free_port
@@ -72,6 +73,27 @@ def test_the_founder_is_replaced_at_a_new_address_while_its_old_machine_runs(adm
         assert birdhouse("kv", "get", "key", "--dir", tmp_path / "new") == "kept"
         seen_by_old = service.status(store_of(tmp_path / "a")).replicas
         assert {replica.role for replica in seen_by_old if replica.host != "a"} == {"silent"}
+
+
+@pytest.mark.integration
+@pytest.mark.slow
+def test_a_copied_store_in_a_local_service_is_shown_and_replaced(tmp_path):
+    folder = tmp_path / "service"
+    with served(folder):
+        service.put(store_of(folder), b"k", b"v", deadline_s=PATIENCE_S)
+        until(lambda: is_healthy(service.status(store_of(folder))), 0.2)
+    shutil.rmtree(folder / "data/store3/store")
+    shutil.copytree(folder / "data/store2/store", folder / "data/store3/store")
+    with served(folder) as running:
+        sample = b'birdhouse_replica_joining{group="g1",host="store3"} 1'
+        until(lambda: sample in running.patiently("/metrics"), 0.2)
+        until(
+            lambda: all(r.copy_of for r in service.status(store_of(folder)).replicas if r.host == "store3"),
+            0.2,
+        )
+        birdhouse("kv", "replace", "store3", "--dir", folder)
+        until(lambda: is_healthy(service.status(store_of(folder))), 0.2)
+        assert service.get(store_of(folder), b"k") == b"v"
 
 
 @pytest.mark.integration

@@ -101,7 +101,7 @@ def test_members_that_already_share_an_identity_are_repaired_as_the_status_says(
         assert not is_healthy(now)
         (report,) = disk_reports(now.replicas)
         assert "store3 and store1 share one identity" in report
-        assert "stop store3, empty its folder" in report
+        assert "start store3 without its data" in report
         hosts.kill("store3")
         shutil.rmtree(folder / "store3")
         hosts.start("store3")

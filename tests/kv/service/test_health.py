@@ -84,7 +84,7 @@ def test_a_copy_is_named_with_its_remedy(first_role):
     assert not is_healthy(status)
     assert missing_votes(status) == []
     (note,) = disk_reports(status.replicas)
-    assert note.startswith("store3 has a copy of the data of store1, and gets no vote; stop store3")
+    assert note.startswith("store3 has a copy of the data of store1, and gets no vote; start store3")
 
 
 @pytest.mark.parametrize("roles", [("leader", "follower"), ("follower", "leader")])
@@ -95,7 +95,7 @@ def test_of_two_members_with_one_identity_the_later_is_to_be_emptied(roles):
     assert not is_healthy(status)
     (note,) = disk_reports(status.replicas)
     assert "store3 and store1 share one identity" in note
-    assert "stop store3, empty its folder" in note
+    assert "start store3 without its data" in note
 
 
 def test_a_member_that_the_layout_lacks_is_named():

@@ -110,6 +110,7 @@ _DESTINATION: tuple[_Figure, ...] = (
 )
 _REPLICA: tuple[_Figure, ...] = (
     ("up", "up", "Whether the replica answers this gateway."),
+    ("joining", "joining", "Whether the replica waits for a vote, and does not count towards a majority."),
     ("lag", "lag_entries", "Chosen log entries that the replica has not applied."),
     ("disk_full", "disk_full", "Whether the replica is out of disk space."),
     ("differs", "differs", "Whether the replica's state differs from another's."),
