@@ -253,6 +253,8 @@ def _cause(replicas: Sequence[ReplicaStatus]) -> str:
         return f"{count}, and no leader is elected yet"
     if not joining:
         return f"{count}, and a majority is {majority}"
+    if len(replicas) - len(joining) >= majority:
+        remedy = f"start {', '.join(silent)}"
     return (
         f"{count}, but {', '.join(joining)} cannot vote (a new, lost, copied or damaged disk), "
         f"and a majority is {majority}; {remedy}"

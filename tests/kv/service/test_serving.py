@@ -35,6 +35,7 @@ def test_a_restarted_host_is_back_once_it_has_rejoined_its_earlier_groups(
         ("candidate silent silent", "1 of 3 replicas answers, and a majority is 2"),
         ("candidate follower silent", "no leader is elected yet"),
         ("follower joining joining", "store2, store3 cannot vote (a new, lost, copied or damaged disk)"),
+        ("follower silent joining", "and a majority is 2; start store2"),
         ("joining silent joining", "waiting for store2: the other disks are empty"),
         ("silent backup", "none is primary"),
         ("silent silent silent", "no replica answers"),
