@@ -170,7 +170,7 @@ def _devices(a: DeviceState, b: DeviceState) -> DeviceState:
     latest: dict[str, Latest] = {reading.kind: reading for reading in a.latest}
     for candidate in b.latest:
         known = latest.get(candidate.kind, candidate)
-        if known.rank < candidate.rank:
+        if (known.rank, known.t_kept) < (candidate.rank, candidate.t_kept):
             latest[candidate.kind] = candidate.with_full_kind_of(known)
         else:
             latest[candidate.kind] = known.with_full_kind_of(candidate)

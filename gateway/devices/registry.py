@@ -341,10 +341,16 @@ class Registry:
             if not previous.for_tier:
                 previous.for_tier = True
                 self._save(previous)
-        elif previous is None or self._rank(previous) < self._rank(entry):
+        elif previous is None or self._is_found_later(entry, previous):
             record.last_heard = self._later(record.last_heard, entry.arrival)
             record.newest = self._later(record.newest, entry.arrival)
             self._put(entry)
+
+    def _is_found_later(self, found: LatestEntry, previous: LatestEntry) -> bool:
+        """Of two found readings with one time, the first to arrive has the lower key."""
+        if previous.is_found and self._rank(previous) == self._rank(found):
+            return previous.latest.key < found.latest.key
+        return self._rank(previous) < self._rank(found)
 
     def _rank(self, entry: LatestEntry) -> tuple[float, float]:
         learned_s = self._clock.unix_s(entry.arrival.learned_s)

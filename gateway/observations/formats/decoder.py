@@ -43,6 +43,7 @@ from gateway.observations.formats.timestamps import Timestamp, is_creation_time,
 from gateway.observations.formats.units import stated_unit
 from gateway.observations.formats.values import own_time, scalar, stated_time, unit_field
 from gateway.observations.readings import JPEG_START, json_value
+from gateway.observations.returns import Returns
 from gateway.observations.times import SKEW_S_MAX, UNIX_S_MIN, gateway_time
 from gateway.observations.validation import UNNUMBERED, Limits
 from underlay.data.meaning import (
@@ -109,6 +110,7 @@ class Decoder:
         self._arrival_ms = BoundedMap[tuple[str, str], int](_SERIES_MAX)
         """The last time given to a reading of each device and kind."""
         self._last_arrival_s = 0.0
+        self._returns = Returns()
         self._labels = BoundedMap[tuple[str, str], dict[str, Any]](_SERIES_MAX)
         """The first value of each label of a series, or `_VARIES`."""
         self._repeated_s = BoundedMap[tuple[str, str], float](_SERIES_MAX)
@@ -129,6 +131,9 @@ class Decoder:
 
     def by_media_type(self, media_type: str, body: bytes, now: float, unix_now: float) -> list[Observation]:
         """Decode a body of one of the `MEDIA_TYPES`. Raises Malformed."""
+        return self._returns.in_order(self._decode_media(media_type, body, now, unix_now), now)
+
+    def _decode_media(self, media_type: str, body: bytes, now: float, unix_now: float) -> list[Observation]:
         if media_type == MSGPACK:
             return from_msgpack(body)
         if media_type != SENML_CBOR:
@@ -153,7 +158,7 @@ class Decoder:
         observations = self._decode(topic, body, now, unix_now)
         if self._has_distinct and repeats_setting(self._sources, topic) == "distinct":
             return [self._repeatable(observation, unix_now) for observation in observations]
-        return observations
+        return self._returns.in_order(observations, now)
 
     def captured_at(
         self, time: str, topic: str, body: bytes, now: float, unix_now: float

@@ -1,0 +1,88 @@
+"""A state that returns within one tick of the sender's clock is kept, and a retry still counts once."""
+
+import json
+from itertools import groupby
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from gateway.observations.duplicates import RETRY_WINDOW_S
+from gateway.observations.formats.decoder import Decoder
+from gateway.observations.formats.source import READY_MADE, Source
+from gateway.observations.readings import json_value
+
+NOON = 1_748_779_200
+TOPIC = "birdhouse/sink/leak"
+
+
+def item(value, second=0):
+    return {"value": value, "time": NOON + second}
+
+
+def stored(*messages, topic=TOPIC, sources=(), pause_s=0.1):
+    """The milliseconds after noon and the values of the distinct readings, in the order of their times."""
+    decoder = Decoder(sources)
+    readings = {}
+    for number, message in enumerate(messages):
+        now = NOON + 5 + number * pause_s
+        for observation in decoder.by_topic(topic, json.dumps(message).encode(), now, now):
+            readings.setdefault(observation.exact_fingerprint(), observation)
+    rows = [(round((each.t_event - NOON) * 1000), json_value(each.payload)) for each in readings.values()]
+    rows.sort(key=lambda row: row[0])
+    return [
+        (ms, value["value"] if isinstance(value, dict) and "value" in value else value) for ms, value in rows
+    ]
+
+
+@pytest.mark.parametrize(
+    ("values", "expected"),
+    [
+        ([1, 0, 1], [(0, 1), (0, 0), (1, 1)]),
+        ([1, 0, 1, 1], [(0, 1), (0, 0), (1, 1)]),
+        ([1, 0, 1, 7, 0], [(0, 1), (0, 0), (1, 1), (2, 7), (3, 0)]),
+        ([1, 1, 0, 0], [(0, 1), (0, 0)]),
+        ([1, 2, 3], [(0, 1), (0, 2), (0, 3)]),
+    ],
+)
+def test_only_a_return_and_the_changes_after_it_are_dated_later(values, expected):
+    items = list(map(item, values))
+    assert stored(*items) == expected
+    assert stored(items) == expected
+
+
+def test_a_leak_sensor_of_zigbee2mqtt_is_wet_again():
+    messages = [{"water_leak": wet, "last_seen": "2025-06-01T14:00:00+02:00"} for wet in (True, False, True)]
+    assert [wet for _, wet in stored(*messages, topic="zigbee2mqtt/sink", sources=READY_MADE)] == [
+        True,
+        False,
+        True,
+    ]
+
+
+def test_a_backlog_that_is_sent_again_counts_once():
+    backlog = [item(5, second=-1), item(1), item(0), item(1)]
+    assert stored(*backlog, *backlog) == stored(*backlog)
+    assert stored(*backlog[1:3], *backlog[1:3], pause_s=RETRY_WINDOW_S + 1) == [(0, 1), (0, 0)]
+
+
+def test_a_sequence_number_identifies_a_retry_after_other_readings():
+    messages = [{"sequence": number, "t_event": NOON, "payload": number} for number in (1, 2, 1)]
+    assert stored(*messages) == [(0, 1), (0, 2)]
+
+
+def test_equal_events_are_no_states():
+    visits = [{"bird": bird, "time": NOON} for bird in ("tit", "wren", "tit")]
+    assert (
+        len(stored(*visits, topic="feeder/oak", sources=[Source("feeder/+", event=True, kind="visit")])) == 2
+    )
+
+
+@given(st.lists(st.tuples(st.integers(0, 2), st.integers(0, 2)), min_size=1, max_size=12), st.data())
+def test_every_change_is_stored_once_in_order_however_often_a_message_is_retried(readings, data):
+    readings.sort(key=lambda reading: reading[0])
+    items = [item(value, second) for second, value in readings]
+    changes = [value for (_, value), _ in groupby(readings)]
+    tries = [each for each in items for _ in range(data.draw(st.integers(1, 3)))]
+    assert [value for _, value in stored(*tries)] == changes
+    assert [value for _, value in stored(items, items, items)] == changes
