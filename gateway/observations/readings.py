@@ -19,7 +19,8 @@ GAP_PAYLOAD = msgspec.msgpack.encode(GAP_FIELDS)
 """Says that a sensor has no value from now on. Such a *gap record* is not a reading."""
 _EVENT_START = re.compile(rb"[\x81-\x84]\xa6\$event")
 """A msgpack map with one to four entries, whose first key is `$event`."""
-_NOTES = ("$bookkeeping", "$copy")
+CANDIDATES = "$candidates"
+_NOTES = ("$bookkeeping", "$copy", CANDIDATES)
 _JSON_CELL = re.compile(r'[{\["]|(true|false|null|-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?)$')
 
 
@@ -32,6 +33,8 @@ class Notes(msgspec.Struct, frozen=True, omit_defaults=True, rename="${}".format
     """Fields that only describe an export or repeat the series. They are ignored when comparing records."""
     copy: int = 0
     """How many equal events its live source sent before it."""
+    candidates: tuple[str, ...] = ()
+    """The fields that could each be the value. The reading's `value` is then null."""
 
 
 def notes_of(payload: bytes) -> Notes:
@@ -39,6 +42,11 @@ def notes_of(payload: bytes) -> Notes:
         return msgspec.msgpack.decode(payload, type=Notes)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return Notes()
+
+
+def value_candidates(payload: bytes) -> tuple[str, ...]:
+    """The fields among which a job or a chart must choose. Empty if a reading has a value, or has failed."""
+    return notes_of(payload).candidates if CANDIDATES.encode() in payload else ()
 
 
 def with_notes(payload: bytes, notes: Notes) -> bytes:

@@ -43,7 +43,8 @@ SHAPES = [
     ("temperature", {"sequence": 1, "payload": {"h": 2155, "u": "Cel"}}, 21.55, "°C", "21.55 °C"),
     ("pressure", {"pressure": 1013.25, "unit": "hPa"}, 1013.25, "hPa", "1013.25 hPa"),
     ("energy", 12_345_678_901.0, 12_345_678_901, "", "12345678901"),
-    ("tilt", {"x": 1.5, "y": 2}, 1.5, "", "1.5 (x)"),
+    ("tilt", {"x": 1.5, "y": 2}, None, "", ""),
+    ("tilt", {"rssi": -70, "x": 1.5}, 1.5, "", "1.5 (x)"),
     ("battery", TIME | {"battery": None, "rssi": -70}, None, "", ""),
 ]
 

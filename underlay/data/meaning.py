@@ -21,7 +21,10 @@ QUANTITIES = (
     "pm25 pm10"
 )
 """Names that say what is measured. A field with such a name is never the value of another kind."""
-STATES = {"on": 1, "true": 1, "open": 1, "yes": 1, "off": 0, "false": 0, "closed": 0, "no": 0}
+STATES = {
+    **dict.fromkeys(("on", "true", "open", "yes", "online"), 1),
+    **dict.fromkeys(("off", "false", "closed", "no", "offline"), 0),
+}
 """The words for states that jobs and replayed files read as numbers, in lower case."""
 UNIX_S_MAX = 9_999_999_999.0
 """The year 2286. A larger time is in a finer unit than seconds."""

@@ -183,7 +183,7 @@ class Integral(TimeWeighted):
 
 
 class TimeOn(Integral):
-    """For how long a value was not 0, `off`, `false`, `closed` or `no`; None if no value held.
+    """For how long a value was not 0, `off`, `false`, `closed`, `no` or `offline`; None if no value held.
 
     Args:
         per: the unit of the result.

@@ -27,7 +27,7 @@ from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import ATTRIBUTES, VALUE, has_reading
 from gateway.observations.formats.values import times_in
-from gateway.observations.readings import JPEG_START, is_event, json_value
+from gateway.observations.readings import JPEG_START, is_event, json_value, value_candidates
 from gateway.observations.validation import UNNUMBERED_MIN
 from underlay.data import meaning
 from underlay.data.meaning import is_one_of, key_of, names_a_source
@@ -49,7 +49,7 @@ _NULL = b"\xc0"
 
 _Series = tuple[str, ...]
 """Device, kind and the fields by which the job groups."""
-_Trait = IntEnum("_Trait", "READING FIELD UNIT LIST BYTES UNUSED_TIME CONFLICT")
+_Trait = IntEnum("_Trait", "READING FIELD UNIT LIST BYTES UNUSED_TIME CONFLICT CANDIDATES")
 """The properties by which readings are profiled, besides their fields. FIELD is the value's field name."""
 _Traits = defaultdict[_Trait | str, dict[Any, Any]]
 """A series' rows of the profile, by trait or field and then by its value."""
@@ -142,7 +142,7 @@ class StoredSeries:
         if is_event(record.payload):
             return
         value = record.value
-        if value is None:
+        if value is None and not value_candidates(record.payload):
             if record.fields or record.payload == _NULL:
                 self._empty += 1
                 return
@@ -211,6 +211,9 @@ def _traits(record: Record) -> dict[_Trait | str, Any]:
         is_list = not is_large_file(record.payload) and isinstance(json_value(record.payload), list)
         trait = _Trait.LIST if is_list else _Trait.BYTES
         return {trait: ""}
+    candidates = value_candidates(record.payload)
+    if candidates:
+        return {_Trait.CANDIDATES: candidates}
     value_field = "value" if "value" in fields else next(iter(fields))
     traits: dict[_Trait | str, Any] = {_Trait.FIELD: value_field, _Trait.UNIT: _unit_in(value_field)}
     if len(fields) == 1:
@@ -243,6 +246,12 @@ def _problems(kind: str, traits: _Traits) -> Iterator[str]:
 
 def _payload_problems(kind: str, traits: _Traits) -> Iterator[str]:
     fields = traits[_Trait.FIELD]
+    candidates = list(dict.fromkeys(name for names in traits[_Trait.CANDIDATES] for name in names))
+    if candidates:
+        yield (
+            f"has readings without a value, because it could be any of {_listed(candidates)}; "
+            "choose a field with --set value=FIELD, or with .value(FIELD) in a job"
+        )
     if traits[_Trait.LIST]:
         yield "has lists as payloads, which give no value; send each value alone"
     if traits[_Trait.BYTES]:

@@ -13,7 +13,7 @@ from typing import Any
 
 import msgspec
 
-from gateway.observations.readings import GAP_PAYLOAD
+from gateway.observations.readings import GAP_PAYLOAD, value_candidates
 from underlay.data.tables.parsing.cells import EMPTY_CELLS, GAP_FIELD, is_marker
 
 _NULL_PAYLOAD = msgspec.msgpack.encode(None)
@@ -30,6 +30,8 @@ def has_no_value(record: Any) -> bool:
     fields = record.fields
     if not fields:
         return bool(record.payload == _NULL_PAYLOAD)
+    if value_candidates(record.payload):  # The sensor works, and a job can choose a field.
+        return False
     # Reading `record.value` would tell the checks of units and series that the job uses it.
     name = "value" if "value" in fields else next(iter(fields))
     return states_no_value(record, name) or is_marker(fields[name])

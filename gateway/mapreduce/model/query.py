@@ -56,6 +56,7 @@ from gateway.mapreduce.model.operators import (
     key_getter,
     lag_of,
 )
+from gateway.observations.readings import value_candidates
 from underlay.data.tables.options import TableOptions
 from underlay.data.times import parse_bound
 from underlay.durations import duration_s
@@ -446,8 +447,10 @@ def _one(_: Any) -> int:
 
 
 def reading(record: Any) -> Any:
-    """Make `Count` skip missing values, but count records that have no fields, such as photographs."""
-    return record.value if record.fields else 1
+    """Make `Count` skip missing values, but count records that need none, such as photographs."""
+    if not record.fields or value_candidates(record.payload):
+        return 1
+    return record.value
 
 
 def has_reading(record: Any) -> bool:

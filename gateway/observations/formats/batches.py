@@ -29,11 +29,6 @@ def has_documents(value: Any) -> bool:
     return isinstance(first, dict) and ("payload" in first or first.keys() >= {"device", "sequence", "kind"})
 
 
-def has_timed_objects(value: Any) -> bool:
-    """Whether a message is a list of objects that all have their own times."""
-    return isinstance(value, list) and bool(value) and _are_timed(value[0], value)
-
-
 def check_list(first: Any, items: Iterable[Any], count: int) -> None:
     """Raise Malformed if `count` items, which begin with `first`, are too long a batch.
 

@@ -16,16 +16,17 @@ from edge.mqtt.messages import topic_matches
 from edge.observation import Observation, ObservationId
 from edge.star import FILTER, topic_mismatch
 from gateway.messages import Repeatable, Unidentified
+from gateway.observations.formats.bare_values import bare_value
 from gateway.observations.formats.batches import (
     check_json,
     has_documents,
-    has_timed_objects,
     is_senml,
     long_list,
 )
 from gateway.observations.formats.credentials import remove_credentials
 from gateway.observations.formats.documents import (
     Malformed,
+    check_fields,
     check_length,
     from_documents,
     from_json,
@@ -36,27 +37,20 @@ from gateway.observations.formats.exif import exif_time
 from gateway.observations.formats.filters import disjoint
 from gateway.observations.formats.forms import numbers_in, parse_form
 from gateway.observations.formats.full_kinds import note_kind
+from gateway.observations.formats.last_contact import LastContacts
+from gateway.observations.formats.objects import ObjectReader
 from gateway.observations.formats.reading import Reading, check_series, device_name
 from gateway.observations.formats.senml import ABSOLUTE_S_MIN, parse_cbor, read_pack
 from gateway.observations.formats.source import Source, is_json, parse_message, repeats_setting
-from gateway.observations.formats.timestamps import Timestamp, is_creation_time, timestamps_in, yields_to
-from gateway.observations.formats.units import stated_unit
-from gateway.observations.formats.values import own_time, scalar, stated_time, unit_field
+from gateway.observations.formats.timestamps import (
+    ARRIVAL,
+    UnplacedTime,
+)
+from gateway.observations.formats.values import stated_time
 from gateway.observations.readings import JPEG_START, json_value
 from gateway.observations.returns import Returns
 from gateway.observations.times import SKEW_S_MAX, UNIX_S_MIN, gateway_time
 from gateway.observations.validation import UNNUMBERED, Limits
-from underlay.data.meaning import (
-    QUANTITIES,
-    is_one_of,
-    key_of,
-    looks_like_a_time,
-    plain_names,
-    temperature_unit,
-    unit_name,
-    value_fields,
-)
-from underlay.data.tables.parsing.cells import GAP_FIELDS, is_marker
 from underlay.data.times import zone_of
 from underlay.support.bounded import BoundedMap
 
@@ -78,8 +72,6 @@ _EXIF_AGE_S_MAX = 30 * 86_400
 _AHEAD_S_MAX = Limits().future_s_max
 _FAILED_NTP_S_MIN = 2_085_978_496 - 86_400
 """An empty answer to an NTP request sets a camera's clock to 2036-02-07. The day allows for its time zone."""
-_TEXT_BYTES_MAX = 64
-_FAILED_NUMBERS = ("inf", "infinity", "ovf", "null")
 _CBOR_PACK = re.compile(rb"(?:[\x81-\x97\x9f]|\x98.|\x99..)[\xa1-\xb7\xbf]", re.DOTALL)
 """An array of maps. An observation in msgpack starts differently, with an array of arrays."""
 _MSGPACK_ARRAY = re.compile(rb"[\x91-\x9f\xdc]|\xdd\x00")
@@ -89,7 +81,6 @@ _LABELS_MAX = 8
 _LABEL_LETTERS_MAX = 128
 _VARIES = object()
 _ABSENT = "(absent)"
-_WRAPPERS = "values fields data readings measurements"
 
 
 def subscriptions(sources: Sequence[Source], extra: Sequence[str] = ()) -> tuple[str, ...]:
@@ -111,6 +102,9 @@ class Decoder:
         """The last time given to a reading of each device and kind."""
         self._last_arrival_s = 0.0
         self._returns = Returns()
+        self._contacts = LastContacts()
+        self._object_topics = BoundedMap[str, None](_SERIES_MAX)
+        """The topics of JSON objects whose sender may also publish each field alone."""
         self._labels = BoundedMap[tuple[str, str], dict[str, Any]](_SERIES_MAX)
         """The first value of each label of a series, or `_VARIES`."""
         self._repeated_s = BoundedMap[tuple[str, str], float](_SERIES_MAX)
@@ -129,6 +123,12 @@ class Decoder:
             return True
         return not self.topic_problem(topic) and not self._source_of(topic).ignores(topic)
 
+    def is_repeat(self, topic: str, body: bytes) -> bool:
+        """Whether a message is a copy of one field of a JSON object that was read already."""
+        return not body.startswith((b"{", JPEG_START)) and (
+            self._source_of(topic).copied_topic(topic) in self._object_topics
+        )
+
     def by_media_type(self, media_type: str, body: bytes, now: float, unix_now: float) -> list[Observation]:
         """Decode a body of one of the `MEDIA_TYPES`. Raises Malformed."""
         return self._returns.in_order(self._decode_media(media_type, body, now, unix_now), now)
@@ -146,6 +146,7 @@ class Decoder:
                 if not is_senml(parse_json(body)):
                     raise
         pack = parse_cbor(body) if media_type == SENML_CBOR else parse_json(body)
+        check_fields(pack)
         return self._observations(read_pack(pack, unix_now), now, unix_now)
 
     def by_topic(self, topic: str, body: bytes, now: float, unix_now: float) -> list[Observation]:
@@ -203,7 +204,12 @@ class Decoder:
             return self._by_content(topic, body, now, unix_now)
         for source in self._sources:
             if topic_matches(source.filter, topic):
-                return self._observations(source.read(topic, body, unix_now), now, unix_now)
+                if self.is_repeat(topic, body):
+                    return []
+                readings = source.read(topic, body, unix_now)
+                if readings and source.copied_topic(topic):
+                    self._object_topics.put(topic, None)
+                return self._observations(readings, now, unix_now)
         if self._own_topics.fullmatch(topic):
             return []
         if body and any(topic_matches(filter_, topic) for filter_ in MALFORMED_TOPICS):
@@ -215,7 +221,10 @@ class Decoder:
 
         Only what has its own time or number is kept, because the gateway recognises it if it is a repeat.
         """
-        observations = self._decode(topic, body, now, unix_now)
+        try:
+            observations = self._decode(topic, body, now, unix_now)
+        except UnplacedTime:
+            return []
         if all(observation.id.sequence != UNNUMBERED for observation in observations):
             return observations
         # Decode again as if the message arrived at time 0, which reveals the readings without their own time.
@@ -228,24 +237,30 @@ class Decoder:
         if not body:  # deletes a retained message
             return []
         if _CBOR_PACK.match(body):
-            return self._observations(read_pack(parse_cbor(body), unix_now, device, kind), now, unix_now)
+            pack = parse_cbor(body)
+            check_fields(pack)
+            return self._observations(read_pack(pack, unix_now, device, kind), now, unix_now)
         if _MSGPACK_ARRAY.match(body):
             return _under_topic(from_msgpack(body), topic)
-        value = _value(body, kind)
+        own_sources = [source for source in self._sources if source.is_for_own_topic]
+        objects = ObjectReader(device, kind, _first_match(own_sources, topic), unix_now)
+        if not is_json(body):
+            form = parse_form(body)
+            check_fields(form)
+            reading = (
+                objects.of_form(form) if numbers_in(form) else Reading(device, kind, bare_value(body, kind))
+            )
+            return self._observations([reading], now, unix_now)
+        check_json(body)
+        value = parse_message(body)
+        check_fields(value)
         if is_senml(value):
             return self._observations(read_pack(value, unix_now, device, kind), now, unix_now)
         if has_documents(value):  # the topic supplies a missing device or kind
             observations = from_documents(value, {"device": device, "kind": kind}, now, unix_now)
             return _under_topic(observations, topic)
         remove_credentials(value, kind)
-        if has_timed_objects(value):
-            check_length(len(value))
-            return self._observations([_of_object(device, kind, item) for item in value], now, unix_now)
-        if isinstance(value, dict) and value != GAP_FIELDS:
-            reading = _of_object(device, kind, value)
-        else:
-            reading = Reading(device, kind, value)
-        return self._observations([reading], now, unix_now)
+        return self._observations(objects.of_json(value), now, unix_now)
 
     def _with_exif_time(self, picture: Observation, topic: str, unix_now: float) -> Observation:
         """Date a picture by its EXIF time instead of its arrival, if that is plausible and its zone known.
@@ -255,7 +270,7 @@ class Decoder:
         """
         source = self._source_of(topic)
         moment = exif_time(picture.payload)
-        if moment is None or source.time == "arrival":
+        if moment is None or source.time == ARRIVAL:
             return picture
         if not moment.tzinfo and not source.timezone:
             return picture
@@ -272,18 +287,14 @@ class Decoder:
         return replace(picture, t_event=time_s)
 
     def _source_of(self, topic: str) -> Source:
-        """The first source that matches the topic, or else one with default settings."""
-        for source in self._sources:
-            if topic_matches(source.filter, topic):
-                return source
-        return Source()
+        return _first_match(self._sources, topic)
 
     def _observations(self, readings: list[Reading], now: float, unix_now: float) -> list[Observation]:
         check_length(len(readings))
         check_series(readings)
         now = gateway_time(now, unix_now)
         observations = []
-        for reading in readings:
+        for reading in (self._contacts.dated(reading, unix_now) for reading in readings):
             device = device_name(reading.device)
             kind = note_kind(reading.kind)
             if reading.unix_s is None:
@@ -365,121 +376,20 @@ class Decoder:
         return arrival_ms / 1000
 
 
+def _first_match(sources: Sequence[Source], topic: str) -> Source:
+    """The first source that matches the topic, or else one with default settings."""
+    for source in sources:
+        if topic_matches(source.filter, topic):
+            return source
+    return Source()
+
+
 def _under_topic(observations: list[Observation], topic: str) -> list[Observation]:
     for observation in observations:
         problem = topic_mismatch(observation, topic)
         if problem:
             raise Malformed(problem)
     return observations
-
-
-def _of_object(device: str, kind: str, fields: dict[str, Any]) -> Reading:
-    """Read a JSON object. It is stored whole, with its own time and with its value in the kind's unit."""
-    as_sent = fields
-    fields = _unwrapped(kind, as_sent)
-    numbers = [name for name, value in fields.items() if isinstance(scalar(value, name), int | float)]
-    candidates = _value_candidates(kind, fields, numbers)
-    in_both_scales = kind == "temperature" and sorted(map(temperature_unit, candidates)) == ["°C", "°F"]
-    if in_both_scales:
-        candidates = [name for name in candidates if temperature_unit(name) == "°C"]
-    if len(candidates) != 1 and numbers and is_one_of(kind, QUANTITIES):
-        raise Malformed(f"no field is clearly the {kind}: name it {kind!r}; got {', '.join(numbers)[:200]}")
-    all_fields = _with_nested_fields(fields)
-    time_field, unix_s = own_time(all_fields)
-    if unix_s and is_creation_time(time_field) and fields is not as_sent:  # it may be the wrapper's
-        outer_field, outer_s = own_time(_with_nested_fields(as_sent))
-        if outer_s and yields_to(Timestamp(outer_field, outer_s), unix_s):
-            unix_s = outer_s
-    if len(candidates) != 1:
-        return Reading(device, kind, fields, unix_s=unix_s)
-
-    name = candidates[0]
-    reading, unit_key = _value_with_unit(device, kind, name, fields, all_fields)
-    if name in numbers:
-        fields = fields | {name: reading.value}
-    converted = {}
-    has_unit = unit_key is not None or in_both_scales
-    if has_unit and type(reading.value) in (int, float):
-        converted = reading.with_unit()
-    if "celsius" in converted:
-        # The temperature in Celsius replaces the original value and its unit.
-        replaced = [name, "value"]
-        if unit_key:
-            replaced.append(unit_key)
-        fields = converted | {key: value for key, value in fields.items() if key not in replaced}
-    elif name != "value" and ("value" in fields or name not in numbers):
-        # Copy the value to `value` if that field holds something else, or if the value is not a number.
-        fields = fields | {"value": reading.value}
-    return Reading(device, kind, fields, unix_s=unix_s)
-
-
-def _value_candidates(kind: str, fields: dict[str, Any], numbers: list[str]) -> list[str]:
-    """The fields that may hold an object's value. One that is named like the kind wins."""
-    for name in fields:
-        if key_of(name) == key_of(kind):
-            return [name]
-    # A failed reading is null, and no other field may take its place.
-    possible = [name for name in fields if name in numbers or name == "value" or scalar(fields[name]) is None]
-    if kind != "energy":  # only an energy meter's value grows as large as a Unix time
-        possible = [name for name in possible if name == "value" or not looks_like_a_time(fields[name])]
-    return value_fields(kind, possible)
-
-
-def _with_nested_fields(fields: dict[str, Any]) -> dict[str, Any]:
-    """Add the fields of inner objects, under names such as `meta.time`."""
-    all_fields = dict(fields)
-    for name, inner in fields.items():
-        if isinstance(inner, dict):
-            all_fields |= {f"{name}.{key}": value for key, value in inner.items()}
-    return all_fields
-
-
-def _value_with_unit(
-    device: str, kind: str, name: str, fields: dict[str, Any], all_fields: dict[str, Any]
-) -> tuple[Reading, str | None]:
-    """Return the reading in the field `name`, and the name of the field that states its unit.
-
-    The second result is "" if °F or K is stated in another way, as in `temp_f`. It is None if there is no
-    unit to apply.
-    """
-    unit_key = unit_field(fields)
-    unit_in_name = temperature_unit(name) if kind == "temperature" else ""
-    value = scalar(fields[name], kind if name == "value" else name)
-    unit = fields[unit_key] if unit_key else unit_in_name
-    reading = Reading(device, kind, value, unit)
-    if not reading.unit:
-        stated = stated_unit(reading, name, all_fields)
-        if unit_name(stated) in ("°F", "K"):
-            reading = reading._replace(unit=stated)
-            for key, text in fields.items():
-                if text == stated:
-                    return reading, key
-            return reading, ""
-    if unit_key or unit_in_name in ("°F", "K"):
-        return reading, unit_key
-    return reading, None
-
-
-def _unwrapped(kind: str, fields: dict[str, Any]) -> dict[str, Any]:
-    """Move the fields of a wrapper object to the top level, as in `{"values": {"temperature": 21}}`.
-
-    A wrapper is named like the kind or like one of `_WRAPPERS`. Other inner objects may be separate sensors.
-    """
-    nested = [name for name, value in fields.items() if isinstance(value, dict)]
-    wrappers = [name for name in nested if key_of(name) == key_of(kind)]
-    if not wrappers:
-        top_level_numbers = (name for name in fields if _is_number(fields[name]))
-        if not value_fields(kind, top_level_numbers):
-            wrappers = [name for name in nested if is_one_of(name, _WRAPPERS)]
-    if len(wrappers) != 1:
-        return fields
-    wrapper = wrappers[0]
-    inner_fields: dict[str, Any] = fields[wrapper]
-    # Unwrap only if one of the inner fields is named like the kind's value.
-    if plain_names(kind).isdisjoint(map(key_of, inner_fields)):
-        return fields
-    outer_fields = {name: value for name, value in fields.items() if name != wrapper}
-    return outer_fields | inner_fields
 
 
 def _is_from_wrong_clock(stated_s: float, now: float, unix_now: float) -> bool:
@@ -490,49 +400,3 @@ def _is_from_wrong_clock(stated_s: float, now: float, unix_now: float) -> bool:
     """
     is_far_ahead = UNIX_S_MIN <= unix_now < stated_s - _AHEAD_S_MAX
     return is_far_ahead and (stated_s >= _FAILED_NTP_S_MIN or now < UNIX_S_MIN)
-
-
-def _is_number(value: Any) -> bool:
-    return isinstance(scalar(value), int | float) and not looks_like_a_time(scalar(value))
-
-
-def _value(body: bytes, kind: str) -> Any:
-    if is_json(body):
-        check_json(body)
-        return parse_message(body)
-    form = parse_form(body)
-    if numbers_in(form):
-        return _of_form(form)
-    written = body.decode("utf-8-sig", errors="replace").rstrip("\0")
-    value = scalar(written)
-    if isinstance(value, int | float):
-        return value
-    if value and len(body) <= _TEXT_BYTES_MAX:
-        text = value.strip()
-        if _is_text(text) and not is_one_of(kind, QUANTITIES):
-            return text
-    if is_marker(written.strip()):
-        return GAP_FIELDS
-    raise Malformed("expected a number such as 21.5, JSON, SenML, a JPEG or an observation in msgpack")
-
-
-def _of_form(form: dict[str, Any]) -> dict[str, Any]:
-    """A form as an object with its numbers, its time and its unit."""
-    fields = numbers_in(form)
-    timestamps = timestamps_in(form, timezone="")
-    if timestamps and timestamps[0].field not in fields:
-        fields["time"] = timestamps[0].unix_s
-    unit_key = unit_field(form)
-    if unit_key and form[unit_key]:
-        fields[unit_key] = form[unit_key]
-    return fields
-
-
-def _is_text(text: str) -> bool:
-    """Whether a bare message is really text, and not a badly written number.
-
-    A mistake such as `21,5` or `level=3,5` must be reported, because jobs would not see its number.
-    """
-    if "=" in text or "\N{REPLACEMENT CHARACTER}" in text or text.lower() in _FAILED_NUMBERS:
-        return False
-    return text[0].isalpha() and text.isprintable()

@@ -7,21 +7,24 @@ Statestream" in Home Assistant's.
 from __future__ import annotations
 
 import re
-from collections import defaultdict
-from collections.abc import Container, Iterator
+from collections.abc import Collection, Iterator
 from typing import Any
 
 import msgspec
 
 from gateway.observations.formats.documents import Malformed
-from gateway.observations.formats.reading import Reading
-from gateway.observations.formats.timestamps import (
-    Envelope,
-    Timestamp,
-    is_creation_time,
-    timestamps_in,
-    yields_to,
+from gateway.observations.formats.nesting import (
+    Fields,
+    Path,
+    innermost_with_time,
+    item_labels,
+    label_of,
+    object_times,
+    objects_of,
+    whole,
 )
+from gateway.observations.formats.reading import Reading
+from gateway.observations.formats.timestamps import Envelope, Timestamp
 from underlay.data.meaning import (
     CHIRPSTACK,
     THE_THINGS_NETWORK,
@@ -31,9 +34,6 @@ from underlay.data.meaning import (
 )
 from underlay.data.tables.parsing.cells import GAP_FIELDS
 
-Path = tuple[str, ...]
-Fields = dict[Path, Any]
-"""The scalar values of a message by their path: `{"a": [7]}` has the path `("a", "0")`."""
 _BARE_VALUE: Path = ()
 """The path of a message that is only a value, such as `21.5`."""
 
@@ -47,6 +47,8 @@ class Dialect:
     """The field with the time of the readings."""
     local_time = False
     """Whether a time without a zone is the sender's local time instead of UTC."""
+    time_is_last_contact = False
+    """Whether `time` says when the device was last heard, so that a later change can have the same time."""
     device_wildcard = 0
     """The index of the topic's wildcard that names the device."""
 
@@ -66,23 +68,28 @@ class Dialect:
         """A field's unit, if it is known."""
         return ""
 
-    def own_times(self, fields: Fields, envelope: Envelope) -> dict[Path, Timestamp]:
-        """The time of each field: that of the innermost object around it with one."""
-        times = _object_times(_objects(fields), envelope)
-        places = {path: _innermost_with_time(path, times) for path in fields}
+    def copied_topic(self, topic: str) -> str:
+        """The topic of the JSON object from which a bare value under `topic` may be a copy, if any."""
+        return ""
+
+    def own_times(
+        self, fields: Fields, envelope: Envelope, stored: Collection[Path]
+    ) -> dict[Path, Timestamp]:
+        """The time of each `stored` field: that of the innermost object around it with one."""
+        times = object_times(fields, envelope, stored, items_form_series=False)
+        places = {path: innermost_with_time(path, times) for path in stored}
         return {path: times[place] for path, place in places.items() if place is not None}
 
     def readings(self, device: str, topic: str, fields: Fields, envelope: Envelope) -> Iterator[Reading]:
         """Yield a message's readings. The value None means that the sensor has none. Raises Malformed."""
-        objects = _objects(fields)
-        items = {place: _item_labels(place, values) for place, values in objects.items()}
-        times = _object_times(objects, envelope, history=_history(items))
+        items = {place: item_labels(place, values) for place, values in objects_of(fields).items()}
+        times = object_times(fields, envelope, stored=fields, items_form_series=True)
         for path, value in fields.items():
-            timed_object = _innermost_with_time(path, times)
+            timed_object = innermost_with_time(path, times)
             unix_s = again_s = None
             if timed_object is not None:
                 time_field, unix_s, again_s = times[timed_object]
-                if path == (*timed_object, time_field):
+                if ".".join(path[len(timed_object) :]) == time_field:
                     continue
             labels = items.get(path[:-1])
             if labels:
@@ -108,7 +115,7 @@ class Dialect:
             if path == _BARE_VALUE:
                 continue
             name = path[-1]
-            label = _label(name, value)
+            label = label_of(name, value)
             if label is None:
                 continue
             is_in_list = any(map(str.isdecimal, path))
@@ -139,7 +146,9 @@ class Tasmota(Dialect):
             return _ENERGY_UNITS.get(quantity, "")
         return _TASMOTA_UNITS.get(quantity, "")
 
-    def own_times(self, fields: Fields, envelope: Envelope) -> dict[Path, Timestamp]:
+    def own_times(
+        self, fields: Fields, envelope: Envelope, stored: Collection[Path]
+    ) -> dict[Path, Timestamp]:
         return {}  # Tasmota dates only the whole message
 
     def readings(self, device: str, topic: str, fields: Fields, envelope: Envelope) -> Iterator[Reading]:
@@ -189,12 +198,16 @@ class Zigbee2Mqtt(Dialect):
 
     topic = "zigbee2mqtt/#"
     time = "last_seen"
+    time_is_last_contact = True
 
     def ignores(self, topic: str) -> bool:
         return bool(_ZIGBEE2MQTT_IGNORED.search(topic))
 
     def is_text(self, kind: str) -> bool:
         return kind == "action" or kind.endswith("_mode")
+
+    def copied_topic(self, topic: str) -> str:
+        return topic.rpartition("/")[0]  # `output: attribute_and_json` sends the object, and then each field
 
     def unit(self, path: Path, fields: Fields) -> str:
         return _ZIGBEE2MQTT_UNITS.get(".".join(path), "")
@@ -203,7 +216,7 @@ class Zigbee2Mqtt(Dialect):
         # Such a message repeats the field `action` for Home Assistant.
         if topic.endswith("/action") and _BARE_VALUE in fields:
             return
-        _require_object(fields, "Zigbee2MQTT")
+        _require_object(fields, "Zigbee2MQTT", hint=": set its `output` to json")
         measured = {path: value for path, value in fields.items() if path[0] not in ("device", "update")}
         yield from super().readings(device, topic, measured, envelope)
 
@@ -260,16 +273,20 @@ class LoRaWan(Dialect):
     def readings(self, device: str, topic: str, fields: Fields, envelope: Envelope) -> Iterator[Reading]:
         decoded = self._decoded(fields)
         payload = fields.get(("data",)) or fields.get(("uplink_message", "frm_payload"))
-        if payload and not decoded and self._port(fields) != 0:  # port 0 carries only MAC commands
-            raise Malformed(
-                f"the uplink has no {'.'.join(self._inside)}: give the device a payload formatter"
-            )
         named = {path: value for path, value in decoded.items() if path}
-        yield from super().readings(device, topic, named, envelope)
+        if payload and not named and self._port(fields) != 0:  # port 0 carries only MAC commands
+            place = ".".join(self._inside)
+            if decoded:
+                raise Malformed(f"the uplink's {place} is empty: the payload formatter returned no fields")
+            raise Malformed(f"the uplink has no {place}: give the device a payload formatter")
+        yield from super().readings(device, topic, named, self._inner(envelope))
 
-    def own_times(self, fields: Fields, envelope: Envelope) -> dict[Path, Timestamp]:
+    def own_times(
+        self, fields: Fields, envelope: Envelope, stored: Collection[Path]
+    ) -> dict[Path, Timestamp]:
         # Outside the payload, a `timestamp` is a counter of the radio.
-        times = super().own_times(self._decoded(fields), envelope)
+        inner_paths = self._in_payload(dict.fromkeys(stored))
+        times = super().own_times(self._decoded(fields), self._inner(envelope), inner_paths)
         return {self._inside + path: timestamp for path, timestamp in times.items()}
 
     def labels(self, fields: Fields) -> dict[str, Any]:
@@ -283,8 +300,15 @@ class LoRaWan(Dialect):
 
         A formatter's numbers are all doubles. The Things Network writes 2 where ChirpStack writes 2.0.
         """
+        return {path: whole(value) for path, value in self._in_payload(fields).items()}
+
+    def _inner(self, envelope: Envelope) -> Envelope:
+        return envelope._replace(item_times=self._in_payload(envelope.item_times))
+
+    def _in_payload(self, by_path: dict[Path, Any]) -> dict[Path, Any]:
+        """The entries that lie in the decoded payload, by their paths from there."""
         depth = len(self._inside)
-        return {path[depth:]: _whole(value) for path, value in fields.items() if path[:depth] == self._inside}
+        return {path[depth:]: value for path, value in by_path.items() if path[:depth] == self._inside}
 
 
 DIALECTS = {
@@ -294,14 +318,6 @@ DIALECTS = {
     "the-things-network": LoRaWan("v3/+/devices/+/up", THE_THINGS_NETWORK),
     "chirpstack": LoRaWan("application/+/device/+/event/up", CHIRPSTACK),
 }
-
-
-def _innermost_with_time(path: Path, times: dict[Path, Timestamp]) -> Path | None:
-    """The path of the innermost object around a value that has a time, if any."""
-    for depth in reversed(range(len(path))):
-        if path[:depth] in times:
-            return path[:depth]
-    return None
 
 
 def _tasmota_quantity(path: Path) -> str:
@@ -321,31 +337,6 @@ def _forwarded(path: Path, fields: Fields) -> Path:
     return ()
 
 
-def _objects(fields: Fields) -> dict[Path, dict[str, Any]]:
-    """The scalar values of each object in a message."""
-    objects: dict[Path, dict[str, Any]] = {}
-    for path, value in fields.items():
-        if path:
-            siblings = objects.setdefault(path[:-1], {})
-            siblings[path[-1]] = value
-    return objects
-
-
-def _item_labels(place: Path, values: dict[str, Any]) -> dict[str, str]:
-    """Return the fields that identify an item of a nested list, whose position may vary between messages."""
-    if len(place) < 2 or not place[-1].isdecimal():
-        return {}
-    labels: dict[str, str] = {}
-    for name in sorted(values):
-        label = _label(name, values[name])
-        if label is not None and names_a_source(name):
-            labels[name] = str(label)
-    if "measurementId" in values:  # SenseCAP's older decoders give only a number, and the newer also a name
-        is_named = "type" in labels and not labels["type"].startswith(("report_", "upload_"))
-        labels["measurementId"] = "" if is_named else str(_whole(values["measurementId"]))
-    return labels
-
-
 def _labelled_kind(labels: dict[str, str], field: str) -> str:
     """Build the kind of a list item's field from the item's labels and the field's name."""
     parts = list(labels.values())
@@ -354,63 +345,11 @@ def _labelled_kind(labels: dict[str, str], field: str) -> str:
     return ".".join(filter(None, parts))
 
 
-def _history(items: dict[Path, dict[str, str]]) -> set[Path]:
-    """The list items that share a series with another, so that only their times tell them apart.
-
-    `items` has the `_item_labels` of each object.
-    """
-    by_series = defaultdict[object, list[Path]](list)
-    for place, labels in items.items():
-        if place and place[-1].isdecimal():
-            by_series[place[:-1], *labels.values()].append(place)
-    return {place for places in by_series.values() if len(places) > 1 for place in places}
-
-
-def _object_times(
-    objects: dict[Path, dict[str, Any]], envelope: Envelope, history: Container[Path] = ()
-) -> dict[Path, Timestamp]:
-    """The time of each object that has a timestamp, with the name of that field.
-
-    A `created_at` yields to the object's other timestamps, and then to the time around the object. If it
-    dated the readings, all messages of a device would have one time, and equal values would be dropped as
-    duplicates. It stays for the items in `history`, which would otherwise all get one time.
-    """
-    times: dict[Path, Timestamp] = {}
-    for place in sorted(objects, key=len):  # outer objects first
-        timestamps = timestamps_in(objects[place], envelope.timezone)
-        if not timestamps:
-            continue
-        best = timestamps[0]
-        if is_creation_time(best.field) and place not in history:
-            outer_place = _innermost_with_time(place, times)
-            outer = envelope.time if outer_place is None else times[outer_place]
-            if outer and yields_to(outer, best.unix_s):
-                others = (timestamp for timestamp in timestamps if not is_creation_time(timestamp.field))
-                best = next(others, outer)._replace(field=best.field)
-        times[place] = best
-    return times
-
-
-def _label(name: str, value: Any) -> str | int | None:
-    """The value if it can identify a sensor. Channel 2.0 is channel 2, but depth 2.0 is a reading."""
-    if isinstance(value, float) and _IDENTIFIER.search(name):
-        value = _whole(value)
-    return value if type(value) in (str, int) else None
-
-
-def _whole(value: Any) -> Any:
-    """Convert a float to an integer if it stands for exactly one."""
-    if isinstance(value, float) and value.is_integer() and abs(value) <= 2**53:
-        return int(value)
-    return value
-
-
-def _require_object(fields: Fields, sender: str) -> None:
+def _require_object(fields: Fields, sender: str, hint: str = "") -> None:
     if _BARE_VALUE in fields:
-        raise Malformed(f"expected a JSON object from {sender}, got a single value")
+        raise Malformed(f"expected a JSON object from {sender}, got a single value{hint}")
 
 
-_IDENTIFIER = re.compile(r"(id|idx|no|number|ch|channel|port|pin|addr|address|serial)$", re.IGNORECASE)
 _TASMOTA_LABELS = ("Id", "Endpoint", "Device", "Node", "Epoch")
 _ZIGBEE2MQTT_IGNORED = re.compile(
     r"^[^/]+/bridge/|/(set|get)(/|$)|/availability$|/bridge/(state|info|devices|groups|definitions|converters"
@@ -430,13 +369,12 @@ _ENERGY_UNITS = {
 _ZIGBEE2MQTT_UNITS = {
     **dict.fromkeys(("temperature", "local_temperature", "device_temperature"), "Cel"),
     **dict.fromkeys(("humidity", "battery", "soil_moisture"), "%"),
-    "pressure": "hPa",
     "co2": "ppm",
     "power": "W",
     "current": "A",
     "energy": "kWh",
 }
-"""`voltage` is left out: it is in V or mV, depending on the device."""
+"""`voltage` and `pressure` are left out: they are in V or mV, and in hPa or kPa, depending on the device."""
 _DEVICE_CLASS = re.compile(
     r"(?P<device>.+)_"
     r"(?P<kind>temperature|humidity|pressure|illuminance|moisture|co2|battery|power|energy|voltage|current)"

@@ -16,6 +16,10 @@ from gateway.observations.readings import json_value
 from gateway.observations.times import as_unix, gateway_time, parse_time
 
 BATCH_MAX = 1000
+FIELDS_MAX = 1000
+"""The most fields in one object, and in the whole message of a source."""
+MESSAGE_FIELDS_MAX = 50_000
+"""The most fields in all objects of a message. This bounds how long one sender keeps the others waiting."""
 _VALUES_MAX = 2**21
 """The most JSON values in a message. This bounds memory: a parsed value takes up to 100 bytes."""
 _MSGPACK_LONG_ARRAY = b"\xdd"
@@ -77,6 +81,8 @@ def from_json(body: bytes, now: float, unix_now: float | None = None) -> list[Ob
     documents = parse_json(body, Document | list[Document])
     if unix_now is None:
         unix_now = now
+    batch = documents if isinstance(documents, list) else [documents]
+    check_fields([document.payload for document in batch])
     return _observations(documents, now, unix_now)
 
 
@@ -167,6 +173,22 @@ def check_length(count: int) -> None:
     """Raise Malformed if a message has too many observations."""
     if count > BATCH_MAX:
         raise Malformed(f"the batch has {count} observations and the limit is {BATCH_MAX}")
+
+
+def check_fields(message: Any) -> None:
+    """Raise Malformed if parsed JSON has too many fields. Call this before anything looks at their names."""
+    total = 0
+    containers = [message] if isinstance(message, dict | list) else []
+    while containers:  # A message can be nested too deeply for recursion.
+        values: Any = containers.pop()
+        if isinstance(values, dict):
+            if len(values) > FIELDS_MAX:
+                raise Malformed(f"an object of the message has more than {FIELDS_MAX} fields")
+            total += len(values)
+            if total > MESSAGE_FIELDS_MAX:
+                raise Malformed(f"the message has more than {MESSAGE_FIELDS_MAX} fields")
+            values = values.values()
+        containers += [value for value in values if isinstance(value, (dict, list))]
 
 
 def _seconds(time: float | str, where: str) -> float:

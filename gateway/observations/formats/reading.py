@@ -32,6 +32,8 @@ class Reading(NamedTuple):
     """The names and values of other fields in the message that could identify the sensor."""
     again_s: float | None = None
     """The later instant with the same local time, in the hour that a clock change repeats."""
+    is_dated_by_contact: bool = False
+    """Whether `unix_s` says only when a bridge last heard from the device (`last_contact`)."""
 
     def payload(self, labels: Mapping[str, Any] | None = None) -> bytes:
         """Encode the value. Temperatures and percentages get the fields of the built-in sensors."""

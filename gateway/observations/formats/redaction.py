@@ -14,6 +14,7 @@ import msgspec
 from gateway.observations.formats.credentials import (
     LONG_NAMES,
     SHORT_NAMES,
+    WIRELESS_NAMES,
     is_credential,
     is_credential_name,
 )
@@ -23,7 +24,7 @@ from gateway.observations.readings import JPEG_START
 _HIDDEN = b'"***"'
 _BINARY_START = re.compile(rb"[\x80-\xdf]")
 """A map, an array or a tag in CBOR or msgpack."""
-_BINARY_NAME = re.compile(rf"[\x63\x64\xa3\xa4](?:{SHORT_NAMES})|{LONG_NAMES}".encode())
+_BINARY_NAME = re.compile(rf"[\x63-\x65\xa3-\xa5](?:{SHORT_NAMES})|{LONG_NAMES}".encode())
 """Short names occur in any bytes by chance, so they count only after the byte that starts such a text."""
 
 _ANY_NAME = re.compile(rf"{SHORT_NAMES}|{LONG_NAMES}|pin.code|\\u00".encode())
@@ -73,7 +74,9 @@ def _hide_in_json(text: bytes) -> bytes:
         return text
     if b'"n"' in text:
         text = _FLAT_OBJECT.sub(_hide_in_senml_record, text)
-    return _hide_fields(text, aliases={})
+    # Broken JSON does not show which object a field is in.
+    is_wireless = any(name.encode() in text.lower() for name in WIRELESS_NAMES)
+    return _hide_fields(text, aliases={"key": "wifi_key"} if is_wireless else {})
 
 
 def _hide_in_senml_record(record: re.Match[bytes]) -> bytes:

@@ -11,19 +11,28 @@ from typing import Any, Literal
 import msgspec
 
 from edge.mqtt.messages import topic_matches
+from gateway.observations.formats.bare_values import check_is_no_picture
 from gateway.observations.formats.credentials import is_credential, is_credential_name
-from gateway.observations.formats.dialects import DIALECTS, Dialect, Fields, Path
-from gateway.observations.formats.documents import BATCH_MAX, Malformed, packed, parse_json
+from gateway.observations.formats.dialects import DIALECTS, Dialect
+from gateway.observations.formats.documents import FIELDS_MAX, Malformed, check_fields, packed, parse_json
 from gateway.observations.formats.filters import is_filter, wildcard_values
 from gateway.observations.formats.forms import has_credential_among_fields, numbers_in, parse_form
+from gateway.observations.formats.nesting import Fields, Path, named_item_times, without_positions
 from gateway.observations.formats.reading import Reading, kind_name
 from gateway.observations.formats.senml import parse_cbor, read_pack
-from gateway.observations.formats.timestamps import Envelope, Timestamp, named_timestamp, timestamps_in
+from gateway.observations.formats.timestamps import (
+    ARRIVAL,
+    Envelope,
+    Timestamp,
+    check_is_current,
+    named_timestamp,
+    timestamps_in,
+)
 from gateway.observations.formats.units import with_stated_units
 from gateway.observations.formats.values import scalar
 from gateway.observations.readings import JPEG_START, event_payload
 from gateway.observations.validation import KIND
-from underlay.data.meaning import key_of
+from underlay.data.meaning import is_one_of, key_of
 from underlay.data.tables.parsing.cells import GAP_FIELDS, is_marker
 from underlay.data.times import zone_of
 from underlay.errors import InputError
@@ -32,6 +41,7 @@ MESSAGE_BYTES_MAX = 64 * 1024
 _DEPTH_MAX = 16
 _ESPHOME_SENSOR = re.compile(r"/sensor/[^/]+/state\Z")
 """Here, `None` is a failed reading (ESPHome's `publish_nan_as_none`). Under other topics it is text."""
+_TEXT_KINDS = "state status text message"
 _PLACEHOLDER = re.compile(r"\{([^{}]+)\}")
 
 
@@ -58,7 +68,8 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
     units: dict[str, str] = {}
     """The unit of each kind, such as `Cel`, `°F`, `%` or `hPa`."""
     time: str = ""
-    """The field with the time: ISO 8601, or Unix time in s, ms, µs or ns. Default: a field such as
+    """The field with the time: ISO 8601, or Unix time in s, ms, µs or ns. `readings.at` is the field `at`
+    of each item in the list `readings`, and `arrival` ignores the message's times. Default: a field such as
     `timestamp` that has such a time, or else the time of arrival. For photographs: `exif` or
     `arrival`. Default: EXIF, if it is at most 30 days old."""
     timezone: str = ""
@@ -74,6 +85,11 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
     def filter(self) -> str:
         """The effective topic filter."""
         return self.topic or self._dialect.topic
+
+    @property
+    def is_for_own_topic(self) -> bool:
+        """Whether it only gives settings to topics of the form `birdhouse/DEVICE/KIND`."""
+        return re.fullmatch(r"birdhouse/[^/]*/[^/#]*", self.topic) is not None
 
     @property
     def device_template(self) -> str:
@@ -102,7 +118,7 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
                 key=f"{key}.topic",
                 hint='such as "garden/+/air": + is one whole level, and a final # is all further levels',
             )
-        if re.fullmatch(r"birdhouse/[^/]*/[^/#]*", self.topic):
+        if self.is_for_own_topic:
             self._check_own_topic(key)
         else:
             self._check_templates(key)
@@ -130,9 +146,8 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
         if sets_other_keys or sets_only_topic:
             problem = "topics of the form birdhouse/DEVICE/KIND cannot be mapped"
             raise InputError(problem, key=f"{key}.topic", hint="publish under another first level")
-        if self.time not in ("", "exif", "arrival"):
-            problem = "applies only to photographs under birdhouse/DEVICE/KIND"
-            raise InputError(problem, key=f"{key}.time", hint='use "exif" or "arrival"')
+        if self.topic.endswith("/photograph") and self.time not in ("", "exif", ARRIVAL):
+            raise InputError("a photograph has no fields", key=f"{key}.time", hint='use "exif" or "arrival"')
 
     def _check_templates(self, key: str) -> None:
         count = len(wildcard_values(self.filter, self.filter))
@@ -149,6 +164,10 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
         """Whether a matching topic carries commands or status instead of readings."""
         return self._dialect.ignores(topic)
 
+    def copied_topic(self, topic: str) -> str:
+        """The topic of the JSON object from which a bare value under `topic` may be a copy, if any."""
+        return self._dialect.copied_topic(topic)
+
     def read(self, topic: str, body: bytes, unix_now: float) -> list[Reading]:
         """The readings in a message under a matching topic. Raises Malformed."""
         if not body or self.ignores(topic):  # an empty message deletes a retained one
@@ -156,17 +175,19 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
         if body.startswith(JPEG_START):
             device, kind = self._names(topic, values={})
             return [Reading(device, kind or "photograph", body)]
+        check_is_no_picture(body)
         if len(body) > MESSAGE_BYTES_MAX:
             raise Malformed(f"the message has {len(body)} bytes and the limit is {MESSAGE_BYTES_MAX}")
         if self.format == "senml":
             pack = parse_json(body) if is_json(body) else parse_cbor(body)
+            check_fields(pack)
             device, kind = self._names(topic, values={})
             readings = [self._with_own_unit(reading) for reading in read_pack(pack, unix_now, device, kind)]
         else:
-            readings = self._read_message(topic, self._dialect.repaired(body))
+            readings = self._read_message(topic, self._dialect.repaired(body), unix_now)
         return [reading for reading in readings if reading.value is not None]
 
-    def _read_message(self, topic: str, body: bytes) -> list[Reading]:
+    def _read_message(self, topic: str, body: bytes, unix_now: float) -> list[Reading]:
         if body == b"None" and _ESPHOME_SENSOR.search(topic):
             body = b"nan"
         form = self._form(topic, body)
@@ -175,16 +196,23 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
             message = self._form_values(form)
         else:
             message = parse_message(body) if is_json(body) else _text(body)
-        fields = dict(islice(_flatten(message), BATCH_MAX + 1))
-        if len(fields) > BATCH_MAX:
-            raise Malformed(f"the message has more than {BATCH_MAX} fields")
+        fields = dict(islice(_flatten(message), FIELDS_MAX + 1))
+        if len(fields) > FIELDS_MAX:
+            raise Malformed(f"the message has more than {FIELDS_MAX} fields")
         is_batch = isinstance(message, list) and all(isinstance(item, dict) for item in message)
         items = [dict(_flatten(item)) for item in message] if is_batch else [fields]
         items = [self._without_credentials(topic, item) for item in items]
         read = self._read_event if self.event else self._read_fields
         # A form's texts often include a password, so they are stored only if the source names them.
         keeps_texts = not form or bool(self.fields) or (bool(self.kind) and not self.event)
-        return [reading for item in items for reading in read(topic, item, keeps_texts=keeps_texts)]
+        readings = []
+        for item in items:
+            readings += read(topic, item, unix_now, is_item=is_batch, keeps_texts=keeps_texts)
+        if form and not readings:
+            raise Malformed(
+                "the form has no number or state: to store a text, name it in the source's `fields`"
+            )
+        return readings
 
     def _form(self, topic: str, body: bytes) -> dict[str, Any]:
         """The fields of a form. Empty for JSON, and for a text that only looks like one, as `mode=auto`."""
@@ -197,13 +225,18 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
             return form if numbers_in(form) or any(map(is_credential_name, form)) else {}
         if self.event:
             return form if numbers_in(form) else {}
-        return form if self._names_fields or self._has_value_of_kind(topic, form) else {}
+        if self._names_fields or self._has_value_of_kind(topic, form):
+            return form
+        # As a text, its numbers would be lost to jobs without notice. But a text sensor may say anything.
+        _, kind = self._names(topic, form)
+        may_be_text = is_one_of(kind, _TEXT_KINDS) or _ESPHOME_SENSOR.search(topic)
+        return form if numbers_in(form) and not may_be_text else {}
 
     @property
     def _names_fields(self) -> bool:
         """Whether the time, the device or the kind comes from a field. A text has no fields."""
         placeholders = _PLACEHOLDER.findall(self.device + self.kind)
-        return bool(self.time) or not all(map(str.isdecimal, placeholders))
+        return self.time not in ("", ARRIVAL) or not all(map(str.isdecimal, placeholders))
 
     def _has_value_of_kind(self, topic: str, form: dict[str, Any]) -> bool:
         """Whether a form has a value for the source's kind. Without a number, `state=open` is a text."""
@@ -247,7 +280,9 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
     def _with_own_unit(self, reading: Reading) -> Reading:
         return reading._replace(unit=self.units.get(kind_name(reading.kind), reading.unit))
 
-    def _read_fields(self, topic: str, fields: Fields, *, keeps_texts: bool) -> list[Reading]:
+    def _read_fields(
+        self, topic: str, fields: Fields, unix_now: float, *, is_item: bool, keeps_texts: bool
+    ) -> list[Reading]:
         """Read the fields that the source chooses, or else all that are neither a time nor the device."""
         dialect = self._dialect
         paths = {".".join(path): path for path in fields}
@@ -255,12 +290,14 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
         device, kind = self._names(topic, values)
         timestamps = timestamps_in(values, self.timezone)
         rest = self._without_time_and_device(fields, timestamps)
-        envelope = Envelope(self.timezone, self._message_time(values, timestamps))
+        envelope = self._envelope(fields, values, timestamps, unix_now)
         chosen = self._chosen_fields(kind, fields, values)
         if chosen:
-            own_times = dialect.own_times(rest, envelope)
+            present = self._present(chosen, values)
+            stored = [paths[name] for name in present.values() if paths[name] in rest]
+            own_times = dialect.own_times(rest, envelope, stored)
             readings = []
-            for field_kind, name in _present(chosen, values).items():
+            for field_kind, name in present.items():
                 reading = Reading(device, field_kind, values[name], dialect.unit(paths[name], fields))
                 readings.append(_dated(reading, own_times.get(paths[name])))
         else:
@@ -274,10 +311,12 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
             if value is None and is_marker(reading.value):  # `nan`, unlike null, says that the sensor failed
                 value = GAP_FIELDS
             if keeps_texts or not isinstance(value, str):
-                completed.append(self._with_time(reading._replace(value=value, labels=labels), envelope.time))
-        return completed
+                completed.append(reading._replace(value=value, labels=labels))
+        return self._with_times(completed, values, envelope, is_item=is_item)
 
-    def _read_event(self, topic: str, fields: Fields, *, keeps_texts: bool) -> list[Reading]:
+    def _read_event(
+        self, topic: str, fields: Fields, unix_now: float, *, is_item: bool, keeps_texts: bool
+    ) -> list[Reading]:
         """Read the same fields as one record. It gets the time of its first field that has one."""
         paths = {".".join(path): path for path in fields}
         values = {name: fields[path] for name, path in paths.items()}
@@ -285,7 +324,7 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
         timestamps = timestamps_in(values, self.timezone)
         rest = self._without_time_and_device(fields, timestamps)
         if self.fields:
-            chosen = {heading: paths[name] for heading, name in _present(self.fields, values).items()}
+            chosen = {heading: paths[name] for heading, name in self._present(self.fields, values).items()}
         else:
             chosen = {".".join(path) or "value": path for path in rest}
         cells = {}
@@ -295,11 +334,13 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
                 cells[heading] = cell
         packed(cells)  # refuses an integer that is too large
 
-        envelope = Envelope(self.timezone, self._message_time(values, timestamps))
-        own_times = self._dialect.own_times(rest, envelope)
+        envelope = self._envelope(fields, values, timestamps, unix_now)
+        own_times = self._dialect.own_times(
+            rest, envelope, [path for path in chosen.values() if path in rest]
+        )
         own_time = next((own_times[path] for path in chosen.values() if path in own_times), None)
         event = _dated(Reading(device, kind or "event", event_payload(cells, times={})), own_time)
-        return [self._with_time(event, envelope.time)] if fields else []
+        return self._with_times([event], values, envelope, is_item=is_item) if fields else []
 
     def _value(self, kind: str, written: Any) -> Any:
         stays_text = written and self._dialect.is_text(kind)
@@ -307,31 +348,74 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
 
     def _without_time_and_device(self, fields: Fields, timestamps: list[Timestamp]) -> Fields:
         used = {self.time or self._dialect.time, *_PLACEHOLDER.findall(self.device)}
+        if self.time == ARRIVAL:
+            used.add(self._dialect.time)
         used.update(timestamp.field for timestamp in timestamps)
         used.discard("")  # an unset `time` must not exclude a bare value, whose name is empty
         return {path: value for path, value in fields.items() if ".".join(path) not in used}
 
-    def _with_time(self, reading: Reading, message_time: Timestamp | None) -> Reading:
-        """A reading keeps the time of its own object, unless `time` names a field."""
-        if reading.unix_s and not self.time:
-            return reading
-        return _dated(reading, message_time)
+    def _envelope(
+        self, fields: Fields, values: dict[str, Any], timestamps: list[Timestamp], unix_now: float
+    ) -> Envelope:
+        """Apply `time`, which names a field of the message, a field of its items, or the arrival."""
+        item_times = {}
+        if not self.time:
+            message_time = self._detected_time(values, timestamps)
+        elif self.time in values:
+            needs_zone = self._dialect.local_time
+            message_time = named_timestamp(self.time, values[self.time], self.timezone, needs_zone=needs_zone)
+        elif self.time == ARRIVAL:
+            message_time = None
+        elif self.time in map(without_positions, fields):
+            item_times = named_item_times(fields, self.time, self.timezone)
+            message_time = self._detected_time(values, timestamps)
+        else:
+            raise missing_field(self.time, values)
+        return Envelope(self.timezone, message_time, unix_now, item_times, is_settled=bool(self.time))
 
-    def _message_time(self, values: dict[str, Any], timestamps: list[Timestamp]) -> Timestamp | None:
-        """The time in the field that the source or its platform names, or else the best of `timestamps`."""
-        if self.time and self.time not in values:
-            raise _missing(self.time, values)
-        name = self.time or self._dialect.time
+    def _detected_time(self, values: dict[str, Any], timestamps: list[Timestamp]) -> Timestamp | None:
+        """The time in the field that the platform names, or else the best of `timestamps`."""
+        name = self._dialect.time
         named = None
         if name:
             named = named_timestamp(
                 name, values.get(name), self.timezone, needs_zone=self._dialect.local_time
             )
-        if self.time or not timestamps:
+        if not timestamps:
             return named
         if timestamps[0].field == "Epoch":  # Tasmota's `Epoch` needs no zone
             return timestamps[0]
         return named or timestamps[0]
+
+    def _with_times(
+        self, readings: list[Reading], values: dict[str, Any], envelope: Envelope, *, is_item: bool
+    ) -> list[Reading]:
+        """Give the message's time to readings without their own, and to all if `time` says so."""
+        dialect, message_time = self._dialect, envelope.time
+        dates_all = bool(self.time) and not envelope.item_times
+        is_contact = bool(
+            dialect.time_is_last_contact and message_time and message_time.field == dialect.time
+        )
+        dated = [
+            _dated(reading, message_time)._replace(is_dated_by_contact=is_contact)
+            if dates_all or not reading.unix_s
+            else reading
+            for reading in readings
+        ]
+        if self.time != ARRIVAL and any(reading.unix_s is None for reading in dated):
+            considered = {self.time: values.get(self.time)} if self.time else values
+            check_is_current(considered, envelope.unix_now, is_item=is_item)
+        return dated
+
+    def _present(self, chosen: dict[str, str], values: dict[str, Any]) -> dict[str, str]:
+        """The chosen fields that a message has. Raises Malformed if it has none."""
+        present = {kind: name for kind, name in chosen.items() if name in values}
+        if present:
+            return present
+        if self.fields:
+            raise missing_field(" or ".join(chosen.values()), values)
+        (kind,) = chosen
+        raise missing_field(f"value or {kind[:40]}", values, hint="; name one in the source's `fields`")
 
     def _chosen_fields(self, kind: str, fields: Fields, values: dict[str, Any]) -> dict[str, str]:
         """The field of each kind. It is empty if the source names neither fields nor a kind."""
@@ -355,7 +439,7 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
             if name.isdecimal():
                 return wildcards[int(name) - 1]
             if values.get(name) is None:
-                raise _missing(name, values)
+                raise missing_field(name, values)
             return str(values[name])
 
         default = wildcards[self._dialect.device_wildcard] if wildcards else ""
@@ -395,6 +479,10 @@ def is_json(body: bytes) -> bool:
     return body.removeprefix(BOM_UTF8).lstrip().startswith((b"{", b"[", b'"'))
 
 
+def missing_field(name: str, values: dict[str, Any], hint: str = "") -> Malformed:
+    return Malformed(f"the message has no field {name}: it has {', '.join(values)[:200] or 'none'}{hint}")
+
+
 def _text(body: bytes) -> str | None:
     try:
         text = body.decode("utf-8-sig").rstrip("\0").strip()
@@ -406,7 +494,9 @@ def _text(body: bytes) -> str | None:
 def _flatten(value: Any, path: Path = ()) -> Iterator[tuple[Path, Any]]:
     if len(path) > _DEPTH_MAX:
         raise Malformed(f"the message is nested more than {_DEPTH_MAX} levels deep")
-    if isinstance(value, dict):
+    if path and value == {}:  # It has no reading, but the field is there.
+        yield path, None
+    elif isinstance(value, dict):
         for key, inner in value.items():
             yield from _flatten(inner, (*path, str(key)))
     elif isinstance(value, list):
@@ -420,15 +510,3 @@ def _dated(reading: Reading, timestamp: Timestamp | None) -> Reading:
     if timestamp is None:
         return reading._replace(unix_s=None, again_s=None)
     return reading._replace(unix_s=timestamp.unix_s, again_s=timestamp.again_s)
-
-
-def _present(chosen: dict[str, str], values: dict[str, Any]) -> dict[str, str]:
-    """The chosen fields that a message has. Raises Malformed if it has none."""
-    present = {kind: name for kind, name in chosen.items() if name in values}
-    if not present:
-        raise _missing(" or ".join(chosen.values()), values)
-    return present
-
-
-def _missing(name: str, values: dict[str, Any]) -> Malformed:
-    return Malformed(f"the message has no field {name}: it has {', '.join(values)[:200] or 'none'}")

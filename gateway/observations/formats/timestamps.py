@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
 from gateway.observations.formats.documents import Malformed
@@ -13,7 +13,21 @@ from gateway.observations.times import UNIX_S_MIN
 from underlay.data.meaning import key_of
 from underlay.data.times import parse_iso, zone_of
 
+ARRIVAL = "arrival"
+"""As a source's `time`, this dates every reading by its arrival."""
+DAY_S = 86_400
 _TIME_OF_DAY = re.compile(r"\d[T ]\d\d")
+_YEAR = re.compile(r"(?<![\d.:])20\d\d(?=[-/.]\d)|(?<=[-/. ])(?<!:\d\d\.)20\d\d(?!\d)|^20\d\d(?=\d{4}T)")
+"""The year at the start or the end of a date, but not a fraction of a second."""
+_YEARS_OF_A_SET_CLOCK = range(2002, 2036)
+"""A clock that was never set starts in 1970 or 2000, and a failed NTP request sets it to 2036."""
+
+
+class UnplacedTime(Malformed):
+    """A message says that its readings are not current, but the source's settings do not tell their times."""
+
+    def __init__(self, problem: str, remedy: str) -> None:
+        super().__init__(f'{problem}: {remedy} in a [[gateway.source]] for this topic, or time = "{ARRIVAL}"')
 
 
 class Timestamp(NamedTuple):
@@ -31,20 +45,58 @@ class Envelope(NamedTuple):
     timezone: str
     time: Timestamp | None
     """The message's own timestamp."""
+    unix_now: float
+    item_times: dict[tuple[str, ...], Timestamp]
+    """The time of each list item, by its path, if the source's `time` names a field of the items."""
+    is_settled: bool
+    """Whether the source has a `time`, so that no other timestamp is a reason to refuse the message."""
 
 
 def is_creation_time(name: str) -> bool:
-    """Whether a field is `created_at`. In a nested object, it usually says when a device was registered."""
-    return key_of(name) == "createdat"
+    """Whether a field is `created_at`. In a nested object, it may say when a device was registered."""
+    return key_of(name.removesuffix(".value")) == "createdat"
 
 
-def yields_to(outer: Timestamp, created_s: float) -> bool:
-    """Whether a nested `created_at` yields to the time around it.
+def may_be_registration(timestamp: Timestamp, outer: Timestamp) -> bool:
+    """Whether a nested timestamp is a `created_at` that lies a day or more before the time around it."""
+    return is_creation_time(timestamp.field) and outer.unix_s - timestamp.unix_s >= DAY_S
 
-    If that is a `created_at` too, either may be the device's. A device is registered before it measures, so
-    the later one dates the readings.
+
+def check_is_current(values: dict[str, Any], unix_now: float, *, is_item: bool, prefix: str = "") -> None:
+    """Raise UnplacedTime if an object without a usable timestamp has a date that rules out its arrival.
+
+    No zone is a day away from UTC, so a date that is older belongs to a backlog. So does any date in an item
+    of a list. `prefix` is the object's name in the message.
     """
-    return not is_creation_time(outer.field) or outer.unix_s > created_s
+    for name, text in values.items():
+        if not isinstance(text, str) or not is_time_name(name):
+            continue
+        year = _YEAR.search(text[:100])
+        if not year or int(year[0]) not in _YEARS_OF_A_SET_CLOCK:
+            continue
+        field = f"{prefix}{name}"[:100]
+        try:
+            latest_s = _parse(name, text).replace(tzinfo=UTC).timestamp()
+        except Malformed:  # Only its year is certain.
+            latest_s = datetime(int(year[0]) + 1, 1, 1, tzinfo=UTC).timestamp()
+            problem, remedy = "is not ISO 8601", "send ISO 8601 or Unix time, or set `time` to such a field"
+        else:
+            if _TIME_OF_DAY.search(text):
+                problem, remedy = "has no zone", 'set `timezone`, such as "Europe/Berlin",'
+            else:
+                latest_s += DAY_S
+                problem, remedy = "has no time of day", f'set time = "{field}" (midnight)'
+        if is_item or unix_now - latest_s > DAY_S:
+            raise UnplacedTime(f"the time {text[:40]!r} in {field} {problem}", remedy)
+
+
+def has_date(values: dict[str, Any]) -> bool:
+    """Whether an object has a time from a clock that was set, whether or not it names an instant."""
+    try:
+        check_is_current(values, unix_now=0.0, is_item=True)
+    except UnplacedTime:
+        return True
+    return bool(times_in(values))
 
 
 def timestamps_in(values: dict[str, Any], timezone: str) -> list[Timestamp]:

@@ -74,7 +74,7 @@ def _stated(reading: Reading, field: str, texts: Mapping[str, str]) -> str:
             return units[0]
     if _is_temperature(reading):
         # A temperature may share a unit field with others, in its own object or at the top level.
-        names = [*UNIT_NAMES.split(), "temp_unit", "temperature_unit"]
+        names = [quantity + name for quantity in ("", "temp", "temperature") for name in UNIT_NAMES.split()]
         for prefix in (parent, ""):
             for name in names:
                 unit = texts.get(key_of(prefix + name), "")

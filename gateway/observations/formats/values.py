@@ -103,7 +103,8 @@ def times_in(values: dict[str, Any]) -> dict[str, float]:
 
 
 def is_time_name(name: str) -> bool:
-    """Whether a field is named like a time."""
+    """Whether a field is named like a time. Some senders wrap each field, as in `timestamp.value`."""
+    name = name.removesuffix(".value")
     return is_one_of(name, TIME_NAMES) or _TIME_NAME.fullmatch(key_of(name)) is not None
 
 
@@ -112,8 +113,9 @@ def time_rank(name: str) -> tuple[int, str]:
 
     Names such as `created_at` come last, because they may describe the device and not the reading.
     """
-    parts = _TIME_NAME.fullmatch(key_of(name))
-    is_weak = is_one_of(name, "date created_at last_changed")
+    unwrapped = name.removesuffix(".value")
+    parts = _TIME_NAME.fullmatch(key_of(unwrapped))
+    is_weak = is_one_of(unwrapped, "date created_at last_changed")
     if parts and parts["action"]:
         return 0, name
     if is_weak:

@@ -4,6 +4,8 @@ Detection is frozen: an entry may only cover a refusal or a wrong result that be
 the inputs as narrowly as possible, because an entry also hides any other such change in them.
 """
 
+import json
+
 from tests.compat.comparison.differences import Comparison, Intended
 
 _CREDENTIAL = "K3Y"
@@ -17,6 +19,91 @@ def _lost_only_a_credential(comparison: Comparison) -> bool:
     return was_stored and _CREDENTIAL not in str(new) and others <= set(new) and bool(new)
 
 
+def _has(*traits: str):
+    return lambda comparison: comparison.case.has(*traits)
+
+
+def _on_own_topic(comparison: Comparison) -> bool:
+    return comparison.case.has("route: own topic")
+
+
+def _values(outcome: dict) -> list:
+    return [json.loads(reading)[2] for reading in outcome["untimed"]]
+
+
+def _is_without_value(comparison: Comparison) -> bool:
+    """Whether each object is stored with a null `value`, and otherwise as before."""
+    new = _values(comparison.new)
+    if not _on_own_topic(comparison) or not all(isinstance(fields, dict) for fields in new):
+        return False
+    if comparison.old["type"] == "refusal":
+        return "no field is clearly" in comparison.old["text"] and all(
+            fields["value"] is None for fields in new
+        )
+    old = _values(comparison.old)
+    return all(isinstance(fields, dict) for fields in old) and new == [
+        fields | {"value": None} for fields in old
+    ]
+
+
+def _refused_with(text: str, *traits: str):
+    return lambda comparison: text in comparison.new["text"] and comparison.case.has(*traits)
+
+
+def _is_form_without_its_kind(comparison: Comparison) -> bool:
+    (stored,) = _values(comparison.old) or [{}]
+    was_text = isinstance(stored, dict) and "=" in str(stored.get("value"))
+    return was_text and comparison.case.has("route: source with kind temperature")
+
+
+def _became_a_batch(comparison: Comparison) -> bool:
+    was_one_list = [type(value) for value in _values(comparison.old)] == [list]
+    has_times = not any(reading.endswith('"arrival"]') for reading in comparison.new["readings"])
+    return _on_own_topic(comparison) and was_one_list and has_times
+
+
+_REFUSED = ("result became refusal",)
+_UNPLACED = 'or time = "arrival"'
+_TIMED_ITEMS = ("object: one recent item", "object: two recent items", "object: wrapped times")
 INTENDED: list[Intended] = [
     Intended("A credential in JSON is not stored", ("readings",), _lost_only_a_credential),
+    Intended(
+        "An object without a single candidate has no value",
+        ("readings", "refusal became result"),
+        _is_without_value,
+    ),
+    Intended("A text is the value, and not the battery", ("readings",), _has("object: text after a status")),
+    Intended("`temp_units` states the unit", ("readings",), _has("object: unit in the plural")),
+    Intended("Zigbee2MQTT's pressure may be in kPa", ("readings",), _has("platform: Zigbee2MQTT pressure")),
+    Intended("Items have their own times", ("times", "readings"), _has(*_TIMED_ITEMS)),
+    Intended("Objects with a time such as `meta.time` are a batch", ("readings",), _became_a_batch),
+    Intended(
+        "`time_utc` needs no zone under birdhouse/DEVICE/KIND either",
+        ("arrival became time",),
+        lambda comparison: _on_own_topic(comparison) and b"time_utc" in comparison.case.content,
+    ),
+    Intended(
+        "A backlog whose times cannot be placed is not dated today",
+        _REFUSED,
+        _refused_with(_UNPLACED, "encoding: JSON batch", "object: local items", "object: old local time"),
+    ),
+    Intended(
+        "A backlog inside an object is not one reading",
+        _REFUSED,
+        _refused_with("send that list alone", "object: local items", *_TIMED_ITEMS),
+    ),
+    Intended(
+        "A form that lacks the source's kind is no text",
+        _REFUSED,
+        lambda comparison: (
+            "no field value or" in comparison.new["text"] and _is_form_without_its_kind(comparison)
+        ),
+    ),
+    Intended(
+        "A form that gave no reading is refused",
+        _REFUSED,
+        lambda comparison: (
+            "the form has no number" in comparison.new["text"] and not comparison.old["readings"]
+        ),
+    ),
 ]

@@ -65,6 +65,98 @@ OBJECTS = {
     "two sensors": {"inside": {"temperature": 21.5}, "outside": {"temperature": 9}},
     "list": {"temperature": [21.5, 21.75]},
 }
+_SENT = {"timestamp": "2025-06-15T15:06:40Z"}
+SINGLE_OBJECTS = {
+    "two candidates": {"interval": 60, "mm": 0.2},
+    "one candidate": {"id": 7, "rssi": -70, "cm": 41},
+    "text after a status": {"battery": 97, "state": "open"},
+    "unit in the plural": {"temperature": 63.7, "temp_units": "F"},
+    "one recent item": _SENT | {"log": [{"created_at": UNIX_S - 600, "level": 3}]},
+    "two recent items": _SENT | {"log": [{"created_at": UNIX_S - n, "level": 3} for n in (600, 300)]},
+    "wrapped times": _SENT
+    | {"log": [{"ts": {"value": UNIX_S - n}, "co2": {"value": n}} for n in (600, 300)]},
+    "local items": {"log": [{"time": f"2025-06-15 16:{n}:00", "level": n} for n in (10, 20)]},
+    "old local time": {"time": "2025-03-01T11:00:00", "temperature": 6},
+    "unset local time": {"time": "2000-01-01T00:00:09", "temperature": 6},
+}
+"""These are sent only as JSON, and are not combined with times."""
+
+
+def _uplink(decoded):
+    return {
+        "end_device_ids": {"device_id": "bed", "application_ids": {"application_id": "garden"}},
+        "received_at": "2025-06-15T15:06:40.123456789Z",
+        "uplink_message": {
+            "f_port": 2,
+            "f_cnt": 17,
+            "frm_payload": "AQI=",
+            "decoded_payload": decoded,
+            "rx_metadata": [{"time": "2025-06-15T15:06:39Z", "timestamp": 2463457000, "rssi": -35}],
+            "settings": {"data_rate": {"lora": {"spreading_factor": 7}}, "timestamp": 2463457000},
+        },
+    }
+
+
+_LOCAL = {"Time": "2025-06-15T17:06:40"}
+_UPLINKS = _built_in("v3/garden@ttn/devices/bed/up")
+_SHELLY = {"topic": "plug/events/rpc", "source": {"topic": "+/events/rpc"}}
+_SHELLY_STATUS = {"topic": "plug/status/switch:0", "source": {"topic": "+/status/+"}}
+_SWITCH = {"id": 0, "output": True, "apower": 8.9, "aenergy": {"total": 6.5, "minute_ts": UNIX_S}}
+PLATFORMS = {
+    "ESPHome number": (_built_in("porch/sensor/temperature/state"), "21.5"),
+    "ESPHome failure": (_built_in("porch/sensor/temperature/state"), "nan"),
+    "ESPHome text": (_built_in("porch/sensor/version/state"), "2025.5.2 (Jun  1 2025, 10:00:00)"),
+    "ESPHome text like a form": (_built_in("porch/sensor/seat/state"), "row=2&place=5"),
+    "ESPHome binary sensor": (_built_in("porch/binary_sensor/motion/state"), "ON"),
+    "ESPHome switch": (_built_in("porch/switch/lamp/state"), "OFF"),
+    "Tasmota climate": (
+        ROUTES["Tasmota"],
+        _LOCAL
+        | {"BME280": {"Temperature": 70.7, "Pressure": 1009.1}, "PressureUnit": "hPa", "TempUnit": "F"},
+    ),
+    "Tasmota energy": (
+        ROUTES["Tasmota"],
+        _LOCAL | {"ENERGY": {"TotalStartTime": "2023-01-01T10:00:00", "Total": 3.2, "Power": [5, 0]}},
+    ),
+    "Tasmota unset clock": (ROUTES["Tasmota"], {"Time": "1970-01-01T00:00:09", "Switch1": "ON"}),
+    "Tasmota offset": (ROUTES["Tasmota"], {"Time": "2025-06-15T17:06:40+02:00", "Switch1": "ON"}),
+    "Zigbee2MQTT climate": (ROUTES["Zigbee2MQTT"], {"temperature": 21.5, "humidity": 40, "voltage": 3005}),
+    "Zigbee2MQTT pressure": (ROUTES["Zigbee2MQTT"], {"pressure": 101.3}),
+    "Zigbee2MQTT motion": (
+        ROUTES["Zigbee2MQTT"],
+        {"occupancy": True, "last_seen": "2025-06-15T15:06:40.250Z"},
+    ),
+    "Zigbee2MQTT lamp": (
+        ROUTES["Zigbee2MQTT"],
+        {"state": "ON", "color": {"x": 0.4, "y": 0.3}, "level_config": {}, "update": {"state": "idle"}},
+    ),
+    "Shelly notification": (
+        _SHELLY,
+        {"src": "plug", "method": "NotifyStatus", "params": {"ts": UNIX_S + 0.25, "switch:0": _SWITCH}},
+    ),
+    "Shelly full status": (
+        _SHELLY,
+        {"params": {"ts": UNIX_S, "ble": {}, "sys": {"time": "17:06", "unixtime": UNIX_S, "uptime": 9}}},
+    ),
+    "Shelly button": (
+        _SHELLY,
+        {"params": {"ts": UNIX_S, "events": [{"id": 0, "event": "single_push", "ts": UNIX_S}]}},
+    ),
+    "Shelly status": (_SHELLY_STATUS, _SWITCH),
+    "Shelly thermometer": (ROUTES["own topic, temperature"], {"id": 0, "tC": 21.5, "tF": 70.7}),
+    "Shelly first generation": (
+        {"topic": "shellies/ht/sensor/humidity", "source": {"topic": "shellies/+/sensor/+"}},
+        "40.5",
+    ),
+    "The Things Stack climate": (_UPLINKS, _uplink({"TempC_SHT": 21.5, "Hum_SHT": 40, "BatV": 3.05})),
+    "The Things Stack items": (
+        _UPLINKS,
+        _uplink({"messages": [{"measurementId": 4097, "measurementValue": 21.5, "type": "Air Temperature"}]}),
+    ),
+    "The Things Stack history": (_UPLINKS, _uplink({"history": [{"timestamp": UNIX_S - 600, "level": 3}]})),
+    "The Things Stack without fields": (_UPLINKS, _uplink({})),
+}
+"""Ordinary messages, each with its route. No entry of `intended` covers them unless it names one."""
 TIME_NAMES = (
     "time", "timestamp", "ts", "Time", "date", "datetime", "epoch", "time_utc", "measured_at", "created_at",
     "createdAt", "updated_at", "received_at", "last_changed", "last_seen", "uptime",
@@ -130,12 +222,17 @@ def cases() -> Iterator[Case]:
         content = body if isinstance(body, bytes) else body.encode()
         for route, settings in ROUTES.items():
             yield Case("message", frozenset([*traits, f"route: {route}"]), content, settings)
+    for name, (settings, message) in PLATFORMS.items():
+        text = message if isinstance(message, str) else json.dumps(message)
+        yield Case("message", frozenset([f"platform: {name}"]), text.encode(), settings)
 
 
 def _bodies() -> Iterator[_Body]:
     for family, texts in TEXTS.items():
         for text in texts:
             yield [f"text: {family}"], text
+    for name, message in SINGLE_OBJECTS.items():
+        yield [f"object: {name}"], json.dumps(message)
     for fields, encoding in product(OBJECTS, ENCODINGS):
         yield _body(fields, encoding)
     for name, place, value in product(TIME_NAMES, TIME_PLACES, ("seconds", "years ago", "no zone")):

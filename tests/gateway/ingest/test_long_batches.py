@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from gateway.ingest import cbor
-from gateway.observations.formats import batches, decoder
+from gateway.observations.formats import decoder, objects
 from gateway.observations.formats.documents import BATCH_MAX, Malformed
 
 COUNT, TOPIC = 3 * BATCH_MAX, "birdhouse/pond/level"
@@ -36,8 +36,8 @@ def test_json_is_refused_without_being_parsed_into_objects(monkeypatch):
 
 def test_only_the_first_item_of_a_batch_with_a_failed_reading_is_searched_for_its_time(monkeypatch):
     searched = []
-    monkeypatch.setattr(decoder, "_of_object", fail)
-    monkeypatch.setattr(batches, "own_time", lambda item: searched.append(item) or ("time", 1.0))
+    monkeypatch.setattr(objects.ObjectReader, "_of_object", fail)
+    monkeypatch.setattr(objects, "has_date", lambda item: searched.append(item) or True)
     written = [{"time": "2026-06-01T12:00:00+02:00", "level": 1.5}] * COUNT
     for batch in TIMED, written:
         with pytest.raises(Malformed, match=REFUSAL):
@@ -67,9 +67,20 @@ def test_msgpack_is_refused_by_its_header():
 
 
 def test_a_long_list_that_is_no_batch_is_one_value():
-    untimed = [0.5, {"level": 1}, {"time": None}, {"time": 12}, {"time": "2026-06-01T12:00:00"}]
-    untimed += [{"time": "1970-01-01T00:00:05Z"}, {"time": "soon"}, {"time": True}]
-    for samples in [0.5] * COUNT, [{"x": 1}] * COUNT, *([*TIMED, last] for last in untimed):
+    untimed = [
+        0.5,
+        {"x": 1},
+        {"time": None},
+        {"time": 12},
+        {"time": "1970-01-01T00:00:05Z"},
+        {"time": "soon"},
+    ]
+    for samples in [*TIMED, 0.5], *([item] * COUNT for item in untimed):
         for body in json.dumps(samples).encode(), cbor.cbor_to_json(cbor2.dumps(samples), TOPIC):
             (observation,) = decoder.Decoder().by_topic(TOPIC, body, 0, 0)
             assert msgspec.msgpack.decode(observation.payload) == samples
+
+
+def test_an_item_without_a_time_does_not_make_a_batch_one_value():
+    with pytest.raises(Malformed, match="the batch has 3001 observations"):
+        decoder.Decoder().by_topic(TOPIC, json.dumps([*TIMED, {"time": 12}]).encode(), 0, 0)

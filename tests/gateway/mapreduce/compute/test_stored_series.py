@@ -44,6 +44,7 @@ def warnings_about(sent, query):
         ("temperature", [{"temp": 68, "unit": "F"}, {"temp": 68}], "units '°C', none"),
         ("power", [{"power_kw": 1.5}, {"power_w": 1500}], "fields 'power_kw', 'power_w'"),
         ("temperature", [[20, 21, 22]], "lists"),
+        ("rain", [{"interval": 60, "mm": 0.2}], "any of 'interval', 'mm'; choose a field with --set value="),
     ],
 )
 def test_a_mixed_series_is_named(kind, messages, problem):
@@ -106,3 +107,8 @@ def test_records_without_a_value_are_counted():
 def test_a_number_in_quotes_that_was_taken_for_base64_is_named():
     reported = warnings("hpa", [{"sequence": 1, "payload": "1013"}, {"sequence": 2, "payload": 1000}])
     assert "payloads of plain bytes, which" in " ".join(reported)
+
+
+@pytest.mark.parametrize("query", [MEAN.replace(".agg", '.value("mm").agg'), MEAN.replace("Mean", "Count")])
+def test_a_job_that_chooses_among_candidates_or_only_counts_gets_no_warning(query):
+    assert warnings("rain", [{"interval": 60, "mm": 0.2}], query) == {}

@@ -62,7 +62,7 @@ def test_a_damaged_header_never_costs_the_picture():
 
 
 def test_an_unknown_choice_of_time_is_refused():
-    with pytest.raises(InputError, match="only to photographs"):
+    with pytest.raises(InputError, match="a photograph has no fields"):
         time_of(AT_NOON, time="ts")
 
 

@@ -34,12 +34,16 @@ CREDENTIALS = [
     {"credentials": {"user": "tulip", "codes": [PIN, [SECRET]]}},
     {"token": {"id": SECRET, "value": "tulip"}},
     {"auth": [SECRET]},
+    {"wifi_ap": {"ssid": "x", "key": "tulipgarden"}},
+    {"appid": "4711f86d081884c7d659a2feaa0c55ad"},
 ]
 ORDINARY = [
     {"key": "blue"},
     {"key": "KEY_VOLUMEUP"},
     {"key": "button_12"},
     {"key": 1234},
+    {"key": "A1234"},
+    {"appid": "garden"},
     {"pass": True},
     {"pass": 3},
     {"pass": 1200},

@@ -105,7 +105,7 @@ def test_messages(topic, message, expected):
     ],
 )
 def test_tasmota(sensors, expected):
-    assert values(TASMOTA, {"Time": "2024-07-01T14:00:00", **sensors, "TempUnit": "C"}) == expected
+    assert values(TASMOTA, {"Time": "2027-01-15T09:00:00", **sensors, "TempUnit": "C"}) == expected
 
 
 @pytest.mark.parametrize(
@@ -139,7 +139,7 @@ def test_senml_is_recognised_when_it_is_sent_as_plain_json():
 @pytest.mark.parametrize(
     ("topic", "message", "t_event"),
     [
-        (TASMOTA, {"Time": "2024-07-01T14:00:00", "x": 1}, NOW),
+        (TASMOTA, {"Time": "2027-01-15T09:00:00", "x": 1}, NOW),
         (TASMOTA, {"Time": "2024-07-01T14:00:00+02:00", "x": 1}, NOON),
         ("berlin/a", {"Time": "2024.07.01 14:00:00", "x": 1}, NOON),
         ("berlin/a", {"Time": "1970-01-01T00:00:09", "x": 1}, NOW),
@@ -162,7 +162,14 @@ def test_equal_values_that_arrive_together_stay_apart_and_in_order():
 @pytest.mark.parametrize(
     ("topic", "message", "problem"),
     [
-        (OWN, b"21,5", "such as 21.5"),
+        (OWN, b"21,5", "decimal comma: send 21.5"),
+        (OWN, b"1,234", "send 1.234 or 1234"),
+        (OWN, b"21.5;40", "such as 21.5"),
+        ("birdhouse/a/temperature", b"ERR", "'ERR' is not a number: send one such as 21.5, or nan"),
+        (OWN, b"\x89PNG\r\n\x1a\n" + bytes(9), "PNG, and only JPEG"),
+        ("home/a/cam", b"\x89PNG\r\n\x1a\n" + bytes(9), "PNG, and only JPEG"),
+        ("esp/a/level/state", b"distance=31&battery=97", "it has distance, battery; .* `fields`"),
+        ("home/a/status", b"api_key=X&status=door+opened", "no number or state: .* `fields`"),
         (OWN, b"1e999", "must be finite"),
         (OWN, {"device": "other", "sequence": 1, "payload": 1}, "does not match the topic"),
         (OWN, [{"v": 1}, {"v": "1"}], r"\[1\].v"),
@@ -181,6 +188,45 @@ def test_equal_values_that_arrive_together_stay_apart_and_in_order():
 def test_bad_messages(topic, message, problem):
     with pytest.raises(Malformed, match=problem):
         decode(topic, message)
+
+
+@pytest.mark.parametrize(
+    ("kind", "text", "expected"),
+    [
+        ("humidity", "55%", {"value": 55, "unit": "%"}),
+        ("temperature", "21.5 °C", CELSIUS),
+        ("temperature", "70,7F", CELSIUS),
+        ("level", "-3 m3", {"value": -3, "unit": "m3"}),
+    ],
+)
+def test_a_number_with_a_unit_is_refused_with_a_form_that_works(kind, text, expected):
+    topic = f"birdhouse/a/{kind}"
+    with pytest.raises(Malformed, match="has a unit") as refusal:
+        decode(topic, text.encode())
+    _, _, form = str(refusal.value).partition("send ")
+    assert values(topic, form.encode()) == {f"a {kind}": expected}
+
+
+def test_zigbee2mqtt_s_attribute_messages_are_repeats_only_after_their_object():
+    decoder = Decoder(SOURCES)
+    attribute = f"{ZIGBEE}/temperature"
+    with pytest.raises(Malformed, match="set its `output` to json"):
+        decoder.by_topic(attribute, b"4", NOW, NOW)
+    assert decoder.by_topic(ZIGBEE, b'{"temperature": 4}', NOW, NOW)
+    assert decoder.by_topic(attribute, b"4", NOW, NOW) == []
+    assert decoder.is_repeat(attribute, b"4")
+    (other,) = decoder.by_topic(f"{ZIGBEE}/door", b'{"contact": true}', NOW, NOW)
+    assert other.id.device == "shed.door"
+
+
+def test_an_empty_decoded_payload_does_not_ask_for_a_formatter():
+    uplink = {"uplink_message": {"f_port": 2, "frm_payload": "AQ==", "decoded_payload": {}}}
+    with pytest.raises(Malformed, match="the payload formatter returned no fields"):
+        decode("v3/app/devices/bed/up", uplink)
+
+
+def test_zigbee2mqtt_s_pressure_has_no_unit():
+    assert values(ZIGBEE, {"pressure": 101.3}) == {"shed pressure": 101.3}
 
 
 KEYS = st.sampled_from(

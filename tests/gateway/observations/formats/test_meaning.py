@@ -15,6 +15,7 @@ from gateway.mapreduce.data.records import GUESSED, Record
 from gateway.observations.formats.decoder import Decoder
 from gateway.observations.formats.documents import Malformed
 from gateway.observations.formats.source import READY_MADE
+from gateway.observations.readings import value_candidates
 from tests.gateway.observations.formats.decoding import NOON, NOW, OWN, TASMOTA, ZIGBEE, decode, values
 
 TEMPERATURE, ISO = "birdhouse/a/temperature", "2024-07-01T12:00:00.000000001Z"
@@ -85,13 +86,10 @@ def test_a_job_sees_the_temperature(topic, message, device, t_event):
     [
         (TEMPERATURE, {"battery": 97}, "no field is clearly"),
         (TEMPERATURE, {"dt": NOON, "main": {"temp": 20}}, "got dt"),
-        ("birdhouse/a/pm25", {"wifi": -52, "pm01": 3, "pm02": 7}, "no field is clearly"),
         (TEMPERATURE, {"lux": 300}, "no field is clearly"),
-        (TEMPERATURE, {"attempts": 3, "outside": 21}, "no field is clearly"),
         ("birdhouse/a/humidity", {"celsius": 21.5}, "no field is clearly"),
         (TEMPERATURE, {"error": 2}, "no field is clearly"),
         (TEMPERATURE, {"status": "boot", "heap": 23000}, "got heap"),
-        (TEMPERATURE, {"inside": 20, "outside": 5}, "inside, outside"),
         (OWN, [{"n": "x", "u": "Cel", "v": 35}, {"n": "x", "u": "%RH", "v": 60}], "'Cel' and in '%RH'"),
         (ZIGBEE, {"T": 21, "t": 5000}, "would be one kind"),
         (ZIGBEE, [{"sensor": "in", "temp": 21}, {"sensor": "out", "temp": 2}], "several devices"),
@@ -123,18 +121,38 @@ def test_no_other_field_takes_the_place_of_a_failed_reading(kind, message):
 
 
 @pytest.mark.parametrize(
-    ("message", "value", "counters"),
+    ("message", "value"),
     [
-        ({"distance_cm": 40, "level_pct": 75}, 75, {}),
-        ({"dateTime": f"{NOON}.0", "usUnits": "16", "level_cm": "0.2"}, 0.2, {}),
-        ({"near": 40, "far": 75}, 40, {GUESSED: 1}),
+        ({"distance_cm": 40, "level_pct": 75}, 75),
+        ({"dateTime": f"{NOON}.0", "usUnits": "16", "level_cm": "0.2"}, 0.2),
+        ({"id": 7, "rssi": -70, "cm": 41}, 41),
+        ({"battery": 97, "name": "gate", "state": "open"}, "open"),
+        ({"received_at": ISO, "species": "robin"}, "robin"),
+        ({"ts": NOON, "rssi": -70}, -70),
+        ({"id": 7, "rssi": -70}, None),
     ],
 )
-def test_a_job_says_when_the_value_is_a_guess(message, value, counters):
-    (record,) = map(Record.of, decode("birdhouse/a/level", message))
-    with Counters() as counted:
-        assert record.value == value
-    assert counted.now == counters
+def test_the_only_candidate_is_the_value(message, value):
+    (record,) = map(Record.of, decode(OWN, message))
+    assert record.value == value
+    assert not value_candidates(record.payload)
+
+
+@pytest.mark.parametrize(
+    ("kind", "message", "candidates"),
+    [
+        ("rain", {"interval": 60, "mm": 0.2}, {"interval": 60, "mm": 0.2}),
+        ("rain", {"interval": 60, "mm": "0.2", "rssi": -70}, {"interval": 60, "mm": 0.2}),
+        ("rain", b"interval=60&mm=0.2", {"interval": 60, "mm": 0.2}),
+        ("temperature", {"inside": 20, "outside": 5}, {"inside": 20, "outside": 5}),
+        ("pm25", {"wifi": -52, "pm01": 3, "pm02": 7}, {"pm01": 3, "pm02": 7}),
+        ("bird", {"species": "robin", "call": "song"}, {"species": "robin", "call": "song"}),
+    ],
+)
+def test_an_object_with_several_candidates_is_kept_without_a_value(kind, message, candidates):
+    (record,) = map(Record.of, decode(f"birdhouse/a/{kind}", message))
+    assert record.value is None
+    assert {name: record.fields[name] for name in value_candidates(record.payload)} == candidates
 
 
 def test_deleting_a_retained_message_is_no_reading():
@@ -161,6 +179,7 @@ def test_labelled_items_keep_their_names_in_any_position(order):
         ({"temperature": 68, "hum": 4, "temperature_unit": "F"}, "temperature"),
         ({"temp": {"value": 68, "unit": "F"}, "hum": 4}, "temp.value"),
         ({"temperature": 68, "hum": 4, "TempUnit": "F"}, "temperature"),
+        ({"temperature": 68, "hum": 4, "temp_units": "F"}, "temperature"),
         ({"temperature": 68, "p": 4, "units": {"temperature": "F", "p": "hPa"}}, "temperature"),
         ({"bme": {"temp": 68, "p": 4, "unit": "F"}}, "bme.temp"),
     ],
@@ -236,6 +255,7 @@ def test_platforms(topic, message, expected):
     ("topic", "message", "kept"),
     [
         (ZIGBEE, {"x": 1}, 0),
+        (TASMOTA, {"Time": "2024-07-01T14:00:00", "x": 1}, 0),
         (OWN, 1, 0),
         (OWN, [{"t": -5, "v": 1}], 0),
         (ZIGBEE, {"x": 1, "last_seen": ISO}, 1),
@@ -252,7 +272,9 @@ def test_a_retained_message_needs_its_own_time_or_number(topic, message, kept):
     assert sum(isinstance(call.args[1], Arrived) for call in ctx.send.call_args_list) == kept
 
 
-@pytest.mark.parametrize("unit", [{"temperature_unit": "F"}, {"units": {"temperature": "°F"}}, {"unit": "F"}])
+@pytest.mark.parametrize(
+    "unit", [{"temperature_unit": "F"}, {"temp_units": "F"}, {"units": {"temperature": "°F"}}, {"unit": "F"}]
+)
 def test_a_stated_unit_also_holds_under_the_topic_of_a_kind(unit):
     (observation,) = decode("birdhouse/a/temperature", {"temperature": 68} | unit)
     assert Record.of(observation).value == 20

@@ -114,7 +114,8 @@ def test_a_credential_in_a_form_is_not_stored(name):
     assert rows(form) == [("passengers", ARRIVAL, 3)]
     assert rows(form, event=True) == [("event", ARRIVAL, {"passengers": 3})]
     assert "123456" not in str(rows(form, topic="birdhouse/shed/passengers"))
-    assert rows(f"{name}=123456".encode()) == []
+    with pytest.raises(Malformed, match="no number or state"):
+        rows(f"{name}=123456".encode())
 
 
 def test_a_source_can_name_a_credential():
@@ -157,7 +158,7 @@ def test_a_nested_creation_time_never_outranks_the_time_around_it(name):
         ({"meta": {"timestamp": NOON}, "meter": meter}, "meter.watts", {}),
         ({"data": {"ts": NOON, "meter": meter}}, "data.meter.watts", {}),
         ({"ts": NOON + 5, "meter": meter | {"time": LOCAL}}, "meter.watts", BERLIN),
-        ({"ts": NOON, "meters": [meter]}, "meters.0.watts", {}),
+        ({"ts": NOON, "meters": [meter | {"id": "a"}]}, "meters.0.watts", {}),
         ({"ts": NOON, "meters": [meter | {"id": "a"}, meter | {"id": "b"}]}, "meters.1.watts", {}),
         ({"time": NOON, "object": meter}, "object.watts", {"format": "chirpstack"}),
         ({"last_seen": NOON, "meter": meter}, "meter.watts", {"format": "zigbee2mqtt"}),
@@ -177,7 +178,7 @@ def test_a_device_that_was_created_earlier_does_not_date_the_events_in_it():
 def test_an_outranked_creation_time_changes_no_series():
     meter = {"watts": 40, "created_at": REGISTERED}
     assert rows({"ts": NOON, "meter": meter}) == [("meter.watts", NOON, 40)]
-    assert rows({"ts": NOON, "feeds": [meter]}) == [("feeds.watts", NOON, 40)]
+    assert rows({"ts": NOON, "feeds": [meter]}, time="ts") == [("feeds.watts", NOON, 40)]
 
 
 def test_list_items_that_fields_choose_by_position_are_no_history():
@@ -219,7 +220,9 @@ def test_every_form_of_the_url_standard_gives_its_numbers_and_no_credential(rest
         assert rows(form.encode()) == [(kind, ARRIVAL, value) for kind, value in numbers.items()]
         assert rows(form.encode(), event=True) == [("event", ARRIVAL, numbers)]
         assert rows(form.encode(), kind="humidity") == [("humidity", ARRIVAL, 40)]
-        assert rows(form.encode(), topic="birdhouse/shed/air") == [("air", ARRIVAL, numbers)]
+        assert rows(form.encode(), topic="birdhouse/shed/air") == [
+            ("air", ARRIVAL, numbers | {"value": None})
+        ]
 
 
 def test_names_in_a_form_may_have_spaces_and_stars():
