@@ -7,6 +7,7 @@ run with a storage tier, the gateway replaces the sink and uses the same message
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Literal
 
 from msgspec.structs import replace
 
@@ -52,6 +53,12 @@ class Unreadable(Message, frozen=True, array_like=True, tag=5):
     """The whole payload."""
     id: str = ""
     """If set, the sink replies with `Kept(id)` once the report is durable, or with `Busy`."""
+    topic: str = ""
+    device: str = ""
+    """The device that the topic or the sender's token names, if any."""
+    kind: str = ""
+    state: Literal["refused", "no-value", ""] = ""
+    """What the message says about the device. Empty if a working device may send it."""
 
 
 class BrokerState(Message, frozen=True, array_like=True, tag=7):

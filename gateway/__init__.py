@@ -16,7 +16,7 @@ Other questions:
 - How does a file reach the store? `imports`.
 - What sends from a real birdhouse? `sending`.
 - Who answers a read? `queries`, which asks the other gateways through `peers`, and the store through
-  `store_queries`.
+  `store_queries`. `letter_listing` chooses the dead letters that it shows.
 - Who answers a request to delete? `deletion_requests`. And the offers of a sender? `offer_requests`.
 - How does a command reach a gateway? `api_client`.
 - What starts a gateway? `service` for `birdhouse serve`. It shares `deployment` with `birdhouse up`.

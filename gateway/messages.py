@@ -6,11 +6,12 @@ carries the token of its request. Pending requests do not survive a restart, so 
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import Any, Literal
 
 import msgspec
 
 from edge.observation import Observation, series_prefix
+from edge.sink import Unreadable
 from underlay.messages import Message
 
 NODE = "gateway"
@@ -44,6 +45,14 @@ class Repeatable(Observation, frozen=True, array_like=True):
     """An event whose source may send equal ones. Until it is numbered, `t_gen` identifies its arrival."""
 
 
+class Subject(msgspec.Struct, frozen=True, array_like=True):
+    """Whose message it is, by its topic and its sender's token. What they do not tell is empty."""
+
+    device: str = ""
+    kind: str = ""
+    topic: str = ""
+
+
 class Offered(Message, frozen=True, array_like=True, tag=1):
     """An endpoint submits observations, in order. The reply is `Judged`."""
 
@@ -52,6 +61,17 @@ class Offered(Message, frozen=True, array_like=True, tag=1):
     door: str
     """The endpoint's name, such as `http` or `coap`."""
     observations: tuple[Observation, ...]
+    subject: Subject = Subject()
+    sample: bytes = b""
+    """The first bytes of the message, which are shown if it has a failed reading."""
+
+
+class OfferedLetter(Message, frozen=True, array_like=True, tag=11):
+    """An endpoint submits a message that has no reading. The reply is `Judged`, with one decision."""
+
+    transport = "local"
+    token: int
+    report: Unreadable
 
 
 class Judged(Message, frozen=True, array_like=True, tag=2):
@@ -63,7 +83,7 @@ class Judged(Message, frozen=True, array_like=True, tag=2):
 
 
 class Refused(Message, frozen=True, array_like=True, tag=8):
-    """An endpoint has refused input without offering it. The node logs that."""
+    """An endpoint has refused input for a reason that is not the message's fault. The node logs that."""
 
     transport = "local"
     door: str
@@ -80,7 +100,7 @@ class Ignored(Message, frozen=True, array_like=True, tag=9):
 
 
 class Skipped(Message, frozen=True, array_like=True, tag=10):
-    """A source has read an MQTT message, and found nothing to store. The node logs that."""
+    """An MQTT message was empty, or retained and of unknown age. The node logs that."""
 
     transport = "local"
     topic: str
@@ -189,6 +209,8 @@ class DeadLetters(Question, frozen=True, array_like=True, tag=True):
     """A tuple of `DeadLetter` from the gateway's table, newest first."""
 
     limit: int = 100
+    """If there are more, each sender's newest letters are chosen first."""
+    one_per_sender: bool = False
 
 
 class IgnoredTopics(Question, frozen=True, array_like=True, tag=True):
@@ -262,6 +284,14 @@ class Told(Message, frozen=True, array_like=True, tag=113):
 # -- results
 
 
+class ValueSummary(msgspec.Struct, frozen=True):
+    """A reading's value, its unit, and both as one line for people."""
+
+    value: Any = None
+    unit: str = ""
+    text: str = ""
+
+
 class Latest(msgspec.Struct, frozen=True):
     """The newest accepted observation (by `t_event`) of a device and kind."""
 
@@ -280,6 +310,10 @@ class Latest(msgspec.Struct, frozen=True):
     """Replaces a `t_event` that was in the future on arrival; see `gateway.devices.registry`."""
     full_kind: str | msgspec.UnsetType = msgspec.UNSET
     """The full name of a shortened `kind`, if it is known (`gateway.observations.formats.full_kinds`)."""
+    has_value: bool = True
+    """False for a failed reading."""
+    summary: ValueSummary | None = None
+    """Stands in for an object or a list that is too long for `payload`."""
 
     def with_full_kind_of(self, other: Latest) -> Latest:
         """Take the kind's full name from another observation of the series, if only that one has it."""
@@ -292,6 +326,23 @@ class Latest(msgspec.Struct, frozen=True):
         """The sort key. The observation with the highest rank is the latest."""
         ranked_s = self.t_event if self.t_rank is None else self.t_rank
         return ranked_s, self.t_event
+
+
+class DeviceProblem(msgspec.Struct, frozen=True):
+    """The last message of a device and kind, if it was refused or had no value."""
+
+    state: Literal["refused", "no-value"]
+    kind: str
+    """Empty if the message does not tell."""
+    at: float
+    """Its arrival, on the gateway's clock."""
+    reason: str
+    topic: str = ""
+    message: str = ""
+    """Its beginning as one line of text, without credentials."""
+
+
+StateName = Literal["working", "silent", "no-value", "refused"]
 
 
 class DeviceState(msgspec.Struct, frozen=True):
@@ -311,6 +362,19 @@ class DeviceState(msgspec.Struct, frozen=True):
     """Kept observations whose number was known: the device rebooted, or two devices share the name."""
     silent: bool = False
     """Whether it has stopped sending, by the rule in `gateway.devices.silence`."""
+    readings: int = 0
+    """How many of the kept and duplicate observations had a value."""
+    last_reading: float | None = None
+    """Arrival time of the last of those."""
+    kinds_omitted: int = 0
+    """How many kinds did not fit into `latest`."""
+    problems: tuple[DeviceProblem, ...] = ()
+    """Newest first."""
+    state: StateName = "working"
+    """See `gateway.devices.problems.judge`."""
+    reason: str = ""
+    now: float = 0.0
+    """The gateway's clock when it gave this answer."""
 
 
 class Page(msgspec.Struct, frozen=True):
@@ -467,3 +531,16 @@ class DeadLetter(msgspec.Struct, frozen=True):
     """The input. The gateway's table has only its first bytes."""
     sender: str = ""
     """The address or topic of input that could not be decoded."""
+    device: str = ""
+    """Empty if neither the message, its topic nor the sender's token names one."""
+    topic: str = ""
+    count: int = 1
+    """How many letters its source has had, up to this one."""
+    message: str = ""
+    """The beginning of `sample` as one line of text."""
+
+    @property
+    def source(self) -> str:
+        """Whose letter it is: the device's, or else the topic's, or else the address's."""
+        device_in_id, _, _sequence = self.id.rpartition(":")
+        return self.device or device_in_id or self.topic or self.sender

@@ -58,6 +58,7 @@ from gateway.messages import (
     Ignored,
     Inquire,
     Offered,
+    OfferedLetter,
     RefreshLatest,
     Refused,
     Skipped,
@@ -220,6 +221,7 @@ class Gateway(Node):
             peers=self._config.peers,
             has_blocks=self._config.takes_imports,
             is_silent=lambda device: self._silence is not None and self._silence.is_silent(device),
+            silent_after_s=self._config.silent_after_s,
         )
         self._silence: SilenceWatch | None = None
         after_s = self._config.silent_after_s
@@ -238,6 +240,7 @@ class Gateway(Node):
         )
         self._replier = Replier(
             admitter=self._admitter,
+            registry=self._registry,
             confirmations=self._confirmations,
             dead_letters=self._dead_letters,
             writers=self._writers,
@@ -291,6 +294,8 @@ class Gateway(Node):
                 self._replier.on_handed_on(ctx, sender, message)
             case Unreadable():
                 self._replier.on_unreadable(ctx, sender, message)
+            case OfferedLetter():
+                self._replier.on_offered_letter(ctx, sender, message)
             case Refused(endpoint, client, reason):
                 self._log.refused(ctx, endpoint, client, reason)
             case Ignored(topic, count):
@@ -473,7 +478,8 @@ class Gateway(Node):
         def on_rejected(ctx: Context, entry: Entry, data: bytes, reason: str) -> None:
             self._counters[entry.route].dead_lettered += 1
             self._on_abandoned(ctx, name, entry, reason)
-            letter = DeadLetter(gateway_time(ctx.now, ctx.unix_now), name, entry.id, reason, data)
+            at = gateway_time(ctx.now, ctx.unix_now)
+            letter = DeadLetter(at, name, entry.id, reason, data, device=entry.device)
             if entry.route == DEAD_LETTER:
                 self._dead_letters.on_returned(ctx, name, letter)
             else:

@@ -12,6 +12,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from gateway.letter_listing import merged_letters
 from gateway.messages import (
     NODE,
     Clocks,
@@ -20,6 +21,7 @@ from gateway.messages import (
     DeadLetters,
     DestinationState,
     DestinationStates,
+    DeviceProblem,
     Devices,
     DeviceState,
     IgnoredTopic,
@@ -150,9 +152,7 @@ class Peers:
 def merge(question: MergedQuestion, parts: Iterable[Sequence[Any]]) -> Rows:
     """Merge the gateways' rows. Routes and destinations keep the order of the first part."""
     if isinstance(question, DeadLetters):
-        letters: list[DeadLetter] = [letter for part in parts for letter in part]
-        letters.sort(key=lambda letter: letter.at, reverse=True)
-        return tuple(letters[: question.limit])
+        return merged_letters((letter for part in parts for letter in part), question)
     if isinstance(question, Clocks):
         return tuple(clock for part in parts for clock in part)
     rows_by_name: dict[str, list[Any]] = {}
@@ -174,12 +174,37 @@ def _devices(a: DeviceState, b: DeviceState) -> DeviceState:
             latest[candidate.kind] = candidate.with_full_kind_of(known)
         else:
             latest[candidate.kind] = known.with_full_kind_of(candidate)
+    kind_count = max(len(state.latest) + state.kinds_omitted for state in (a, b))
+    readings_s = [state.last_reading for state in (a, b) if state.last_reading is not None]
     return msgspec.structs.replace(
-        _summed(a, b, "kept", "duplicates", "dead_letters", "reused_numbers"),
+        _summed(a, b, "kept", "duplicates", "dead_letters", "reused_numbers", "readings"),
+        last_reading=max(readings_s, default=None),
+        kinds_omitted=max(0, kind_count - len(latest)),
+        now=max(a.now, b.now),
+        problems=_problems(a, b),
         last_heard=max(a.last_heard, b.last_heard),
         age_s=min(a.age_s, b.age_s),
         silent=a.silent and b.silent,
         latest=tuple(latest[kind] for kind in sorted(latest)),
+    )
+
+
+def _problems(a: DeviceState, b: DeviceState) -> tuple[DeviceProblem, ...]:
+    """Join a device's problems on two gateways, without those that the other gateway has seen end."""
+    remaining = [problem for problem in a.problems if not _has_ended(problem, b)]
+    remaining += [problem for problem in b.problems if not _has_ended(problem, a)]
+    newest: dict[str, DeviceProblem] = {}
+    for problem in sorted(remaining, key=lambda problem: problem.at, reverse=True):
+        newest.setdefault(problem.kind, problem)
+    return tuple(newest.values())
+
+
+def _has_ended(problem: DeviceProblem, elsewhere: DeviceState) -> bool:
+    if not problem.kind:
+        return elsewhere.last_reading is not None and elsewhere.last_reading > problem.at
+    return any(
+        latest.kind == problem.kind and latest.has_value and latest.t_kept > problem.at
+        for latest in elsewhere.latest
     )
 
 

@@ -5,14 +5,16 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from math import isfinite
+from typing import Any
 
 import msgspec
 
 from edge.observation import Observation
 from edge.sink import BrokerState
-from gateway.delivery.dead_letters import DeadLetterTable
+from gateway.delivery.dead_letter_table import DeadLetterTable
 from gateway.delivery.routing.routes import STORE, Counts, Route, Table
 from gateway.delivery.writer import Writer
+from gateway.devices.problems import RECENT_S, judge
 from gateway.devices.recovery import Recovery
 from gateway.devices.registry import Registry
 from gateway.ingest_log import IngestLog
@@ -69,7 +71,9 @@ class QueryHandler:
         *,
         has_blocks: bool = False,
         is_silent: Callable[[str], bool] = lambda device: False,
+        silent_after_s: float | None = None,
     ) -> None:
+        self._recent_s = silent_after_s or RECENT_S
         self._is_silent = is_silent
         self._client = client
         self._store = StoreQueries(client, has_blocks=has_blocks)
@@ -110,10 +114,15 @@ class QueryHandler:
                 self._rows(question, asked.alone, respond, ctx)
 
     def _rows(self, question: MergedQuestion, alone: bool, respond: Respond, ctx: Context) -> None:
+        def on_rows(ctx: Context, rows: tuple[Any, ...]) -> None:
+            if isinstance(question, Devices):
+                rows = judge(rows, self._recent_s)
+            respond(ctx, rows, "")
+
         if alone:
-            respond(ctx, self._local_rows(ctx, question), "")
+            on_rows(ctx, self._local_rows(ctx, question))
         else:
-            self.peers.ask(ctx, question, lambda ctx, rows: respond(ctx, rows, ""))
+            self.peers.ask(ctx, question, on_rows)
 
     def _local_rows(self, ctx: Context, question: MergedQuestion) -> tuple[object, ...]:
         match question:
@@ -126,8 +135,8 @@ class QueryHandler:
                 return tuple(map(self._route, self._routing_table.all))
             case DestinationStates():
                 return tuple(_destination(writer, ctx) for writer in self._writers.values())
-            case DeadLetters(limit):
-                return self._dead_letters.newest(ctx.store, limit)
+            case DeadLetters():
+                return self._dead_letters.newest(ctx.store, question)
             case Clocks():
                 return (self._clock.state(ctx),)
             case IgnoredTopics():

@@ -6,6 +6,7 @@ The parsers raise ValueError for a malformed packet. Source: MQTT 5, sections 1.
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from math import inf
 from typing import NamedTuple
 
 from edge.mqtt.packets import MQTT_5
@@ -27,9 +28,14 @@ PACKET_TOO_LARGE = 0x95
 
 # Property identifiers.
 _SUBSCRIPTION_ID = b"\x0b"
+_SESSION_EXPIRY = 0x11
 _ASSIGNED_CLIENT_ID = b"\x12"
+_USER_PROPERTY = 0x26
+_CONNECT_PROPERTY_BYTES = {0x17: 1, 0x19: 1, 0x21: 2, 0x22: 2, 0x27: 4}
+"""The sizes of the other numbers among a CONNECT's properties. The rest are strings."""
 
 # Flags of a CONNECT.
+_CLEAN = 0x02
 _WILL = 0x04
 _PASSWORD = 0x40
 _USER = 0x80
@@ -104,6 +110,25 @@ class Login:
         return int.from_bytes(self.settings[:2])
 
     @property
+    def session_expiry_s(self) -> float:
+        """How long the broker keeps the session after the connection has ended."""
+        if self.version != MQTT_5:
+            return 0.0 if self.flags & _CLEAN else inf
+        fields = _Fields(self.settings[2:])
+        end = fields.length() + fields.at
+        while fields.at < end:
+            (identifier,) = fields.take(1)
+            if identifier == _SESSION_EXPIRY:
+                return int.from_bytes(fields.take(4))
+            if identifier in _CONNECT_PROPERTY_BYTES:
+                fields.take(_CONNECT_PROPERTY_BYTES[identifier])
+            else:
+                fields.string()
+                if identifier == _USER_PROPERTY:  # It has a name and a value.
+                    fields.string()
+        return 0.0
+
+    @property
     def is_bridge(self) -> bool:
         return bool(self.protocol[-1] & _BRIDGE) or self.will_topic.startswith(_BRIDGE_STATE)
 
@@ -144,6 +169,19 @@ class Publication(NamedTuple):
         duplicate = bool(first_byte & _DUPLICATE)
         retain = bool(first_byte & _RETAIN)
         return cls(topic, body[fields.at :], qos, packet_id, duplicate, retain)
+
+
+def topic_filters(kind: int, body: bytes, version: int) -> list[str]:
+    """The filters of a SUBSCRIBE or an UNSUBSCRIBE."""
+    fields = _Fields(body)
+    fields.take(2)  # the packet identifier
+    fields.properties(version)
+    filters = []
+    while fields.at < len(body):
+        filters.append(fields.string().decode())
+        if kind == SUBSCRIBE:
+            fields.take(1)  # its options
+    return filters
 
 
 def with_assigned_id(connack: bytes, client_id: bytes) -> bytes:

@@ -8,6 +8,6 @@ takes batches from one spool and gives them to a driver in `destinations`.
 - In which order do one device's entries leave? `device_queue`.
 - How is a reading stored among imported and packed ones? `device_write`.
 - Which value of a reading is shown, and which does a route's condition see? `reading_values`.
-- Where does rejected input go? `dead_letters`.
+- Where does rejected input go? `dead_letters`, and `dead_letter_table` for the newest of each sender.
 - When does a route with `on_change` alert? `condition_changes`.
 """

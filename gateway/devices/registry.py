@@ -24,7 +24,9 @@ from msgspec.structs import replace
 
 from edge.intervals import Intervals
 from edge.observation import Observation, ObservationId
-from gateway.messages import DeviceState, Latest
+from gateway.devices.problems import Problems
+from gateway.devices.values import has_value, summarize
+from gateway.messages import DeviceProblem, DeviceState, Latest
 from gateway.observations.formats.full_kinds import noted_full_name
 from gateway.observations.readings import GAP_PAYLOAD
 from gateway.observations.times import (
@@ -43,9 +45,12 @@ GAPS_MAX = 1000
 DEVICES_MAX = 10_000
 KINDS_MAX = 64
 """Per device."""
+_OMITTED_KINDS_MAX = 1000
+"""How many further kinds of a device are counted."""
 PAYLOAD_BYTES_MAX = 1024
 """Larger payloads are not cached."""
 PREFIX = b"l:"
+_NO_VALUE = "the sensor reports a failed reading, such as nan or null"
 _ROUNDING_S = 2e-5
 """Times closer than this are the same instant. A live reading takes longer from a port to the gateway."""
 _UNKNOWN_S = 0.0
@@ -76,12 +81,16 @@ class _Saved(msgspec.Struct, array_like=True):
     is_found: bool = False
     direct_s: tuple[float, float] | None = None
     """The record's `direct_heard` and `direct_newest`, if it has them. Release 0.3.0 did not save it."""
+    reading_s: float | None = None
+    """The record's `last_reading`. Releases up to 0.10.0 did not save it."""
 
 
 class _DeviceRecord:
     def __init__(self, last_heard: Moment) -> None:
         self.numbers = Intervals()
-        self.kept = self.duplicates = self.dead_letters = self.reused_numbers = 0
+        self.kept = self.duplicates = self.dead_letters = self.reused_numbers = self.readings = 0
+        self.last_reading: Moment | None = None
+        """The arrival of the last observation that had a value."""
         self.last_heard = last_heard
         self.newest: Moment | None = None
         self.direct_heard: Moment | None = None
@@ -89,6 +98,7 @@ class _DeviceRecord:
         """Like `last_heard` and `newest`, but only for what the device has sent to this gateway."""
         self.entries: dict[str, LatestEntry] = {}
         """By kind."""
+        self.omitted_kinds: set[str] = set()
 
 
 class Registry:
@@ -97,10 +107,14 @@ class Registry:
     def __init__(self) -> None:
         self._devices: OrderedDict[str, _DeviceRecord] = OrderedDict()
         """Least recently seen first."""
+        self.problems = Problems()
         self._store: Store | None = None
         self._clock = GatewayClock()
         self._unsaved: dict[tuple[str, str], None] | None = None
         """Within `batch`: the device and kind of each series that has changed."""
+
+    def __contains__(self, device: str) -> bool:
+        return device in self._devices
 
     def __len__(self) -> int:
         return len(self._devices)
@@ -117,6 +131,7 @@ class Registry:
         `all_for_tier` says that every route leads to the storage tier.
         """
         self._store = store
+        self.problems.load(store)
         rows = [
             msgspec.msgpack.decode(data, type=_Saved) for _, data in store.scan(PREFIX, prefix_end(PREFIX))
         ]
@@ -140,12 +155,17 @@ class Registry:
         self, observation: Observation, size_bytes: int, now: float, made_s: float, *, for_tier: bool = False
     ) -> bool:
         """Count a new observation, made at `made_s` on the monotonic clock. True if it reuses a number."""
+        is_valid = has_value(observation)
+        if not is_valid:
+            self._note_failure(observation, now)
         if observation.payload == GAP_PAYLOAD:  # a hub sends it for a dead device, so it is no sign of life
             return False
         device, sequence = observation.id.device, observation.id.sequence
         arrival = Moment(now)
         record = self._heard(device, arrival)
         record.kept += 1
+        if is_valid:
+            self._note_reading(record, observation, now)
         reused = sequence < UNNUMBERED_MIN and sequence in record.numbers
         if reused:
             record.reused_numbers += 1
@@ -230,6 +250,8 @@ class Registry:
         if self._store is not None:
             self._store.delete(_key(entry))
         arrivals = [other.arrival for other in record.entries.values() if other.is_found]
+        if not record.entries:
+            record.omitted_kinds.clear()
         if record.direct_heard is None and not arrivals:
             del self._devices[entry.device]
         elif entry.is_found:
@@ -255,15 +277,28 @@ class Registry:
 
     def forget(self, device: str, before_s: float) -> None:
         """Remove a deleted device, unless the tier has its readings or it was heard after `before_s`."""
+        for problem in self.problems.of(device):
+            if problem.at <= before_s:
+                self.problems.end(device, problem.kind)
         record = self._devices.get(device)
         if record is None or any(entry.for_tier for entry in record.entries.values()):
             return
         if self._clock.date_s(record.last_heard) <= before_s:
             self._remove(device)
 
-    def repeated(self, device: str, now: float) -> None:
+    def repeated(self, observation: Observation, now: float) -> None:
         """Count a duplicate."""
-        self._heard(device, Moment(now)).duplicates += 1
+        if observation.payload == GAP_PAYLOAD:
+            return
+        record = self._heard(observation.id.device, Moment(now))
+        record.duplicates += 1
+        if has_value(observation):
+            self._note_reading(record, observation, now)
+
+    def add_problem(self, device: str, problem: DeviceProblem) -> None:
+        """Record a problem, unless the name is invalid. The device is listed while it has one."""
+        if NAME.match(device):
+            self.problems.add(device, problem)
 
     def refused(self, device: str, now: float) -> None:
         """Count a dead letter, unless the device name is invalid."""
@@ -285,10 +320,28 @@ class Registry:
         self, now: float, is_suspect: Callable[[str], bool] = lambda device: False
     ) -> tuple[DeviceState, ...]:
         """Return all devices, sorted by name. A suspect one lacks the values that were found in the tier."""
-        return tuple(
-            self._state_of(name, record, now, hide_found=is_suspect(name))
-            for name, record in sorted(self._devices.items())
-        )
+        states = []
+        for name in sorted({*self._devices, *self.problems}):
+            record = self._devices.get(name)
+            if record is None:  # None of its messages has been accepted.
+                record = _DeviceRecord(Moment(now, self.problems.of(name)[0].at))
+            states.append(self._state_of(name, record, now, hide_found=is_suspect(name)))
+        return tuple(states)
+
+    def _note_reading(self, record: _DeviceRecord, observation: Observation, now: float) -> None:
+        record.readings += 1
+        record.last_reading = Moment(now)
+        for kind in (observation.kind, ""):
+            self.problems.end(observation.id.device, kind)
+
+    def _note_failure(self, observation: Observation, now: float) -> None:
+        """Record an observation without a value as a problem, unless it is part of a backlog."""
+        previous = self.entry(observation.id.device, observation.kind)
+        if previous and observation.t_event < self._rank(previous)[0]:
+            return
+        at = self._clock.gateway_s(now)
+        problem = DeviceProblem("no-value", observation.kind, at, _NO_VALUE)
+        self.problems.add(observation.id.device, problem)
 
     def _state_of(self, name: str, record: _DeviceRecord, now: float, *, hide_found: bool) -> DeviceState:
         entries = [record.entries[kind] for kind in sorted(record.entries)]
@@ -303,6 +356,11 @@ class Registry:
             age_s=self._clock.gateway_s(now) - self._newest_s(record),
             latest=tuple(self._dated(entry) for entry in entries),
             reused_numbers=record.reused_numbers,
+            readings=record.readings,
+            last_reading=self._reading_s(record),
+            kinds_omitted=len(record.omitted_kinds),
+            problems=self.problems.of(name),
+            now=self._clock.gateway_s(now),
         )
 
     def _restore(self, row: _Saved, now: float, *, all_for_tier: bool) -> None:
@@ -325,6 +383,10 @@ class Registry:
             record.direct_heard = self._later(record.direct_heard, Moment(now, heard_s))
             record.direct_newest = self._later(record.direct_newest, Moment(now, made_s))
         record.newest = self._later(record.newest, Moment(now, newest_s))
+        if row.reading_s is not None:
+            record.last_reading = self._later(record.last_reading, Moment(now, row.reading_s))
+        elif latest.has_value:
+            record.last_reading = self._later(record.last_reading, arrival)
 
         for_tier = all_for_tier if row.for_tier is None else row.for_tier
         entry = LatestEntry(device, latest, arrival, for_tier, is_found=row.is_found)
@@ -344,6 +406,8 @@ class Registry:
         elif previous is None or self._is_found_later(entry, previous):
             record.last_heard = self._later(record.last_heard, entry.arrival)
             record.newest = self._later(record.newest, entry.arrival)
+            if entry.latest.has_value:
+                record.last_reading = self._later(record.last_reading, entry.arrival)
             self._put(entry)
 
     def _is_found_later(self, found: LatestEntry, previous: LatestEntry) -> bool:
@@ -376,13 +440,22 @@ class Registry:
             return _UNKNOWN_S
         return self._clock.date_s(record.newest)
 
+    def _reading_s(self, record: _DeviceRecord) -> float | None:
+        if record.last_reading is None:
+            return None
+        return self._clock.date_s(record.last_reading)
+
     def _put(self, entry: LatestEntry) -> None:
-        entries = self._devices[entry.device].entries
+        record = self._devices[entry.device]
+        entries = record.entries
         if entry.latest.kind in entries:
             entry.latest = entry.latest.with_full_kind_of(entries[entry.latest.kind].latest)
         if entry.latest.kind in entries or len(entries) < KINDS_MAX:
             entries[entry.latest.kind] = entry
+            record.omitted_kinds.discard(entry.latest.kind)
             self._save(entry)
+        elif len(record.omitted_kinds) < _OMITTED_KINDS_MAX:
+            record.omitted_kinds.add(entry.latest.kind)
 
     def _save(self, entry: LatestEntry) -> None:
         if self._unsaved is not None:
@@ -390,6 +463,7 @@ class Registry:
         elif self._store is not None:
             record = self._devices[entry.device]
             row = _Saved(self._dated(entry), self._newest_s(record), entry.for_tier, entry.is_found)
+            row.reading_s = self._reading_s(record)
             if record.direct_heard and record.direct_newest:
                 row.direct_s = (
                     self._clock.date_s(record.direct_heard),
@@ -431,6 +505,7 @@ def _key(entry: LatestEntry) -> bytes:
 
 
 def _latest(observation: Observation, key: bytes, size_bytes: int) -> Latest:
+    is_cached = len(observation.payload) <= PAYLOAD_BYTES_MAX
     return Latest(
         id=str(observation.id),
         kind=observation.kind,
@@ -439,6 +514,8 @@ def _latest(observation: Observation, key: bytes, size_bytes: int) -> Latest:
         t_kept=_UNKNOWN_S,  # see `Registry._dated`
         size_bytes=size_bytes,
         key=key,
-        payload=observation.payload if len(observation.payload) <= PAYLOAD_BYTES_MAX else b"",
+        payload=observation.payload if is_cached else b"",
+        has_value=has_value(observation),
+        summary=None if is_cached else summarize(observation),
         full_kind=noted_full_name(observation.kind) or msgspec.UNSET,
     )

@@ -1,7 +1,8 @@
 """Decides which devices are silent, for the dashboard, `device list`, the metrics and webhooks.
 
-A device that has sent a live reading is silent once no gateway has had another for `after_s`. That time is
-measured on the monotonic clock, and starts again after a restart or an outage of the store.
+A device that has sent a live reading is silent once no gateway has had another for `after_s`. A message
+that is refused or has no value is no reading. The time is measured on the monotonic clock, and starts again
+after a restart or an outage of the store.
 
 Each such device has a *mark* in the store: `{silence}:DEVICE` holds `heard GATEWAY` or `silent GATEWAY`.
 Imports create none. Any gateway may change a mark, with a compare-and-set, so only one of them succeeds. The
@@ -18,6 +19,8 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
+from edge.observation import Observation
+from gateway.devices.values import has_value
 from gateway.messages import Decision, Devices, DeviceState
 from gateway.peers import Peers
 from gateway.storage.reader import DEADLINE_S
@@ -96,14 +99,17 @@ class SilenceWatch:
             self._arrived[key.removeprefix(_ARRIVED).decode()] = None
         self.run(ctx)
 
-    def on_decisions(self, ctx: Context, decisions: Sequence[Decision]) -> None:
+    def on_decisions(
+        self, ctx: Context, observations: Sequence[Observation], decisions: Sequence[Decision]
+    ) -> None:
         """Record which devices were heard. Call before answering a sender."""
-        for decision in decisions:
-            name, _, _sequence = decision.id.rpartition(":")
-            device = self._owner_of(name)
-            if decision.outcome == "busy":  # A device that we refused is not silent.
+        for observation, decision in zip(observations, decisions, strict=True):
+            if decision.outcome == "dead-letter" or not has_value(observation):
+                continue
+            device = self._owner_of(observation.id.device)
+            if decision.outcome == "busy":  # A device that we could not serve is not silent.
                 self._quiet.pop(device, None)
-            elif decision.outcome != "dead-letter":
+            else:
                 self._recent[device] = None
                 self._note_arrival(ctx, device)
 
@@ -206,8 +212,8 @@ def _activity(states: list[DeviceState] | None, mark: bytes) -> object:
     """
     if states is None:
         return None
-    count = sum(state.kept + state.duplicates for state in states)
-    return mark, count, [latest.key for state in states for latest in state.latest]
+    count = sum(state.readings for state in states)
+    return mark, count, [latest.key for state in states for latest in state.latest if latest.has_value]
 
 
 def _key(device: str) -> bytes:

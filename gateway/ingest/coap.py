@@ -44,9 +44,10 @@ from edge.coap.messages import (
 )
 from edge.coap.model import ModelEndpoint
 from edge.observation import Observation
-from edge.sink import Unreadable
+from edge.sink import SAMPLE_BYTES_MAX
 from gateway.ingest import cbor
-from gateway.messages import NODE, Decision, Judged, Offered, Refused
+from gateway.ingest.subjects import empty_report, refusal_report, subject_of
+from gateway.messages import NODE, Decision, Judged, Offered, OfferedLetter, Refused
 from gateway.observations.formats import decoder
 from gateway.observations.formats.documents import Malformed
 from gateway.observations.formats.source import Source
@@ -118,6 +119,7 @@ class CoapIngest(Node):
     ) -> None:
         self._decoder_of = cache(lambda _device: decoder.Decoder(sources))
         """One decoder per device with a token, so that a refused message cannot change another's state."""
+        self._sources = sources
         self._limits = limits or Limits()
         self._tuning = tuning or Tuning()
         self._waiting: dict[int, None] = {}
@@ -138,16 +140,31 @@ class CoapIngest(Node):
         self._end(ctx, timer, _busy("the gateway does not answer", retry_after_s=1.0))
 
     def _on_asked(self, ctx: Context, asked: Asked) -> None:
+        gateway = address(ctx.device, NODE)
+        topic = "/".join(asked.path[1:]) if asked.path[:1] == (TOPICS,) else ""
+        token_device = asked.principal.device if asked.principal else None
+        subject = subject_of(self._sources, topic, token_device)
         content = self._read(ctx, asked)
         if isinstance(content, Representation):
-            if content.payload:
-                reason = content.payload.decode(errors="replace")
-                ctx.send(address(ctx.device, NODE), Refused("coap", asked.client, reason))
+            reason = content.payload.decode(errors="replace")
+            if content.code == METHOD_NOT_ALLOWED:  # It has sent no message.
+                ctx.send(gateway, Refused("coap", asked.client, reason))
+            elif reason:
+                ctx.send(gateway, refusal_report("coap", asked.client, subject, reason, asked.payload))
             ctx.send(ENDPOINT, Respond(asked.exchange, content, tuning=self._tuning))
             return
+        device_decoder = self._decoder_of(token_device)
         self._waiting[asked.exchange] = None
         ctx.set_timer(asked.exchange, TIMEOUT_S)
-        ctx.send(address(ctx.device, NODE), Offered(asked.exchange, "coap", tuple(content)))
+        if content or device_decoder.is_repeat(topic, asked.payload):
+            ctx.send(
+                gateway,
+                Offered(asked.exchange, "coap", tuple(content), subject, asked.payload[:SAMPLE_BYTES_MAX]),
+            )
+        else:
+            is_read = device_decoder.reads(topic)
+            report = empty_report("coap", asked.client, subject, asked.payload, is_read=is_read)
+            ctx.send(gateway, OfferedLetter(asked.exchange, report))
 
     def _read(self, ctx: Context, asked: Asked) -> list[Observation] | Representation:
         """Return the decoded observations or an error response."""
@@ -166,7 +183,6 @@ class CoapIngest(Node):
                 body = cbor.cbor_to_json(body, "/".join(asked.path[1:]))
             observations: list[Observation] = decode(body, ctx.now, ctx.unix_now)
         except Malformed as error:
-            ctx.send(address(ctx.device, NODE), Unreadable("coap", asked.client, str(error), asked.payload))
             return _text_response(BAD_REQUEST, str(error))
         if asked.principal:
             devices = (observation.id.device for observation in observations)
@@ -208,8 +224,8 @@ class CoapIngest(Node):
 
 
 def _response(decisions: Sequence[Decision]) -> Representation:
-    if not decisions:
-        return _text_response(CHANGED, "the message has no readings")
+    if not decisions:  # The message repeats what another has said.
+        return _text_response(CHANGED, "duplicate")
     # Take the worst outcome, and among equal ones the longest delay.
     decision = min(
         decisions, key=lambda decision: (_WORST_FIRST.index(decision.outcome), -decision.retry_after_s)

@@ -51,12 +51,13 @@ class Receiver(Node):
 
 
 class Site:
-    def __init__(self, *gateways, report_silence=True, are_peers=True, routes=(HOT,), seed=1):
+    def __init__(self, *gateways, report_silence=True, are_peers=True, routes=(HOT,), seed=1, **config):
         self.texts, self.outcome = [], "written"
         self.failures, self.attempts = {}, Counter()
         """How the attempts for a text fail, and how many there were."""
         self.limit, self.states_retry_after, self.refused_s = None, False, []
         self.routing = Routing(routes, {"phone": Webhook("unused", report_silence)})
+        self._config = config
         self._sequence = 0
         self._store = tier("paxos", ("store",), 1, 1)
         devices = {name: DevicePlan(nodes) for name, nodes in self._store.nodes().items()}
@@ -79,6 +80,7 @@ class Site:
             follow_store=True,
             takes_imports=True,
             silent_after_s=AFTER_S,
+            **self._config,
         )
         return Gateway(partial(client_of, self._store), config, DeviceTokens())
 

@@ -13,7 +13,15 @@ from gateway.mapreduce.output.empty_input import explain_empty_input
 from gateway.mapreduce.output.released_counters import as_counters
 from gateway.mapreduce.output.results import Table
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
-from gateway.messages import DestinationState, HealthState, IgnoredTopic, OutcomeName, RouteState
+from gateway.messages import (
+    DestinationState,
+    DeviceProblem,
+    HealthState,
+    IgnoredTopic,
+    OutcomeName,
+    RouteState,
+    StateName,
+)
 from gateway.rules import NO_MATCH
 from underlay.diagnostics import Diagnostic
 from underlay.faults import AnyFault
@@ -89,6 +97,8 @@ class StoredDeadLetter(msgspec.Struct):
     reason: str
     input: bytes
     observation: StoredObservation | None
+    device: str = ""
+    topic: str = ""
 
 
 class DeadLetterPage(msgspec.Struct):
@@ -107,12 +117,21 @@ class ChartInterval(msgspec.Struct):
     min: float
     mean: float
     max: float
+    last: float
+
+
+class ChartState(msgspec.Struct, order=True):
+    """A state, such as `open`, and the value that stands for it in a chart."""
+
+    value: int
+    name: str
 
 
 class Chart(msgspec.Struct):
-    """The intervals that have readings. `omitted` counts readings without a number or a convertible unit.
+    """The intervals that have readings. `omitted` counts readings without a value or a convertible unit.
 
     `points` are pairs of time and value: every reading, or each interval's mean if `sampled`.
+    `states` is empty unless all values are states. `fields` are the choices for the parameter `field`.
     """
 
     points: list[tuple[float, float]]
@@ -120,6 +139,9 @@ class Chart(msgspec.Struct):
     intervals: list[ChartInterval]
     interval_s: float
     unit: str
+    without_unit: int
+    states: list[ChartState]
+    fields: list[str]
     omitted: int
 
 
@@ -140,6 +162,10 @@ class LatestReading(msgspec.Struct):
     unit: str
     text: str
     """`main_value` and `unit` as the dashboard shows them."""
+    is_picture: bool
+    t_kept: float
+    """Its arrival, on the gateway's clock."""
+    age_s: float
 
 
 class Device(msgspec.Struct):
@@ -154,6 +180,14 @@ class Device(msgspec.Struct):
     age_s: float | None
     latest: list[LatestReading]
     silent: bool
+    state: StateName | Literal[""]
+    """Empty for an emulated device that has sent nothing."""
+    reason: str
+    last_reading: float | None
+    """The arrival of its last valid reading."""
+    problems: list[DeviceProblem]
+    kinds_omitted: int
+    """How many kinds are stored, but not in `latest`."""
 
 
 class Health(msgspec.Struct):
@@ -313,13 +347,17 @@ class DashboardDevice(Device):
 
 
 class DashboardDeadLetter(msgspec.Struct):
-    """A dead letter without its sample."""
+    """The newest dead letter of a sender, without its sample."""
 
     at: float
     door: str
     id: str
     sender: str
     reason: str
+    device: str
+    topic: str
+    count: int
+    message: str
 
 
 class DashboardRun(msgspec.Struct):
@@ -359,6 +397,8 @@ class DashboardState(msgspec.Struct):
     """In a network, the time over which rates are averaged."""
     comparison: LiveComparison | None = None
     """Only with `up --compare`."""
+    examples: dict[str, str] = {}
+    """Only in a service: shell commands that send a first reading from its machine."""
 
 
 class JobList(msgspec.Struct):
@@ -369,6 +409,8 @@ class JobList(msgspec.Struct):
     ready_made: dict[str, str]
     problem: str = ""
     """Names the machines whose jobs are missing."""
+    parameters: dict[str, dict[str, Any]] = {}
+    """The parameters and their defaults, for each ready-made job that can read the store."""
 
 
 class JobResult(Table, frozen=True, kw_only=True):

@@ -13,7 +13,7 @@ import msgspec
 from edge.observation import Observation
 from gateway.delivery.condition_changes import ConditionChanges
 from gateway.delivery.confirmation import Admission
-from gateway.delivery.dead_letters import DeadLetterRouter
+from gateway.delivery.dead_letters import DeadLetterRouter, as_problem
 from gateway.delivery.destinations.upstream import HOPS_MAX
 from gateway.delivery.device_queue import Entry
 from gateway.delivery.routing.routes import DROP, STORE, Counts, Route, Table
@@ -33,7 +33,7 @@ from gateway.messages import (
 )
 from gateway.observations.duplicates import Duplicates
 from gateway.observations.times import gateway_time, on_gateway_clock
-from gateway.observations.validation import Limits, validation_error
+from gateway.observations.validation import KIND, Limits, validation_error
 from underlay.node import Context
 
 _REUSED = "this sequence number was used before: the device restarted, or two devices share its name"
@@ -120,7 +120,7 @@ class Admitter:
             if route.to != DROP:
                 self._spool(ctx, route, observation, data, fingerprint, now, hops)
         if is_retry:
-            self._registry.repeated(device, now)
+            self._registry.repeated(observation, now)
             return Admission(Decision(observation_id, "duplicate"), fingerprint)
 
         if self._table.alerts:
@@ -193,10 +193,13 @@ class Admitter:
 
     def _reject(self, ctx: Context, endpoint: str, observation: Observation, reason: str) -> Admission:
         at = gateway_time(ctx.now, ctx.unix_now)
-        letter = DeadLetter(at, endpoint, str(observation.id), reason, observation.encode())
+        device = observation.id.device
+        letter = DeadLetter(at, endpoint, str(observation.id), reason, observation.encode(), device=device)
         admission = self._dead.admit(ctx, letter)
         if admission.decision.outcome == "dead-letter":
-            self._registry.refused(observation.id.device, ctx.now)
+            kind = observation.kind if KIND.match(observation.kind) else ""
+            self._registry.refused(device, ctx.now)
+            self._registry.add_problem(device, as_problem(letter, kind, "refused"))
         return admission
 
     def _refusal(

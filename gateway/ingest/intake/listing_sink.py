@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 from edge.observation import DEAD_LETTERS, Observation, Observed
 from edge.sink import stored_observations
+from gateway.devices.problems import RECENT_S, judge
 from gateway.devices.registry import Registry
 from gateway.messages import (
     Answer,
@@ -62,7 +63,7 @@ class ListingSink(Node):
     def _count(self, ctx: Context, observation: Observation, *, was_stored: bool) -> None:
         device, key = observation.id.device, observation.key()
         if was_stored:
-            self._registry.repeated(device, ctx.now)
+            self._registry.repeated(observation, ctx.now)
         elif ctx.store.get(key) is None:
             self._registry.refused(device, ctx.now)
         else:
@@ -74,7 +75,7 @@ class ListingSink(Node):
     def _answer(self, ctx: Context, ask: Ask) -> Answer:
         match ask.question:
             case Devices():
-                return Answer(ask.token, self._registry.states(ctx.now))
+                return Answer(ask.token, judge(self._registry.states(ctx.now), RECENT_S))
             case Fetch(key):
                 return Answer(ask.token, self._fetch(ctx, key))
             case ConfirmLatest():

@@ -17,15 +17,18 @@ import msgspec
 from edge.observation import Arrived, Observation, Observed
 from edge.sink import Busy, Kept, Unreadable
 from gateway.delivery.confirmation import Admission, Confirmations, Ingest, Respond
-from gateway.delivery.dead_letters import DeadLetterRouter
+from gateway.delivery.dead_letter_table import sample_text
+from gateway.delivery.dead_letters import DeadLetterRouter, as_problem
 from gateway.delivery.destinations.parts import Part, PartAssembler
 from gateway.delivery.writer import Writer
+from gateway.devices.registry import Registry
 from gateway.devices.silence import SilenceWatch
+from gateway.devices.values import has_value
 from gateway.events import SpoolFull
 from gateway.ingest.intake.admission import Admitter
 from gateway.ingest.intake.backoff import Backoff
 from gateway.ingest_log import IngestLog
-from gateway.messages import NODE, DeadLetter, Decision, HandedOn, HandOn, Judged, Offered
+from gateway.messages import NODE, DeadLetter, Decision, HandedOn, HandOn, Judged, Offered, OfferedLetter
 from gateway.observations.times import gateway_time
 from underlay.messages import Message
 from underlay.node import Address, Context
@@ -46,6 +49,7 @@ class Replier:
         self,
         *,
         admitter: Admitter,
+        registry: Registry,
         confirmations: Confirmations,
         dead_letters: DeadLetterRouter,
         writers: Mapping[str, Writer],
@@ -56,6 +60,7 @@ class Replier:
         keep_dead_letters: bool,
     ) -> None:
         self._admitter = admitter
+        self._registry = registry
         self._confirmations = confirmations
         self._dead_letters = dead_letters
         self._writers = writers
@@ -71,11 +76,21 @@ class Replier:
         """Reply to an endpoint with a decision for each observation, once the accepted ones are durable."""
 
         def ingest(ctx: Context, observation: Observation) -> Admission:
-            return self._admitter.admit(ctx, message.door, observation)
+            admission = self._admitter.admit(ctx, message.door, observation)
+            if message.sample and admission.decision.outcome == "kept" and not has_value(observation):
+                topic = message.subject.topic
+                text = sample_text(topic, message.sample)
+                self._registry.problems.describe(observation.id.device, observation.kind, topic, text)
+            return admission
 
         def respond(ctx: Context, decisions: tuple[Decision, ...]) -> None:
             ctx.when_durable(DurableReply(sender, Judged(message.token, decisions)))
 
+        # A topic may name another series than its readings have, as with SenML. Its messages are readable
+        # again, but no reading would end its problem.
+        named = message.subject.device, message.subject.kind
+        if all((observation.id.device, observation.kind) != named for observation in message.observations):
+            self._registry.problems.end(*named)
         self._decide(ctx, message.door, message.observations, ingest, respond)
         self._pump(ctx)
 
@@ -137,14 +152,6 @@ class Replier:
 
     def on_unreadable(self, ctx: Context, sender: Address, message: Unreadable) -> None:
         """Record input that could not be decoded as a dead letter. Only input with an id gets a reply."""
-        letter = DeadLetter(
-            at=gateway_time(ctx.now, ctx.unix_now),
-            door=message.door,
-            id="",
-            reason=message.reason,
-            sample=message.sample,
-            sender=message.sender,
-        )
 
         def respond(ctx: Context, decisions: tuple[Decision, ...]) -> None:
             (decision,) = decisions
@@ -154,12 +161,41 @@ class Replier:
             else:
                 ctx.when_durable(DurableReply(sender, Kept(message.id)))
 
-        if not message.id:
-            self._dead_letters.note(ctx, letter)
-        elif self._acknowledge_stored:
-            self._confirmations.submit_letter(ctx, lambda ctx: self._dead_letters.admit(ctx, letter), respond)
+        if message.id:
+            self._admit_letter(ctx, message, respond)
         else:
-            respond(ctx, (self._dead_letters.admit(ctx, letter).decision,))
+            letter = _letter(ctx, message)
+            self._dead_letters.note(ctx, letter)
+            self._count_against_device(ctx, message, letter)
+
+    def on_offered_letter(self, ctx: Context, sender: Address, message: OfferedLetter) -> None:
+        """Reply to an endpoint with one decision, once the letter is durable."""
+
+        def respond(ctx: Context, decisions: tuple[Decision, ...]) -> None:
+            ctx.when_durable(DurableReply(sender, Judged(message.token, decisions)))
+
+        self._admit_letter(ctx, message.report, respond)
+
+    def _admit_letter(self, ctx: Context, report: Unreadable, respond: Respond) -> None:
+        letter = _letter(ctx, report)
+
+        def admit(ctx: Context) -> Admission:
+            admission = self._dead_letters.admit(ctx, letter)
+            if admission.decision.outcome == "dead-letter":
+                self._count_against_device(ctx, report, letter)
+            return admission
+
+        if self._acknowledge_stored:
+            self._confirmations.submit_letter(ctx, admit, respond)
+        else:
+            respond(ctx, (admit(ctx).decision,))
+
+    def _count_against_device(self, ctx: Context, report: Unreadable, letter: DeadLetter) -> None:
+        if not report.state:
+            return
+        self._registry.add_problem(report.device, as_problem(letter, report.kind, report.state))
+        if report.device in self._registry:
+            self._registry.refused(report.device, ctx.now)
 
     def _decide(
         self,
@@ -178,10 +214,23 @@ class Replier:
                     self._log.refused(ctx, endpoint, device, decision.reason)
                     break  # only the first refusal is logged
             if self._silence:
-                self._silence.on_decisions(ctx, decisions)
+                self._silence.on_decisions(ctx, observations, decisions)
             respond(ctx, decisions)
 
         if self._acknowledge_stored:
             self._confirmations.submit(ctx, observations, ingest, log_and_respond)
         else:
             log_and_respond(ctx, tuple(ingest(ctx, observation).decision for observation in observations))
+
+
+def _letter(ctx: Context, report: Unreadable) -> DeadLetter:
+    return DeadLetter(
+        at=gateway_time(ctx.now, ctx.unix_now),
+        door=report.door,
+        id="",
+        reason=report.reason,
+        sample=report.sample,
+        sender=report.sender,
+        device=report.device,
+        topic=report.topic,
+    )

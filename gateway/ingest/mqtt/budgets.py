@@ -11,7 +11,7 @@ from itertools import count
 
 from edge.mqtt.client_packets import Publication
 from gateway.ingest.mqtt.intake import MESSAGE_OVERHEAD_BYTES, NAME, Origin
-from gateway.ingest.mqtt.local import Completed, Decided, SessionStarted, Submitted
+from gateway.ingest.mqtt.local import Completed, Decided, Oversized, SessionStarted, Submitted
 from underlay.hosting.uploads import MEMORY_BYTES_MAX, SMALL_BYTES
 from underlay.plan import BindingHost
 from underlay.security.credentials import Principal
@@ -51,7 +51,13 @@ class NodeClient:
             await budget.released.wait()
 
     def submit(
-        self, client: bytes, publication: Publication, principal: Principal, origin: Origin
+        self,
+        client: bytes,
+        publication: Publication,
+        principal: Principal,
+        origin: Origin,
+        *,
+        is_unheard: bool = False,
     ) -> asyncio.Future[Decided]:
         token = next(self._tokens)
         decision = asyncio.Future[Decided]()
@@ -59,7 +65,7 @@ class NodeClient:
         size_bytes = len(publication.topic) + len(publication.payload) + MESSAGE_OVERHEAD_BYTES
         self._pending[token] = decision, budget, size_bytes
         budget.free_bytes -= size_bytes
-        self._host.deliver(NAME, Submitted(token, client, publication, principal, origin))
+        self._host.deliver(NAME, Submitted(token, client, publication, principal, origin, is_unheard))
         return decision
 
     def on_decided(self, message: Decided) -> None:
@@ -68,6 +74,9 @@ class NodeClient:
         budget.released.set()
         if not decision.cancelled():
             decision.set_result(message)
+
+    def report_oversized(self, topic: str, principal: Principal, reason: str) -> None:
+        self._host.deliver(NAME, Oversized(topic, principal, reason))
 
     def complete(self, client: bytes, packet_id: int) -> None:
         self._host.deliver(NAME, Completed(client, packet_id))

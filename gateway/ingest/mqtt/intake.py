@@ -13,11 +13,22 @@ import msgspec
 from msgspec.structs import astuple, replace
 
 from edge.observation import Observation, ObservationId
-from edge.sink import UNREADABLE, Busy, Kept, Unreadable
+from edge.sink import SAMPLE_BYTES_MAX, UNREADABLE, Busy, Kept, Unreadable
 from gateway.delivery.undated import needs_shared_date
 from gateway.ingest.mqtt.repeats import Compared, Done, Repeats
 from gateway.ingest.mqtt.topics import COMMANDS
-from gateway.messages import NODE, Ignored, Judged, Offered, Repeatable, Skipped, Undated, Unidentified
+from gateway.ingest.subjects import NO_READING, empty_report, refusal_report, subject_of
+from gateway.messages import (
+    NODE,
+    Ignored,
+    Judged,
+    Offered,
+    Repeatable,
+    Skipped,
+    Subject,
+    Undated,
+    Unidentified,
+)
 from gateway.observations.formats.decoder import Decoder
 from gateway.observations.formats.source import Source, repeats_setting
 from gateway.observations.validation import Limits, size_error
@@ -82,6 +93,8 @@ class Contents(NamedTuple):
     """The sequence number for `Unidentified` readings. With None, each gateway gives them its own."""
     truncated: bool = False
     """The message was too large to be received, so `unreadable` only reports it."""
+    subject: Subject = Subject()
+    sample: bytes = b""
 
     @property
     def payload_sizes(self) -> list[int]:
@@ -151,6 +164,7 @@ class Intake:
     """
 
     def __init__(self, sources: Sequence[Source], client: Client[Context]) -> None:
+        self._all_sources = sources
         any_sets_repeats = any(source.repeats for source in sources)
         self._sources = sources if any_sets_repeats else ()
         """Empty if no source sets `repeats`, which saves a search for each message."""
@@ -169,8 +183,16 @@ class Intake:
         payload: bytes,
         origin: Origin = Origin.LIVE,
         device: str | None = None,
+        *,
+        is_unheard: bool = False,
     ) -> Contents:
-        """Decode a message. `device` is set if the sender logged in with a device's token."""
+        """Decode a message.
+
+        Args:
+            device: set if the sender logged in with a device's token.
+            is_unheard: it will be acknowledged, but neither a source nor a subscriber takes its topic.
+        """
+        subject = subject_of(self._all_sources, topic, device)
         decoder = self._decoder_of(device)
         digest = blake2b(topic.encode() + b"\0", digest_size=8)
         digest.update(payload)
@@ -178,13 +200,31 @@ class Intake:
         try:
             observations = decode(topic, payload, ctx.now, ctx.unix_now)
         except msgspec.DecodeError as error:
-            report = Unreadable(NAME, topic, str(error), payload)
+            report = refusal_report(NAME, topic, subject, str(error), payload)
             return Contents(digest.digest(), topic, origin, unreadable=report)
         if origin is Origin.SUBSCRIPTION:
             observations = [
                 observation for observation in observations if not isinstance(observation, Undated)
             ]
-        return Contents(digest.digest(), topic, origin, tuple(observations))
+        elif payload and not observations:  # An empty message only deletes a retained one.
+            if decoder.is_repeat(topic, payload):
+                return Contents()
+            is_read = decoder.reads(topic)
+            if is_read or is_unheard:
+                report = empty_report(NAME, topic, subject, payload, is_read=is_read)
+                return Contents(digest.digest(), topic, origin, unreadable=report)
+        return Contents(
+            digest.digest(),
+            topic,
+            origin,
+            tuple(observations),
+            subject=subject,
+            sample=payload[:SAMPLE_BYTES_MAX],
+        )
+
+    def refusal(self, topic: str, reason: str, payload: bytes, device: str | None = None) -> Unreadable:
+        """Report a message that is refused for its size or its token."""
+        return refusal_report(NAME, topic, subject_of(self._all_sources, topic, device), reason, payload)
 
     def submit(self, ctx: Context, contents: Contents, done: Done) -> None:
         """Call `done` when the contents are durable, as readings or dead letters."""
@@ -252,14 +292,17 @@ class Intake:
             return Ignored(contents.topic)
         if contents.origin is Origin.SUBSCRIPTION:
             return Skipped(contents.topic, "the retained message has no reading with a time of its own")
-        return Skipped(contents.topic, "the message has no reading")
+        return Skipped(contents.topic, NO_READING)
 
     def _store(self, contents: Contents, ctx: Context, done: Done) -> None:
         token = next(self._tokens)
         if contents.unreadable:
             self._pending[token] = replace(contents.unreadable, id=f"{UNREADABLE}{token}"), done
         else:
-            self._pending[token] = Offered(token, NAME, contents.numbered()), done
+            self._pending[token] = (
+                Offered(token, NAME, contents.numbered(), contents.subject, contents.sample),
+                done,
+            )
         self._offer(ctx, token)
 
     def _offer(self, ctx: Context, token: int) -> None:

@@ -25,6 +25,7 @@ from edge.sink import BrokerState
 from gateway.ingest.mqtt.budgets import NodeClient, SlowReaders
 from gateway.ingest.mqtt.local import Decided
 from gateway.ingest.mqtt.relay import Relay, Shared
+from gateway.ingest.mqtt.subscribers import Subscribers
 from gateway.ingest.mqtt.topics import DeviceTopics
 from gateway.messages import NODE
 from gateway.observations.formats.source import Source
@@ -62,7 +63,15 @@ class ListenerBinding:
     async def start(self, host: BindingHost) -> None:
         self._host = host
         limits = self._config.limits
-        self._shared = Shared(NodeClient(host), Uploads(host.folder), SlowReaders(), limits, self._log)
+        self._shared = Shared(
+            NodeClient(host),
+            Uploads(host.folder),
+            SlowReaders(),
+            limits,
+            self._log,
+            self._topics,
+            Subscribers(),
+        )
         self._broker = PrivateBroker(host.folder / FOLDER, self._report, self._topics.filters)
         self._reported = asyncio.Event()
         listening = socket.create_server((self._config.ip, self._config.port), backlog=1024)

@@ -13,13 +13,13 @@ from edge.mqtt.client_packets import Publication
 from edge.sink import Busy, Kept
 from gateway.ingest.mqtt.intake import NAME, STORE_LANES, Intake, Origin, Stamp
 from gateway.ingest.mqtt.topics import DeviceTopics
-from gateway.messages import Judged
+from gateway.messages import NODE, Ignored, Judged
 from gateway.observations.formats.source import Source
 from gateway.observations.validation import Limits
 from kv.client import Client
 from kv.messages import CLIENT_MESSAGES
 from underlay.messages import Message, Protocol
-from underlay.node import Address, Context, Node, Timer
+from underlay.node import Address, Context, Node, Timer, address
 from underlay.security.credentials import Principal
 from underlay.support.bounded import BoundedMap
 
@@ -35,6 +35,17 @@ class Submitted(Message, frozen=True, array_like=True, tag=1):
     publication: Publication
     principal: Principal
     origin: Origin = Origin.LIVE
+    is_unheard: bool = False
+    """It will be acknowledged, but neither a source nor a subscriber takes its topic."""
+
+
+class Oversized(Message, frozen=True, array_like=True, tag=5):
+    """The port has refused a message without reading more than its topic."""
+
+    transport = "local"
+    topic: str
+    principal: Principal
+    reason: str
 
 
 class Decided(Message, frozen=True, array_like=True, tag=2):
@@ -88,6 +99,8 @@ class LocalIngest(Node):
         match message:
             case Submitted():
                 self._on_submitted(ctx, sender, message)
+            case Oversized(topic, principal, reason):
+                self._report_refusal(ctx, topic, principal, reason, b"")
             case Completed(client, packet_id):
                 self._stamps.pop((client, packet_id), None)
             case SessionStarted(client):
@@ -110,6 +123,7 @@ class LocalIngest(Node):
         principal = message.principal
 
         def refuse(problem: str, *, is_forbidden: bool) -> None:
+            self._report_refusal(ctx, publication.topic, principal, problem, publication.payload)
             ctx.send(sender, Decided(token, f"under {publication.topic[:256]!r}, {problem}", is_forbidden))
 
         if principal.device:
@@ -118,7 +132,12 @@ class LocalIngest(Node):
                 refuse(problem, is_forbidden=True)
                 return
         contents = self._intake.read(
-            ctx, publication.topic, publication.payload, message.origin, principal.device
+            ctx,
+            publication.topic,
+            publication.payload,
+            message.origin,
+            principal.device,
+            is_unheard=message.is_unheard,
         )
         problem = principal.confinement_error(reading.id.device for reading in contents.observations)
         if problem:
@@ -128,6 +147,8 @@ class LocalIngest(Node):
         if problem:
             refuse(problem, is_forbidden=False)
             return
+        if contents.unreadable and not contents.unreadable.state:  # No source reads its topic.
+            ctx.send(address(ctx.device, NODE), Ignored(publication.topic))
         if publication.qos:
             exchange = message.client, publication.packet_id
             session = self._session_number(message.client) if publication.qos == 2 else None
@@ -137,6 +158,15 @@ class LocalIngest(Node):
                 contents = contents.redelivered(first_stamp)
             self._stamps.put(exchange, (contents.stamp(), session))
         self._intake.submit(ctx, contents, lambda ctx: ctx.send(sender, Decided(token)))
+
+    def _report_refusal(
+        self, ctx: Context, topic: str, principal: Principal, reason: str, payload: bytes
+    ) -> None:
+        # A refused discovery or status message says nothing about the device's readings.
+        if not self._topics.is_for_others(topic):
+            ctx.send(
+                address(ctx.device, NODE), self._intake.refusal(topic, reason, payload, principal.device)
+            )
 
     def _session_number(self, client: bytes) -> int:
         number = self._sessions.get(client) or next(self._session_numbers)

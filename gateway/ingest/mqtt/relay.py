@@ -10,7 +10,7 @@ it is busy with a packet, and the client gets the responses. `Uploads` ends a tr
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from secrets import token_hex
@@ -25,6 +25,8 @@ from edge.mqtt.private_broker import user_name
 from gateway.ingest.mqtt.budgets import NodeClient, SlowReaders
 from gateway.ingest.mqtt.intake import MESSAGE_OVERHEAD_BYTES, Origin, packet_bytes_max, too_large
 from gateway.ingest.mqtt.local import Decided
+from gateway.ingest.mqtt.subscribers import Session, Subscribers
+from gateway.ingest.mqtt.topics import DeviceTopics
 from gateway.observations.validation import Limits
 from underlay.hosting.uploads import SMALL_BYTES, STALL_S, Stalled, UploadError, Uploads
 from underlay.security.credentials import Principal, Role
@@ -38,6 +40,8 @@ _LINGER_S = 60.0
 """How long the last packets of a connection that has ended may wait for the store and mosquitto."""
 _REFUSAL_S = 10.0
 """How long a refused client has to read the reason."""
+_TOPIC_S = 1.0
+"""How long the refusal of an oversized message waits for its topic."""
 _PINGS_PER_KEEPALIVE = 3
 _KIND_SHIFT = 4
 """A packet's type is in the upper four bits of its first byte."""
@@ -57,6 +61,8 @@ class Shared(NamedTuple):
     slow_readers: SlowReaders
     limits: Limits
     log: Callable[[str], None]
+    topics: DeviceTopics
+    subscribers: Subscribers
 
 
 class _Held(NamedTuple):
@@ -87,6 +93,7 @@ class Relay:
         self._loop = asyncio.get_running_loop()
         self._client_id = login.client_id or f"auto-{token_hex(16)}".encode()
         self._session = self._user + b":" + self._client_id
+        self._subscriptions = Session(readable=())
         self._bridge = BridgeReplay() if login.is_bridge else None
         self._held = asyncio.Queue[_Held]()
         self._held_bytes = 0
@@ -107,7 +114,12 @@ class Relay:
         receiving = asyncio.create_task(self._receive())
         forwarding = asyncio.create_task(self._forward())
         try:
-            await self._answer()
+            try:
+                await self._answer()
+            finally:
+                self._shared.subscribers.disconnect(
+                    self._session, self._subscriptions, self._loop.time(), self._login.session_expiry_s
+                )
             self._stop_forwarding()
             if self._reason_code:
                 receiving.cancel()
@@ -136,10 +148,21 @@ class Relay:
         accepted = kind == packets.CONNACK and body[_CONNACK_REASON_CODE] == 0
         if accepted and assigns_id:
             body = packets.with_assigned_id(body, self._client_id)
-        if accepted and not body[_CONNACK_FLAGS] & packets.SESSION_PRESENT:
-            self._shared.node.start_session(self._session)
+        if accepted:
+            resumes = bool(body[_CONNACK_FLAGS] & packets.SESSION_PRESENT)
+            self._subscriptions = self._shared.subscribers.connect(
+                self._session, self._readable_topics(), resumes=resumes
+            )
+            if not resumes:
+                self._shared.node.start_session(self._session)
         self._to_client.write(packets.packet(header[0], body))
         return accepted
+
+    def _readable_topics(self) -> Sequence[str]:
+        """The filters of the topics that mosquitto's access list lets this client read."""
+        if self._principal.device:
+            return self._shared.topics.filters(self._principal.device)
+        return ("#",) if self._principal.role.allows(Role.READ) else ()
 
     # -- from the client
 
@@ -168,7 +191,10 @@ class Relay:
             await self._write(header)
             return True
         if len(header) + length > packet_bytes_max(self._shared.limits):
-            self._refuse(packets.PACKET_TOO_LARGE, too_large(length, self._shared.limits))
+            problem = too_large(length, self._shared.limits)
+            self._refuse(packets.PACKET_TOO_LARGE, problem)
+            if kind == packets.PUBLISH and self._may_publish:
+                self._shared.node.report_oversized(await self._read_topic(), self._principal, problem)
             return False
         if kind == packets.PUBLISH and not self._may_publish and self._login.version != MQTT_5:
             # In MQTT 3, mosquitto's refusal would look like an acknowledgement.
@@ -193,6 +219,14 @@ class Relay:
             raise Stalled from error
         return header, length, body
 
+    async def _read_topic(self) -> str:
+        """Read the first field of a PUBLISH. Return an empty string if it does not arrive."""
+        with suppress(OSError, EOFError):
+            async with asyncio.timeout(_TOPIC_S):
+                length = int.from_bytes(await self._from_client.readexactly(2))
+                return (await self._from_client.readexactly(length)).decode(errors="replace")
+        return ""
+
     async def _hold(self, header: bytes, body: bytes) -> None:
         """Queue a packet. A large one must keep its part of the uploads' budget until it is forwarded."""
         self._held.put_nowait(await self._examine(header, body))
@@ -216,7 +250,13 @@ class Relay:
             await node.wait_for_room(publication)
             # Once the connection has ended, store only QoS 0 messages. The client will resend the others.
             if self._forwarding or not publication.qos:
-                stored = node.submit(self._session, publication, self._principal, self._origin(publication))
+                stored = node.submit(
+                    self._session,
+                    publication,
+                    self._principal,
+                    self._origin(publication),
+                    is_unheard=self._is_unheard(publication),
+                )
                 return _Held(header, body, stored, publication.qos, publication.packet_id)
         elif kind == packets.PUBREL and self._forwarding:
             packet_id = int.from_bytes(body[:2])
@@ -225,10 +265,26 @@ class Relay:
             # The device could join another client's group. mosquitto would then assign some of that group's
             # messages to the device, and drop them.
             raise _ForbiddenError("a device's token cannot use shared subscriptions")
-        elif kind in (packets.SUBSCRIBE, packets.UNSUBSCRIBE) and self._bridge:
-            packet_id = int.from_bytes(body[:2])
-            self._bridge.on_greeting(packet_id)
+        elif kind in (packets.SUBSCRIBE, packets.UNSUBSCRIBE):
+            filters = packets.topic_filters(kind, body, self._login.version)
+            if kind == packets.SUBSCRIBE:
+                self._subscriptions.subscribe(filters)
+            else:
+                self._subscriptions.filters.difference_update(filters)
+            if self._bridge:
+                packet_id = int.from_bytes(body[:2])
+                self._bridge.on_greeting(packet_id)
         return _Held(header, body)
+
+    def _is_unheard(self, publication: Publication) -> bool:
+        """Whether a message will be acknowledged, although neither a source nor a subscriber takes it."""
+        topic = publication.topic
+        if not publication.qos or not self._shared.topics.is_unknown(topic):
+            return False
+        device = self._principal.device
+        if device and not self._shared.topics.owns(device, topic):  # mosquitto will drop it
+            return True
+        return not self._shared.subscribers.receive(topic, self._loop.time())
 
     def _origin(self, publication: Publication) -> Origin:
         if not self._bridge:

@@ -247,14 +247,16 @@ class RemoteIngest(Node):
             has_live_payload = message.payload and not message.retain
             # The sources have changed since this message was queued, so keep it as a dead letter.
             if is_ignored and has_live_payload and self._subscriptions.is_outdated(message):
-                return Contents(unreadable=Unreadable(NAME, topic, SOURCES_CHANGED, message.payload))
+                return Contents(
+                    unreadable=Unreadable(NAME, topic, SOURCES_CHANGED, message.payload, topic=topic)
+                )
             if contents.largest_bytes <= self._limits.payload_bytes_max:
                 return contents
         problem = too_large(len(message.payload) + message.omitted_bytes, self._limits)
         if truncated:
-            report = Unreadable(NAME, topic, f"refused and not kept: {problem}", b"")
+            report = self._intake.refusal(topic, f"refused and not kept: {problem}", b"")
         else:
-            report = Unreadable(NAME, topic, problem, message.payload)
+            report = self._intake.refusal(topic, problem, message.payload)
         return Contents(unreadable=report, truncated=truncated)
 
     def _report(self, ctx: Context, problem: str) -> None:

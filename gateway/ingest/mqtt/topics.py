@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from functools import cache
 
 from edge.mqtt.messages import topic_matches
+from edge.star import FILTER
 from gateway.observations.formats.filters import without_covered
 from gateway.observations.formats.reading import device_name
 from gateway.observations.formats.source import Source
@@ -18,6 +19,8 @@ from underlay.security.credentials import belongs_to
 
 COMMANDS = r"birdhouse/[^/]+/command/.+"
 """A regular expression for the topics of commands to a device. They are not stored."""
+_FOR_OTHERS = re.compile(rf"{COMMANDS}|homeassistant/.+/config|tasmota/discovery/.+|esphome/discover(/.+)?")
+"""Commands, and the announcements by which devices make themselves known to a hub."""
 _SHARED_ROOTS = ("birdhouse", "tele", "stat", "cmnd", "tasmota", "esphome", "homeassistant")
 _NAMED_BY_WILDCARD = re.compile(r"\{(\d+)\}(\..+)?")
 
@@ -25,8 +28,26 @@ _NAMED_BY_WILDCARD = re.compile(r"\{(\d+)\}(\..+)?")
 class DeviceTopics:
     def __init__(self, sources: Sequence[Source]) -> None:
         self._sources = sources
-        self._stored = ("birdhouse/#", *(source.filter for source in sources))
+        self._source_filters = [source.filter for source in sources]
+        self._stored = ("birdhouse/#", *self._source_filters)
         self.filters = cache(self._filters)
+
+    def is_for_others(self, topic: str) -> bool:
+        """Whether a topic is known to carry commands, discovery or a bridge's status, and no readings."""
+        if topic_matches(FILTER, topic):
+            return False
+        for source in self._sources:
+            if topic_matches(source.filter, topic):
+                return source.ignores(topic)
+        return _FOR_OTHERS.fullmatch(topic) is not None
+
+    def is_unknown(self, topic: str) -> bool:
+        """Whether no source covers a topic, and it is not known to be for others."""
+        is_covered = topic_matches(FILTER, topic) or _matches(self._source_filters, topic)
+        return not is_covered and not self.is_for_others(topic)
+
+    def owns(self, device: str, topic: str) -> bool:
+        return _matches(self.filters(device), topic)
 
     def error(self, device: str, topic: str) -> str:
         """Why a device's message must be refused, or an empty string.
@@ -34,7 +55,7 @@ class DeviceTopics:
         A foreign topic that is never stored is no error, because stock firmware announces itself under such
         topics. mosquitto drops those messages.
         """
-        if _matches(self.filters(device), topic) or not _matches(self._stored, topic):
+        if self.owns(device, topic) or not _matches(self._stored, topic):
             return ""
         return f"the token of {device!r} can use only {', '.join(self.filters(device))}"
 

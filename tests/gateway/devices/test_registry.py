@@ -13,7 +13,7 @@ def test_a_full_registry_forgets_the_device_that_it_heard_least_recently(monkeyp
     monkeypatch.setattr(registry, "DEVICES_MAX", 2)
     devices = registry.Registry()
     for now, name in enumerate("abac"):
-        devices.repeated(name, now)
+        devices.repeated(Observation(ObservationId(name, 1), "level", now, now, b"\1"), now)
     assert [state.name for state in devices.states(4.0)] == ["a", "c"]
 
 

@@ -11,11 +11,14 @@ import pytest
 
 from edge.mqtt.bridge_replay import PAUSE_S
 from edge.mqtt.client_packets import Login, packet, string
+from edge.sink import Unreadable
 from gateway.ingest.mqtt import relay as mqtt_relay
 from gateway.ingest.mqtt.budgets import NodeClient, SlowReaders
 from gateway.ingest.mqtt.listener import Listener, ListenerBinding
 from gateway.ingest.mqtt.local import Decided, LocalIngest
 from gateway.ingest.mqtt.relay import Shared
+from gateway.ingest.mqtt.subscribers import Subscribers
+from gateway.ingest.mqtt.topics import DeviceTopics
 from gateway.messages import Decision, Judged, Offered
 from gateway.observations.validation import Limits
 from tests.edge.mqtt.streams import PING, PUBACK, PUBREL, Peer, connect, in_loop, publish, settle, wait
@@ -44,7 +47,9 @@ class Port:
         self.devices = access.credentials.devices
         self.devices.update({hash_token(b"cam"): "cam"})
         self._binding = ListenerBinding(Listener("127.0.0.1", 0, access), print)
-        self._binding._shared = Shared(NodeClient(self), Uploads(folder), SlowReaders(), LIMITS, print)
+        self._binding._shared = Shared(
+            NodeClient(self), Uploads(folder), SlowReaders(), LIMITS, print, DeviceTopics(()), Subscribers()
+        )
 
     def deliver(self, name, message):
         self.node.now += 1
@@ -203,6 +208,7 @@ async def test_unreadable_input_that_is_too_large_to_keep_is_not_acknowledged(po
     client, broker = await port.session()
     await client.send(publish(1, b"?" * 2001))
     await port.judge()
+    assert [report.id for report in port.node.take(Unreadable)] == [""]  # only noted
     assert (port.node.sent, broker.take(), broker.saw_end) == ([], b"", True)
 
 
@@ -415,8 +421,34 @@ async def test_another_devices_message_is_neither_kept_nor_acknowledged(port, qo
     client, broker = await port.session(password=b"cam")
     await client.send(publish(qos, payload, topic=topic))
     await port.judge()
+    reports = [(report.device, report.state, report.id) for report in port.node.take(Unreadable)]
+    assert reports == ([] if b"/command/" in topic else [("cam", "refused", "")])
     assert (port.stored, port.node.sent) == ({}, [])
     assert (broker.take(), broker.saw_end) == ((b"", True) if qos else (PING, False))
+
+
+@pytest.mark.parametrize(
+    ("password", "qos", "unsubscribes", "is_dead_letter"),
+    [
+        pytest.param(b"read", 1, False, False, id="a reader gets it"),
+        pytest.param(b"read", 1, True, True, id="the reader has unsubscribed"),
+        pytest.param(b"ingest", 1, False, True, id="the subscriber may not read"),
+        pytest.param(b"cam", 2, False, True, id="the subscriber may not read this topic"),
+        pytest.param(b"ingest", 0, False, False, id="it is not acknowledged"),
+    ],
+)
+@in_loop
+async def test_a_message_that_reaches_nobody_is_acknowledged_only_as_a_dead_letter(
+    port, password, qos, unsubscribes, is_dead_letter
+):
+    subscriber, _ = await port.session(password=password)
+    await subscriber.send(packet(0x82, b"\0\1" + string(b"#") + b"\1"))
+    if unsubscribes:
+        await subscriber.send(packet(0xA2, b"\0\2" + string(b"#")))
+    client, broker = await port.session(password=b"admin")
+    await client.send(publish(qos, topic=b"garden/temperature"))
+    await port.judge()
+    assert (bool(port.node.take(Unreadable)), bool(broker.take())) == (is_dead_letter, not is_dead_letter)
 
 
 @in_loop

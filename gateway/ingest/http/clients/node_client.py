@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from edge.observation import Observation
-from edge.sink import Unreadable
+from edge.sink import SAMPLE_BYTES_MAX, Unreadable
 from gateway.delivery.confirmation import WAIT_S_MAX
 from gateway.devices.tokens import TokenAction, TokenRequest
 from gateway.messages import (
@@ -18,9 +18,11 @@ from gateway.messages import (
     Fetch,
     Judged,
     Offered,
+    OfferedLetter,
     RefreshLatest,
     Refused,
     StoredRange,
+    Subject,
     TimeRange,
 )
 from gateway.storage.deletion.messages import DeletionRequest, DeletionStep
@@ -106,14 +108,22 @@ class NodeClient(RequestTracker):
         super().__init__(send)
         self.now = now
         self.unix_now = unix_now
-        self._endpoint = endpoint
+        self.endpoint = endpoint
 
-    async def offer(self, observations: Sequence[Observation]) -> tuple[Decision, ...]:
+    async def offer(
+        self, observations: Sequence[Observation], subject: Subject, body: bytes
+    ) -> tuple[Decision, ...]:
         """Return one decision per observation, once all are durable or refused."""
         offered = tuple(observations)
         reply: Judged = await self._request(
-            lambda number: Offered(number, self._endpoint, offered), transfers=True
+            lambda number: Offered(number, self.endpoint, offered, subject, body[:SAMPLE_BYTES_MAX]),
+            transfers=True,
         )
+        return reply.decisions
+
+    async def offer_letter(self, report: Unreadable) -> tuple[Decision, ...]:
+        """Return one decision, once the dead letter is durable or refused."""
+        reply: Judged = await self._request(lambda number: OfferedLetter(number, report), transfers=True)
         return reply.decisions
 
     async def store(self, readings: Readings, *, measure: bool, import_id: str = "") -> Any:
@@ -172,13 +182,13 @@ class NodeClient(RequestTracker):
         answer: Answer = await self._request(lambda number: Ask(number, question, alone), transfers=transfers)
         return answer.body
 
-    def unreadable(self, sender: str, reason: str, sample: bytes) -> None:
-        """Record undecodable input as a dead letter."""
-        self._send(Unreadable(self._endpoint, sender, reason, sample))
+    def unreadable(self, report: Unreadable) -> None:
+        """Record a refused message as a dead letter."""
+        self._send(report)
 
     def refused(self, sender: str, reason: str) -> None:
         """Log why input was refused."""
-        self._send(Refused(self._endpoint, sender, reason))
+        self._send(Refused(self.endpoint, sender, reason))
 
     def on_message(self, message: Message) -> None:
         """Complete the request that this message answers, if any."""

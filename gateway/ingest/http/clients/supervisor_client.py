@@ -46,6 +46,8 @@ class NetworkInfo(msgspec.Struct, frozen=True):
     storage: str = ""
     window_s: float = WINDOW_S_MIN
     """The time over which rates are averaged."""
+    examples: Mapping[str, str] = {}
+    """A service's shell commands that send a first reading (`gateway.service.examples`)."""
 
 
 class SupervisorClient:

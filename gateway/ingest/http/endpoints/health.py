@@ -8,7 +8,7 @@ from typing import Any
 
 from fastapi import FastAPI, Response
 
-from gateway.delivery.reading_values import main_value
+from gateway.devices.values import value_of
 from gateway.host_report import FetchReports, Reports
 from gateway.ingest.http.clients.node_client import NodeClient, NodeUnavailable
 from gateway.ingest.http.errors import Problem, json_response
@@ -70,9 +70,9 @@ def reading_metrics(devices: Sequence[DeviceState], unix_now: float) -> Iterator
     for device in devices:
         for latest in device.latest:
             labels = {"device": device.name, "kind": latest.kind}
-            value, unit, _ = main_value(latest.kind, latest.payload)
-            if isinstance(value, int | float):
-                values.append((labels | {"unit": unit}, value))
+            main = value_of(latest)
+            if isinstance(main.value, int | float):
+                values.append((labels | {"unit": main.unit}, main.value))
             if latest.t_kept >= UNIX_S_MIN:  # An emulated network has a clock of its own.
                 taken_s = min(latest.t_event, latest.t_kept)
                 ages.append((labels, max(0.0, unix_now - taken_s)))

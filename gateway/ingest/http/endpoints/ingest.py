@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
 from functools import cache, partial
 from math import ceil
 
@@ -17,12 +18,25 @@ from gateway.ingest.http.auth import confine
 from gateway.ingest.http.body_reader import BodyReader
 from gateway.ingest.http.clients.node_client import NodeClient, NodeUnavailable
 from gateway.ingest.http.errors import Problem, json_response
+from gateway.ingest.subjects import empty_report, refusal_report, subject_of
+from gateway.messages import Subject
 from gateway.observations.formats.decoder import CAPTURED_AT, EMPTY_BODY, JSON, MEDIA_TYPES, MSGPACK, Decoder
 from gateway.observations.formats.documents import Malformed
 from gateway.observations.formats.source import Source
 from gateway.observations.validation import Limits, size_error
+from underlay.hosting.uploads import SMALL_BYTES
 
 _ALIASES = {"application/x-msgpack": MSGPACK, "application/vnd.msgpack": MSGPACK}
+_UNIT_IN_BODY = 'the URL cannot have a unit: send JSON such as {"value": 21.5, "unit": "°C"}'
+
+
+@dataclass
+class _Received:
+    """What is known so far about a request's message."""
+
+    client: str
+    subject: Subject
+    body: bytes = b""
 
 
 def add_ingest(
@@ -38,15 +52,18 @@ def add_ingest(
         """
         return Decoder(sources)
 
+    def receive(request: Request, topic: str = "") -> _Received:
+        return _Received(_client_of(request), subject_of(sources, topic, request.state.principal.device))
+
     @app.post("/api/v1/observations")
     async def offer(request: Request) -> Response:
         """Submit one observation, a batch or a SenML pack. Returns 200 once all are durable."""
-        with _logging_refusals(node, _client_of(request)):
+        with _recording_refusals(node, receive(request)) as received:
             media_type = _media_type_of(request)
             if media_type not in MEDIA_TYPES:
                 raise Problem(415, f"{media_type} is not supported: use one of {', '.join(MEDIA_TYPES)}")
             decoder = decoder_of(request.state.principal.device)
-            return await ingest(request, partial(decoder.by_media_type, media_type))
+            return await ingest(request, received, partial(decoder.by_media_type, media_type))
 
     @app.post("/api/v1/topics/{topic:path}")
     async def publish(request: Request, topic: str) -> Response:
@@ -60,33 +77,48 @@ def add_ingest(
         def decode(body: bytes, now: float, unix_now: float) -> list[Observation]:
             if _media_type_of(request) == cbor.MEDIA_TYPE:
                 body = cbor.cbor_to_json(body, topic)
+            if "unit" in request.query_params:
+                raise Malformed(_UNIT_IN_BODY, "unit")
             time = parameters.get(CAPTURED_AT)
             if time:
                 return decoder.captured_at(time, topic, body, now, unix_now)
             return decoder.by_topic(topic, body, now, unix_now)
 
-        with _logging_refusals(node, topic):
+        with _recording_refusals(node, receive(request, topic)) as received:
             problem = decoder.topic_problem(topic)
             if problem:
+                with suppress(Problem):  # A long body is not worth the wait.
+                    async with bodies.read(request, SMALL_BYTES) as body:
+                        received.body = body
                 raise Problem(404, problem)
-            return await ingest(request, decode, form_fields=parameters)
+            return await ingest(request, received, decode, form_fields=parameters)
 
     async def ingest(
         request: Request,
+        received: _Received,
         decode: Callable[[bytes, float, float], list[Observation]],
         form_fields: dict[str, str] | None = None,
     ) -> Response:
         async with bodies.read(request, limits.message_bytes_max, form_fields) as body:
+            received.body = body
             if not body:
                 raise Problem(400, EMPTY_BODY)
             try:
                 observations = decode(body, node.now(), node.unix_now())
             except Malformed as error:
-                node.unreadable(_client_of(request), str(error), body)
-                return json_response(Problem(400, error.problem, where=error.where).document, 400)
+                raise Problem(400, error.problem, where=error.where) from error
             confine(request, observations)
+            subject = received.subject
+            if observations and not subject.device:
+                received.subject = Subject(observations[0].id.device, "", subject.topic)
             _check_sizes(observations, limits)
-            decisions = await node.offer(observations)
+            decoder = decoder_of(request.state.principal.device)
+            if observations or not subject.topic or decoder.is_repeat(subject.topic, body):
+                decisions = await node.offer(observations, subject, body)
+            else:
+                is_read = decoder.reads(subject.topic)
+                report = empty_report(node.endpoint, received.client, subject, body, is_read=is_read)
+                decisions = await node.offer_letter(report)
         document = {"verdicts": [msgspec.structs.asdict(decision) for decision in decisions]}
         busy = [decision for decision in decisions if decision.outcome == "busy"]
         if not busy:
@@ -99,11 +131,18 @@ def add_ingest(
 
 
 @contextmanager
-def _logging_refusals(node: NodeClient, sender: str) -> Iterator[None]:
+def _recording_refusals(node: NodeClient, received: _Received) -> Iterator[_Received]:
+    """Record a refused message as a dead letter. If the message is not at fault, only log the refusal."""
     try:
-        yield
+        yield received
     except (Problem, NodeUnavailable) as error:
-        node.refused(sender, str(error))
+        if isinstance(error, Problem) and error.status not in (401, 503):
+            # The text of `Malformed` also says where the mistake is.
+            reason = str(error.__cause__ if isinstance(error.__cause__, Malformed) else error)
+            report = refusal_report(node.endpoint, received.client, received.subject, reason, received.body)
+            node.unreadable(report)
+        else:
+            node.refused(received.subject.topic or received.client, str(error))
         raise
 
 

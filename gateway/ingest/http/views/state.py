@@ -7,8 +7,8 @@ from typing import Any
 
 import msgspec
 
-from gateway.delivery.reading_values import main_value
-from gateway.ingest.http.answers import DashboardDeadLetter
+from gateway.devices.values import value_of
+from gateway.ingest.http.answers import DashboardDeadLetter, Device
 from gateway.ingest.http.clients.node_client import NodeClient, NodeError, NodeUnavailable
 from gateway.ingest.http.clients.supervisor_client import NotRunning, SupervisorClient
 from gateway.ingest.http.views.pictures import may_be_picture
@@ -26,6 +26,7 @@ from gateway.messages import (
     StorageState,
 )
 from gateway.observations.readings import decode_reading
+from gateway.observations.times import UNIX_S_MIN
 from kv.client.directory import CONTROLLER
 from underlay.kernel.dilation import unix_s
 from underlay.node import device_of
@@ -33,8 +34,9 @@ from underlay.node import device_of
 INTERVAL_S = 0.5
 STORAGE_INTERVAL_S = 2.0
 """Replicas are polled less often, because polling adds traffic to the tier's links."""
-DEAD_LETTERS_SHOWN = 10
-_QUESTIONS = (Devices(), RouteStates(), DestinationStates(), DeadLetters(DEAD_LETTERS_SHOWN), IgnoredTopics())
+DEAD_LETTERS_SHOWN = 100
+_LETTERS = DeadLetters(DEAD_LETTERS_SHOWN, one_per_sender=True)
+_QUESTIONS = (Devices(), RouteStates(), DestinationStates(), _LETTERS, IgnoredTopics())
 _LETTER_FIELDS = DashboardDeadLetter.__struct_fields__
 
 
@@ -125,6 +127,7 @@ class Feed:
             "ignored_topics": answers.get(IgnoredTopics, ()),
             "gateway_now": gateway_now,
             "pace": pace,
+            "examples": self._supervisor.place.examples,
             "comparison": comparison,
         }
 
@@ -157,9 +160,9 @@ def group_document(group: GroupState) -> dict[str, Any]:
     return {**msgspec.structs.asdict(group), "replicas": replicas}
 
 
-def latest_document(latest: Latest) -> dict[str, Any]:
+def latest_document(latest: Latest, now: float) -> dict[str, Any]:
     """A device's newest observation of a kind in JSON: a reading's value, or the key to fetch it by."""
-    main = main_value(latest.kind, latest.payload)
+    main = value_of(latest)
     return {
         "kind": latest.kind,
         "full_kind": latest.full_kind or latest.kind,
@@ -169,6 +172,9 @@ def latest_document(latest: Latest) -> dict[str, Any]:
         "size_bytes": latest.size_bytes,
         "value": decode_reading(latest.kind, latest.payload) if latest.payload else None,
         "object_key": latest.key.decode() if may_be_picture(latest) else None,
+        "is_picture": may_be_picture(latest) and latest.summary is None,
+        "t_kept": latest.t_kept,
+        "age_s": _age_s(latest, now),
         "main_value": main.value,
         "unit": main.unit,
         "text": main.text,
@@ -177,8 +183,14 @@ def latest_document(latest: Latest) -> dict[str, Any]:
 
 def device_document(state: DeviceState) -> dict[str, Any]:
     """A device as the gateway knows it, in JSON."""
-    latest = [latest_document(reading) for reading in state.latest]
-    return {**msgspec.structs.asdict(state), "latest": latest}
+    document = {name: getattr(state, name) for name in Device.__struct_fields__}
+    return document | {"latest": [latest_document(reading, state.now) for reading in state.latest]}
+
+
+def _age_s(latest: Latest, now: float) -> float:
+    """The time since `t_event`, or since the arrival if the device's clock is unset or ahead."""
+    taken_s = latest.t_event if UNIX_S_MIN <= latest.t_event < latest.t_kept else latest.t_kept
+    return max(0.0, now - taken_s)
 
 
 _NEVER_HEARD: dict[str, Any] = {
@@ -190,6 +202,11 @@ _NEVER_HEARD: dict[str, Any] = {
     "age_s": None,
     "latest": [],
     "silent": False,
+    "state": "",
+    "reason": "",
+    "last_reading": None,
+    "problems": [],
+    "kinds_omitted": 0,
 }
 
 

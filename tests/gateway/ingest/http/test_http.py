@@ -116,7 +116,8 @@ def test_a_photograph_above_the_limit_is_refused_with_its_batch(client):
     large = document(2, "large", kind="photograph", payload=b64encode(bytes(1_100_000)).decode())
     response = client.post("/api/v1/observations", json=[document(1, "large"), large])
     assert (response.status_code, response.json()["where"]) == (413, "[1].payload")
-    assert client.get("/api/v1/devices/large").status_code == 404
+    device = client.get("/api/v1/devices/large").json()
+    assert (device["state"], device["kept"], device["latest"]) == ("refused", 0, [])
 
 
 def test_compressed_bodies(client):
@@ -176,7 +177,7 @@ def test_page_tokens_and_time_bounds(client):
 def test_invalid_observations_become_dead_letters(client: httpx.Client) -> None:
     strange = [document(1, "../etc"), document(2, "d", t_gen=time() + 1e6), document(-1, "d", t_event=1.0)]
     assert outcomes(client.post("/api/v1/observations", json=strange)) == ["dead-letter"] * 3
-    reasons = [letter["reason"] for letter in client.get("/api/v1/dead-letters?limit=3").json()]
+    reasons = [letter["reason"] for letter in client.get("/api/v1/dead-letters").json()]
     assert [
         "sequence -1 is out of range" in reasons[0],
         "s in the future" in reasons[1],

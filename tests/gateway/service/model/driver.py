@@ -12,7 +12,7 @@ from threading import Lock
 
 from tests.gateway.service.model.clients import PROTOCOLS, Client, Failure
 from tests.gateway.service.model.cluster import Cluster
-from tests.gateway.service.model.messages import Message, Messages
+from tests.gateway.service.model.messages import Message, Messages, dead_letter
 from tests.gateway.service.model.model import Model, Row
 from tests.waiting import PATIENCE_S
 
@@ -54,11 +54,17 @@ class Driver:
         _eventually(lambda: self.attempt(message, protocol, host))
 
     def send_in_vain(self, message: Message, protocol: str) -> bool:
-        """Send what must not be stored, and return whether it was acknowledged."""
-        self.model.offered(message.item)
+        """Send what must not be a reading, and return whether it was acknowledged."""
         client = self.cluster.clients[self.any_host()]
+        started_s = time.time()
         problems = _problems_of(lambda: client.send(protocol, message))
         print(f"  {protocol} in vain: {message.item}", *problems)
+        self.model.sent_in_vain(
+            message.item,
+            dead_letter(message.body),
+            acknowledged=not problems,
+            during_s=(started_s, time.time()),
+        )
         return not problems
 
     def import_rows(self, rows: list[Row], *options: str, refusal: str = "") -> None:

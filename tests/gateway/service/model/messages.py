@@ -78,6 +78,11 @@ class Messages:
         body = b'{"note": "' + b64encode(self._rng.randbytes(3000))
         return Message(topic, body, dead_letter(body), stored_once=False)
 
+    def without_reading(self, topic: str) -> Message:
+        """Well-formed JSON whose only field is null."""
+        body = _json({f"field{next(self._numbers)}": None})
+        return Message(topic, body, dead_letter(body), stored_once=False)
+
     def invalid(self) -> Message:
         """A well-formed document with a negative number."""
         data = b"\xff" + self._rng.randbytes(3000)

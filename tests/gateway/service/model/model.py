@@ -4,6 +4,9 @@ For each item, the model has the least and the greatest number of copies. An att
 greatest, and an acknowledgement the least. So an unacknowledged item may or may not be there, and may also
 appear later, from the spool of a machine that returns.
 
+An acknowledged message is stored, repeats one that is, or is a dead letter. So a message that must not become
+a reading is either refused, or expected among the dead letters.
+
 Retention lowers the least number to zero, but only if a limit can justify the deletion. That enough was
 deleted is checked separately. The model thus needs neither exact sizes nor the times of the sweeps.
 """
@@ -103,6 +106,14 @@ class Model:
         else:
             expected.in_doubt = True
         self._allow_deletions()
+
+    def sent_in_vain(
+        self, item: Item, letter: Item, *, acknowledged: bool, during_s: tuple[float, float]
+    ) -> None:
+        """Record an attempt to send what must not be stored as `item`. If acknowledged, it is `letter`."""
+        self.offered(item)
+        if acknowledged:
+            self.sent(letter, acknowledged=True, t_event=None, during_s=during_s, stored_once=False)
 
     def offered(self, item: Item) -> None:
         """Watch the item's series. Unless `sent` is called too, the item must never appear."""

@@ -80,6 +80,15 @@ def send_invalid_input(driver: Driver) -> None:
 
 
 @operation
+def send_messages_without_a_reading(driver: Driver) -> None:
+    """Under a source's topic, and under one that has neither a source nor a subscriber."""
+    for protocol in PROTOCOLS:
+        driver.send(driver.messages.without_reading("tele/pond/SENSOR"), protocol)
+    for protocol in MQTT:
+        driver.send(driver.messages.without_reading("meadow/temperature"), protocol)
+
+
+@operation
 def import_overlapping_files(driver: Driver) -> None:
     settings = driver.model.settings
     options = ["--allow-deletions"] if settings.keep_bytes else []

@@ -1,0 +1,197 @@
+"""Each device has one state, whichever gateway it talks to and whenever that restarts."""
+
+from __future__ import annotations
+
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from edge.observation import DEAD_LETTERS, Observation, ObservationId
+from gateway.devices.registry import KINDS_MAX
+from gateway.devices.values import has_value
+from gateway.ingest.http.views.state import device_document
+from gateway.ingest.subjects import refusal_report, subject_of
+from gateway.messages import DeadLetters, Devices, Offered, Subject, TimeRange
+from gateway.observations.formats.source import ESPHOME, READY_MADE, Source
+from gateway.observations.readings import JPEG_START
+from tests.gateway.alert_site import AFTER_S, LONG_S, Site
+from tests.gateway.scene import ToGateway
+from underlay.data.tables.parsing.cells import GAP_FIELDS
+
+TOPIC = "birdhouse/nest/temperature"
+
+
+def refuse(site, gateway="a", topic=TOPIC):
+    report = refusal_report(
+        "http", "10.0.0.1", subject_of((), topic), "cut off", b'{"token":"tulip","value":2'
+    )
+    site.world.inject(f"{gateway}/endpoint", ToGateway(report))
+    site.run(0.5)
+
+
+def states(site):
+    return {device.name: device.state for device in site.ask(Devices())}
+
+
+def document(site):
+    (device,) = site.ask(Devices())
+    return device_document(device)
+
+
+def test_a_device_is_refused_from_its_first_message_until_a_valid_one():
+    site = Site("a")
+    refuse(site)
+    site.restart("a")
+    device = document(site)
+    assert (device["state"], device["reason"], device["last_reading"]) == (
+        "refused",
+        "temperature: cut off",
+        None,
+    )
+    assert [problem.message for problem in device["problems"]] == ['{"token":"***","value":2']
+    site.run(5)
+    site.send()
+    site.restart("a")
+    assert (states(site), document(site)["problems"]) == ({"nest": "working"}, ())
+
+
+def test_a_working_kind_does_not_hide_a_refused_one():
+    site = Site("a")
+    refuse(site, topic="birdhouse/nest/humidity")
+    site.send()
+    assert document(site)["reason"] == "humidity: cut off"
+
+
+def test_a_readable_message_ends_the_problem_of_its_topic_whatever_its_kinds():
+    site = Site("a")
+    refuse(site, topic="birdhouse/nest/senml")
+    site.world.inject(
+        "a/endpoint", ToGateway(Offered(0, "http", (site.reading(),), Subject("nest", "senml")))
+    )
+    site.run(0.5)
+    assert states(site) == {"nest": "working"}
+
+
+def test_a_single_message_under_a_mistyped_topic_is_forgotten():
+    site = Site("a")
+    for topic in ("birdhouse/nest/temprature", "birdhouse/nets/temperature"):
+        refuse(site, topic=topic)
+    for _ in range(3):
+        site.run(AFTER_S / 2)
+        site.send()
+    assert states(site) == {"nest": "working"}
+
+
+def test_the_state_follows_a_device_between_gateways():
+    site = Site("a", "b")
+    site.send("a")
+    refuse(site, "b")
+    assert states(site) == {"nest": "refused"}
+    site.send("a")
+    assert states(site) == {"nest": "working"}
+
+
+@pytest.mark.parametrize("failed", [GAP_FIELDS, None, {"value": None, "battery": 90}], ids=str)
+def test_only_a_valid_reading_ends_silence(failed):
+    site = Site("a", "b")
+    site.send()
+    last_reading = document(site)["last_reading"]
+    for _ in range(15):
+        reading = site.reading(failed)
+        site.offer("b", reading)
+        site.offer("a", reading, for_s=2.5)
+    device = document(site)
+    assert (device["state"], device["silent"]) == ("no-value", True)
+    assert device["last_reading"] == pytest.approx(last_reading)
+    assert site.texts == ["nest has gone silent"]
+    site.run(LONG_S)
+    assert states(site) == {"nest": "silent"}
+    site.send("b")
+    site.run(AFTER_S / 2)
+    assert (states(site), site.texts[1:]) == ({"nest": "working"}, ["nest is back"])
+
+
+def test_an_old_failure_in_a_backlog_is_no_problem():
+    site = Site("a")
+    old = site.reading(GAP_FIELDS)
+    site.run(1)
+    site.send()
+    site.offer("a", old)
+    assert states(site) == {"nest": "working"}
+
+
+def test_each_kind_has_its_own_age():
+    site = Site("a")
+    site.offer("a", replace(site.reading(), kind="battery"), for_s=10)
+    site.send()
+    battery, temperature = document(site)["latest"]
+    assert battery["age_s"] - temperature["age_s"] == pytest.approx(10)
+
+
+def test_kinds_that_are_not_listed_are_counted_also_after_a_restart():
+    site = Site("a", "b")
+    site.offer("a", *(replace(site.reading(), kind=f"k{n:02}") for n in range(KINDS_MAX + 6)))
+    assert document(site)["kinds_omitted"] == 6
+    site.restart("a", "b")
+    site.run(LONG_S)
+    device = document(site)
+    assert len(device["latest"]) + device["kinds_omitted"] == KINDS_MAX + 6
+
+
+def test_a_long_object_shows_its_value_and_is_no_picture():
+    site = Site("a")
+    picture = replace(site.reading(), kind="photograph", payload=JPEG_START + bytes(2000))
+    site.offer("a", picture, site.reading({"value": 5, "log": "x" * 1500}))
+    site.restart("a")
+    shown = [(latest["is_picture"], latest["main_value"]) for latest in document(site)["latest"]]
+    assert shown == [(True, None), (False, 5)]
+
+
+def test_a_sender_has_a_daily_share_of_the_store(monkeypatch):
+    monkeypatch.setattr("gateway.delivery.dead_letters.SHARE_BYTES", 2000)
+    site = Site("a", keep_dead_letters=True)
+    for number, device in enumerate(["attic"] * 5 + ["shed"]):
+        report = refusal_report("mqtt", "", Subject(device), "cut off", bytes(1000))
+        site.world.inject("a/gateway", replace(report, id=f"#{number}"), sender="a/endpoint")
+        site.run(0.5)
+    stored = site.ask(TimeRange(DEAD_LETTERS, "dead-letter")).observations
+    assert [msgspec.msgpack.decode(letter.payload)["device"] for letter in stored] == [
+        "attic",
+        "attic",
+        "shed",
+    ]
+    assert [letter.count for letter in site.ask(DeadLetters(one_per_sender=True))] == [1, 5]
+
+
+@pytest.mark.parametrize(
+    ("value", "expected"),
+    [
+        (0, True),
+        (False, True),
+        (-2.0, True),  # Its bytes include msgpack's nil.
+        ({"value": 5, "error": None}, True),
+        ({"celsius": 5, "error": None}, True),
+        ({"temperature": None, "battery": 90}, False),
+        ({"celsius": None}, False),
+    ],
+)
+def test_which_payloads_have_a_value(value, expected):
+    payload = msgspec.msgpack.encode(value)
+    assert has_value(Observation(ObservationId("nest", 1), "temperature", 0, 0, payload)) is expected
+
+
+@pytest.mark.parametrize(
+    ("topic", "device", "kind"),
+    [
+        ("esp/sensor/temperature/state", "esp", "temperature"),
+        ("tele/plug/SENSOR", "plug", ""),
+        ("zigbee2mqtt/living room/leak", "living_room.leak", ""),
+        ("zigbee2mqtt/bridge/state", "", ""),
+        ("birdhouse/attic/sensor/level", "attic", ""),
+        ("by-field/air", "", ""),
+        ("garden/temperature", "", ""),
+    ],
+)
+def test_a_topic_names_its_device_and_kind(topic, device, kind):
+    sources = (*READY_MADE, *ESPHOME, Source("by-field/+", device="{id}"))
+    assert subject_of(sources, topic) == Subject(device, kind, topic)

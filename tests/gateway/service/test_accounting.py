@@ -1,0 +1,154 @@
+"""A real service accounts for each message, and says which device is broken."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import urllib.request
+from contextlib import suppress
+
+import pytest
+
+from tests.gateway.service.mqtt_clients import command, publish
+from tests.gateway.service.served import served
+from tests.waiting import PATIENCE_S, until
+
+pytestmark = [pytest.mark.integration, pytest.mark.needs("mosquitto")]
+
+TOPICS = "/api/v1/topics/"
+
+
+@pytest.fixture(scope="module")
+def service(tmp_path_factory):
+    with served(tmp_path_factory.mktemp("accounting") / "data") as running:
+        yield running
+
+
+def post(service, topic, body, token=None):
+    """Return the status."""
+    token = token or (service.folder / "tokens/admin.token").read_text().strip()
+    request = urllib.request.Request(service.url + TOPICS + topic, body, {"Authorization": f"Bearer {token}"})
+    try:
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as response:
+            return response.status
+    except urllib.request.HTTPError as error:
+        with error:
+            return error.code
+
+
+def send(service, topic, message, *options):
+    assert publish(service.port("mqtt"), topic, "-m", message, *tls(service), *options).returncode == 0
+
+
+def tls(service):
+    return (
+        ("--cafile", str(service.folder / "ca.pem")) if service.endpoints["mqtt"].startswith("mqtts") else ()
+    )
+
+
+def devices(service):
+    return {device["name"]: device for device in json.loads(service.request("/api/v1/devices"))}
+
+
+def letters(service, topic):
+    return [each for each in json.loads(service.request("/api/v1/dead-letters")) if each["topic"] == topic]
+
+
+@pytest.mark.parametrize(
+    ("topic", "body", "status", "device", "message"),
+    [
+        (
+            "birdhouse/cut/level",
+            b'{"api_key":"tulip","value":21.',
+            400,
+            "cut",
+            '{"api_key":"***","value":21.',
+        ),
+        ("birdhouse/empty/level", b"", 400, "empty", ""),
+        ("birdhouse/unit/level?unit=C", b"21", 400, "unit", "21"),
+        ("birdhouse/lost", b"21", 404, "lost", "21"),
+        ("birdhouse/negative/level", b'{"sequence":-1,"payload":21}', 200, "negative", "21"),
+    ],
+)
+def test_an_http_refusal_names_its_device(service, topic, body, status, device, message):
+    assert post(service, topic, body) == status
+    listed = devices(service)[device]
+    assert (listed["state"], listed["problems"][0]["message"]) == ("refused", message)
+    shown = until(
+        lambda: [
+            each
+            for each in json.loads(service.request("/api/v1/state"))["dead_letters"]
+            if each["device"] == device
+        ]
+    )
+    assert [each["message"] for each in shown] == [message]
+
+
+def test_a_token_answers_for_what_it_sends_under_another_name(service):
+    token = json.loads(service.request("/api/v1/device-tokens/stray", b""))["token"]
+    assert post(service, "birdhouse/victim/level", b"1") == 200
+    assert [post(service, "birdhouse/victim/level", body, token) for body in (b"{", b"2")] == [400, 403]
+    listed = devices(service)
+    assert (listed["victim"]["state"], listed["stray"]["state"]) == ("working", "refused")
+    assert "cannot write as 'victim'" in listed["stray"]["reason"]
+
+
+def test_an_oversized_mqtt_message_names_its_device(service, tmp_path):
+    (tmp_path / "large").write_bytes(bytes(30 * 2**20))
+    with suppress(subprocess.TimeoutExpired):
+        publish(service.port("mqtt"), "birdhouse/camera/photograph", "-f", tmp_path / "large", *tls(service))
+    assert "the limit is" in until(lambda: devices(service).get("camera"))["reason"]
+
+
+def test_a_failed_sensor_sends_no_value_until_it_recovers(service):
+    seen = []
+    for message in ("18.5", "nan", "18.6"):
+        send(service, "esp/sensor/temperature/state", message)
+        device = devices(service)["esp"]
+        seen.append((device["state"], [problem["message"] for problem in device["problems"]]))
+    assert seen == [("working", []), ("no-value", ["nan"]), ("working", [])]
+
+
+def test_a_message_without_a_reading_is_a_dead_letter(service):
+    topic, failed = "tele/dht/SENSOR", '{"AM2301":{"Temperature":null,"Humidity":null}}'
+    send(service, topic, failed)
+    (verdict,) = json.loads(service.request(TOPICS + topic, failed.encode()))["verdicts"]
+    assert (verdict["outcome"], devices(service)["dht"]["state"]) == ("dead-letter", "no-value")
+    assert [each["door"] for each in letters(service, topic)] == ["http", "mqtt"]
+    send(service, topic, '{"AM2301":{"Temperature":20,"Humidity":50}}')
+    assert [name for name in devices(service) if name.startswith("dht")] == ["dht.AM2301"]
+
+
+@pytest.mark.parametrize("session", [("-V", "mqttv311"), ("-V", "mqttv5", "-x", "600")], ids=["3", "5"])
+def test_an_unknown_topic_is_a_dead_letter_unless_somebody_subscribes(service, session):
+    topic = f"garden/{session[1]}"
+    subscribe = command("mosquitto_sub", service.port("mqtt"), topic, "-i", topic, *tls(service), "-E")
+    subprocess.run(subscribe, check=True, timeout=PATIENCE_S)
+    send(service, topic, "its subscriber has left")
+    subprocess.run([*subscribe, "-c", *session], check=True, timeout=PATIENCE_S)
+    send(service, topic, "for a sleeping subscriber")
+    assert [each["message"] for each in letters(service, topic)] == ["its subscriber has left"]
+
+
+def test_ordinary_status_messages_do_not_make_a_device_look_broken(service):
+    readings = {
+        "node/sensor/rssi/state": "-60",
+        "birdhouse/node/rain": '{"interval":60,"mm":0.2}',
+        "zigbee2mqtt/door": '{"contact":true,"battery":90,"action":null}',
+        "zigbee2mqtt/door/battery": "90",
+    }
+    for_others = {
+        "zigbee2mqtt/bridge/state": '{"state":"online"}',
+        "zigbee2mqtt/door/availability": '{"state":"online"}',
+        "zigbee2mqtt/door/set": '{"state":"ON"}',
+        "homeassistant/sensor/node/rssi/config": '{"name":"RSSI"}',
+        "tasmota/discovery/A4CF12/config": '{"ip":"10.0.0.9"}',
+        "birdhouse/node/command/led": "on",
+    }
+    unknown = {"node/status": "online", "tele/node/LWT": "Online", "shellyplus1-a8/online": "true"}
+    before = devices(service).keys()
+    for topic, message in (readings | for_others | unknown).items():
+        send(service, topic, message)
+    new = {name: device["state"] for name, device in devices(service).items() if name not in before}
+    assert new == {"node": "working", "door": "working"}
+    assert [topic for topic in for_others | unknown if letters(service, topic)] == list(unknown)
