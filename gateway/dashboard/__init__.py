@@ -7,11 +7,15 @@ state from `api.js` to each part of `index.html`.
   device or link, with the form of `sensor-fault.js`
 - `up --compare`: `comparison.js` gives the state to `pane.js`, which the report uses too
 - The speed of a live simulation: `pace.js`. The observations per second: `rate.js`
-- All devices: `tiles.js`. One device: `device.js`, with `readings.js` and `chart.js`
+- What is broken: `trouble.js` and `dead-letters.js`. Before any reading: `first-reading.js`
+- All devices: `tiles.js`. One device: `device.js`
+- Its charts: `readings.js` lists the series, and `series-card.js` shows one. `chart-data.js` loads its chart,
+  and `chart.js` draws it, with `chart-axes.js` and `chart-cursor.js`. `range.js` reads the range from the
+  address, and `range-form.js` changes it
 - Pictures: `gallery.js` shows one day, `days.js` finds the days, and `thumbnail.js` and `viewer.js` show one
 - Storage, routes and destinations: `tables.js`, `health.js` and `elections.js`
-- Jobs and events: `jobs.js` and `log.js`
-- Shared: `dom.js`, `format.js`, and `armed.js` for buttons that ask for confirmation
+- Jobs and events: `jobs.js` with `job-form.js`, and `log.js`
+- Shared: `dom.js`, `format.js`, `token.js`, and `armed.js` for buttons that ask for confirmation
 """
 
 from __future__ import annotations

@@ -9,6 +9,7 @@ const PAUSE_MS_MAX = 8000;
 const SILENCE_MS_MAX = 12000; // a request or stream that is silent this long is aborted
 
 let token = sessionStorage.getItem("birdhouse-token") ?? "";
+let endPause = () => {};
 
 // `up` prints an address with the token where it cannot recognise its owner. Keep it out of the history.
 function takeTokenFromAddress() {
@@ -24,16 +25,17 @@ addEventListener("hashchange", takeTokenFromAddress);
 export function useToken(given) {
   token = given;
   sessionStorage.setItem("birdhouse-token", given);
+  endPause();
 }
 
 export class Denied extends Error {}
 
-async function ask(address, options = {}) {
+export async function ask(address, options = {}) {
   const headers = { ...options.headers };
+  if (/[^ -~]/.test(token)) throw new Denied("the token is wrong"); // fetch could not send it
   if (token) headers.Authorization = `Bearer ${token}`;
   const answer = await fetch(address, { ...options, headers, cache: "no-store" });
-  if (answer.status === 401) throw new Denied("the gateway requires a token");
-  if (answer.status === 403) throw new Denied(await why(answer));
+  if (answer.status === 401 || answer.status === 403) throw new Denied(await why(answer));
   if (!answer.ok) throw new Error(await why(answer));
   return answer;
 }
@@ -63,11 +65,6 @@ export const setSpeed = (speed) => post("/api/v1/speed", { speed }, "PUT");
 
 const jobAddress = (id) => `${JOBS}/${encodeURIComponent(id)}`;
 const brief = () => ({ signal: AbortSignal.timeout(SILENCE_MS_MAX) });
-
-export async function askChart(device, kind, since, until, signal) {
-  const series = [device, kind].map(encodeURIComponent).join("/");
-  return (await ask(`/api/v1/devices/${series}/chart?since=${since}&until=${until}`, { signal })).json();
-}
 
 // All jobs without their tasks, the workers, the ready-made jobs.
 export const askJobs = async () => (await ask(JOBS, brief())).json();
@@ -125,7 +122,7 @@ export async function askImage(route, key, signal) {
   return URL.createObjectURL(await answer.blob());
 }
 
-// Calls `onState(document)` for every state and `onFeed("live" | "polling" | "lost" | "denied")` on changes.
+// Calls `onState(document)` for every state and `onFeed("live" | "polling" | "lost" | "denied", error)`.
 // Falls back to polling if the stream fails. Never returns.
 export async function follow(onState, onFeed) {
   let pause = PAUSE_MS;
@@ -144,10 +141,13 @@ export async function follow(onState, onFeed) {
       onFeed("polling");
       pause = PAUSE_MS;
     } catch (error) {
-      onFeed(error instanceof Denied ? "denied" : "lost");
+      onFeed(error instanceof Denied ? "denied" : "lost", error);
       pause = Math.min(pause * 1.5, PAUSE_MS_MAX);
     }
-    await new Promise((resolve) => setTimeout(resolve, pause));
+    await new Promise((resolve) => {
+      endPause = resolve;
+      setTimeout(resolve, pause);
+    });
   }
 }
 

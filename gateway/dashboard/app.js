@@ -1,12 +1,13 @@
 // Entry point: passes each state from the gateway to every component.
 
-import { follow, useToken } from "./api.js";
+import { follow, hasToken } from "./api.js";
 import { Comparison } from "./comparison.js";
+import { DeadLetters } from "./dead-letters.js";
 import { DevicePage } from "./device.js";
 import { byId, put, set } from "./dom.js";
 import { Elections } from "./elections.js";
 import { bytes, duration, instant } from "./format.js";
-import { Health } from "./health.js";
+import { Health, showUnknownHealth } from "./health.js";
 import { Jobs } from "./jobs.js";
 import { Log } from "./log.js";
 import { NetworkMap, standing } from "./map.js";
@@ -15,16 +16,17 @@ import { Panel } from "./panel.js";
 import { ArrivalRate } from "./rate.js";
 import { Tables } from "./tables.js";
 import { Tiles } from "./tiles.js";
+import { askForToken } from "./token.js";
+import { Trouble } from "./trouble.js";
 
 const log = new Log();
 const panel = new Panel((text) => log.say(log.now, text));
 const map = new NetworkMap(byId("map"), choose);
-const shared = [new Tiles(), new DevicePage(), new Tables()];
+const shared = [new Tiles(), new Trouble(), new DevicePage(), new DeadLetters(), new Tables(), new Jobs()];
 const views = {
   emulated: [{ show: head }, new Pace(), new Comparison(), map, panel, ...shared, new Elections(), log],
   service: [new Health(), ...shared],
 };
-new Jobs(); // polls independently while visible
 let last = null;
 
 function choose(chosen) {
@@ -70,20 +72,17 @@ function onState(state) {
   }
 }
 
-function onFeed(feed) {
+function onFeed(feed, error) {
+  if (feed === "denied") askForToken(hasToken() ? `Not accepted: ${error.message}.` : "");
   if (document.body.dataset.feed === feed) return;
+  if (document.body.dataset.feed === "denied") byId("token-form").hidden = true;
+  if (error) showUnknownHealth(feed === "lost" ? "not answering" : "refusing this page");
   set(document.body, "data-feed", feed);
   put(byId("feed"), feed);
   const banner = byId("banner");
   const shown = last ? ` What you see is from ${instant(last.now)}.` : "";
   if (feed === "lost") put(banner, `The gateway does not answer.${shown} Trying again…`);
   banner.hidden = feed !== "lost";
-  byId("token-form").hidden = feed !== "denied";
 }
-
-byId("token-form").addEventListener("submit", (event) => {
-  event.preventDefault();
-  useToken(byId("token").value.trim());
-});
 
 follow(onState, onFeed);

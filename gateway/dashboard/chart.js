@@ -1,84 +1,143 @@
-// A chart over calendar time: a line through the intervals' means, in a band from their minima to their maxima.
+// Draws one series over calendar time, at the width of the page.
+//
+// A *sample* is one reading or, in a long range, all readings of an interval: { first_s, last_s, count, min, mean,
+// max, last }. Numbers are a line through the means, and states are steps. A band goes from minimum to maximum.
 
-import { draw } from "./dom.js";
-import { dateTime, figures } from "./format.js";
+import { timeTicks, valueTicks } from "./chart-axes.js";
+import { Cursor } from "./chart-cursor.js";
+import { draw, make, set } from "./dom.js";
 
-const [WIDTH, HEIGHT, RIGHT, TOP, BOTTOM] = [380, 140, 6, 10, 24];
+const [RIGHT, TOP, BOTTOM] = [8, 10, 24];
+const [NUMBERS_HEIGHT, STATE_HEIGHT] = [170, 36];
+const CHARACTER_WIDTH = 7.2;
+const TIME_LABEL_WIDTH = 60;
+const DOT_SPACING = 12; // closer readings get no dots
 const GAP_RATIO = 10; // the line is broken where the pause between readings is this many times the usual one
-const DOTS_MAX = 40;
-const DAY_S = 86400;
-const STEPS_S = [1, 5, 15, 30, 60, 300, 900, 1800, 3600, 10800, 21600, 43200];
 
-export function chart({ intervals, interval_s }, label) {
-  const low = Math.min(...intervals.map(({ min }) => min));
-  const high = Math.max(...intervals.map(({ max }) => max));
-  const [first, last] = [intervals[0].first_s, intervals.at(-1).last_s];
-  const levels = [...new Set([low, high])];
-  const levelText = low < high && figures(low) === figures(high) ? (value) => value.toPrecision(7) : figures;
-  const left = 8 + 7 * Math.max(4, ...levels.map((level) => levelText(level).length));
-  const x = (time) => (left + share(time, first, last) * (WIDTH - left - RIGHT)).toFixed(1);
-  const y = (value) => (HEIGHT - BOTTOM - share(value, low, high) * (HEIGHT - TOP - BOTTOM)).toFixed(1);
-  const described = `${label}: ${levelText(low)} to ${levelText(high)}, from ${dateTime(first)} to ${dateTime(last)}`;
-  const svg = draw("svg", { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, role: "img", "aria-label": described });
-  for (const level of levels) {
-    svg.append(
-      draw("path", { class: "grid", d: `M${left} ${y(level)}H${WIDTH - RIGHT}` }),
-      draw("text", { x: left - 6, y: y(level), dy: 4, "text-anchor": "end" }, levelText(level)),
-    );
+export class Chart {
+  constructor() {
+    this.plot = make("div", { class: "plot" });
+    this.cursor = new Cursor(this.plot);
+    this.node = make("div", { hidden: "" }, this.cursor.readout, this.plot);
+    new ResizeObserver(() => this.plot.clientWidth !== this.width && requestAnimationFrame(() => this.#draw())).observe(this.plot);
   }
-  for (const [time, text] of ticks(first, last)) {
-    svg.append(
-      draw("path", { class: "grid", d: `M${x(time)} ${TOP}V${HEIGHT - BOTTOM + 4}` }),
-      draw("text", { x: Math.min(x(time), WIDTH - 3.5 * text.length), y: HEIGHT - 6, "text-anchor": "middle" }, text),
-    );
+
+  // `data` has name, unit, states, samples, interval_s, since, until, and held_until: the end of the last step.
+  show(data) {
+    this.data = data?.samples.length ? data : null;
+    this.node.hidden = !this.data;
+    this.#draw();
   }
-  const middle = ({ first_s, last_s }) => x((first_s + last_s) / 2);
-  for (const run of runs(intervals, interval_s)) {
-    const line = (key) => run.map((interval) => `${middle(interval)} ${y(interval[key])}`);
-    svg.append(
-      draw("path", { class: "band", d: `M${[...line("max"), ...line("min").reverse()].join("L")}Z` }),
-      draw("path", { class: "spark", d: `M${line("mean").join("L")}` }),
-    );
-    const dots = intervals.length <= DOTS_MAX ? run : run.slice(-1);
-    svg.append(...dots.map((interval) => draw("circle", { cx: middle(interval), cy: y(interval.mean), r: 2 })));
+
+  #draw() {
+    this.width = this.plot.clientWidth;
+    if (!this.data || !this.width) return this.plot.replaceChildren();
+    const { data, width } = this;
+    const frame = frameOf(data, width);
+    const svg = draw("svg", { viewBox: `0 0 ${width} ${frame.height}`, height: frame.height, "aria-hidden": "true" });
+    svg.append(...axes(data, frame), ...(data.states.length ? steps(data, frame) : lines(data, frame)));
+    set(this.plot, "aria-label", data.name);
+    this.plot.replaceChildren(svg);
+    this.cursor.attach(svg, data, frame);
   }
-  return svg;
 }
 
-const share = (value, low, high) => (high > low ? (value - low) / (high - low) : 0.5);
+// The drawing area, and the functions between times or values and pixels.
+function frameOf({ samples, states, since, until }, width) {
+  const values = samples.flatMap(({ min, max }) => [min, max]);
+  const levels = states.length ? stateTicks(states) : valueTicks(Math.min(...values), Math.max(...values));
+  const height = TOP + BOTTOM + (states.length ? STATE_HEIGHT * Math.max(1.5, levels.length - 1) : NUMBERS_HEIGHT);
+  const left = Math.min(width / 2, 10 + CHARACTER_WIDTH * Math.max(5, ...levels.map(([, text]) => text.length)));
+  const [right, bottom] = [width - RIGHT, height - BOTTOM];
+  const place = (value) => (states.length ? levels.findIndex(([level]) => level === value) : value); // states are evenly spaced
+  const y = (value) => bottom - share(place(value), place(levels[0][0]), place(levels.at(-1)[0])) * (bottom - TOP);
+  return {
+    width, height, left, right, top: TOP, bottom, levels, y,
+    x: (time) => left + share(time, since, until) * (right - left),
+    timeAt: (x) => since + share(x, left, right) * (until - since),
+  };
+}
 
-function runs(intervals, interval_s) {
-  const pauses = intervals.slice(1).map(({ first_s }, i) => first_s - intervals[i].last_s);
+// How far `value` is from `low` to `high`, from 0 to 1.
+function share(value, low, high) {
+  if (low === high) return 0.5;
+  const scale = Number.isFinite(high - low) ? 1 : 0.5; // the difference of huge values overflows
+  return Math.min(1, Math.max(0, (scale * value - scale * low) / (scale * high - scale * low)));
+}
+
+// Words with the same value, such as "on" and "open", share a tick.
+function stateTicks(states) {
+  const names = new Map();
+  for (const { value, name } of states) names.set(value, names.has(value) ? `${names.get(value)}/${name}` : name);
+  return [...names].sort(([a], [b]) => a - b);
+}
+
+function axes({ since, until }, { width, height, left, right, bottom, levels, x, y }) {
+  const parts = [];
+  for (const [value, text] of levels) {
+    const label = draw("text", { class: "level", x: left - 6, y: y(value), dy: 4, "text-anchor": "end" }, text);
+    if (CHARACTER_WIDTH * text.length > left) {
+      set(label, "textLength", left - 6);
+      set(label, "lengthAdjust", "spacingAndGlyphs");
+    }
+    parts.push(draw("path", { class: "grid", d: `M${left} ${y(value)}H${right}` }), label);
+  }
+  let labelsEnd = 0;
+  for (const [time, text] of timeTicks(since, until, Math.max(3, (right - left) / TIME_LABEL_WIDTH))) {
+    parts.push(draw("path", { class: "grid", d: `M${x(time)} ${TOP}V${bottom + 4}` }));
+    const halfWidth = (CHARACTER_WIDTH * text.length) / 2;
+    const middle = Math.min(x(time), width - halfWidth);
+    if (middle - halfWidth < labelsEnd) continue;
+    parts.push(draw("text", { class: "time", x: middle, y: height - 6, "text-anchor": "middle" }, text));
+    labelsEnd = middle + halfWidth;
+  }
+  return parts;
+}
+
+function lines({ samples, interval_s }, { left, right, x, y }) {
+  const middle = ({ first_s, last_s }) => x((first_s + last_s) / 2).toFixed(1);
+  const hasRoomForDots = samples.length * DOT_SPACING <= right - left;
+  const parts = [];
+  for (const run of runs(samples, interval_s)) {
+    const line = (key) => run.map((sample) => `${middle(sample)} ${y(sample[key]).toFixed(1)}`);
+    if (run.some(({ min, max }) => min < max)) {
+      parts.push(draw("path", { class: "band", d: `M${[...line("max"), ...line("min").reverse()].join("L")}Z` }));
+    }
+    parts.push(draw("path", { class: "spark", d: `M${line("mean").join("L")}` }));
+    const dots = hasRoomForDots ? run : run.slice(-1);
+    parts.push(...dots.map((sample) => draw("circle", { cx: middle(sample), cy: y(sample.mean), r: 2.5 })));
+  }
+  return parts;
+}
+
+// A state holds until the next reading, however long that takes.
+function steps({ samples, held_until }, { x, y }) {
+  const [first] = samples;
+  let line = `M${x(first.first_s)} ${y(first.last)}`;
+  let band = "";
+  for (const { first_s, last_s, min, max, last } of samples) {
+    if (min < max) {
+      band += `M${x(first_s)} ${y(min)}V${y(max)}H${x(last_s)}V${y(min)}Z`;
+      line += `H${x(first_s)}M${x(last_s)} ${y(last)}`;
+    } else line += `H${x(first_s)}V${y(last)}`;
+  }
+  const final = samples.at(-1);
+  const end = x(Math.max(held_until, final.last_s));
+  return [
+    draw("path", { class: "band", d: band }),
+    draw("path", { class: "spark", d: `${line}H${end}` }),
+    draw("circle", { cx: x(final.last_s), cy: y(final.last), r: 2.5 }),
+  ];
+}
+
+// Splits the samples where readings are missing.
+function runs(samples, interval_s) {
+  const pauses = samples.slice(1).map(({ first_s }, i) => first_s - samples[i].last_s);
   // Pauses within intervals count too, or the gaps between a few bursts would seem usual.
-  const inner = intervals.filter(({ count }) => count > 1).map(({ first_s, last_s, count }) => (last_s - first_s) / (count - 1));
-  const all = [...pauses, ...inner.filter(Boolean)].sort((a, b) => a - b);
-  const longest = Math.max(GAP_RATIO * all[all.length >> 1], interval_s);
+  const inner = samples.filter(({ count }) => count > 1).map(({ first_s, last_s, count }) => (last_s - first_s) / (count - 1));
+  const all = [...pauses, ...inner].filter(Boolean).sort((a, b) => a - b);
+  const longest = Math.max(GAP_RATIO * (all[all.length >> 1] ?? 0), interval_s);
   const found = [];
-  intervals.forEach((interval, i) => (i && pauses[i - 1] <= longest ? found.at(-1).push(interval) : found.push([interval])));
+  samples.forEach((sample, i) => (i && pauses[i - 1] <= longest ? found.at(-1).push(sample) : found.push([sample])));
   return found;
-}
-
-// Up to five [time, label] pairs at round local times.
-function ticks(first, last) {
-  const wanted = (last - first) / 4.5;
-  const date = new Date(first * 1000);
-  const seconds = STEPS_S.find((step) => step >= wanted);
-  const byMonth = wanted > 20 * DAY_S;
-  date.setHours(0, 0, 0, 0);
-  if (byMonth) date.setDate(1);
-  if (seconds) date.setTime(+date + Math.floor((first - date / 1000) / seconds) * seconds * 1000);
-  const found = [];
-  while (date / 1000 <= last) {
-    if (date / 1000 >= first) found.push([date / 1000, tickText(date, seconds, byMonth)]);
-    if (seconds) date.setTime(+date + seconds * 1000);
-    else if (byMonth) date.setMonth(date.getMonth() + Math.ceil(wanted / (30 * DAY_S)));
-    else date.setDate(date.getDate() + Math.ceil(wanted / DAY_S));
-  }
-  return found;
-}
-
-function tickText(date, seconds, byMonth) {
-  const time = date.toLocaleTimeString("en-GB");
-  if (seconds && time !== "00:00:00") return seconds < 60 ? time : time.slice(0, 5);
-  return date.toLocaleDateString("en-GB", { month: "short", [byMonth ? "year" : "day"]: "numeric" });
 }

@@ -7,8 +7,11 @@ const DAY_MS = 86_400_000;
 export const dayStart = (day) => new Date(1970, 0, 1 + day) / 1000;
 export const dayText = (day) => new Date(day * DAY_MS).toISOString().slice(0, 10);
 
-// NaN unless the text is YYYY-MM-DD.
-export const parseDay = (text) => Date.parse(`${text}T00:00Z`) / DAY_MS;
+// NaN unless the text is a real date as YYYY-MM-DD.
+export function parseDay(text) {
+  const day = Date.parse(`${text}T00:00Z`) / DAY_MS;
+  return Number.isFinite(day) && dayText(day) === text ? day : NaN;
+}
 
 export function dayOf(seconds) {
   const date = new Date(Math.round(seconds * 1000)); // as in storage keys

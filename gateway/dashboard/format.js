@@ -49,11 +49,18 @@ export const kindName = (latest) => latest.full_kind ?? latest.kind;
 
 export const dateTime = (seconds) => CALENDAR.format(seconds * 1000);
 
+// A series' latest reading in one line. One without a single value shows its fields, or else its size.
+export function valueText({ text, main_value, value, is_picture, object_key, size_bytes }) {
+  if (is_picture) return "picture";
+  if (typeof main_value === "boolean") return text.replace(String(main_value), main_value ? "on" : "off"); // as in charts
+  return text || fields(value) || (object_key ? `${bytes(size_bytes)} of data` : "no value");
+}
+
 // Lists all fields of a reading that has several. The reading's value is the `text` that the server sends.
 export function fields(reading) {
   if (Array.isArray(reading)) return JSON.stringify(reading);
   if (reading === null || typeof reading !== "object") return "";
-  const entries = Object.entries(reading);
+  const entries = Object.entries(reading).filter(([name, part]) => name !== "value" || part !== null);
   if (entries.filter(([name]) => name !== "unit").length < 2) return "";
   return entries.map(([name, part]) => `${name} ${typeof part === "string" ? part : JSON.stringify(part)}`).join(", ");
 }

@@ -8,6 +8,7 @@ import { Thumbnail } from "./thumbnail.js";
 import { Viewer } from "./viewer.js";
 
 const PAGE_PICTURES = 120;
+const LISTED_PICTURES_MAX = 1000; // the gateway's limit for one request
 const REFRESH_MS_MIN = 5000; // pictures arrive late, and are deleted
 const PAUSE_RATIO = 50; // a day that is slow to list is refreshed less often
 
@@ -48,15 +49,8 @@ export class Gallery {
     const began = performance.now();
     let pause = REFRESH_MS_MIN;
     try {
-      const range = { since: Math.max(0, dayStart(day)), until: Math.max(0, dayStart(day + 1)), limit: PAGE_PICTURES };
-      const pictures = [];
-      let after = "";
-      for (let count = 0; count < this.pages && after !== null; count++) {
-        const page = await askPictures(device, { ...range, after }, signal);
-        pictures.push(...page.pictures);
-        after = page.next;
-      }
-      this.#showPictures(pictures, after);
+      const { pictures, next } = await listDay(device, day, { limit: PAGE_PICTURES, after: "" }, this.pages, signal);
+      this.#showPictures(pictures, next);
       const neighbours = await Promise.all([lastDayBefore(device, day, signal), firstDayFrom(device, day + 1, signal)]);
       this.#showNeighbours(...neighbours);
       byId("gallery").hidden = pictures.length === 0 && !neighbours.some(Number.isFinite);
@@ -69,7 +63,7 @@ export class Gallery {
   }
 
   #showPictures(pictures, next) {
-    this.pictures = pictures;
+    Object.assign(this, { pictures, next });
     this.list.show(pictures, ({ key }) => key);
     const date = new Date(dayStart(this.day) * 1000).toLocaleDateString("en-GB", { dateStyle: "full" });
     put(byId("pictures-count"), `${next ? "The first " : ""}${counted(pictures.length, "picture")} on ${date}`);
@@ -90,7 +84,26 @@ export class Gallery {
     thumbnail.show(key);
     const time = make("time", {}, new Date(t_event * 1000).toLocaleTimeString("en-GB"));
     const button = make("button", { type: "button" }, thumbnail.node, time);
-    button.addEventListener("click", () => this.viewer.open(this.device, this.pictures, key));
+    button.addEventListener("click", () => this.#view(key));
     return { node: make("li", {}, button) };
   }
+
+  // The viewer steps through the whole day, also beyond the thumbnails that are shown.
+  #view(key) {
+    const { device, day, pictures, next } = this;
+    const listRest = async (signal) => (await listDay(device, day, { limit: LISTED_PICTURES_MAX, after: next }, Infinity, signal)).pictures;
+    this.viewer.open(device, pictures, key, next ? listRest : null);
+  }
+}
+
+// Joins up to `pages` pages of a day's pictures.
+async function listDay(device, day, { limit, after }, pages, signal) {
+  const range = { since: Math.max(0, dayStart(day)), until: Math.max(0, dayStart(day + 1)), limit };
+  const pictures = [];
+  for (let count = 0; count < pages && after !== null; count++) {
+    const page = await askPictures(device, { ...range, after }, signal);
+    pictures.push(...page.pictures);
+    after = page.next;
+  }
+  return { pictures, next: after };
 }

@@ -23,7 +23,7 @@ export class Health {
     set(byId("health"), "data-health", word);
     const waiting = destinations.filter(({ oldest_s }) => oldest_s > 2).reduce((sum, each) => sum + each.waiting, 0);
     const facts = [
-      counted(devices.filter(({ latest }) => latest.length).length, "device"),
+      counted(devices.length, "device"),
       health.broker_connected && "MQTT connected",
       health.disk_free_bytes !== null && `${bytes(health.disk_free_bytes)} free on this machine`,
       waiting && `${counted(waiting, "reading")} waiting`,
@@ -32,6 +32,13 @@ export class Health {
     this.problems.show([...health.problems, ...failing], (text) => text);
     this.groups.show(health.groups, ({ name }) => name);
   }
+}
+
+// What the last state said of the service's health no longer holds.
+export function showUnknownHealth(words) {
+  put(byId("health"), words);
+  set(byId("health"), "data-health", "unknown");
+  put(byId("service-facts"), "");
 }
 
 const host = (address) => address.split("/")[0];

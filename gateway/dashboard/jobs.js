@@ -1,10 +1,12 @@
-// Submits, monitors and cancels jobs, and shows their results. Polls only while the section is visible.
+// Monitors and cancels jobs, and shows their results. Polls only while the section is visible.
 
-import { askJob, askJobs, cancelJob, csvAddress, firstRows, hasToken, saveWithToken, submitJob } from "./api.js";
+import { Denied, askJob, askJobs, cancelJob, csvAddress, firstRows, hasToken, saveWithToken } from "./api.js";
 import { armedButton } from "./armed.js";
 import { Keyed, byId, factsIn, make, put, set } from "./dom.js";
 import { bytes, counted, duration, figures } from "./format.js";
+import { JobForm } from "./job-form.js";
 import { alerting, rows } from "./tables.js";
+import { askForToken } from "./token.js";
 
 const BUSY_MS = 700; // polling interval while a job runs
 const CALM_MS = 3000;
@@ -12,6 +14,7 @@ const PAUSE_MS_MAX = 8000;
 const ROWS_MAX = 20;
 const TASKS_MAX = 100;
 const CELL_CHARS_MAX = 120;
+const IMPORTED_PARAMETER = "input.imported"; // the gateway adds it, to tell the job what the store's names mean
 const MARKS = { planning: "…", running: "▸", done: "●", failed: "✕", cancelled: "–" };
 const TASKS = ["task", "state", "worker", "host", "attempts", "backup", "progress", "seconds"];
 
@@ -23,7 +26,7 @@ export class Jobs {
     this.job = null; // its last known state, with tasks
     this.fetched = null; // the id of the job whose rows are shown or loading
     this.asked = 0;
-    this.ready = new Keyed(byId("job-ready"), (_, name) => ({ node: make("option", { value: name }, name) }), () => {});
+    this.form = new JobForm((id) => this.#choose(id));
     this.workers = factsIn(byId("job-workers"));
     this.list = new Keyed(byId("job-list"), (job) => this.#buildItem(job), (part, job) => this.#showItem(part, job));
     this.facts = factsIn(byId("job-facts"));
@@ -34,11 +37,7 @@ export class Jobs {
     this.warnings = new Keyed(warnings, () => ({ node: make("li") }), (part, text) => put(part.node, text));
     this.cancel = armedButton({ label: "Cancel this job", breaks: true }, () => this.#cancel());
     byId("job-actions").append(this.cancel.node);
-    byId("job-name").addEventListener("change", () => this.#showChoice());
-    byId("job-form").addEventListener("submit", (event) => {
-      event.preventDefault();
-      this.#submit();
-    });
+    byId("jobs-sign-in").addEventListener("click", () => askForToken("Jobs need the admin token."));
     byId("job-again").addEventListener("click", () => this.#fetchRows(this.job));
     byId("job-csv").addEventListener("click", (event) => this.#save(event));
     byId("jobs").addEventListener("toggle", () => this.#follow());
@@ -48,6 +47,10 @@ export class Jobs {
       this.#follow();
     }).observe(byId("jobs-body"));
     document.addEventListener("visibilitychange", () => this.#follow());
+  }
+
+  show({ devices }) {
+    if (this.#watched()) this.form.showKinds(devices);
   }
 
   #watched() {
@@ -86,65 +89,26 @@ export class Jobs {
     } catch (error) {
       put(trouble, `Could not load the jobs: ${error.message}`);
       trouble.hidden = false;
+      if (error instanceof Denied) {
+        byId("jobs-sign-in").hidden = false;
+        byId("jobs-side").hidden = true;
+        this.chosen = this.job = null;
+        byId("job").hidden = true;
+      }
       return false;
     }
   }
 
-  #show({ jobs, workers, ready_made }) {
-    const first = !this.about;
-    this.about = ready_made;
-    this.ready.show(Object.keys(ready_made).sort(), (name) => name);
-    if (first && !byId("job-source").value) byId("job-name").selectedIndex = 0;
-    this.#showChoice();
+  #show(told) {
+    const { jobs, workers } = told;
+    byId("jobs-side").hidden = false;
+    byId("jobs-sign-in").hidden = true;
+    this.form.showJobs(told);
     this.workers.show(Object.entries(workers));
     byId("job-workers-none").hidden = Object.keys(workers).length > 0;
     this.list.show(jobs, (job) => job.id);
     byId("job-list-none").hidden = jobs.length > 0;
     this.busy = jobs.some((job) => !ended(job));
-  }
-
-  // ------------------------------------------------------------------------------------------- submitting
-
-  #showChoice() {
-    const name = byId("job-name").value;
-    byId("job-own").hidden = name !== "";
-    put(byId("job-about"), name ? (this.about?.[name] ?? "") : "Python code that defines “job”. See docs/data/jobs.md.");
-  }
-
-  async #submit() {
-    if (this.submitting) return;
-    const answer = byId("job-answer");
-    const box = byId("job-parameters");
-    set(box, "aria-invalid", null);
-    const name = byId("job-name").value;
-    const source = byId("job-source");
-    if (!name && !source.value.trim()) {
-      put(answer, "The job file is empty.");
-      source.focus();
-      return;
-    }
-    let wanted;
-    try {
-      const parameters = parametersIn(box.value);
-      const own = { name: byId("job-title").value.trim() || "job", source: source.value, parameters };
-      wanted = name ? { name, parameters } : own;
-    } catch (error) {
-      put(answer, error.message);
-      set(box, "aria-invalid", "true");
-      box.focus();
-      return;
-    }
-    this.submitting = true;
-    put(answer, `${wanted.name}: submitting…`);
-    try {
-      const job = await submitJob(wanted);
-      put(answer, `${job.name} runs as job ${job.id}`);
-      this.#choose(job.id);
-    } catch (error) {
-      put(answer, `Could not submit the job: ${error.message}`);
-    } finally {
-      this.submitting = false;
-    }
   }
 
   // ------------------------------------------------------------------------------------------- the list
@@ -243,7 +207,7 @@ export class Jobs {
     try {
       const found = await firstRows(job.id, ROWS_MAX);
       if (this.fetched !== job.id) return; // another job was chosen meanwhile
-      fillTable(table, found, job.key_names);
+      fillTable(table, found, job.key_names, job.facts?.units?.columns ?? {});
       const all = found.length < ROWS_MAX ? found.length : job.rows;
       put(count, all > found.length ? `The first ${found.length} of ${figures(all)} rows` : all === 1 ? "One row" : `${all || "No"} rows`);
       byId("job-csv").hidden = false;
@@ -267,17 +231,6 @@ export class Jobs {
 
 const fileName = (job) => `${job.name}-${job.id}.csv`.replaceAll(/[^\w.-]+/g, "-");
 
-// Parses one name=value per line. A value may contain "=".
-function parametersIn(text) {
-  const lines = text.split("\n").filter((line) => line.trim());
-  return Object.fromEntries(lines.map((line) => {
-    const at = line.indexOf("=");
-    const name = line.slice(0, Math.max(0, at)).trim();
-    if (!name) throw new Error(`A parameter must be name=value, not ${line.trim()}`);
-    return [name, line.slice(at + 1).trim()];
-  }));
-}
-
 function progress(job) {
   if (job.state === "planning") return "being planned";
   return `maps ${job.maps_done}/${job.maps}, reduces ${job.reduces_done}/${job.reduces}`;
@@ -293,8 +246,11 @@ function facts(job) {
   const told = [["duration", duration(job.seconds)], ["records", figures(job.records)]];
   // An SQL job only exports the records, and the client runs the query.
   if (job.name !== "sql") told.push(["rows", figures(job.rows)]);
-  const given = Object.entries(job.parameters).map(([name, value]) => `${name}=${value}`);
+  const chosen = Object.entries(job.parameters).filter(([name]) => name !== IMPORTED_PARAMETER);
+  const given = chosen.map(([name, value]) => `${name}=${shown(value)}`);
   if (given.length) told.push(["parameters", given.join(", ")]);
+  const units = unitsRead(job);
+  if (units.length) told.push(["units read", shown(units.join(", "))]);
   told.push(["data-local maps", `${job.local_maps} of ${job.maps_done}`]);
   told.push(["read from other hosts", bytes(job.read_far_bytes)], ["shuffled", bytes(job.shuffled_bytes)]);
   const slow = job.tasks.filter((task) => task.backup && task.state !== "completed");
@@ -304,6 +260,13 @@ function facts(job) {
   const counters = Object.entries(job.counters).map(([name, by]) => `${name} ${figures(by)}`);
   if (counters.length) told.push(["counters", counters.join(", ")]);
   return told;
+}
+
+// Such as "temperature in °C" and "temperature without a unit". Empty if no reading states a unit.
+function unitsRead(job) {
+  const kinds = Object.entries(job.facts?.units?.payloads ?? {});
+  const withUnits = kinds.filter(([, counts]) => Object.keys(counts).some(Boolean));
+  return withUnits.flatMap(([kind, counts]) => Object.keys(counts).map((unit) => (unit ? `${kind} in ${unit}` : `${kind} without a unit`)));
 }
 
 function showTask(cells, task) {
@@ -317,13 +280,14 @@ function showTask(cells, task) {
   put(cells.seconds, task.seconds ? duration(task.seconds) : "");
 }
 
-function fillTable(table, found, keyNames) {
+function fillTable(table, found, keyNames, units) {
   if (!found.length) return;
   // Put the key columns first, as in the CSV. Object order would put numeric names first.
   const names = [...new Set([...keyNames, ...found.flatMap(Object.keys)])];
   const words = new Set(names.filter((name) => found.some((row) => typeof (row[name] ?? 0) !== "number")));
   const cell = (tag, name, text, more = {}) => make(tag, words.has(name) ? { class: "text", ...more } : more, text);
-  const head = make("tr", {}, ...names.map((name) => cell("th", name, name, { scope: "col" })));
+  const title = (name) => (Object.hasOwn(units, name) && units[name] ? `${name} (${units[name]})` : name);
+  const head = make("tr", {}, ...names.map((name) => cell("th", name, title(name), { scope: "col" })));
   const body = found.map((row) => make("tr", {}, ...names.map((name, i) => {
     return cell(i ? "td" : "th", name, shown(row[name]), i ? {} : { scope: "row" });
   })));

@@ -1,7 +1,7 @@
 // Storage groups, routes and destinations as tables.
 
 import { Keyed, byId, make, put, set } from "./dom.js";
-import { bytes, counted, dateTime, duration, figures, instant } from "./format.js";
+import { bytes, counted, duration, figures } from "./format.js";
 
 // Makes a Keyed of table rows with the first column as header. `text` names the non-numeric columns.
 export function rows(id, columns, text) {
@@ -16,14 +16,12 @@ export function rows(id, columns, text) {
 const STORAGE = ["name", "leader", "replicas", "slots", "log_end", "lag"];
 const ROUTES = ["name", "to", "matched", "written", "waiting", "dropped", "dead_lettered", "refused", "terms"];
 const DESTINATIONS = ["name", "type", "taken", "delivered", "failures", "waiting", "oldest", "trouble"];
-const DEAD_LETTERS = ["at", "from", "door", "reason"];
 
 export class Tables {
   constructor() {
     this.storage = rows("storage", STORAGE, ["leader", "replicas"])(showGroup);
     this.routes = rows("routes", ROUTES, ["to", "terms"])(showRoute);
     this.destinations = rows("destinations", DESTINATIONS, ["type", "trouble"])(showDestination);
-    this.deadLetters = rows("dead-letters", DEAD_LETTERS, ["from", "door", "reason"])(showDeadLetter);
     this.ignoredTopics = rows("ignored-topics", ["name", "messages"], [])(showIgnoredTopic);
   }
 
@@ -34,8 +32,6 @@ export class Tables {
     this.storage.show(state.storage, (group) => group.name);
     this.routes.show(state.routes, (route) => route.name);
     this.destinations.show(state.destinations, (destination) => destination.name);
-    byId("dead-letters-part").hidden = state.dead_letters.length === 0;
-    this.deadLetters.show(state.dead_letters, (letter) => state.dead_letters.indexOf(letter));
     const ignored = state.ignored_topics ?? [];
     byId("ignored-topics-part").hidden = ignored.length === 0;
     this.ignoredTopics.show(ignored, (topic) => topic.name);
@@ -97,11 +93,4 @@ function showDestination(cells, destination) {
 function showIgnoredTopic(cells, topic) {
   put(cells.name, topic.name === "#" ? "all other topics" : topic.name);
   put(cells.messages, figures(topic.messages));
-}
-
-function showDeadLetter(cells, letter) {
-  put(cells.at, letter.at < 1e9 ? instant(letter.at) : dateTime(letter.at));
-  put(cells.from, letter.id || letter.sender);
-  put(cells.door, letter.door);
-  put(cells.reason, letter.reason);
 }

@@ -1,68 +1,100 @@
-// One tile for each device that sends: its latest picture, values and age. Silent devices come first.
+// One tile for each device that sends: its state, latest picture and values. Devices in trouble come first.
 
-import { Keyed, byId, factsIn, make, put, set } from "./dom.js";
-import { duration, kindName } from "./format.js";
+import { Keyed, byId, make, put, set } from "./dom.js";
+import { showFirstReading } from "./first-reading.js";
+import { duration, kindName, valueText } from "./format.js";
 import { sends, standing } from "./map.js";
 import { Thumbnail } from "./thumbnail.js";
+import { LastMessage, TROUBLES, inTrouble, secondsSince } from "./trouble.js";
 
 const VALUES_MAX = 4;
+const OLD_S = 60; // a value that is this much older than its device's last message shows its own age
 const NAMES = new Intl.Collator("en", { numeric: true });
+const ORDER = Object.keys(TROUBLES);
+
+const rank = (device) => (inTrouble(device) ? ORDER.indexOf(device.state) : ORDER.length);
 
 export class Tiles {
   constructor() {
     this.tiles = new Keyed(byId("tiles"), build, (part, device) => show(part, device, this.state));
     byId("tiles-filter").addEventListener("input", () => this.show(this.state));
-    byId("example").textContent = `curl -d 21.5 ${location.origin}/api/v1/topics/birdhouse/shed/temperature`;
   }
 
   show(state) {
     this.state = state;
     const senders = state.devices.filter(sends);
-    const words = byId("tiles-filter").value.toLowerCase().split(/\s+/);
+    const filter = byId("tiles-filter").value.trim();
+    const words = filter.toLowerCase().split(/\s+/);
     const matching = senders.filter(({ name, latest }) => {
       const text = [name, ...latest.flatMap((series) => [series.kind, kindName(series)])].join(" ").toLowerCase();
       return words.every((word) => text.includes(word));
     });
-    matching.sort((a, b) => b.silent - a.silent || NAMES.compare(a.name, b.name));
+    matching.sort((a, b) => rank(a) - rank(b) || NAMES.compare(a.name, b.name));
     this.tiles.show(matching, ({ name }) => name);
-    const silent = senders.filter((device) => device.silent).length;
-    put(byId("tiles-silent"), silent ? `${silent} silent` : "");
-    byId("tiles-none").hidden = senders.length > 0;
+    put(byId("tiles-no-match"), senders.length && !matching.length ? `No device or kind matches “${filter}”.` : "");
     byId("tiles-filter").hidden = senders.length === 0;
+    // The commands stay while every message so far has failed.
+    const isEmpty = !senders.some((device) => device.role || device.latest.length);
+    byId("first-reading").hidden = !isEmpty;
+    if (isEmpty) showFirstReading(state);
   }
 }
 
-// Any large payload has an `object_key`. The largest is the most likely to be a picture.
 export function latestPicture({ latest }) {
-  const large = latest.filter(({ object_key }) => object_key).sort((a, b) => b.size_bytes - a.size_bytes);
-  return large.find(({ kind }) => kind === "photograph") ?? large[0];
+  const pictures = latest.filter(({ is_picture }) => is_picture).sort((a, b) => b.size_bytes - a.size_bytes);
+  return pictures.find(({ kind }) => kind === "photograph") ?? pictures[0];
 }
 
+// The device's state, and how long ago it was heard.
 export function showAge(node, device, state) {
-  let text = "nothing heard yet";
-  if (device.last_heard !== null) {
-    const age = duration((state.gateway_now ?? state.now) - device.last_heard);
-    text = device.silent ? `silent for ${age}` : `heard ${age} ago`;
-  }
   const isUp = standing(device) === "up";
+  const text = stateText(device, state);
   put(node, isUp ? text : `${standing(device)}, ${text}`);
-  node.classList.toggle("alert", device.silent || !isUp);
+  node.classList.toggle("alert", inTrouble(device) || !isUp);
+}
+
+function stateText(device, state) {
+  if (device.last_heard === null) return "nothing heard yet";
+  if (device.state === "silent") return `silent for ${duration(secondsSince(device.last_reading ?? device.last_heard, state))}`;
+  if (inTrouble(device)) return TROUBLES[device.state];
+  const heard = `heard ${duration(secondsSince(device.last_heard, state))} ago`;
+  return standing(device) === "up" ? `working, ${heard}` : heard;
 }
 
 function build({ name }) {
-  const thumbnail = new Thumbnail();
-  const [age, more] = [make("span", { class: "heard" }), make("p", { class: "counts" })];
-  const values = make("dl");
-  const text = make("div", {}, make("h3", {}, name), age, values, more);
+  const [thumbnail, message] = [new Thumbnail(), new LastMessage()];
+  const [age, reason, more] = [make("span", { class: "heard" }), make("p", { class: "reason" }), make("p", { class: "counts" })];
+  const list = make("dl");
+  const text = make("div", {}, make("h3", {}, name), age, reason, message.node, list, more);
   const link = make("a", { href: `#${new URLSearchParams({ device: name })}` }, thumbnail.node, text);
-  return { node: make("li", {}, link), thumbnail, age, more, values: factsIn(values) };
+  return { node: make("li", {}, link), thumbnail, age, reason, message, more, values: new Keyed(list, buildValue, showValue) };
 }
 
 function show(part, device, state) {
-  set(part.node, "data-silent", device.silent ? "" : null);
+  const { problems = [], kinds_omitted = 0 } = device;
+  set(part.node, "data-trouble", inTrouble(device) ? device.state : null);
   showAge(part.age, device, state);
-  part.thumbnail.show(latestPicture(device)?.object_key ?? null);
-  const values = device.latest.filter(({ object_key }) => !object_key);
-  part.values.show(values.slice(0, VALUES_MAX).map((latest) => [kindName(latest), latest.text || "no value"]));
-  put(part.more, values.length > VALUES_MAX ? `and ${values.length - VALUES_MAX} more` : "");
+  put(part.reason, device.reason ?? "");
+  part.message.show(inTrouble(device) ? problems[0] : null, state);
+  const picture = latestPicture(device);
+  part.thumbnail.show(picture?.object_key ?? null);
+  const heardAge = secondsSince(device.last_heard, state);
+  const isOld = (latest) => inTrouble(device) || latest.age_s > heardAge + OLD_S;
+  // The thumbnail stands for its kind, unless it needs an age.
+  const values = device.latest.filter((latest) => latest !== picture || isOld(latest));
+  part.values.show(values.slice(0, VALUES_MAX).map((latest) => ({ latest, isOld: isOld(latest) })), ({ latest }) => latest.kind);
+  const rest = Math.max(0, values.length - VALUES_MAX) + kinds_omitted;
+  put(part.more, rest ? `and ${rest} more` : "");
+}
+
+function buildValue() {
+  const [name, value, age] = [make("dt"), make("dd"), make("dd", { class: "value-age" })];
+  return { node: make("div", {}, name, value, age), name, value, age };
+}
+
+function showValue(part, { latest, isOld }) {
+  put(part.name, kindName(latest));
+  put(part.value, valueText(latest));
+  put(part.age, isOld ? `${duration(latest.age_s)} ago` : "");
+  part.node.classList.toggle("old", isOld);
 }

@@ -1,4 +1,5 @@
-// A dialog with one original picture, and steps to its neighbours.
+// A dialog with one original picture, and steps to its neighbours. It has an entry in the browser's
+// history, so that Back closes it.
 
 import { askImage } from "./api.js";
 import { byId, put, set } from "./dom.js";
@@ -14,17 +15,41 @@ export class Viewer {
       if (key === "ArrowLeft") this.#show(this.index - 1);
       if (key === "ArrowRight") this.#show(this.index + 1);
     });
+    addEventListener("popstate", () => this.close());
+    byId("viewer").addEventListener("close", () => {
+      this.request?.abort();
+      this.listing.abort();
+      if (history.state?.viewer) history.back();
+    });
   }
 
-  open(device, pictures, key) {
-    Object.assign(this, { device, pictures });
+  // `listRest(signal)` returns the pictures that follow `pictures`. It is null if there are none.
+  async open(device, pictures, key, listRest) {
+    Object.assign(this, { device, pictures, isComplete: !listRest, listProblem: "", listing: new AbortController() });
+    history.pushState({ viewer: true }, "");
     byId("viewer").showModal();
     this.#show(pictures.findIndex((picture) => picture.key === key));
+    if (!listRest) return;
+    const { signal } = this.listing;
+    try {
+      this.pictures = [...pictures, ...(await listRest(signal))];
+      this.isComplete = true;
+    } catch (error) {
+      if (signal.aborted) return;
+      this.listProblem = `Could not list the others: ${error.message}`;
+    }
+    this.#showCaption();
   }
 
   close() {
-    this.request?.abort();
     byId("viewer").close();
+  }
+
+  #showCaption(status = this.status) {
+    this.status = status;
+    const title = `${this.device}, ${dateTime(this.pictures[this.index].t_event)}`;
+    const place = `${this.index + 1} of ${this.isComplete ? "" : "more than "}${this.pictures.length}`;
+    put(byId("viewer-caption"), [title, place, status, this.listProblem].filter(Boolean).join(" · "));
   }
 
   async #show(index) {
@@ -34,22 +59,21 @@ export class Viewer {
     this.request?.abort();
     this.request = new AbortController();
     const { signal } = this.request;
-    const [image, save, caption] = ["viewer-image", "viewer-save", "viewer-caption"].map(byId);
-    const title = `${this.device}, ${dateTime(picture.t_event)} · ${index + 1} of ${this.pictures.length}`;
+    const [image, save] = ["viewer-image", "viewer-save"].map(byId);
     URL.revokeObjectURL(image.src);
     image.hidden = true;
     image.classList.remove("zoomed");
     set(save, "href", null);
-    put(caption, `${title} · Loading…`);
+    this.#showCaption("Loading…");
     try {
       image.src = save.href = await askImage("objects", picture.key, signal);
       save.download = `${this.device}-${new Date(picture.t_event * 1000).toISOString().replaceAll(":", "")}.jpg`;
       await image.decode();
       if (signal.aborted) return;
       image.hidden = false;
-      put(caption, `${title} · ${bytes(picture.size_bytes)}`);
+      this.#showCaption(bytes(picture.size_bytes));
     } catch (error) {
-      if (!signal.aborted) put(caption, `${title} · Could not show it: ${error.message}`);
+      if (!signal.aborted) this.#showCaption(`Could not show it: ${error.message}`);
     }
   }
 }

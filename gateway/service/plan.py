@@ -33,6 +33,7 @@ from gateway.messages import NODE
 from gateway.node import Gateway, GatewayConfig
 from gateway.observations.formats.source import ESPHOME, Source
 from gateway.observations.validation import Limits
+from gateway.service.examples import example_commands
 from gateway.service.feature_level import REPORTER, SharedLevels
 from gateway.service.options import Options
 from gateway.service.ports import Endpoint, client_endpoints
@@ -178,7 +179,7 @@ def _gateway(
             features=features,
             mqtt_port=endpoints["mqtt"].port if "mqtt" in endpoints else None,
         ),
-        NetworkInfo(title, storage=cluster.tier.kind),
+        NetworkInfo(title, storage=cluster.tier.kind, examples=example_commands(machine, endpoints)),
     )
     coap_ip = endpoints["coap"].ip
     unauthenticated_ip = coap_ip if options.open_coap else ""

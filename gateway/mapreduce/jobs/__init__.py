@@ -19,6 +19,8 @@ WINDOWED = ("count", "hourly", "motion", "percentiles", "resample")
 """The jobs that have the parameter `timezone`."""
 OF_EVENTS = ("busiest", "motion")
 """The jobs that take each reading as one event."""
+OF_TEXT = ("index", "wordcount")
+"""The jobs that read lines of text, which only files have."""
 
 
 def names() -> tuple[str, ...]:
@@ -33,6 +35,11 @@ def ready_made(name: str, parameters: dict[str, Plain] | None = None) -> JobSour
         raise JobFailed(f"there is no ready-made job {name!r} ({suggestion(name, names())})")
     text = files(__name__).joinpath(f"{name}.py").read_text(encoding="utf-8")
     return JobSource(name, f"{name}.py", text, parameters or {})
+
+
+def needs_files(source: JobSource) -> bool:
+    """Whether this is a ready-made job that cannot read the store. A user's job may have the same name."""
+    return source.name in OF_TEXT and source.text.startswith(ready_made(source.name).text)
 
 
 def parameters_of(name: str) -> dict[str, Plain]:

@@ -128,8 +128,8 @@ class Browser:
         self.call("Input.dispatchKeyEvent", type="keyDown", key=key, text=text, windowsVirtualKeyCode=code)
         self.call("Input.dispatchKeyEvent", type="keyUp", key=key, windowsVirtualKeyCode=code)
 
-    def click(self, selector: str) -> None:
-        """The mouse, in the middle of what the selector finds."""
+    def click(self, selector: str, count: int = 1) -> None:
+        """The mouse, in the middle of what the selector finds. `count` 2 is a double click's second."""
         box = self.value(
             f"""(() => {{
                 const found = document.querySelector({json.dumps(selector)});
@@ -139,7 +139,7 @@ class Browser:
             }})()"""
         )
         for kind in ("mousePressed", "mouseReleased"):
-            self.call("Input.dispatchMouseEvent", type=kind, button="left", clickCount=1, **box)
+            self.call("Input.dispatchMouseEvent", type=kind, button="left", clickCount=count, **box)
 
     def look_like(self, width: int, height: int, **media: str) -> None:
         """The size of the window and CSS media features, as prefers_color_scheme="dark"."""

@@ -32,6 +32,8 @@ def network(birdhouses: int = 6, *, strange: str = "") -> dict[str, Any]:
                 "t_gen": 92.0,
                 "value": None,
                 "object_key": "aa",
+                "is_picture": True,
+                "age_s": 8.0,
             },
             {
                 "kind": "weather",
@@ -41,6 +43,8 @@ def network(birdhouses: int = 6, *, strange: str = "") -> dict[str, Any]:
                 "value": reading,
                 "text": "12.34 °C",
                 "object_key": None,
+                "is_picture": False,
+                "age_s": 1.0,
             },
         ]
 
@@ -50,6 +54,7 @@ def network(birdhouses: int = 6, *, strange: str = "") -> dict[str, Any]:
         {
             "name": name, "role": role, "x": at[name][0], "y": at[name][1],
             "up": True, "paused": False, "silent": False,
+            "state": "working", "reason": "", "problems": [], "kinds_omitted": 0, "last_reading": 99.0,
             "kept": 10 if role == "birdhouse" else 0, "duplicates": 0, "dead_letters": 0,
             "age_s": 1.0 if role == "birdhouse" else None, "last_heard": 99.0, "latest": latest(name),
         }
@@ -199,6 +204,7 @@ class StandIn:
                         "jobs": list(reversed(stand_in.jobs.values())),
                         "workers": {"store1/work": "idle"},
                         "ready_made": READY_MADE,
+                        "parameters": {"gaps": {"device": "*"}, "hourly": {"window": "1h"}},
                     }
                     self._answer(200, "application/json", json.dumps(told).encode())
                 elif rest:

@@ -10,7 +10,17 @@ import pytest
 
 from gateway.dashboard import page_files
 from tests.gateway.dashboard.devtools import CHROMIUM, Browser
-from tests.gateway.dashboard.page import ACTION, CUT, ELECTIONS, HUB, LEADERS, LINES, LIVE, THUMBNAILS
+from tests.gateway.dashboard.page import (
+    ACTION,
+    CUT,
+    ELECTIONS,
+    HUB,
+    LEADERS,
+    LINES,
+    LIVE,
+    THUMBNAILS,
+    enter_token,
+)
 from tests.gateway.dashboard.stand_in import StandIn, network
 
 
@@ -325,9 +335,12 @@ def test_a_token_is_asked_for_and_used(browser: Browser) -> None:
     try:
         browser.open(gateway.address)
         browser.wait('document.getElementById("token-form").checkVisibility()')
-        browser.value('void (document.getElementById("token").value = "feather")')
-        browser.click("#token-form button")
+        assert "Not accepted" not in browser.value("document.body.innerText")
+        enter_token(browser, "féather€")
+        browser.wait(_says("token-form", "Not accepted: the token is wrong"))
+        enter_token(browser, "feather")
         browser.wait(LIVE)
+        assert not browser.value('document.getElementById("token-form").checkVisibility()')
     finally:
         gateway.close()
 
@@ -355,13 +368,15 @@ def test_a_hostile_name_is_only_a_name(browser: Browser) -> None:
 def test_silent_devices_come_first_and_the_filter_finds_others(browser: Browser, gateway: StandIn) -> None:
     names = '[...document.querySelectorAll("#tiles h3")].map((one) => one.textContent).join(" ")'
     opened(browser, gateway)
-    gateway.device("cam4")["silent"] = True
+    gateway.device("cam4")["state"] = "silent"
     gateway.change()
     browser.wait(_says("tiles", "silent for 1.5 s"))
     assert browser.value(names) == "cam4 cam1 cam2 cam3 cam5 cam6"
     browser.click("#tiles-filter")
     browser.call("Input.insertText", text="M2 weather")
     browser.wait(f'{names} === "cam2"')
+    browser.call("Input.insertText", text="x")
+    browser.wait(_says("devices", "No device or kind matches “M2 weatherx”"))
 
 
 @pytest.mark.needs(*CHROMIUM)
@@ -460,7 +475,8 @@ def test_cancelling_needs_confirmation_and_invalid_jobs_show_an_error(
 def test_a_dead_process_reused_numbers_and_dead_letters_are_shown(browser, gateway):
     gateway.device("hub")["failed"] = {"mosquitto": "killed by SIGKILL"}
     gateway.device("cam1")["reused_numbers"] = 3
-    gateway.state["dead_letters"] = [{"at": 9.0, "door": "http", "id": "a:-1", "reason": "its number is -1"}]
+    letter = {"at": 9.0, "door": "http", "device": "a", "count": 1, "reason": "its number is -1"}
+    gateway.state["dead_letters"] = [letter]
     opened(browser, gateway)
     browser.click('.device[aria-label^="cam1,"]')
     browser.wait(_says("panel-facts", "3, all kept"))

@@ -9,7 +9,7 @@ import httpx
 import pytest
 
 from tests.gateway.dashboard.devtools import CHROMIUM, Browser
-from tests.gateway.dashboard.page import LIVE, THUMBNAILS
+from tests.gateway.dashboard.page import LIVE, THUMBNAILS, shows
 from tests.gateway.dashboard.stand_in import PHOTOGRAPH
 from tests.gateway.ingest.http.contract import Contract
 from tests.gateway.ingest.http.hosting import document
@@ -122,6 +122,7 @@ def test_a_reader_browses_local_days_on_a_phone(service, tmp_path):
         browser.press("ArrowRight")
         browser.wait('document.getElementById("viewer").innerText.includes("2 of 4 · Could not show it")')
         browser.click("#viewer-close")
+        browser.wait("history.state === null")
 
         step(browser, "previous", "2024-06-09", "12:00")
         step(browser, "previous", "2023-02-01", "12:00")
@@ -129,6 +130,13 @@ def test_a_reader_browses_local_days_on_a_phone(service, tmp_path):
 
         browser.value('location.hash = "device=pond&day=nonsense"')
         browser.wait(f"{TIMES}.length === 120")
+        browser.click("#pictures li:last-child button")
+        browser.wait(shows("#viewer", "120 of 121"))
+        browser.press("ArrowRight")
+        browser.wait(shows("#viewer", "02:00:00 · 121 of 121"))
+        browser.value("history.back()")
+        browser.wait('!document.getElementById("viewer").open')
+        assert browser.value("location.hash") == "#device=pond&day=nonsense"
         browser.click("#pictures-more")
         browser.wait(f'{TIMES}.length === 121 && document.getElementById("pictures-more").hidden')
         assert browser.complaints == []

@@ -55,6 +55,7 @@ class JobRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 def add_jobs(app: FastAPI, coordinator: JobClient, node: NodeClient, bodies: BodyReader) -> None:
     """Register the job endpoints."""
+    parameters = {name: ready.parameters_of(name) for name in ready.names() if name not in ready.OF_TEXT}
 
     @app.post("/api/v1/jobs", status_code=201)
     async def submit(request: Request) -> Response:
@@ -67,6 +68,10 @@ def add_jobs(app: FastAPI, coordinator: JobClient, node: NodeClient, bodies: Bod
         try:
             source = job_request.job()
             if not job_request.paths:
+                if ready.needs_files(source):
+                    raise BadFile(
+                        f"job {source.name} reads text, not readings", hint="give files with --input"
+                    )
                 source = await _with_stored_names(node, source)
             return json_response(await coordinator.submit(source, job_request.paths), 201)
         except BadFile as error:
@@ -79,7 +84,12 @@ def add_jobs(app: FastAPI, coordinator: JobClient, node: NodeClient, bodies: Bod
         """List the jobs (newest first), the workers and the ready-made jobs."""
         reply = await coordinator.jobs()
         states = await _explained(node, reply.jobs)
-        listed = {"jobs": states, "workers": reply.workers, "ready_made": ready.descriptions()}
+        listed = {
+            "jobs": states,
+            "workers": reply.workers,
+            "ready_made": ready.descriptions(),
+            "parameters": parameters,
+        }
         if reply.unreachable:
             listed["problem"] = unreachable_problem(reply.unreachable)
         return json_response(listed)

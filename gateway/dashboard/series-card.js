@@ -1,0 +1,139 @@
+// One series on a device's page: its latest value, the choice of its field, and its chart.
+
+import { loadChart } from "./chart-data.js";
+import { Chart } from "./chart.js";
+import { dayOf, dayText } from "./days.js";
+import { Keyed, make, put, set } from "./dom.js";
+import { counted, dateTime, duration, fields, kindName, valueText } from "./format.js";
+import { address, boundsOf, rangeAddress } from "./range.js";
+
+const REFRESH_MS_MIN = 3000;
+const UNCHANGED_REFRESH_MS = 60_000; // an import can add old readings without changing the latest
+const PAUSE_RATIO = 100; // a chart that is slow to read is refreshed less often
+const LONG_PAUSE_RATIO = 10; // for pauses of over a minute
+
+export class SeriesCard {
+  constructor() {
+    const paragraphs = ["value", "counts", "counts fields", "counts note"].map((name) => make("p", { class: name }));
+    [this.value, this.when, this.all, this.note] = paragraphs;
+    this.title = make("h3");
+    this.field = make("select");
+    this.fieldLabel = make("label", { class: "counts", hidden: "" }, "Field", this.field);
+    const buildOption = (name) => ({ node: make("option", { value: name }, name || "(default)") });
+    this.options = new Keyed(this.field, buildOption, () => {});
+    this.chart = new Chart();
+    const head = make("div", { class: "head" }, this.title, this.value, this.when, this.fieldLabel);
+    this.node = make("li", {}, head, this.all, this.chart.node, this.note);
+    this.loaded = null;
+    this.defaultField = "";
+    this.field.addEventListener("change", () => {
+      const changed = address();
+      if (this.field.value) changed.set(this.#fieldKey, this.field.value);
+      else changed.delete(this.#fieldKey);
+      location.hash = changed;
+    });
+  }
+
+  // `series` is a latest reading with its `device`. If `isUnknown`, its `t_event` is that of the whole device.
+  show(series, range, now) {
+    Object.assign(this, { series, range, now });
+    this.chosenField = address().get(this.#fieldKey) ?? "";
+    this.choice = JSON.stringify([range, this.chosenField]);
+    put(this.title, kindName(series));
+    put(this.value, series.isUnknown ? "" : valueText(series));
+    put(this.all, series.text ? fields(series.value) : "");
+    put(this.when, series.isUnknown ? "" : timeAndAge(series.t_event, now));
+    set(this.chart.node, "aria-busy", this.loaded?.choice !== this.choice);
+  }
+
+  get #fieldKey() {
+    return `field.${this.series.kind}`;
+  }
+
+  // Only charts near the screen are loaded.
+  get isDue() {
+    const { top, bottom } = this.node.getBoundingClientRect();
+    if (!this.node.isConnected || bottom < 0 || top > 2 * innerHeight) return false;
+    const { loaded } = this;
+    if (loaded?.choice !== this.choice) return true;
+    const refresh = loaded.newest === this.series.t_event ? UNCHANGED_REFRESH_MS : REFRESH_MS_MIN;
+    return performance.now() - loaded.at > Math.max(loaded.pause, refresh);
+  }
+
+  async load(signal) {
+    const { series, choice, now } = this;
+    const bounds = boundsOf(this.range, series.t_event);
+    const began = performance.now();
+    const loaded = { choice, newest: null, pause: 0 };
+    if (this.loaded?.choice !== choice) put(this.note, "Loading…");
+    try {
+      const data = await loadChart(this.#request(), bounds, signal);
+      const name = [series.device, kindName(series), data.field].join(" ").trim();
+      // An emulated clock has no date.
+      this.chart.show({ ...data, name, held_until: now >= 1e9 ? now : series.t_event });
+      this.#showFields(data);
+      this.note.replaceChildren(caption(data), ...this.#linkToReadings(data, bounds));
+      // The latest reading may still have been on its way to the store.
+      if (data.samples.at(-1)?.last_s >= series.t_event || bounds.until < series.t_event) loaded.newest = series.t_event;
+      const took = performance.now() - began;
+      loaded.pause = Math.max(Math.min(PAUSE_RATIO * took, UNCHANGED_REFRESH_MS), LONG_PAUSE_RATIO * took);
+    } catch (error) {
+      if (signal.reason?.name === "AbortError") {
+        this.loaded = null; // the address has changed
+        return;
+      }
+      if (this.loaded?.choice !== choice) this.chart.show(null);
+      loaded.pause = performance.now() - began;
+      put(this.note, `Could not load the chart: ${error.message}`);
+    }
+    this.loaded = { ...loaded, at: performance.now() };
+    set(this.chart.node, "aria-busy", false);
+  }
+
+  #request() {
+    const { device, kind, value, main_value, text } = this.series;
+    // While the series has no single value, it is not read again to find that out.
+    const field = this.chosenField || (text ? "" : this.defaultField);
+    const preferred = Object.keys(value ?? {}).filter((name) => typeof value[name] === "number");
+    const holdsState = ["string", "boolean"].includes(typeof (field ? value?.[field] : main_value));
+    return { device, kind, field, preferred, holdsState };
+  }
+
+  #showFields({ field, fields: names, samples }) {
+    if (!this.chosenField) this.defaultField = field;
+    const isDefaultAField = field && !this.chosenField;
+    this.options.show(isDefaultAField ? [...names, field] : ["", ...names, field], (name) => name);
+    this.field.value = field;
+    this.fieldLabel.hidden = !field && names.length < (samples.length ? 2 : 1);
+  }
+
+  #linkToReadings({ samples, omitted }, { since, until }) {
+    const { t_event, isUnknown } = this.series;
+    if (samples.length || omitted) return [];
+    if (isUnknown) return [" ", make("a", { href: rangeAddress({ span: "all" }) }, "Show everything")];
+    if (since <= t_event && t_event < until) return [];
+    return [" ", make("a", { href: rangeAddress({ day: dayText(dayOf(t_event)) }) }, "Show the day of the latest reading")];
+  }
+}
+
+function timeAndAge(time, now) {
+  if (now < 1e9) return dateTime(time); // an emulated clock has no date
+  const age = now - time;
+  return `${dateTime(time)}, ${age < -60 ? `${duration(-age)} ahead` : `${duration(age)} ago`}`;
+}
+
+function caption({ intervals, interval_s, sampled, states, unit, without_unit, field, omitted }) {
+  if (!intervals.length && !omitted) return "No readings in this range.";
+  const sentences = [];
+  if (sampled && intervals.some(({ min, max }) => min < max)) {
+    const period = duration(interval_s);
+    sentences.push(states.length ? `A band marks each ${period} with several states.` : `Minimum, mean and maximum per ${period}.`);
+  }
+  if (unit) sentences.push(`In ${unit}.`);
+  if (without_unit) sentences.push(`Drawn as sent: ${counted(without_unit, "reading")} without a unit.`);
+  if (omitted) {
+    const reason = field ? `no number or state in the field "${field}"` : "no number or state";
+    sentences.push(`Not shown: ${counted(omitted, "reading")} with ${reason}${unit ? ", or with another unit" : ""}.`);
+  }
+  return sentences.join(" ");
+}
