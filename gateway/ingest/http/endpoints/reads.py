@@ -49,7 +49,9 @@ from gateway.observations.formats.full_kinds import as_stored
 from gateway.observations.readings import GAP_PAYLOAD, JPEG_START, to_cell
 from gateway.observations.validation import EVENT_S_MAX
 from gateway.storage.import_records.catalogue import interval_series_of, tables_of
+from gateway.storage.import_records.tables import REMAINDER_KIND
 from gateway.storage.large_observations import stored_observation
+from gateway.storage.series.listing import SeriesList
 from gateway.store_queries import PAGE_MAX
 from kv.slots import SLOTS
 from underlay.data.times import parse_bound
@@ -71,9 +73,12 @@ def add_reads(app: FastAPI, node: NodeClient) -> None:
         return json_response([state.device_document(device) for device in await node.ask(Devices())])
 
     @app.get("/api/v1/series")
-    async def series(start: Annotated[int, Query(ge=0, lt=SLOTS)] = 0) -> Response:
-        """List a page of the devices and kinds that the store has readings of."""
-        return json_response(await node.ask(StoredSeries(first_slot=start)))
+    async def series(start: Annotated[int, Query(ge=0, lt=SLOTS)] = 0, device: str = "") -> Response:
+        """List a page of the devices and kinds that the store has readings of, or all kinds of one device."""
+        page: SeriesList = await node.ask(StoredSeries(device, first_slot=start))
+        if device:
+            page = SeriesList([name for name in page.series if name.kind != REMAINDER_KIND])
+        return json_response(page)
 
     @app.post("/api/v1/refresh")
     async def refresh() -> Response:
@@ -142,12 +147,13 @@ def add_reads(app: FastAPI, node: NodeClient) -> None:
         kind: str,
         since: Annotated[str, Query(description="Unix seconds or ISO 8601; inclusive.")] = "",
         until: Annotated[str, Query(description="Unix seconds or ISO 8601; exclusive. Default: now.")] = "",
+        field: Annotated[str, Query(description="The field to chart. Default: the value.")] = "",
     ) -> Response:
         """Get the minimum, mean and maximum of each interval of a range."""
         since_s = _bound(since, "since", default_s=0.0)
         until_s = _bound(until, "until", default_s=node.unix_now())
         wanted = TimeRange(device, as_stored(kind), since_s, until_s)
-        return json_response(await _while_connected(request, read_chart(node, wanted)))
+        return json_response(await _while_connected(request, read_chart(node, wanted, field)))
 
     @app.get("/api/v1/routes")
     async def routes() -> Response:
@@ -297,6 +303,8 @@ def _stored_letter(observation: Observation) -> StoredDeadLetter:
         door=letter.door,
         id=letter.id,
         sender=letter.sender,
+        device=letter.device,
+        topic=letter.topic,
         reason=letter.reason,
         input=letter.sample,
         observation=StoredObservation(**to_document(rejected)) if rejected else None,

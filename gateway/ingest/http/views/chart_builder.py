@@ -1,31 +1,36 @@
 """Reduces any number of readings to a chart's intervals, in one pass and in bounded memory.
 
 The extent of the readings is only known at the end. So an interval lasts a day times a power of two, and
-neighbours are merged whenever there would be too many. Sums are exact. The chart therefore depends neither
-on the order of the readings nor on how they were grouped into pages and blocks.
+neighbours are merged whenever there would be too many. Sums are exact. The chart therefore does not depend
+on how the readings were grouped into pages and blocks.
 
-Units are kept apart until the end too, when it is known which of them occur.
+Units and states are kept apart until the end too, when it is known which of them occur.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
+from functools import partial
+from heapq import nsmallest
 from math import frexp, inf
+from typing import NamedTuple
 
 import numpy as np
 
 from gateway.ingest.http.answers import Chart, ChartInterval
 from gateway.ingest.http.errors import Problem
+from gateway.ingest.http.views.chart_scale import OTHER_WORDS_MAX, Scale, is_other_word
+from gateway.ingest.http.views.chart_values import Label
 from gateway.mapreduce.aggregates.exact import Exact
 from gateway.storage.series.block import Floats, Integers
-from underlay.data.meaning import base_unit, common_unit, convert
 
 INTERVALS_MAX = 480
 POINTS_MAX = 2000
 """Up to this many readings are also listed one by one."""
 UNITS_MAX = 100
-_NO_UNIT = ""
+FIELDS_MAX = 1000
 _BATCH_ROWS = 2**17
 _PART_BITS = 44
 """The size of the integers in `_exact_sums`. A batch of them cannot overflow 64 bits."""
@@ -33,41 +38,64 @@ _SHORTEST_INTERVAL_S = 86_400 / 2**20
 """Its multiples are exact doubles at every valid time."""
 
 
+class Rows(NamedTuple):
+    """Readings as columns. Of two readings with the same time, the later one has the higher rank."""
+
+    times_s: Floats
+    ranks: Integers
+    values: Floats
+
+
 class ChartBuilder:
-    """Call `add` in any order, and then `finish` once."""
+    """Call `add` and `add_fields`, and then `finish` once. Add readings of equal time by rising rank."""
 
     def __init__(self) -> None:
         self._interval_s = _SHORTEST_INTERVAL_S
         self._first_s = inf
-        self._last_s: dict[str, float] = {}
-        """The time of each unit's latest reading."""
+        self._last_s: dict[Label, float] = {}
+        """The time of each label's latest reading."""
+        self._other_words: list[Label] = []
+        self._fields: list[str] = []
         self._count = self._summed_count = 0
-        self._batch: list[tuple[str, Floats, Floats]] = []
-        self._summaries = defaultdict[tuple[str, int], _Summary](_Summary)
-        """By unit and number of the interval."""
+        self._batch = defaultdict[Label, list[Rows]](list)
+        self._summaries = defaultdict[tuple[Label, int], _Summary](_Summary)
+        """By label and number of the interval."""
 
-    def add(self, unit: str, times_s: Floats, values: Floats) -> None:
+    def add(self, label: Label, rows: Rows) -> None:
         """Add at least one reading. All numbers must be finite."""
-        self._first_s = min(self._first_s, float(times_s.min()))
-        self._last_s[unit] = max(self._last_s.get(unit, -inf), float(times_s.max()))
-        if len(self._last_s) > UNITS_MAX:
+        if is_other_word(label) and label not in self._other_words:
+            if len(self._other_words) <= OTHER_WORDS_MAX:
+                self._other_words.append(label)
+            else:  # none of these words will be drawn, so they need not be kept apart
+                label = self._other_words[0]
+        self._first_s = min(self._first_s, float(rows.times_s.min()))
+        self._last_s[label] = max(self._last_s.get(label, -inf), float(rows.times_s.max()))
+        if sum(not known.state for known in self._last_s) > UNITS_MAX:
             raise Problem(422, f"these readings have more than {UNITS_MAX} units; chart a shorter range")
-        self._batch.append((unit, times_s, values + 0.0))  # turns -0.0 into 0.0
-        self._count += len(values)
+        self._batch[label].append(rows._replace(values=rows.values + 0.0))  # turns -0.0 into 0.0
+        self._count += len(rows.values)
         if self._count - self._summed_count >= _BATCH_ROWS:
             self._sum_batch()
 
+    def add_fields(self, names: Iterable[str]) -> None:
+        """Note fields that the readings have. The first `FIELDS_MAX` in alphabetical order are kept."""
+        self._fields = nsmallest(FIELDS_MAX, {*self._fields, *names})
+
     def finish(self, stored_count: int) -> Chart:
-        """Return the chart. `stored_count` also counts the readings that have no number."""
-        targets = self._target_units()
+        """Return the chart. `stored_count` also counts the readings that have nothing to draw."""
+        scale = Scale(self._last_s)
         is_reduced = self._count > POINTS_MAX
-        points = [] if is_reduced else self._points(targets)
+        points = [] if is_reduced else self._points(scale)
         self._sum_batch()
         merged = defaultdict[int, _Summary](_Summary)
-        for (unit, number), summary in self._summaries.items():
-            if unit in targets:
-                summary.convert(unit, targets[unit])
+        unitless_count = 0
+        for (label, number), summary in self._summaries.items():
+            if scale.has(label):
+                if scale.changes(label):
+                    summary.convert(partial(scale.convert, label))
                 merged[number].merge(summary)
+                if scale.unit and not label.unit:
+                    unitless_count += summary.count
         intervals = [merged[number].interval() for number in sorted(merged)]
         if is_reduced:
             points = [(interval.first_s, interval.mean) for interval in intervals]
@@ -76,45 +104,33 @@ class ChartBuilder:
             sampled=is_reduced,
             intervals=intervals,
             interval_s=self._interval_s,
-            # The empty unit sorts first, so the chart has no unit if any of its numbers has none.
-            unit=min(targets.values(), default=""),
+            unit=scale.unit,
+            without_unit=unitless_count,
+            states=scale.states,
+            fields=self._fields,
             omitted=stored_count - sum(interval.count for interval in intervals),
         )
 
-    def _target_units(self) -> dict[str, str]:
-        """Map each unit of the readings to the chart's unit.
+    def _points(self, scale: Scale) -> list[tuple[float, float]]:
+        points = []
+        for label in filter(scale.has, self._batch):
+            for time_s, rank, value in zip(*(column.tolist() for column in self._rows(label)), strict=True):
+                points.append((time_s, rank, scale.convert(label, value)))
+        return [(time_s, value) for time_s, _, value in sorted(points)]
 
-        Units that cannot be converted to the latest reading's unit are left out. As in a job, a number
-        without a unit stays as it is.
-        """
-        targets: dict[str, str] = {}
-        if _NO_UNIT in self._last_s:
-            targets[_NO_UNIT] = _NO_UNIT
-        units = sorted(unit for unit in self._last_s if unit != _NO_UNIT)
-        if units:
-            latest_unit = max(units, key=lambda unit: self._last_s[unit])
-            convertible = [unit for unit in units if base_unit(unit) == base_unit(latest_unit)]
-            targets |= dict.fromkeys(convertible, common_unit(convertible))
-        return targets
-
-    def _points(self, targets: dict[str, str]) -> list[tuple[float, float]]:
-        points: list[tuple[float, float]] = []
-        for unit, times_s, values in self._batch:
-            if unit in targets:
-                for time_s, value in zip(times_s.tolist(), values.tolist(), strict=True):
-                    points.append((time_s, convert(value, unit, targets[unit])))
-        return sorted(points)
+    def _rows(self, label: Label) -> Rows:
+        """Return the batch's readings with this label, sorted by time."""
+        times_s, ranks, values = map(np.concatenate, zip(*self._batch[label], strict=True))
+        order = np.argsort(times_s, kind="stable")
+        return Rows(times_s[order], ranks[order], values[order])
 
     def _sum_batch(self) -> None:
-        for unit in dict.fromkeys(unit for unit, _, _ in self._batch):
+        for label in self._batch:
             self._widen_intervals()
-            times_s = np.concatenate([times for piece_unit, times, _ in self._batch if piece_unit == unit])
-            values = np.concatenate([numbers for piece_unit, _, numbers in self._batch if piece_unit == unit])
-            order = np.argsort(times_s, kind="stable")
-            for summary in _summarize(times_s[order], values[order], self._interval_s):
+            for summary in _summarize(self._rows(label), self._interval_s):
                 number = int(summary.first_s // self._interval_s)
-                self._summaries[unit, number].merge(summary)
-        self._batch = []
+                self._summaries[label, number].merge(summary)
+        self._batch.clear()
         self._summed_count = self._count
 
     def _widen_intervals(self) -> None:
@@ -124,14 +140,15 @@ class ChartBuilder:
             self._interval_s *= 2
             halves = self._summaries
             self._summaries = defaultdict(_Summary)
-            for (unit, number), half in halves.items():
-                self._summaries[unit, number // 2].merge(half)
+            for (label, number), half in halves.items():
+                self._summaries[label, number // 2].merge(half)
 
 
 @dataclass
 class _Summary:
     first_s: float = inf
-    last_s: float = -inf
+    last: tuple[float, int, float] = (-inf, 0, 0.0)
+    """The time, the rank and the value of the last reading."""
     low: float = inf
     high: float = -inf
     count: int = 0
@@ -139,31 +156,33 @@ class _Summary:
 
     def merge(self, other: _Summary) -> None:
         self.first_s = min(self.first_s, other.first_s)
-        self.last_s = max(self.last_s, other.last_s)
+        self.last = max(self.last, other.last)
         self.low = min(self.low, other.low)
         self.high = max(self.high, other.high)
         self.count += other.count
         self.total.add_exact(other.total)
 
-    def convert(self, unit: str, target: str) -> None:
-        """Convert the statistics to another unit.
-
-        A conversion is linear and increasing, so it keeps the extremes and the mean.
-        """
-        if unit != target:
-            self.low = convert(self.low, unit, target)
-            self.high = convert(self.high, unit, target)
-            mean = Exact()
-            mean.add(convert(self.total.divided_by(self.count), unit, target))
-            self.total = Exact(mean.numerator * self.count, mean.scale)
+    def convert(self, conversion: Callable[[float], float]) -> None:
+        """Apply a conversion. It is linear and never decreasing, so it keeps the extremes and the mean."""
+        self.low = conversion(self.low)
+        self.high = conversion(self.high)
+        last_s, rank, value = self.last
+        self.last = last_s, rank, conversion(value)
+        mean = Exact()
+        mean.add(conversion(self.total.divided_by(self.count)))
+        self.total = Exact(mean.numerator * self.count, mean.scale)
 
     def interval(self) -> ChartInterval:
         mean = self.total.divided_by(self.count)
-        return ChartInterval(self.first_s, self.last_s, self.count, min=self.low, mean=mean, max=self.high)
+        last_s, _, last = self.last
+        return ChartInterval(
+            self.first_s, last_s, self.count, min=self.low, mean=mean, max=self.high, last=last
+        )
 
 
-def _summarize(times_s: Floats, values: Floats, interval_s: float) -> list[_Summary]:
+def _summarize(rows: Rows, interval_s: float) -> list[_Summary]:
     """One summary for each interval with readings. The times are sorted."""
+    times_s, ranks, values = rows
     # Find the row at which each interval begins. Empty intervals repeat a row, and `unique` drops them.
     first_number = times_s[0] // interval_s
     last_number = times_s[-1] // interval_s
@@ -172,13 +191,13 @@ def _summarize(times_s: Floats, values: Floats, interval_s: float) -> list[_Summ
     starts = bounds[:-1]
     ends = bounds[1:]
     firsts_s = times_s[starts].tolist()
-    lasts_s = times_s[ends - 1].tolist()
+    lasts = zip(times_s[ends - 1].tolist(), ranks[ends - 1].tolist(), values[ends - 1].tolist(), strict=True)
     lows = np.minimum.reduceat(values, starts).tolist()
     highs = np.maximum.reduceat(values, starts).tolist()
     counts = (ends - starts).tolist()
     totals = _exact_sums(values, starts)
-    rows = zip(firsts_s, lasts_s, lows, highs, counts, totals, strict=True)
-    return [_Summary(*row) for row in rows]
+    summaries = zip(firsts_s, lasts, lows, highs, counts, totals, strict=True)
+    return [_Summary(*summary) for summary in summaries]
 
 
 def _exact_sums(values: Floats, starts: Integers) -> list[Exact]:

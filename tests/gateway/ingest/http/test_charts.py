@@ -9,6 +9,7 @@ from types import SimpleNamespace
 from unittest.mock import Mock
 
 import httpx
+import pytest
 from msgspec.msgpack import encode
 
 from edge.observation import Observation, ObservationId
@@ -37,7 +38,7 @@ def app_of(ask):
     )
 
 
-def get(stored, on_request=lambda: None):
+def get(stored, on_request=lambda: None, **query):
     store = Store()
     for key, value in stored.items():
         store.do(b"SET", key, value)
@@ -48,17 +49,19 @@ def get(stored, on_request=lambda: None):
 
     async def request():
         async with httpx.AsyncClient(transport=httpx.ASGITransport(app_of(ask))) as http:
-            return await http.get(f"http://localhost{PATH}", headers={"Authorization": "Bearer t"})
+            return await http.get(
+                f"http://localhost{PATH}", params=query, headers={"Authorization": "Bearer t"}
+            )
 
     return asyncio.run(request())
 
 
-def chart_of(entries):
+def chart_of(entries, **query):
     """The answer must be the same loose, packed, and mixed with some keys in both forms."""
     items = list(entries.items())
     mixed = encode_blocks(block_of(dict(items[::2]))) | dict(items[1::2] + items[::10])
-    answer = get(entries)
-    assert answer.text == get(encode_blocks(block_of(entries))).text == get(mixed).text
+    answer = get(entries, **query)
+    assert answer.text == get(encode_blocks(block_of(entries)), **query).text == get(mixed, **query).text
     return answer.json()
 
 
@@ -81,7 +84,7 @@ def test_each_interval_has_the_exact_minimum_mean_and_maximum(monkeypatch):
     for _, day in groupby(rows, lambda row: row[0] // 86_400):
         times_s, some = zip(*day, strict=True)
         mean = float(sum(map(Fraction, some)) / len(some))
-        expected.append([times_s[0], times_s[-1], len(some), min(some), mean, max(some)])
+        expected.append([times_s[0], times_s[-1], len(some), min(some), mean, max(some), some[-1]])
     chart = chart_of(entries_of(values, step_s=10_800.0))
     assert [list(interval.values()) for interval in chart["intervals"]] == expected
     assert chart["points"] == [[day[0], day[4]] for day in expected]
@@ -98,12 +101,77 @@ def test_units_are_converted_before_they_are_averaged():
     chart = chart_of(entries_of([{"temp_f": 212}, {"h": 2000, "u": "Cel"}] * 4, step_s=0.0))
     (interval,) = chart["intervals"]
     assert (chart["unit"], interval["min"], interval["mean"], interval["max"]) == ("°C", 20, 60, 100)
-    assert [value for _, value in chart["points"]] == [20] * 4 + [100] * 4
+    assert [value for _, value in chart["points"]] == [100, 20] * 4
 
 
 def test_other_units_and_unclear_fields_are_counted_but_not_charted():
     chart = chart_of(entries_of([{"value": 900, "unit": "mV"}, {"x": 1, "y": 2}, {"temp_f": 70}] * 3))
     assert (chart["unit"], chart["omitted"], [value for _, value in chart["points"]]) == ("°F", 6, [70] * 3)
+
+
+def values_of(chart):
+    return [value for _, value in chart["points"]]
+
+
+def test_a_bare_number_does_not_remove_the_unit():
+    chart = chart_of(entries_of([{"value": 20, "unit": "C"}, 21, {"temp_f": 212}]))
+    assert (chart["unit"], chart["without_unit"], values_of(chart)) == ("°C", 1, [20, 21, 100])
+    assert chart_of(entries_of([20, 21]))["without_unit"] == 0
+
+
+@pytest.mark.parametrize(
+    ("sent", "values", "states"),
+    [
+        (["open", "Closed", "open"], [1, 0, 1], {"closed": 0, "open": 1}),
+        (["online", "offline"], [1, 0], {"offline": 0, "online": 1}),
+        ([True, False, None], [1, 0], {"off": 0, "on": 1}),
+        (["idle", "off", "heat"], [3, 0, 2], {"off": 0, "heat": 2, "idle": 3}),
+        ([20, "unavailable", "on"], [20, 1], {}),
+        ([f"line {n}" for n in range(200)], [], {}),
+    ],
+    ids=["words", "availability", "booleans", "other words", "words among numbers", "free text"],
+)
+def test_states(sent, values, states):
+    chart = chart_of(entries_of({"value": value} for value in sent * 3))
+    assert values_of(chart) == values * 3
+    assert {state["name"]: state["value"] for state in chart["states"]} == states
+    assert chart["omitted"] == 3 * (len(sent) - len(values))
+
+
+@pytest.mark.parametrize("sent", [[False, True, False], [True, False, True], [False, False, True, False]])
+def test_the_last_of_several_readings_with_one_time_is_the_state_that_holds(sent):
+    chart = chart_of(entries_of(({"value": value} for value in sent), step_s=0.0))
+    (interval,) = chart["intervals"]
+    assert (values_of(chart), interval["last"]) == (sent, sent[-1])
+
+
+@pytest.mark.parametrize(
+    ("field", "values", "unit"),
+    [
+        ("", [], ""),
+        ("x", [0, 1, 2, 3], ""),
+        ("y", [7] * 4, ""),
+        ("inner.temp_f", [70] * 4, "°F"),
+        ("door", [1] * 4, ""),
+        ("absent", [], ""),
+    ],
+)
+def test_an_object_with_several_numbers_is_charted_by_field(field, values, unit):
+    sent = [{"x": n, "y": 7, "inner": {"temp_f": 70}, "door": "open", "log": "x" * 99} for n in range(4)]
+    chart = chart_of(entries_of(sent), field=field)
+    assert (values_of(chart), chart["unit"], chart["omitted"]) == (values, unit, 4 - len(values))
+    assert chart["fields"] == ["door", "inner.temp_f", "x", "y"]
+
+
+@pytest.mark.parametrize("sent", [{"x": True, "y": False}, {"x": "open", "y": "closed"}])
+def test_neither_of_two_states_is_taken_for_the_value(sent):
+    entries = entries_of([sent] * 3)
+    assert [values_of(chart_of(entries, field=field)) for field in ("", "x", "y")] == [[], [1] * 3, [0] * 3]
+
+
+def test_a_stated_unit_belongs_only_to_the_value():
+    entries = entries_of([{"value": 20, "unit": "C", "rssi": -70}] * 3)
+    assert [chart_of(entries, field=field)["unit"] for field in ("", "value", "rssi")] == ["°C", "°C", ""]
 
 
 def test_the_number_of_units_is_bounded():
