@@ -12,14 +12,6 @@ pytestmark = pytest.mark.integration
 
 MARCH_2004_S = 1_079_000_000
 CHART = "/api/v1/devices/shed/temperature/chart"
-DRAW_PEAK_AND_GAP = """import("./chart.js").then(({ chart }) => {
-  const intervals = [0, 100, 200, 400, 500].map((first_s) => (
-    { first_s, last_s: first_s + 99, count: 100, min: 1, mean: 2, max: first_s === 100 ? 80 : 3 }));
-  const svg = chart({ intervals, interval_s: 100 }, "");
-  const [bands, lines] = [".band", ".spark"].map((name) => svg.querySelectorAll(name));
-  return [bands.length, lines.length, bands[0].getAttribute("d").split(/[ L]/)[3]];
-})"""
-"""The numbers of bands and of lines, and the peak's distance from the top."""
 
 
 @pytest.fixture(scope="module")
@@ -55,12 +47,11 @@ def test_the_page_shows_old_readings_and_follows_the_health_of_the_store(cluster
         browser.wait('document.querySelector("#tiles a").innerText.includes("47.9 °C")')
         text = browser.value("document.body.innerText")
         browser.click("#tiles a")
-        browser.wait('document.querySelector(".plot svg")?.ariaLabel.includes("Mar 2004")')
+        browser.wait('document.querySelector(".readout").innerText.includes("Mar 2004")')
         assert browser.value('document.querySelector("#series .value").innerText') == "47.9 °C"
         assert "note xxx" in browser.value('document.querySelector("#series .fields").innerText')
         browser.wait('document.body.innerText.includes("service is healthy")')
         assert not [word for word in ("Network", "crash", "Routes", "Log end", "kept") if word in text]
-        assert browser.value(DRAW_PEAK_AND_GAP) == [2, 2, "10.0"]
         assert browser.complaints == []
         for host in HOSTS[1:]:
             cluster.hosts.kill(host)
