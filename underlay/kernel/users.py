@@ -49,6 +49,8 @@ def is_machine_root() -> bool:
 
 def is_owner(uid: int | None) -> bool:
     """Whether `uid` is root, this process's user, or the user who ran `sudo`. An unknown user is not."""
+    if uid is None:
+        return False
     caller = sudo_caller()
     if uid in (_ROOT_UID, os.geteuid()):
         return True
