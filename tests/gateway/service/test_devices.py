@@ -103,8 +103,9 @@ def test_a_token_writes_only_as_its_device(service, token, name, status, code):
     path = f"topics/birdhouse/{name}/photograph"
     assert post(service, token, path, FORM, "multipart/form-data; boundary=x") == status
     assert post(service, token, f"{path}?captured_at=1700000000", JPEG) == status
-    assert b"owner" not in service.request("/api/v1/devices")
-    assert service.request("/api/v1/dead-letters") == b"[]"
+    assert "owner" not in [device["name"] for device in json.loads(service.request("/api/v1/devices"))]
+    senders = {letter["device"] for letter in json.loads(service.request("/api/v1/dead-letters"))}
+    assert senders == ({"own"} if status == 403 else set())
 
 
 def test_redis_refuses_the_token_and_no_file_has_it(service, token):

@@ -94,7 +94,9 @@ def test_stock_firmware_stays_connected_and_reaches_only_its_own_topics(service)
         assert owner.heard_before("tele/end") == ["tele/plug/SENSOR"]
     assert (len(stored(service, "plug.AM2301/humidity")), stored(service, "porch/level")) == (1, [7])
     assert stored(service, "porch/command") == []
-    assert b"command" not in service.request("/api/v1/dead-letters")
+    letters = json.loads(service.request("/api/v1/dead-letters"))
+    commands = [(letter["device"], letter["topic"]) for letter in letters if "command" in letter["topic"]]
+    assert commands == [("plug", "porch/switch/lamp/command")]  # It was acknowledged, and reached nobody.
 
 
 def test_a_device_named_like_a_role_writes_only_as_itself(service):
