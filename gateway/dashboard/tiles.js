@@ -13,6 +13,8 @@ const NAMES = new Intl.Collator("en", { numeric: true });
 const ORDER = Object.keys(TROUBLES);
 
 const rank = (device) => (inTrouble(device) ? ORDER.indexOf(device.state) : ORDER.length);
+// These tell about the device itself, so they are the first to be left off a tile.
+const isUpkeep = ({ kind }) => /^(battery(_low)?|linkquality|rssi|snr|voltage|tamper)$/i.test(kind);
 
 export class Tiles {
   constructor() {
@@ -82,6 +84,7 @@ function show(part, device, state) {
   const isOld = (latest) => inTrouble(device) || latest.age_s > heardAge + OLD_S;
   // The thumbnail stands for its kind, unless it needs an age.
   const values = device.latest.filter((latest) => latest !== picture || isOld(latest));
+  if (values.length > VALUES_MAX) values.sort((a, b) => isUpkeep(a) - isUpkeep(b));
   part.values.show(values.slice(0, VALUES_MAX).map((latest) => ({ latest, isOld: isOld(latest) })), ({ latest }) => latest.kind);
   const rest = Math.max(0, values.length - VALUES_MAX) + kinds_omitted;
   put(part.more, rest ? `and ${rest} more` : "");
