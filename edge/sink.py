@@ -58,7 +58,9 @@ class Unreadable(Message, frozen=True, array_like=True, tag=5):
     """The device that the topic or the sender's token names, if any."""
     kind: str = ""
     state: Literal["refused", "no-value", ""] = ""
-    """What the message says about the device. Empty if a working device may send it."""
+    """What the message says about the device. Empty if it says nothing."""
+    is_routine: bool = False
+    """Whether a working device may send such a message between its readings."""
 
 
 class BrokerState(Message, frozen=True, array_like=True, tag=7):

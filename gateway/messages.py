@@ -51,6 +51,8 @@ class Subject(msgspec.Struct, frozen=True, array_like=True):
     device: str = ""
     kind: str = ""
     topic: str = ""
+    is_of_platform: bool = False
+    """Whether the topic is that of a platform such as Zigbee2MQTT."""
 
 
 class Offered(Message, frozen=True, array_like=True, tag=1):
@@ -340,6 +342,8 @@ class DeviceProblem(msgspec.Struct, frozen=True):
     topic: str = ""
     message: str = ""
     """Its beginning as one line of text, without credentials."""
+    is_routine: bool = False
+    """Whether a working device may send such a message. It then counts only while no readings come."""
 
 
 StateName = Literal["working", "silent", "no-value", "refused"]

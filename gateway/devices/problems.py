@@ -88,16 +88,17 @@ def judge(devices: Iterable[DeviceState], recent_s: float) -> tuple[DeviceState,
     """Give each device its state and the reason.
 
     A problem that is not repeated within `recent_s` is dropped, unless the device has readings of that kind
-    or is silent. Otherwise a single message under a mistyped topic would stay for ever.
+    or is silent. Otherwise a single message under a mistyped topic would stay for ever. A routine
+    message is no problem while the device's readings come.
     """
     judged = []
     for device in devices:
         kinds = {latest.kind for latest in device.latest}
-        recent = [problem for problem in device.problems if device.now - problem.at < recent_s]
+        sends_readings = device.last_reading is not None and not device.silent
+        faults = [problem for problem in device.problems if not (problem.is_routine and sends_readings)]
+        recent = [problem for problem in faults if device.now - problem.at < recent_s]
         problems = tuple(
-            problem
-            for problem in device.problems
-            if problem in recent or problem.kind in kinds or device.silent
+            problem for problem in faults if problem in recent or problem.kind in kinds or device.silent
         )
         was_only_a_problem = device.problems and not device.latest and device.last_reading is None
         if was_only_a_problem and not problems:
@@ -110,14 +111,19 @@ def judge(devices: Iterable[DeviceState], recent_s: float) -> tuple[DeviceState,
 
 def _with_state(device: DeviceState, causes: Iterable[DeviceProblem]) -> DeviceState:
     cause = max(causes, key=lambda problem: (problem.state == "refused", problem.at), default=None)
-    if cause is None:
-        if device.silent:
-            return replace(device, state="silent", reason="no valid reading within the limit for silence")
+    if cause is not None:
+        also_silent = "; it also counts as silent" if device.silent else ""
+        return replace(device, state=cause.state, reason=_reason(cause) + also_silent)
+    if not device.silent:
         return device
-    reason = f"{cause.kind}: {cause.reason}" if cause.kind else cause.reason
-    if device.silent:
-        reason += "; it also counts as silent"
-    return replace(device, state=cause.state, reason=reason)
+    reason = "no valid reading within the limit for silence"
+    if device.problems:
+        reason += f"; before that: {_reason(device.problems[0])}"
+    return replace(device, state="silent", reason=reason)
+
+
+def _reason(problem: DeviceProblem) -> str:
+    return f"{problem.kind}: {problem.reason}" if problem.kind else problem.reason
 
 
 def _key(device: str, kind: str) -> bytes:

@@ -144,7 +144,13 @@ class CoapIngest(Node):
         topic = "/".join(asked.path[1:]) if asked.path[:1] == (TOPICS,) else ""
         token_device = asked.principal.device if asked.principal else None
         subject = subject_of(self._sources, topic, token_device)
-        content = self._read(ctx, asked)
+        try:
+            content = self._read(ctx, asked)
+        except Malformed as error:
+            ctx.send(gateway, refusal_report("coap", asked.client, subject, error, asked.payload))
+            response = _text_response(BAD_REQUEST, str(error))
+            ctx.send(ENDPOINT, Respond(asked.exchange, response, tuning=self._tuning))
+            return
         if isinstance(content, Representation):
             reason = content.payload.decode(errors="replace")
             if content.code == METHOD_NOT_ALLOWED:  # It has sent no message.
@@ -167,7 +173,7 @@ class CoapIngest(Node):
             ctx.send(gateway, OfferedLetter(asked.exchange, report))
 
     def _read(self, ctx: Context, asked: Asked) -> list[Observation] | Representation:
-        """Return the decoded observations or an error response."""
+        """Return the decoded observations or an error response. Raises Malformed."""
         refusal = self._refusal(asked)
         if refusal:
             return refusal
@@ -177,13 +183,10 @@ class CoapIngest(Node):
             decode = partial(device_decoder.by_topic, "/".join(asked.path[1:]))
         else:
             decode = partial(device_decoder.by_media_type, _MEDIA_TYPES[asked.content_format])
-        try:
-            body = asked.payload
-            if asked.content_format == cbor.CONTENT_FORMAT:
-                body = cbor.cbor_to_json(body, "/".join(asked.path[1:]))
-            observations: list[Observation] = decode(body, ctx.now, ctx.unix_now)
-        except Malformed as error:
-            return _text_response(BAD_REQUEST, str(error))
+        body = asked.payload
+        if asked.content_format == cbor.CONTENT_FORMAT:
+            body = cbor.cbor_to_json(body, "/".join(asked.path[1:]))
+        observations: list[Observation] = decode(body, ctx.now, ctx.unix_now)
         if asked.principal:
             devices = (observation.id.device for observation in observations)
             problem = asked.principal.confinement_error(devices)

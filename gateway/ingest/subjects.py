@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from edge.mqtt.messages import topic_matches
 from edge.sink import Unreadable
 from gateway.messages import Subject
+from gateway.observations.formats.documents import OtherFields
 from gateway.observations.formats.filters import wildcard_values
 from gateway.observations.formats.reading import device_name, kind_name
 from gateway.observations.formats.source import Source
@@ -22,29 +23,33 @@ def subject_of(sources: Sequence[Source], topic: str, token_device: str | None =
 
     A device's token wins over the topic, so that one device cannot make another look broken.
 
-    >>> subject_of((), "birdhouse/attic/temperature")
-    Subject(device='attic', kind='temperature', topic='birdhouse/attic/temperature')
-    >>> subject_of((), "birdhouse/attic/temperature", token_device="shed")
-    Subject(device='shed', kind='', topic='birdhouse/attic/temperature')
+    >>> subject_of((), "birdhouse/attic/level")
+    Subject(device='attic', kind='level', topic='birdhouse/attic/level', is_of_platform=False)
+    >>> subject_of((), "birdhouse/attic/level", token_device="shed")
+    Subject(device='shed', kind='', topic='birdhouse/attic/level', is_of_platform=False)
     """
-    device, kind = _names(sources, topic)
+    source = next((source for source in sources if topic_matches(source.filter, topic)), None)
+    device, kind = _names(source, topic)
     device = device_name(device)
     if token_device and not belongs_to(device, token_device):
         return Subject(token_device, "", topic)
-    return Subject(device, kind_name(kind), topic)
+    return Subject(device, kind_name(kind), topic, is_of_platform=bool(source and source.is_platform))
 
 
-def refusal_report(door: str, sender: str, subject: Subject, reason: str, body: bytes) -> Unreadable:
+def refusal_report(
+    door: str, sender: str, subject: Subject, reason: str | Exception, body: bytes
+) -> Unreadable:
     """Report a message that counts against its device."""
     return Unreadable(
         door,
         sender,
-        reason,
+        str(reason),
         body,
         topic=subject.topic,
         device=subject.device,
         kind=subject.kind,
         state="refused",
+        is_routine=isinstance(reason, OtherFields),
     )
 
 
@@ -52,6 +57,7 @@ def empty_report(door: str, sender: str, subject: Subject, body: bytes, *, is_re
     """Report a message that gave no reading.
 
     Working devices send their status under topics that are not read, so such a message is no fault.
+    A platform also passes on messages without a value, such as a LoRaWAN uplink with only MAC commands.
     """
     return Unreadable(
         door,
@@ -62,20 +68,20 @@ def empty_report(door: str, sender: str, subject: Subject, body: bytes, *, is_re
         device=subject.device,
         kind=subject.kind,
         state="no-value" if is_read else "",
+        is_routine=subject.is_of_platform,
     )
 
 
-def _names(sources: Sequence[Source], topic: str) -> tuple[str, str]:
+def _names(source: Source | None, topic: str) -> tuple[str, str]:
     """The device and the kind as the topic spells them. Each is empty if the topic does not tell."""
     root, *levels = topic.split("/")
     if root == "birdhouse" and len(levels) == 2:
         return levels[0], levels[1]
-    for source in sources:
-        if topic_matches(source.filter, topic):
-            if source.ignores(topic):
-                return "", ""
-            wildcards = wildcard_values(source.filter, topic)
-            return _filled(source.device_template, wildcards), _filled(source.kind, wildcards)
+    if source:
+        if source.ignores(topic):
+            return "", ""
+        wildcards = wildcard_values(source.filter, topic)
+        return _filled(source.device_template, wildcards), _filled(source.kind, wildcards)
     if root == "birdhouse" and levels:
         return levels[0], ""
     return "", ""

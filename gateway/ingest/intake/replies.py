@@ -193,7 +193,10 @@ class Replier:
     def _count_against_device(self, ctx: Context, report: Unreadable, letter: DeadLetter) -> None:
         if not report.state:
             return
-        self._registry.add_problem(report.device, as_problem(letter, report.kind, report.state))
+        problem = as_problem(letter, report.kind, report.state)
+        self._registry.add_problem(
+            report.device, msgspec.structs.replace(problem, is_routine=report.is_routine)
+        )
         if report.device in self._registry:
             self._registry.refused(report.device, ctx.now)
 

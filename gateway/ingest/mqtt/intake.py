@@ -200,7 +200,7 @@ class Intake:
         try:
             observations = decode(topic, payload, ctx.now, ctx.unix_now)
         except msgspec.DecodeError as error:
-            report = refusal_report(NAME, topic, subject, str(error), payload)
+            report = refusal_report(NAME, topic, subject, error, payload)
             return Contents(digest.digest(), topic, origin, unreadable=report)
         if origin is Origin.SUBSCRIPTION:
             observations = [

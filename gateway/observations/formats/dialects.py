@@ -159,7 +159,9 @@ class Tasmota(Dialect):
             # Text is not a reading, except for ON, OFF and the UID of a scanned tag.
             if path[-1] not in _TASMOTA_LABELS and (is_tag or not is_text):
                 owner, kind = self._series(device, path, fields)
-                yield Reading(owner, kind, value, self.unit(path, fields))
+                # Tasmota writes null for a sensor that it cannot read. A meter also does for what it lacks.
+                has_failed = value is None and path[0] != "ENERGY"
+                yield Reading(owner, kind, GAP_FIELDS if has_failed else value, self.unit(path, fields))
 
     def labels(self, fields: Fields) -> dict[str, Any]:
         return {}  # Tasmota's labels are already part of the device's name

@@ -36,6 +36,10 @@ class Malformed(msgspec.DecodeError):
         self.where = where
 
 
+class OtherFields(Malformed):
+    """The message is well formed, but has none of the fields that its source selects."""
+
+
 class Document(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """An observation. A string `payload` is base64 (RFC 4648 §4); any other value is stored as msgpack."""
 

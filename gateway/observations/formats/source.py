@@ -14,7 +14,14 @@ from edge.mqtt.messages import topic_matches
 from gateway.observations.formats.bare_values import check_is_no_picture
 from gateway.observations.formats.credentials import is_credential, is_credential_name
 from gateway.observations.formats.dialects import DIALECTS, Dialect
-from gateway.observations.formats.documents import FIELDS_MAX, Malformed, check_fields, packed, parse_json
+from gateway.observations.formats.documents import (
+    FIELDS_MAX,
+    Malformed,
+    OtherFields,
+    check_fields,
+    packed,
+    parse_json,
+)
 from gateway.observations.formats.filters import is_filter, wildcard_values
 from gateway.observations.formats.forms import has_credential_among_fields, numbers_in, parse_form
 from gateway.observations.formats.nesting import Fields, Path, named_item_times, without_positions
@@ -163,6 +170,11 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
     def ignores(self, topic: str) -> bool:
         """Whether a matching topic carries commands or status instead of readings."""
         return self._dialect.ignores(topic)
+
+    @property
+    def is_platform(self) -> bool:
+        """Whether it reads the messages of a platform such as Zigbee2MQTT."""
+        return bool(self._dialect.topic)
 
     def copied_topic(self, topic: str) -> str:
         """The topic of the JSON object from which a bare value under `topic` may be a copy, if any."""
@@ -413,7 +425,7 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
         if present:
             return present
         if self.fields:
-            raise missing_field(" or ".join(chosen.values()), values)
+            raise OtherFields(missing_field(" or ".join(chosen.values()), values).problem)
         (kind,) = chosen
         raise missing_field(f"value or {kind[:40]}", values, hint="; name one in the source's `fields`")
 

@@ -19,6 +19,11 @@ def _lost_only_a_credential(comparison: Comparison) -> bool:
     return was_stored and _CREDENTIAL not in str(new) and others <= set(new) and bool(new)
 
 
+def _gained_only_gaps_of_tasmota(comparison: Comparison) -> bool:
+    without_gaps = [reading for reading in comparison.new["readings"] if "$gap" not in reading]
+    return comparison.case.has("route: Tasmota") and without_gaps == comparison.old["readings"]
+
+
 def _has(*traits: str):
     return lambda comparison: comparison.case.has(*traits)
 
@@ -106,4 +111,5 @@ INTENDED: list[Intended] = [
             "the form has no number" in comparison.new["text"] and not comparison.old["readings"]
         ),
     ),
+    Intended("Tasmota's null marks a failed sensor", ("readings",), _gained_only_gaps_of_tasmota),
 ]

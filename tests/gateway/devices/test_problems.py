@@ -12,6 +12,7 @@ from gateway.devices.values import has_value
 from gateway.ingest.http.views.state import device_document
 from gateway.ingest.subjects import refusal_report, subject_of
 from gateway.messages import DeadLetters, Devices, Offered, Subject, TimeRange
+from gateway.observations.formats.documents import Malformed
 from gateway.observations.formats.source import ESPHOME, READY_MADE, Source
 from gateway.observations.readings import JPEG_START
 from tests.gateway.alert_site import AFTER_S, LONG_S, Site
@@ -53,6 +54,26 @@ def test_a_device_is_refused_from_its_first_message_until_a_valid_one():
     site.send()
     site.restart("a")
     assert (states(site), document(site)["problems"]) == ({"nest": "working"}, ())
+
+
+def test_a_message_with_other_fields_counts_only_while_no_readings_come():
+    site = Site("a")
+    source = Source("+/events/rpc", fields={"temperature": "params.tC"})
+
+    def send_status():
+        with pytest.raises(Malformed) as refusal:
+            source.read("nest/events/rpc", b'{"params": {"connected": true}}', 0.0)
+        subject = subject_of([source], "nest/events/rpc")
+        site.world.inject("a/endpoint", ToGateway(refusal_report("mqtt", "", subject, refusal.value, b"")))
+        site.run(0.5)
+        return states(site)["nest"]
+
+    assert send_status() == "refused"
+    site.send()
+    assert send_status() == "working"
+    site.run(2 * LONG_S)
+    assert "before that: the message has no field params.tC" in document(site)["reason"]
+    assert send_status() == "refused"
 
 
 def test_a_working_kind_does_not_hide_a_refused_one():
@@ -194,4 +215,5 @@ def test_which_payloads_have_a_value(value, expected):
 )
 def test_a_topic_names_its_device_and_kind(topic, device, kind):
     sources = (*READY_MADE, *ESPHOME, Source("by-field/+", device="{id}"))
-    assert subject_of(sources, topic) == Subject(device, kind, topic)
+    subject = subject_of(sources, topic)
+    assert (subject.device, subject.kind, subject.topic) == (device, kind, topic)

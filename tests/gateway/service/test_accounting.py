@@ -109,14 +109,24 @@ def test_a_failed_sensor_sends_no_value_until_it_recovers(service):
     assert seen == [("working", []), ("no-value", ["nan"]), ("working", [])]
 
 
-def test_a_message_without_a_reading_is_a_dead_letter(service):
-    topic, failed = "tele/dht/SENSOR", '{"AM2301":{"Temperature":null,"Humidity":null}}'
-    send(service, topic, failed)
-    (verdict,) = json.loads(service.request(TOPICS + topic, failed.encode()))["verdicts"]
-    assert (verdict["outcome"], devices(service)["dht"]["state"]) == ("dead-letter", "no-value")
+def test_a_message_without_a_reading_is_a_dead_letter_and_a_fault_until_readings_come(service):
+    topic, idle = "zigbee2mqtt/remote", '{"action":null,"battery":null}'
+    send(service, topic, idle)
+    (verdict,) = json.loads(service.request(TOPICS + topic, idle.encode()))["verdicts"]
+    assert (verdict["outcome"], devices(service)["remote"]["state"]) == ("dead-letter", "no-value")
     assert [each["door"] for each in letters(service, topic)] == ["http", "mqtt"]
-    send(service, topic, '{"AM2301":{"Temperature":20,"Humidity":50}}')
-    assert [name for name in devices(service) if name.startswith("dht")] == ["dht.AM2301"]
+    send(service, topic, '{"action":"single","battery":90}')
+    send(service, topic, idle)
+    assert devices(service)["remote"]["state"] == "working"
+
+
+def test_a_failed_sensor_of_tasmota_is_named_beside_a_working_meter(service):
+    seen = []
+    for temperature in (21.4, None, 21.5):
+        message = {"AM2301": {"Temperature": temperature}, "ENERGY": {"Power": 12, "ExportActive": None}}
+        send(service, "tele/dht/SENSOR", json.dumps(message | {"TempUnit": "C"}))
+        seen.append([devices(service)[name]["state"] for name in ("dht", "dht.AM2301")])
+    assert seen == [["working", "working"], ["working", "no-value"], ["working", "working"]]
 
 
 @pytest.mark.parametrize("session", [("-V", "mqttv311"), ("-V", "mqttv5", "-x", "600")], ids=["3", "5"])

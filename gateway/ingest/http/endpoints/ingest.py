@@ -138,7 +138,7 @@ def _recording_refusals(node: NodeClient, received: _Received) -> Iterator[_Rece
     except (Problem, NodeUnavailable) as error:
         if isinstance(error, Problem) and error.status not in (401, 503):
             # The text of `Malformed` also says where the mistake is.
-            reason = str(error.__cause__ if isinstance(error.__cause__, Malformed) else error)
+            reason = error.__cause__ if isinstance(error.__cause__, Malformed) else error
             report = refusal_report(node.endpoint, received.client, received.subject, reason, received.body)
             node.unreadable(report)
         else:

@@ -28,6 +28,7 @@ from tests.gateway.observations.formats.decoding import (
 )
 from topologies.planning.gateways import sources_of
 from topologies.spec.reader import parse_spec
+from underlay.data.tables.parsing.cells import GAP_FIELDS
 from underlay.errors import InputError
 
 CELSIUS = {"celsius": 21.5}
@@ -87,7 +88,7 @@ def test_messages(topic, message, expected):
         ({"DS18B20-1": {"Id": "1234", "Temperature": 21.5}}, {"shed.DS18B20-1234 temperature": CELSIUS}),
         (
             {"DHT11": {"Temperature": None}, "SHT3X": {"Temperature": 21.5}},
-            {"shed.SHT3X temperature": CELSIUS},
+            {"shed.DHT11 temperature": GAP_FIELDS, "shed.SHT3X temperature": CELSIUS},
         ),
         (
             {"ESP32": {"Temperature": 50}, "SHT3X": {"Temperature": 21.5}},

@@ -17,6 +17,7 @@ from gateway.observations.formats.documents import Malformed
 from gateway.observations.formats.source import READY_MADE
 from gateway.observations.readings import value_candidates
 from tests.gateway.observations.formats.decoding import NOON, NOW, OWN, TASMOTA, ZIGBEE, decode, values
+from underlay.data.tables.parsing.cells import GAP_FIELDS
 
 TEMPERATURE, ISO = "birdhouse/a/temperature", "2024-07-01T12:00:00.000000001Z"
 TTN, CHIRPSTACK = "v3/app@ttn/devices/bed/up", "application/1/device/0a0b/event/up"
@@ -232,7 +233,7 @@ def test_a_series_has_one_name_whichever_sensors_report(names):
             {"ZbReceived": {"0x1": {"Name": "strip", "Power": 1, "Endpoint": 2}}},
             {"strip power.2": 1},
         ),
-        (TASMOTA, b'{"A":{"X":nan,"Y":1}}', {"shed.A y": 1}),
+        (TASMOTA, b'{"A":{"X":nan,"Y":1}}', {"shed.A x": GAP_FIELDS, "shed.A y": 1}),
         ("zigbee2mqtt/garden/bridge/north", {"x": 1}, {"garden.bridge.north x": 1}),
         (
             ZIGBEE,
