@@ -240,7 +240,11 @@ def test_bad_lines_and_a_full_queue_lose_no_other_reading(service, tmp_path, mon
     assert log.count("a line looks like") == len(bad)
     for words in ("the queue is full", "trying again", "keep_bytes"):
         assert words in log
-    assert json.loads(service.request("/api/v1/dead-letters")) == []
+    # Only that one has reached the service, which lists its refusal.
+    letters = json.loads(service.request("/api/v1/dead-letters"))
+    assert {(letter["topic"], "keep_bytes" in letter["reason"]) for letter in letters} == {
+        ("birdhouse/tank/note", True)
+    }
 
 
 def test_equal_lines_get_different_keys_however_fast_the_disk_is():
