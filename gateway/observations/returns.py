@@ -14,8 +14,9 @@ several readings of a series is retried as a whole, so it starts a new run.
 
 from __future__ import annotations
 
-from collections import Counter, deque
+from collections import deque
 from dataclasses import dataclass, field
+from hashlib import blake2b
 
 from msgspec.structs import replace
 
@@ -34,11 +35,11 @@ _VALUES_MAX = 32
 class _Run:
     t_event: float
     heard_s: float
-    values: deque[int] = field(default_factory=lambda: deque(maxlen=_VALUES_MAX))
+    values: deque[bytes] = field(default_factory=lambda: deque(maxlen=_VALUES_MAX))
     """The hashes of its payloads, the latest last."""
     delay_ms: int = 0
 
-    def add(self, value: int) -> None:
+    def add(self, value: bytes) -> None:
         if self.values and self.values[-1] == value:
             return
         if self.delay_ms or value in self.values:
@@ -54,10 +55,12 @@ class Returns:
 
     def in_order(self, message: list[Observation], now: float) -> list[Observation]:
         """Return the observations of one message, with later times where a state has returned."""
-        counts = Counter((observation.id.device, observation.kind) for observation in message)
-        for series, count in counts.items():
-            if count > 1:
+        heard = set()
+        for observation in message:
+            series = observation.id.device, observation.kind
+            if series in heard:
                 self._runs.pop(series, None)
+            heard.add(series)
         return [self._dated(each, now) if _is_timed_state(each) else each for each in message]
 
     def _dated(self, reading: Observation, now: float) -> Observation:
@@ -67,7 +70,7 @@ class Returns:
             run = _Run(reading.t_event, now)
             self._runs.put(series, run)
         run.heard_s = now
-        run.add(hash(reading.payload))
+        run.add(blake2b(reading.payload, digest_size=8).digest())
         if not run.delay_ms:
             return reading
         delay_s = run.delay_ms / 1000

@@ -97,6 +97,7 @@ class Decoder:
     def __init__(self, sources: Sequence[Source] = (), own_topics: str = "") -> None:
         self._own_topics = re.compile(own_topics)
         self._sources = sources
+        self._own_sources = [source for source in sources if source.is_for_own_topic]
         self._has_distinct = any(source.repeats == "distinct" for source in sources)
         self._arrival_ms = BoundedMap[tuple[str, str], int](_SERIES_MAX)
         """The last time given to a reading of each device and kind."""
@@ -242,8 +243,7 @@ class Decoder:
             return self._observations(read_pack(pack, unix_now, device, kind), now, unix_now)
         if _MSGPACK_ARRAY.match(body):
             return _under_topic(from_msgpack(body), topic)
-        own_sources = [source for source in self._sources if source.is_for_own_topic]
-        objects = ObjectReader(device, kind, _first_match(own_sources, topic), unix_now)
+        objects = ObjectReader(device, kind, _first_match(self._own_sources, topic), unix_now)
         if not is_json(body):
             form = parse_form(body)
             check_fields(form)
