@@ -342,6 +342,8 @@ class Recovery:
                     first_ms = time_ms(old.last_past or entry.latest.key) if entry and has_latest else 0
                     reading = yield from series.reading_before(key, first_ms)
                 self._take(*(reading or (key, value)))
+        for key, value in (yield from series.rivals_of(past_key)).items():
+            self._take(key, value)
         if new != old:
             self._ends.put(series.prefix, new)
             self._round.changed.append((series.prefix, old, new))

@@ -8,6 +8,9 @@ A *run* is the consecutive values of one series that have the same time. From th
 each change in a run is dated one millisecond after the reading before it. So it gets a key of its own, and
 everything that sorts by time sees the order of arrival.
 
+Values that differ keep their time, so that a retry or an import finds them under the same key. Their order is
+in `t_gen`, which is no part of a reading's identity: it is one millisecond later for each change in the run.
+
 Retries get the same times again: a message that begins with the values with which a run ends repeats those.
 Only the first time in a message can continue a run. If the message begins earlier, it is a backlog that is
 sent again, and its runs start afresh as they did the first time.
@@ -44,6 +47,8 @@ class Run(msgspec.Struct, array_like=True, frozen=True):
     """Of its payloads, the latest last. Neighbours differ."""
     delay_ms: int = 0
     """Of its latest value."""
+    values: int = 1
+    """How many values it has had."""
 
 
 Runs = tuple[Run, ...]
@@ -82,7 +87,7 @@ def put_in_order(message: list[Observation], positions: list[int], earlier: Runs
     runs: list[Run] = []
     dated: list[Observation] = []
     for t_event, readings in groupby((message[position] for position in positions), attrgetter("t_event")):
-        run = next((run for run in earlier if run.t_event == t_event), Run(t_event))
+        run = next((run for run in earlier if run.t_event == t_event), Run(t_event, values=0))
         earlier = ()
         runs[1:] = [_continued(run, list(readings), dated)]
     for position, reading in zip(positions, dated, strict=True):
@@ -105,9 +110,11 @@ def _continued(run: Run, readings: list[Observation], dated: list[Observation]) 
             delay_ms += 1
         known.add(value)
         delay_s = max(0, delay_ms - max(0, repeated - number)) / 1000
-        dated += (replace(each, t_event=each.t_event + delay_s, t_gen=each.t_gen + delay_s) for each in equal)
+        order_s = (run.values - repeated + number - 1) / 1000
+        dated += (replace(each, t_event=each.t_event + delay_s, t_gen=each.t_gen + order_s) for each in equal)
     kept_bytes = max(_VALUES_MAX * _HASH_BYTES, len(hashes))
-    return Run(run.t_event, (run.hashes + hashes[repeated * _HASH_BYTES :])[-kept_bytes:], delay_ms)
+    hashes = (run.hashes + hashes[repeated * _HASH_BYTES :])[-kept_bytes:]
+    return Run(run.t_event, hashes, delay_ms, run.values + len(changes) - repeated)
 
 
 def _overlap(earlier: bytes, later: bytes) -> int:

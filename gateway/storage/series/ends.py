@@ -106,6 +106,18 @@ class Series:
             end, span_ms = start, span_ms * 2
         return None
 
+    def rivals_of(self, key: bytes) -> Script[dict[bytes, bytes]]:
+        """If `key` is an alternate key, the first page of the readings before it that have its time.
+
+        Such keys end in a hash, so any of them may have arrived last.
+        """
+        parts = OBSERVATION_KEY.match(key)
+        if parts is None or b":" not in key[parts.end() :]:
+            return {}
+        usual_key, _, _ = key.rpartition(b":")
+        page = yield from read_page(usual_key, key, has_blocks=self.has_blocks, limit=_SCAN_KEYS)
+        return page.entries(_SCAN_KEYS)
+
     def _last_key_after(self, after: bytes, end_ms: int) -> Script[bytes]:
         last = yield from self._search_last_key(after, end_ms, packed=False)
         if not self.has_blocks:

@@ -51,6 +51,15 @@ def test_only_a_return_and_the_changes_after_it_are_dated_later(values, expected
     assert stored(items) == expected
 
 
+def test_the_time_of_generation_orders_values_with_one_time_and_is_the_same_in_a_retry():
+    decoder = Decoder()
+    made_ms = [
+        [round((each.t_gen - NOON) * 1000) for each in decoder.by_topic(TOPIC, body, NOON, NOON)]
+        for body in (json.dumps(list(map(item, values))).encode() for values in ([1], [2, 3], [2, 3], [3, 4]))
+    ]
+    assert made_ms == [[0], [1, 2], [1, 2], [2, 3]]
+
+
 def test_a_leak_sensor_of_zigbee2mqtt_is_wet_again():
     messages = [{"water_leak": wet, "last_seen": "2025-06-01T14:00:00+02:00"} for wet in (True, False, True)]
     assert [wet for _, wet in stored(*messages, topic="zigbee2mqtt/sink", sources=READY_MADE)] == [
