@@ -68,6 +68,8 @@ class Offered(Message, frozen=True, array_like=True, tag=1):
     """The first bytes of the message, which are shown if it has a failed reading."""
     is_ordered: bool = True
     """False if the gateway must date the states that return. MQTT does so itself, for its redeliveries."""
+    nulls: tuple[Observation, ...] = ()
+    """The fields that the message has as null (`Decoder.nulls`)."""
 
 
 class OfferedLetter(Message, frozen=True, array_like=True, tag=11):

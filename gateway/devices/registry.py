@@ -25,7 +25,7 @@ from msgspec.structs import replace
 from edge.intervals import Intervals
 from edge.observation import Observation, ObservationId
 from gateway.devices.problems import Problems
-from gateway.devices.values import has_value, summarize
+from gateway.devices.values import has_value, summarize, value_of
 from gateway.messages import DeviceProblem, DeviceState, Latest
 from gateway.observations.formats.full_kinds import noted_full_name
 from gateway.observations.readings import GAP_PAYLOAD
@@ -180,6 +180,9 @@ class Registry:
         latest = _latest(observation, observation.key(), size_bytes)
         entry = LatestEntry(device, latest, arrival, for_tier)
         previous = record.entries.get(observation.kind)
+        if previous and self._rank(previous) == self._rank(entry):
+            # After a restart, `t_gen` counts from the start again. The store must not undo this arrival.
+            entry.latest = replace(latest, t_gen=max(latest.t_gen, previous.latest.t_gen))
         if previous is None or self._rank(previous) <= self._rank(entry):
             self._put(entry)
         elif latest.full_kind and not previous.latest.full_kind:
@@ -295,6 +298,13 @@ class Registry:
         if has_value(observation):
             self._note_reading(record, observation, now)
 
+    def skipped_null(self, null: Observation, now: float) -> bool:
+        """Count a null as a failed reading if its series' latest value is a number. True if it counts."""
+        previous = self.entry(null.id.device, null.kind)
+        if previous is None or type(value_of(previous.latest).value) not in (int, float):
+            return False
+        return self._note_failure(null, now)
+
     def add_problem(self, device: str, problem: DeviceProblem) -> None:
         """Record a problem, unless the name is invalid. The device is listed while it has one."""
         if NAME.match(device):
@@ -334,14 +344,15 @@ class Registry:
         for kind in (observation.kind, ""):
             self.problems.end(observation.id.device, kind)
 
-    def _note_failure(self, observation: Observation, now: float) -> None:
-        """Record an observation without a value as a problem, unless it is part of a backlog."""
+    def _note_failure(self, observation: Observation, now: float) -> bool:
+        """Record an observation without a value as a problem. False if it is only part of a backlog."""
         previous = self.entry(observation.id.device, observation.kind)
         if previous and observation.t_event < self._rank(previous)[0]:
-            return
+            return False
         at = self._clock.gateway_s(now)
         problem = DeviceProblem("no-value", observation.kind, at, _NO_VALUE)
         self.problems.add(observation.id.device, problem)
+        return True
 
     def _state_of(self, name: str, record: _DeviceRecord, now: float, *, hide_found: bool) -> DeviceState:
         entries = [record.entries[kind] for kind in sorted(record.entries)]
@@ -411,10 +422,15 @@ class Registry:
             self._put(entry)
 
     def _is_found_later(self, found: LatestEntry, previous: LatestEntry) -> bool:
-        """Of two found readings with one time, the first to arrive has the lower key."""
-        if previous.is_found and self._rank(previous) == self._rank(found):
-            return previous.latest.key < found.latest.key
-        return self._rank(previous) < self._rank(found)
+        """Of two readings with one time, the later has the higher `t_gen` (`gateway.observations.returns`).
+
+        Otherwise the keys order them, as they do an import's rows: the first to be stored has the lowest.
+        """
+        if self._rank(previous) != self._rank(found):
+            return self._rank(previous) < self._rank(found)
+        if previous.latest.t_gen != found.latest.t_gen:
+            return previous.latest.t_gen < found.latest.t_gen
+        return previous.is_found and previous.latest.key < found.latest.key
 
     def _rank(self, entry: LatestEntry) -> tuple[float, float]:
         learned_s = self._clock.unix_s(entry.arrival.learned_s)

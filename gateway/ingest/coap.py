@@ -172,6 +172,7 @@ class CoapIngest(Node):
                     subject,
                     asked.payload[:SAMPLE_BYTES_MAX],
                     is_ordered=False,
+                    nulls=device_decoder.nulls(topic, _body_of(asked), ctx.unix_now) if content else (),
                 ),
             )
         else:
@@ -190,10 +191,7 @@ class CoapIngest(Node):
             decode = partial(device_decoder.by_topic, "/".join(asked.path[1:]))
         else:
             decode = partial(device_decoder.by_media_type, _MEDIA_TYPES[asked.content_format])
-        body = asked.payload
-        if asked.content_format == cbor.CONTENT_FORMAT:
-            body = cbor.cbor_to_json(body, "/".join(asked.path[1:]))
-        observations: list[Observation] = decode(body, ctx.now, ctx.unix_now)
+        observations: list[Observation] = decode(_body_of(asked), ctx.now, ctx.unix_now)
         if asked.principal:
             devices = (observation.id.device for observation in observations)
             problem = asked.principal.confinement_error(devices)
@@ -253,6 +251,13 @@ def _response(decisions: Sequence[Decision]) -> Representation:
 def _busy(reason: str, retry_after_s: float) -> Representation:
     response = _text_response(SERVICE_UNAVAILABLE, reason)
     return msgspec.structs.replace(response, max_age_s=max(1, ceil(retry_after_s)))
+
+
+def _body_of(asked: Asked) -> bytes:
+    """The payload, with CBOR converted to JSON. Raises Malformed."""
+    if asked.content_format == cbor.CONTENT_FORMAT:
+        return cbor.cbor_to_json(asked.payload, "/".join(asked.path[1:]))
+    return asked.payload
 
 
 def _text_response(code: int, text: str) -> Representation:

@@ -1,6 +1,6 @@
 """Where readings have the same time, the latest value and the alerts follow their order of arrival."""
 
-from itertools import cycle
+from itertools import cycle, permutations
 
 import msgspec
 import pytest
@@ -53,11 +53,25 @@ def test_the_last_arrival_decides(values, messages, pause_s, gateway):
     assert latest(site) == values[-1]
 
 
-@pytest.mark.parametrize("values", [(35, 20), (35, 20, 35), (35, 20, 35, 20)])
-def test_a_gateway_that_knows_only_the_store_has_the_last_value(values):
+@pytest.mark.parametrize("pause_s", [0.1, 8], ids=["at once", "found in between"])
+@pytest.mark.parametrize("values", [(35, 20), (35, 20, 35), (35, 20, 35, 20), *permutations((35, 20, 21))])
+def test_a_gateway_that_knows_only_the_store_has_the_last_value(values, pause_s):
     site = Site("a", "b", report_silence=False, are_peers=False)
-    send_with_one_time(site, "b", values, pause_s=8)
+    send_with_one_time(site, "b", values, pause_s)
+    site.run(8)
     assert latest(site) == values[-1]
+
+
+@pytest.mark.parametrize("values", list(permutations((35, 20, 21))))
+def test_a_restart_between_values_with_one_time_leaves_the_last_one_latest(values):
+    site = Site("a", report_silence=False)
+    time_s = site.world.now
+    site.offer("a", *(reading(value, time_s) for value in values))
+    site.restart("a")
+    site.offer("a", reading(values[1], time_s), reading(7, time_s))
+    site.run(8)
+    assert latest(site) == 7
+    assert sorted(stored(site)) == sorted([*values, 7])
 
 
 @pytest.mark.parametrize("gateways", ["a", "ab", "abc"])

@@ -77,15 +77,23 @@ class Replier:
     def on_offered(self, ctx: Context, sender: Address, message: Offered) -> None:
         """Reply to an endpoint with a decision for each observation, once the accepted ones are durable."""
 
+        def describe(failed: Observation) -> None:
+            topic = message.subject.topic
+            text = sample_text(topic, message.sample)
+            self._registry.problems.describe(failed.id.device, failed.kind, topic, text)
+
         def ingest(ctx: Context, observation: Observation) -> Admission:
             admission = self._admitter.admit(ctx, message.door, observation)
             if message.sample and admission.decision.outcome == "kept" and not has_value(observation):
-                topic = message.subject.topic
-                text = sample_text(topic, message.sample)
-                self._registry.problems.describe(observation.id.device, observation.kind, topic, text)
+                describe(observation)
             return admission
 
         def respond(ctx: Context, decisions: tuple[Decision, ...]) -> None:
+            for null in message.nulls:
+                # The endpoint has checked only that the sender may write to the devices of its readings.
+                is_own = any(each.id.device == null.id.device for each in message.observations)
+                if is_own and self._registry.skipped_null(null, ctx.now):
+                    describe(null)
             ctx.when_durable(DurableReply(sender, Judged(message.token, decisions)))
 
         # A topic may name another series than its readings have, as with SenML. Its messages are readable

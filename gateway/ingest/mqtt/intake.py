@@ -95,6 +95,7 @@ class Contents(NamedTuple):
     """The message was too large to be received, so `unreadable` only reports it."""
     subject: Subject = Subject()
     sample: bytes = b""
+    nulls: tuple[Observation, ...] = ()
 
     @property
     def payload_sizes(self) -> list[int]:
@@ -220,6 +221,7 @@ class Intake:
             tuple(observations),
             subject=subject,
             sample=payload[:SAMPLE_BYTES_MAX],
+            nulls=decoder.nulls(topic, payload, ctx.unix_now) if observations else (),
         )
 
     def refusal(self, topic: str, reason: str, payload: bytes, device: str | None = None) -> Unreadable:
@@ -299,10 +301,10 @@ class Intake:
         if contents.unreadable:
             self._pending[token] = replace(contents.unreadable, id=f"{UNREADABLE}{token}"), done
         else:
-            self._pending[token] = (
-                Offered(token, NAME, contents.numbered(), contents.subject, contents.sample),
-                done,
+            offer = Offered(
+                token, NAME, contents.numbered(), contents.subject, contents.sample, nulls=contents.nulls
             )
+            self._pending[token] = offer, done
         self._offer(ctx, token)
 
     def _offer(self, ctx: Context, token: int) -> None:

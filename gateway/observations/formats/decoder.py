@@ -39,7 +39,7 @@ from gateway.observations.formats.forms import numbers_in, parse_form
 from gateway.observations.formats.full_kinds import note_kind
 from gateway.observations.formats.last_contact import LastContacts
 from gateway.observations.formats.objects import ObjectReader
-from gateway.observations.formats.reading import Reading, check_series, device_name
+from gateway.observations.formats.reading import Reading, check_series, device_name, kind_name
 from gateway.observations.formats.senml import ABSOLUTE_S_MIN, parse_cbor, read_pack
 from gateway.observations.formats.source import Source, is_json, parse_message, repeats_setting
 from gateway.observations.formats.timestamps import (
@@ -47,7 +47,7 @@ from gateway.observations.formats.timestamps import (
     UnplacedTime,
 )
 from gateway.observations.formats.values import stated_time
-from gateway.observations.readings import JPEG_START, json_value
+from gateway.observations.readings import GAP_PAYLOAD, JPEG_START, json_value
 from gateway.observations.returns import Returns
 from gateway.observations.times import SKEW_S_MAX, UNIX_S_MIN, gateway_time
 from gateway.observations.validation import UNNUMBERED, Limits
@@ -167,6 +167,20 @@ class Decoder:
         if self._has_distinct and repeats_setting(self._sources, topic) == "distinct":
             return [self._repeatable(observation, unix_now) for observation in observations]
         return self._in_order(observations, now)
+
+    def nulls(self, topic: str, body: bytes, unix_now: float) -> tuple[Observation, ...]:
+        """A gap record for each null that a source has skipped in a message that had readings.
+
+        They are not stored. Only the gateway knows whether such a series has had numbers.
+        """
+        if topic_matches(FILTER, topic) or not self.reads(topic):
+            return ()
+        gaps = []
+        for reading in self._source_of(topic).nulls(topic, body, unix_now):
+            series = ObservationId(device_name(reading.device), UNNUMBERED)
+            time_s = unix_now if reading.unix_s is None else reading.unix_s
+            gaps.append(Observation(series, kind_name(reading.kind), time_s, time_s, GAP_PAYLOAD))
+        return tuple(gaps)
 
     def captured_at(
         self, time: str, topic: str, body: bytes, now: float, unix_now: float

@@ -199,6 +199,16 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
             readings = self._read_message(topic, self._dialect.repaired(body), unix_now)
         return [reading for reading in readings if reading.value is not None]
 
+    def nulls(self, topic: str, body: bytes, unix_now: float) -> list[Reading]:
+        """The series whose last value in a readable JSON message is null.
+
+        A platform's null is left out: Zigbee2MQTT sets `action_duration` to null after each action.
+        """
+        if self.is_platform or self.format == "senml" or b"null" not in body or not is_json(body):
+            return []
+        last = {(each.device, each.kind): each for each in self._read_message(topic, body, unix_now)}
+        return [reading for reading in last.values() if reading.value is None]
+
     def _read_message(self, topic: str, body: bytes, unix_now: float) -> list[Reading]:
         if body == b"None" and _ESPHOME_SENSOR.search(topic):
             body = b"nan"

@@ -9,6 +9,7 @@ from contextlib import suppress
 
 import pytest
 
+from tests.gateway.service.coap_client import coap
 from tests.gateway.service.mqtt_clients import command, publish
 from tests.gateway.service.served import served
 from tests.waiting import PATIENCE_S, until
@@ -20,7 +21,10 @@ TOPICS = "/api/v1/topics/"
 
 @pytest.fixture(scope="module")
 def service(tmp_path_factory):
-    with served(tmp_path_factory.mktemp("accounting") / "data") as running:
+    folder = tmp_path_factory.mktemp("accounting") / "data"
+    with served(folder), (folder / "cluster.toml").open("a") as settings:
+        settings.write('\n[[gateway.source]]\ntopic = "+/events/rpc"\n')
+    with served(folder) as running:
         yield running
 
 
@@ -127,6 +131,45 @@ def test_a_failed_sensor_of_tasmota_is_named_beside_a_working_meter(service):
         send(service, "tele/dht/SENSOR", json.dumps(message | {"TempUnit": "C"}))
         seen.append([devices(service)[name]["state"] for name in ("dht", "dht.AM2301")])
     assert seen == [["working", "working"], ["working", "no-value"], ["working", "working"]]
+
+
+@pytest.mark.parametrize("protocol", ["mqtt", "http", "coap"])
+def test_null_after_a_number_is_a_failed_reading_under_a_source_of_ones_own(service, protocol):
+    name, seen = f"shelly-{protocol}", []
+    for celsius, alarm in ((None, "hot"), (21.4, None), (None, None), (21.5, None)):
+        body = json.dumps({"probe": {"id": 100, "tC": celsius}, "alarm": alarm, "error": None})
+        if protocol == "mqtt":
+            send(service, f"{name}/events/rpc", body)
+        elif protocol == "http":
+            assert post(service, f"{name}/events/rpc", body.encode()) == 200
+        else:
+            token = (service.folder / "tokens/ingest.token").read_text().strip()
+            assert coap(service, token, f"topics/{name}/events/rpc", body.encode()) == "2.04"
+        device = devices(service)[name]
+        seen.append(
+            (device["state"], [(each["kind"], each["message"] == body) for each in device["problems"]])
+        )
+    assert seen == [("working", []), ("working", []), ("no-value", [("probe.tc", True)]), ("working", [])]
+
+
+@pytest.mark.parametrize(
+    ("name", "levels", "state"),
+    [
+        ("mended", {1: 5, 2: None, 3: 6}, "working"),
+        ("backlog", {3: 5, 2: None}, "working"),
+        ("broken", {1: 5, 2: None}, "no-value"),
+    ],
+)
+def test_only_the_newest_null_counts(service, name, levels, state):
+    batch = [{"time": 1_748_779_200 + second, "level": level, "volts": 3} for second, level in levels.items()]
+    assert post(service, f"{name}/events/rpc", json.dumps(batch).encode()) == 200
+    assert devices(service)[name]["state"] == state
+
+
+def test_the_null_that_follows_an_action_of_zigbee2mqtt_is_no_fault(service):
+    for duration in (1200, None):
+        send(service, "zigbee2mqtt/dimmer", json.dumps({"action_duration": duration, "battery": 90}))
+    assert devices(service)["dimmer"]["state"] == "working"
 
 
 @pytest.mark.parametrize("session", [("-V", "mqttv311"), ("-V", "mqttv5", "-x", "600")], ids=["3", "5"])

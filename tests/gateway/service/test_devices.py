@@ -3,12 +3,9 @@
 import json
 import re
 import shlex
-import socket
 import subprocess
 from contextlib import suppress
-from itertools import count
 
-import aiocoap
 import cbor2
 import httpx
 import pytest
@@ -16,17 +13,17 @@ import pytest
 from edge.observation import Observation, ObservationId
 from gateway.cluster.folder import ensure_local
 from gateway.cluster.text import with_value
+from tests.gateway.service.coap_client import coap
 from tests.gateway.service.served import served
 from tests.launcher import invoke
 from tests.ports import free_port
-from tests.underlay.security.ports import IP, PATIENCE_S, connect, read_to_end
+from tests.underlay.security.ports import PATIENCE_S, connect, read_to_end
 
 pytestmark = pytest.mark.integration
 
 JPEG = b"\xff\xd8\xff\xe0picture\xff\xd9"
 FORM = b'--x\r\nContent-Disposition: form-data; name="f"; filename="a.jpg"\r\n\r\n' + JPEG + b"\r\n--x--\r\n"
 CONTENT_FORMATS = {"json": 50, "msgpack": 42, "senml+json": 110, "senml+cbor": 112}
-MESSAGE_IDS = count()
 
 
 @pytest.fixture(scope="module")
@@ -63,17 +60,6 @@ def post(service, token, path, body, media_type="text/plain"):
     return httpx.post(
         url, content=body, headers=headers, timeout=PATIENCE_S, trust_env=False, verify=False
     ).status_code
-
-
-def coap(service, token, path, body, content_format=None):
-    request = aiocoap.Message(
-        code=aiocoap.POST, uri_path=path.split("/"), uri_query=[f"token={token}"], payload=body
-    )
-    request.mtype, request.mid, request.opt.content_format = aiocoap.NON, next(MESSAGE_IDS), content_format
-    with socket.socket(type=socket.SOCK_DGRAM) as client:
-        client.settimeout(PATIENCE_S)
-        client.sendto(request.encode(), (IP, service.port("coap")))
-        return aiocoap.Message.decode(client.recv(1024)).code.dotted
 
 
 def messages(name):

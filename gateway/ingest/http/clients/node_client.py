@@ -111,13 +111,23 @@ class NodeClient(RequestTracker):
         self.endpoint = endpoint
 
     async def offer(
-        self, observations: Sequence[Observation], subject: Subject, body: bytes
+        self,
+        observations: Sequence[Observation],
+        subject: Subject,
+        body: bytes,
+        nulls: tuple[Observation, ...] = (),
     ) -> tuple[Decision, ...]:
         """Return one decision per observation, once all are durable or refused."""
         offered = tuple(observations)
         reply: Judged = await self._request(
             lambda number: Offered(
-                number, self.endpoint, offered, subject, body[:SAMPLE_BYTES_MAX], is_ordered=False
+                number,
+                self.endpoint,
+                offered,
+                subject,
+                body[:SAMPLE_BYTES_MAX],
+                is_ordered=False,
+                nulls=nulls,
             ),
             transfers=True,
         )

@@ -37,6 +37,7 @@ class _Received:
     client: str
     subject: Subject
     body: bytes = b""
+    nulls: tuple[Observation, ...] = ()
 
 
 def add_ingest(
@@ -73,6 +74,7 @@ def add_ingest(
         """
         decoder = decoder_of(request.state.principal.device)
         parameters = dict(request.query_params)
+        received = receive(request, topic)
 
         def decode(body: bytes, now: float, unix_now: float) -> list[Observation]:
             if _media_type_of(request) == cbor.MEDIA_TYPE:
@@ -82,9 +84,12 @@ def add_ingest(
             time = parameters.get(CAPTURED_AT)
             if time:
                 return decoder.captured_at(time, topic, body, now, unix_now)
-            return decoder.by_topic(topic, body, now, unix_now)
+            observations = decoder.by_topic(topic, body, now, unix_now)
+            if observations:
+                received.nulls = decoder.nulls(topic, body, unix_now)
+            return observations
 
-        with _recording_refusals(node, receive(request, topic)) as received:
+        with _recording_refusals(node, received):
             problem = decoder.topic_problem(topic)
             if problem:
                 with suppress(Problem):  # A long body is not worth the wait.
@@ -114,7 +119,7 @@ def add_ingest(
             _check_sizes(observations, limits)
             decoder = decoder_of(request.state.principal.device)
             if observations or not subject.topic or decoder.is_repeat(subject.topic, body):
-                decisions = await node.offer(observations, subject, body)
+                decisions = await node.offer(observations, subject, body, received.nulls)
             else:
                 is_read = decoder.reads(subject.topic)
                 report = empty_report(node.endpoint, received.client, subject, body, is_read=is_read)
