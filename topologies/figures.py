@@ -356,7 +356,8 @@ class Cost(Section, title="Cost"):
     battery_energy_jain = Figure("energy.battery.jain", NUMBER, "more")
     """`energy_jain` of the devices with a battery."""
     lifetime_s = Figure("energy.lifetime_s", Unit("s", battery_life), "more", "shortest battery life")
-    """The projected time until the first battery is empty; 100 years if panels sustain all of them."""
+    """The projected time until the first battery is empty; 100 years if panels sustain all of them. If the
+    spec describes batteries, only those count."""
     battery_mean_ma = Figure("energy.battery_mean_ma", Unit("mA", plain), "less")
     """The mean current that the devices draw from their batteries, in the steady state."""
     sustained = Figure("energy.sustained", COUNT, "more", "batteries sustained by panels", rare=True)

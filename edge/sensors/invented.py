@@ -101,17 +101,21 @@ class CounterTrack:
 
     Adding up random increases would take longer with every reading. So the count is a straight line at the
     middle rate, plus smooth curves that are too flat to take the rate out of its range. It depends on the
-    time that has passed, so the rate also holds between irregular readings.
+    true time that has passed, so the rate also holds between irregular readings, and if the clock that times
+    them runs `clock_rate` times as fast.
     """
 
-    def __init__(self, timing: Track, quantity: Quantity, seed: int, kind: str, device: str) -> None:
+    def __init__(
+        self, timing: Track, quantity: Quantity, seed: int, kind: str, device: str, clock_rate: float = 1.0
+    ) -> None:
         self._timing = timing
+        self._clock_rate = clock_rate
         self._quantity = quantity
         self._curves = _curves_of(seed, kind, device)
         self._first_lead = self._lead(0)
 
     def sample(self, k: int, step_s: float) -> Sample:
-        elapsed_s = self.elapsed_s(k, step_s)
+        elapsed_s = self.elapsed_s(k, step_s) / self._clock_rate
         lead_s = (self._lead(elapsed_s / step_s) - self._first_lead) * step_s
         low, high = self._quantity.low, self._quantity.high
         count = ((low + high) / 2 * elapsed_s + (high - low) * lead_s) / HOUR_S

@@ -100,6 +100,8 @@ class SensorConfig(msgspec.Struct, frozen=True):
     """Invented values, in place of the data sets."""
     data_start_s: float | None = None
     """The data time of `start_s`, in Unix seconds. Without it, samples keep the times of their data set."""
+    clock_rate: float = 1.0
+    """Seconds on the device's clock in a true second. Counts and data times follow true time."""
 
     def track(self, device: str) -> Track:
         """The samples that this sensor replays."""
@@ -127,9 +129,9 @@ class SensorConfig(msgspec.Struct, frozen=True):
         if self.drift_ppm:
             samples = DriftingTrack(samples, self.drift_ppm)
         if self.invented and self.curve == "counter":
-            samples = CounterTrack(samples, self.invented, self.seed, self.kind, device)
+            samples = CounterTrack(samples, self.invented, self.seed, self.kind, device, self.clock_rate)
         if self.data_start_s is not None:
-            samples = DatedTrack(samples, self.data_start_s)
+            samples = DatedTrack(samples, self.data_start_s, self.clock_rate)
         if self.daylight:
             return DaylightTrack(samples, self.daylight, self.start_s, self.stop_s, self.replay_speed)
         return samples

@@ -61,14 +61,18 @@ class DriftingTrack:
 
 
 class DatedTrack:
-    """The samples of a track, each with the time at which it is due. The track begins at `start_s`."""
+    """The samples of a track, each with the true time at which it is due.
 
-    def __init__(self, track: Track, start_s: float) -> None:
+    The track begins at `start_s`, and is timed by a clock that runs `clock_rate` times as fast as true time.
+    """
+
+    def __init__(self, track: Track, start_s: float, clock_rate: float = 1.0) -> None:
         self._track = track
+        self._clock_rate = clock_rate
         self._start_s = start_s
 
     def sample(self, k: int, step_s: float) -> Sample:
-        t_event = round(self._start_s + self.elapsed_s(k, step_s), 3)
+        t_event = round(self._start_s + self.elapsed_s(k, step_s) / self._clock_rate, 3)
         return self._track.sample(k, step_s)._replace(t_event=t_event)
 
     def elapsed_s(self, k: int, step_s: float) -> float:

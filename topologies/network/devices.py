@@ -67,7 +67,7 @@ def build_devices(
         settings = settings_of[place.name]
         uses = radios.get(place.name, {})
         device = powered(
-            devices[place.name], place.role, settings, uses, without_figures.get(place.name, ()), spec
+            devices[place.name], place.role, settings, uses, without_figures.get(place.name, {}), spec
         )
         _drop_unused_power_keys(device, origins)
         _drop_unused_modem_keys(device, settings, origins)

@@ -91,13 +91,13 @@ def radio_uses(
     return dict(uses)
 
 
-def radios_without_figures(links: Iterable[Link], channels: Iterable[Channel]) -> dict[str, set[str]]:
-    """By device, the wireless link profiles that name no radio, and the channels that have no profile."""
-    by_device: defaultdict[str, set[str]] = defaultdict(set)
+def radios_without_figures(links: Iterable[Link], channels: Iterable[Channel]) -> dict[str, dict[str, str]]:
+    """By device, the wireless links and channels whose profile names no radio, each with its label."""
+    by_device: defaultdict[str, dict[str, str]] = defaultdict(dict)
     for link in links:
         if _lacks_radio(link.profile):
-            by_device[link.a].add(link.profile)
-            by_device[link.b].add(link.profile)
+            by_device[link.a][link.name] = link.profile
+            by_device[link.b][link.name] = link.profile
     for channel in channels:
         if channel.profile == "custom":
             label = f"the channel {channel.name}"
@@ -106,7 +106,7 @@ def radios_without_figures(links: Iterable[Link], channels: Iterable[Channel]) -
         else:
             continue
         for device in channel.members:
-            by_device[device].add(label)
+            by_device[device][channel.name] = label
     return dict(by_device)
 
 
@@ -120,7 +120,7 @@ def powered(
     role: Role,
     settings: Sequence[DeviceSettings],
     uses: Mapping[str, RadioUse],
-    without_figures: Iterable[str],
+    without_figures: Mapping[str, str],
     spec: Spec,
 ) -> Device:
     """Add the fields that concern energy. A wired device on mains power gets no `power`."""
@@ -138,7 +138,8 @@ def powered(
     wakeup_mc = power_overrides.pop("wakeup_mc", None)
     explicit_listen_ratio = _last(settings, "listen_ratio")
     device = replace(device, battery_j=battery_j, radio=_main_radio(uses, explicit_listen_ratio))
-    if not (uses or battery_j or device.sleep):
+    has_data_volume = role == "birdhouse" and bool(without_figures)
+    if not (uses or battery_j or device.sleep or has_data_volume):
         return device
     radios = []
     for name, values in sorted(_radio_overrides(device, settings, uses).items()):
@@ -154,6 +155,8 @@ def powered(
         radios.append(FittedRadio(name, replace(radio, listen_ratio=ratio), media, modem))
     panel_w = _last(settings, "panel_w", defaults.panel_w) if battery_j else 0.0
     is_measured = wakeup_mc is not None if device.sleep else "awake_ma" in power_overrides
+    is_stated = _capacity_j(settings, volts) is not None
+    saves_energy = device.sleep is not None or _last(settings, "listen_ratio", 1.0) < 1
     power = Power(
         board=replace(_at_battery(profile.board, volts, converter_ratio), **power_overrides),
         radios=tuple(radios),
@@ -161,10 +164,12 @@ def powered(
         self_discharge_w=self_discharge_ratio * (battery_j or 0.0) / YEAR_S,
         panel_w=panel_w,
         shade_ratio=_last(settings, "shade_ratio"),
-        battery_is_stated=_capacity_j(settings, volts) is not None,
+        battery_is_stated=is_stated,
+        battery_is_described=is_stated or bool(panel_w) or saves_energy,
         sleep_is_assumed=device.sleep is not None and "sleep_ma" not in power_overrides,
         wakeup_mc=wakeup_mc if device.sleep else None,
-        unmetered=tuple(sorted(without_figures)) if battery_j and not is_measured else (),
+        unmetered=tuple(sorted(set(without_figures.values()))) if battery_j and not is_measured else (),
+        media_without_figures=tuple(sorted(without_figures)),
         shaded_panel_w=panel_w * (1.0 - _last(settings, "shade_ratio", defaults.shade_ratio / 2)),
     )
     connect_s = power.connect_s if power.sleeps else 0.0

@@ -24,7 +24,7 @@ from topologies.planning.shared_frames import sensors_as_sent
 from topologies.spec.options import QUEUE_OPTIONS, OffloadOptions
 from topologies.spec.stated import DefaultArchitectures
 from underlay.network import Device
-from underlay.power.energy import YEAR_S, FittedRadio, Power
+from underlay.power.energy import YEAR_S, FittedRadio, Power, counted_batteries
 from underlay.wording import abridged_list, counted, size
 
 _PROTOCOLS = {
@@ -49,7 +49,8 @@ def cards_of(experiment: Experiment) -> Cards:
     reader = _FactReader(experiment)
     facts_by_device = {}
     for name, device in topology.by_name.items():
-        if topology.roles[name] == "birdhouse" or name in experiment.sources or name in reader.on_battery:
+        has_battery = name in reader.on_battery or name in reader.left_out
+        if topology.roles[name] == "birdhouse" or name in experiment.sources or has_battery:
             facts_by_device[name] = tuple(reader.facts(device))
     cards = group_devices(facts_by_device)
     return tuple(replace(card, examples=tuple(_examples(experiment, card.devices[0]))) for card in cards)
@@ -65,12 +66,14 @@ class _FactReader:
         self._role_counts = Counter[str](self._topology.roles.values())
         self._framed = set(experiment.fixed_header_sources)
         self._sent = sensors_as_sent(experiment) if self._framed else {}
-        batteries = [
-            device for device in self._topology.by_name.values() if device.power and device.battery_j
-        ]
-        # The shortest life is that of all batteries, so if one matters, an assumed one may decide.
-        is_asked = any(map(self._battery_matters, batteries))
-        self.on_battery = {device.name for device in batteries if is_asked}
+        devices = self._topology.by_name
+        batteries = {
+            name: device.power for name, device in devices.items() if device.power and device.battery_j
+        }
+        # If one battery matters, each that counts for the shortest life may decide it.
+        is_asked = any(self._battery_matters(devices[name]) for name in batteries)
+        self.on_battery = counted_batteries(batteries) if is_asked else set()
+        self.left_out = batteries.keys() - self.on_battery if is_asked else set()
         self._stated_ranges = {
             (sensor.kind, sensor.invented) for sensor in experiment.spec.sensor if sensor.range
         }
@@ -131,6 +134,8 @@ class _FactReader:
             text = f"loses {_amount(100 * power.self_discharge_w * YEAR_S / device.battery_j)} % a year"
             decides = self._adds_to_stated_sleep(device, 1000 * power.self_discharge_w / board.volts)
             yield self._fact(device, "battery", text, "power.self_discharge_ratio", decides=decides)
+        if device.name in self.left_out:
+            yield _fact("battery", "left out of battery life", "battery_mah", is_stated=False, decides=True)
         if on_battery and power.unmetered:  # A warning says so too.
             key = "power.wakeup_mc" if device.sleep else "power.awake_ma"
             yield DeviceFact("battery", f"no power figures for {' and '.join(power.unmetered)}", key)

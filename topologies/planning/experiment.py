@@ -161,9 +161,17 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
         if self.resumed_sources is not None:
             return dict(self.resumed_sources)
         offsets_s = {device.name: device.clock.offset_s for device in self.topology.network.devices}
+        drifts_ppm = {device.name: device.clock.drift_ppm for device in self.topology.network.devices}
         read_together = list(offsets_s) if self.shares_frames else self.topology.network.sleepers
         sources = sensors_of(
-            self.spec, self.topology, self.replays, offsets_s, self.unending, self.sun, read_together
+            self.spec,
+            self.topology,
+            self.replays,
+            offsets_s,
+            self.unending,
+            self.sun,
+            read_together,
+            drifts_ppm,
         )
         crystals = Crystals(self.spec, self.topology.planned, sources)
         sources = {device: crystals.sensors(device, sensors) for device, sensors in sources.items()}

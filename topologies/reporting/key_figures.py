@@ -268,9 +268,9 @@ def footnotes(rows: Sequence[Entry]) -> list[str]:
         notes.append(f"{PARTIAL} Mean of the runs that have this figure.")
     infinite = [row.key for row in rows if any(_INFINITE in cell for cell in row.cells)]
     if figures.STORAGE_LATENCY.key in infinite:
-        notes.append(f"{_INFINITE} Too few observations were stored to measure this latency.")
+        notes.append(f"{_INFINITE} Observations that were not stored count as infinitely late.")
     elif infinite:
-        notes.append(f"{_INFINITE} Too few observations arrived to measure this latency.")
+        notes.append(f"{_INFINITE} Observations that did not arrive count as infinitely late.")
     return notes
 
 

@@ -75,15 +75,17 @@ def shortest_life(
     life_weights: list[float] = []
     times_first: Counter[str] = Counter()
     for run, weight in zip(summaries, weights, strict=True):
+        batteries = {
+            name: node for name, node in run.energy.by_device.items() if node.battery and not node.left_out
+        }
         if run.energy.lifetime_s is None:
-            batteries = [node for node in run.energy.by_device.values() if node.battery]
-            if any(node.shortfall or node.unmetered for node in batteries):
+            if any(node.shortfall or node.unmetered for node in batteries.values()):
                 return None
             continue
         device_lives_s = {
             name: node.lifetime_s
-            for name, node in run.energy.by_device.items()
-            if node.battery and node.lifetime_s is not None and name not in without
+            for name, node in batteries.items()
+            if node.lifetime_s is not None and name not in without
         }
         # If none of these batteries runs out, the run counts as sustained.
         least_s = min(device_lives_s.values(), default=SUSTAINED_S)
@@ -225,4 +227,5 @@ def is_about_batteries(summaries: Sequence[Summary], *, power_is_stated: bool) -
 
 def shows_monthly_data(summaries: Sequence[Summary]) -> bool:
     """Whether the monthly data is a key figure. Unlike battery life, it does not depend on the board."""
-    return is_about_batteries(summaries, power_is_stated=True)
+    is_long = any(run.run.duration_s > SECONDS_MAX for run in summaries)
+    return is_long or is_about_batteries(summaries, power_is_stated=False)

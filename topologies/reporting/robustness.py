@@ -29,9 +29,13 @@ class Outcome(msgspec.Struct, frozen=True):
     undecided: bool = False
     """Whether the winners' means differ, but the seeds are too few to tell them apart."""
     seeds_for_all_victims: int | None = None
+    only_contender: str = ""
+    """Its name, if nothing competed with it. Then there are no `winners`."""
 
     @property
     def winner(self) -> str:
+        if self.only_contender:
+            return "no contest"
         if self.undecided:
             return "undecided"
         return " or ".join(self.winners) or "none"
@@ -94,7 +98,9 @@ class Check(msgspec.Struct, frozen=True):
         changed = [trial for trial in self.trials if trial.effect == "changes"]
         unclear = [trial.label for trial in self.trials if trial.effect == "unclear"]
         clause = self.baseline.clause
-        if changed:
+        if self.baseline.only_contender:
+            yield f"No winner to test: {self.baseline.only_contender} is the only contender."
+        elif changed:
             names = " and on ".join(dict.fromkeys(trial.assumption for trial in changed))
             yield f"Not robust: the winner depends on {names}. As specified, {clause}."
             yield from (f"With {trial.label}, {trial.outcome.clause}: {trial.arguments}" for trial in changed)
@@ -115,7 +121,7 @@ class Robustness(msgspec.Struct, frozen=True):
     """Whether the winner of a comparison depends on Birdhouse's assumptions."""
 
     holds: bool | None
-    """False if a case changes the winner. None if nothing was varied, or if a case needs more seeds."""
+    """False if a case changes the winner. None if nothing was varied or competed, or seeds are too few."""
     seeds: int
     checks: tuple[Check, ...]
     """One for each point of a sweep. With a single architecture, the points compete in one check."""

@@ -6,6 +6,7 @@ on a channel.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Literal
 
 import msgspec
@@ -105,6 +106,13 @@ class Power(msgspec.Struct, frozen=True):
 
     Each is a link profile, or a channel without one. Such a device has no mean power and no battery life.
     """
+    media_without_figures: tuple[str, ...] = ()
+    """The satellite links and the channels that none of `radios` serves. Only their bytes are counted."""
+    battery_is_described: bool = True
+    """Whether the spec gives it a capacity, a panel, sleep or a `listen_ratio` below 1.
+
+    It is true in an older manifest, so that all of its batteries still count for the shortest life.
+    """
 
     @property
     def unmetered_problem(self) -> str:
@@ -132,6 +140,14 @@ class Power(msgspec.Struct, frozen=True):
     def modem_off(self) -> bool:
         """Whether the device waits at each wake-up for a cellular modem that was switched off."""
         return any(fitted.modem == "off" and not fitted.spare for fitted in self.radios)
+
+
+def counted_batteries(batteries: Mapping[str, Power]) -> set[str]:
+    """The devices among which the shortest battery life is taken: the described ones, or else all.
+
+    Most boards have a default battery. That of an actuator on mains power would otherwise be empty first.
+    """
+    return {name for name, power in batteries.items() if power.battery_is_described} or set(batteries)
 
 
 class RadioTime(msgspec.Struct, frozen=True):

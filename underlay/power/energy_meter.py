@@ -210,6 +210,11 @@ class DeviceMeter:
         return running_s, boot_s, sensing_s
 
     @property
+    def wireless_media(self) -> list[str]:
+        """The links and channels whose bytes are the device's data volume, with power figures or without."""
+        return [*self.radio_on, *self.power.media_without_figures]
+
+    @property
     def tail_s(self) -> float:
         """How long a radio may stay connected after the last packet."""
         return max((fitted.radio.tail_s for fitted in self.power.radios), default=0.0)

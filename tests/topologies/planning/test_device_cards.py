@@ -165,9 +165,11 @@ def test_the_card_says_that_sensors_do_not_share_a_message():
     assert DeviceFact("messages", "one for each of its 2 sensors") in facts(spec)
 
 
-def test_an_assumed_battery_is_shown_beside_one_that_the_spec_asks_about():
+def test_the_card_names_a_battery_that_the_shortest_life_leaves_out():
     spec = site("802.15.4", {"devices": "cam2", "sleep": True})
-    assert {"battery_mah", "sleep"} <= {fact.default_key for fact in facts(spec, "cam1") if fact.decides}
+    left_out = DeviceFact("battery", "left out of battery life", default_key="battery_mah", decides=True)
+    assert [fact for fact in facts(spec, "cam1") if fact.topic == "battery"] == [left_out]
+    assert left_out not in facts(spec, "cam2")
 
 
 def test_a_sensor_of_the_battery_is_not_the_battery():

@@ -239,3 +239,14 @@ def test_the_answer_names_a_counter_that_would_stay_at_0(high, warns):
 def test_equal_bounds_give_a_constant():
     track = InventedTrack(Quantity(4.75, 4.75, "W"), seed=1, kind="power", device="lamp")
     assert {number_in(track.sample(k, 60).payload) for k in range(50)} == {4.75}
+
+
+@pytest.mark.parametrize("drift_ppm", [-10_000, 0, 10_000])
+def test_counts_and_data_times_follow_true_time_on_a_drifting_clock(tmp_path, drift_ppm):
+    gas = {"kind": "gas", "unit": "m³", "curve": "counter", "range": [0.6, 0.6], "period_s": 300}
+    device = {"devices": "cam1", "drift_ppm": drift_ppm, "clock_offset_s": 50}
+    run = simulated(tmp_path, sensor=[gas], device=[device])
+    first, *_, last = rows = series(run, kind="gas")
+    true_s = (len(rows) - 1) * 300 / (1 + drift_ppm * 1e-6)
+    assert run_time_s(last) - run_time_s(first) == pytest.approx(true_s, abs=0.002)
+    assert last["value"] - first["value"] == pytest.approx(0.6 * true_s / 3600, abs=0.0011)

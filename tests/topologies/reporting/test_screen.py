@@ -234,6 +234,6 @@ def test_the_report_opens_with_an_unmet_expectation(tmp_path, monkeypatch):
 
 def test_a_footnote_is_cut_with_its_row(tmp_path, monkeypatch):
     runs = shown_runs([write_run(tmp_path, [made(20.0, "cam1:0")])])
-    assert any(line.plain.startswith("∞ Too few") for line in screen(runs, tmp_path))
+    assert any(line.plain.startswith("∞ Observations that") for line in screen(runs, tmp_path))
     monkeypatch.setattr("topologies.reporting.terminal.screen.HEIGHT", 5)
     assert not any("∞" in line.plain for line in screen(runs, tmp_path))

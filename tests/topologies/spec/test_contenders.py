@@ -164,6 +164,9 @@ def test_robust_ranks_only_plain_lorawan(tmp_path):
     assert check.trials
     for outcome in (check.baseline, *(trial.outcome for trial in check.trials)):
         assert set(outcome.values) == {"star-lorawan"}
+    assert check.sentences() == ["No winner to test: star-lorawan is the only contender."]
+    assert {winner for _, winner, _ in check.rows()} == {"no contest"}
+    assert comparison.robustness.holds is None
 
 
 @pytest.mark.slow

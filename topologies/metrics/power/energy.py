@@ -20,6 +20,7 @@ from topologies.metrics.power.projection.steady_state import powered_spans
 from topologies.metrics.power.projection.usage import Projection, Shortfall, Usage
 from topologies.metrics.records.trace_data import TraceData
 from underlay.faults import EmptyBattery
+from underlay.power.energy import counted_batteries
 from underlay.power.energy_meter import IDLE_PARTS, DeviceMeter, Read, during
 from underlay.power.sun import DAY_S, Sun
 
@@ -55,7 +56,7 @@ class NodeEnergy(msgspec.Struct, frozen=True):
     wakeups: int = 0
     """How often it woke to connect in the measurement window."""
     mb_per_month: float | None = None
-    """IP bytes both ways in 30 days, over its cellular radios if it has any, else over all its radios."""
+    """IP bytes both ways in 30 days, over its cellular and satellite links, or else over all its radios."""
     harvest_w: float = 0.0
     """The panel's mean yield over a year."""
     sustained: bool = False
@@ -84,6 +85,8 @@ class NodeEnergy(msgspec.Struct, frozen=True):
     """The radio profiles of such a sleeper."""
     unmetered: bool = False
     """Whether one of its radios has no power figures. The joules then omit it, and nothing is projected."""
+    left_out: bool = False
+    """Whether the shortest life ignores its battery, because the spec describes only others."""
 
 
 class EnergyShare(msgspec.Struct, frozen=True):
@@ -102,7 +105,10 @@ class EnergyUse(msgspec.Struct, frozen=True):
     all: EnergyShare
     battery: EnergyShare
     lifetime_s: float | None
-    """Time until the first battery is empty. None if a life is unknown; `SUSTAINED_S` if none ever is."""
+    """Time until the first battery that is not `left_out` is empty.
+
+    None if a life is unknown; `SUSTAINED_S` if none ever is empty.
+    """
     by_device: dict[str, NodeEnergy]
     mb_per_month: float | None = None
     """The mean over the birdhouses that have a route."""
@@ -120,10 +126,17 @@ def energy_use(trace: TraceData) -> EnergyUse:
     metered = [device for device in manifest.devices if device.name in trace.energy.meters]
     usages = {device.name: projection.usage(device.name) for device in metered}
     by_device = {device.name: _node_energy(trace, device, usages[device.name]) for device in metered}
+    powers = {name: trace.energy.meters[name].power for name, node in by_device.items() if node.battery}
+    counted = counted_batteries(powers)
+    for name in powers:
+        if name not in counted:
+            by_device[name] = replace(by_device[name], left_out=True)
     for applied in reversed(trace.faults):  # reversed, so that a battery's earliest drain is kept
         if isinstance(applied.fault, EmptyBattery) and applied.fault.device in by_device:
             name = applied.fault.device
-            by_device[name] = replace(by_device[name], lifetime_s=round(applied.t_s, 3), sustained=False)
+            by_device[name] = replace(
+                by_device[name], lifetime_s=round(applied.t_s, 3), sustained=False, left_out=False
+            )
     batteries = [node for node in by_device.values() if node.battery]
     birdhouses = [by_device[name] for name in manifest.birdhouses if name in by_device]
     silent = {(a, b) for a, b, periods in trace.schedule.contacts if not periods}
@@ -137,7 +150,7 @@ def energy_use(trace: TraceData) -> EnergyUse:
     return EnergyUse(
         all=_share(list(by_device.values())),
         battery=_share(batteries),
-        lifetime_s=_first_empty_s(batteries),
+        lifetime_s=_first_empty_s([node for node in batteries if not node.left_out]),
         by_device=by_device,
         mb_per_month=mb_per_month,
         awake_ratio=_mean(birdhouses, lambda node: node.awake_ratio),
@@ -218,7 +231,7 @@ def _node_energy(trace: TraceData, device: DeviceInfo, usage: Usage | None) -> N
     if usage.shortfall not in (None, "cycle"):
         return node
     node = replace(node, awake_ratio=_rounded(sum(meter.awake_times_s(usage.mean))))
-    if meter.radios and usage.shows_traffic and not usage.window_needed_s:
+    if (meter.radios or meter.wireless_media) and usage.shows_traffic and not usage.window_needed_s:
         node = replace(node, mb_per_month=_rounded(_ip_bytes(trace, device, usage.mean) * MONTH_S / 1e6))
     if node.unmetered:
         return node
@@ -275,14 +288,13 @@ def _with_life(
 
 def _ip_bytes(trace: TraceData, device: DeviceInfo, read: Read) -> float:
     meter = trace.energy.meters[device.name]
-    cellular_media: list[str] = []
+    volumes = trace.energy.volumes
+    billed = [medium for medium in meter.power.media_without_figures if volumes.is_satellite(medium)]
     for fitted in meter.power.radios:
         if fitted.is_cellular:
-            cellular_media += fitted.media
-    billed = cellular_media or meter.radio_on
-    return sum(
-        read(tally) for medium in billed for tally in trace.energy.volumes.tallies(device.name, medium)
-    )
+            billed += fitted.media
+    media = billed or meter.wireless_media
+    return sum(read(tally) for medium in media for tally in volumes.tallies(device.name, medium))
 
 
 def _mean(nodes: Sequence[NodeEnergy], figure: Callable[[NodeEnergy], float | None]) -> float | None:

@@ -31,8 +31,8 @@ class EnergyRecords:
         self.volumes = Volumes(manifest)
         self.interval_ends_s: list[float] = []
         self._single_radio = {d.name for d in manifest.devices if d.radio and not d.power}
-        self._radio_media = {medium for meter in self.meters.values() for medium in meter.radio_on}
-        """The links and channels whose traffic costs energy and counts as data volume."""
+        self._radio_media = {medium for meter in self.meters.values() for medium in meter.wireless_media}
+        """The links and channels whose traffic costs energy or counts as data volume."""
         self._airtime_s: dict[tuple[str, str], Tally] = {}
         """The airtime of each sender that other devices overhear, by (channel, sender)."""
         self._interval_s = (0.0, 0.0)

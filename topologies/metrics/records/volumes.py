@@ -10,6 +10,8 @@ from topologies.manifest import DeviceInfo, Manifest
 from underlay.support.accumulators import Tally
 from underlay.tracing.trace import Record
 
+_SATELLITE_PROFILES = ("leo", "geo")
+
 
 @dataclass(slots=True)
 class _Sent:
@@ -45,6 +47,9 @@ class Volumes:
         """Return the tallies whose sum is the device's data volume on a link or channel."""
         senders = self._heard.get((device, medium), ())
         return [self.ip_bytes[device, medium], *(self._broadcast_bytes[sender, medium] for sender in senders)]
+
+    def is_satellite(self, medium: str) -> bool:
+        return medium in self._media and self._media[medium].profile in _SATELLITE_PROFILES
 
     def on_heard(self, medium: str, source: str, hearer: str) -> None:
         if hearer != source and (hearer, medium) in self._heard:
@@ -110,7 +115,6 @@ def _monitored_media(device: DeviceInfo) -> list[str]:
 
 
 def _listens_part_time(device: DeviceInfo) -> bool:
-    if not device.radio:
-        return False
-    sleeps = bool(device.power and device.power.sleeps)
-    return sleeps or device.radio.listen_ratio < 1
+    if device.power and device.power.sleeps:
+        return True
+    return device.radio is not None and device.radio.listen_ratio < 1

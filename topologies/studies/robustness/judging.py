@@ -29,6 +29,8 @@ def outcome(rows: Sequence[RunRow]) -> Outcome:
         figure = best.criterion
         ranks = ranked((rank.contender for rank in (*best.leaders, *best.beaten)), figure)
     values = {rank.name: figure.format(rank.mean) for rank in ranks}
+    if len(headline.field) == 1:
+        return Outcome((), figure.noun, values, only_contender=headline.field[0].name)
     seeds = seeds_for_all_victims(best) if best else None
     return Outcome(_winners(headline), figure.noun, values, _undecided(headline), seeds)
 
@@ -37,6 +39,8 @@ def effect(baseline: Sequence[RunRow], trial: Sequence[RunRow]) -> Effect:
     """Decide whether a trial changed the baseline's winner. Both have the same contenders and seeds."""
     before = decide(baseline)
     after = decide(trial)
+    if len(before.field) == 1:  # There is no winner that could change.
+        return "same"
     old = _winners(before)
     new = _winners(after)
     if old == new:

@@ -100,7 +100,8 @@ class RobustnessStudy:
             say(f"--robust: {sum(map(len, batches.values()))} more simulations")
         rows = Context().run(_simulated, batches, say, workers)
         checks = tuple(self._check(point, comparison_rows, rows) for point in self._points)
-        effects = {trial.effect for check in checks for trial in check.trials}
+        contests = [check for check in checks if not check.baseline.only_contender]
+        effects = {trial.effect for check in contests for trial in check.trials}
         if "changes" in effects:
             holds = False
         elif effects == {"same"}:

@@ -4,6 +4,7 @@ import pytest
 import tomli_w
 
 import birdhouse
+from tests.topologies.greenhouse import screen_text
 from tests.topologies.simulating import simulate
 from topologies import reporting
 from topologies.reporting.power import main_parts, shortest_life
@@ -129,3 +130,36 @@ def test_a_cascade_cannot_watch_the_charge(tmp_path):
 def test_a_lifetime_study_says_what_to_set(tmp_path):
     with pytest.raises(InputError, match=r"battery life of buoy is unknown.*power\.wakeup_mc"):
         lifetime(site(), out=tmp_path / "a")
+
+
+def monthly_mb(spec, folder):
+    return simulate(spec, folder).summary.row["mb_per_month"]
+
+
+@pytest.mark.parametrize(
+    "device",
+    [SLEEPER, AWAKE, {"devices": "buoy", "profile": "laptop"}],
+    ids=["a sleeper", "always awake", "on mains power"],
+)
+@pytest.mark.parametrize("trigger", [{}, {"trigger": "motion"}], ids=["regular", "at random"])
+def test_monthly_data_needs_no_power_figures(tmp_path, device, trigger):
+    sensors = {"sensor": [{"kind": "depth", "period_s": "10m", "payload_bytes": 24} | trigger]}
+    # The packet has 24 bytes of payload, 28 of UDP and IP, and 36 that describe the observation.
+    expected_mb = 30 * 144 * 88e-6
+    assert monthly_mb(site(device, "leo") | sensors, tmp_path / "leo") == pytest.approx(expected_mb)
+    assert monthly_mb(site(device) | CHANNEL | sensors, tmp_path / "sonar") == pytest.approx(expected_mb)
+
+
+def test_a_device_with_a_satellite_link_counts_only_that_one(tmp_path):
+    alone = simulate(site(AWAKE), tmp_path / "a").summary.energy.by_device["buoy"]
+    spec = site(AWAKE)
+    spec["link"].append({"between": ["float", "buoy"], "profile": "wifi-good", "loss_ratio": 0})
+    spec["sensor"][0]["devices"] = "float"
+    forwarding = simulate(spec, tmp_path / "b").summary.energy.by_device["buoy"]
+    # The name "float" is one byte longer than "buoy".
+    assert forwarding.mb_per_month == pytest.approx(alone.mb_per_month + 30 * 24e-6)
+
+
+def test_the_table_shows_the_monthly_data_of_a_site_on_mains_power(tmp_path):
+    result = simulate(site({"devices": "buoy", "profile": "laptop"}), tmp_path / "a")
+    assert "monthly data per birdhouse" in screen_text(result)

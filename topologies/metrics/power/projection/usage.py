@@ -268,7 +268,7 @@ class Projection:
         energy = self._trace.energy
         meter = energy.meters[device]
         counters = meter.traffic_tallies()
-        counters += [energy.volumes.tallies(device, medium) for medium in meter.radio_on]
+        counters += [energy.volumes.tallies(device, medium) for medium in meter.wireless_media]
         blocks = blocks_of(spans, self._edges_s, traffic, meter.tail_s)
         return _Costs(meter, blocks, traffic, sensing, counters)
 
