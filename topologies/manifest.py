@@ -264,6 +264,8 @@ class Manifest(msgspec.Struct, frozen=True):
     launcher: tuple[str, ...] = ("birdhouse",)
     """For a late run, the words that start Birdhouse on its machine, with `sudo` if the run had it."""
     nats: tuple[Nat, ...] = ()
+    bystanders: dict[str, tuple[tuple[str, str], ...]] = {}
+    """By channel, the pairs that sense each other but have no entry in `links`. See `Channel.bystanders`."""
     title: str = ""
     """The spec's `name`, or else that of its file. Empty in older manifests, so read `heading`."""
     cards: Cards | None = None

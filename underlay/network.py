@@ -93,7 +93,7 @@ class Link(msgspec.Struct, frozen=True):
 
 
 class Channel(msgspec.Struct, frozen=True):
-    """A shared medium. `pairs` lists the devices that are in range of each other."""
+    """A shared medium. `pairs` lists the neighbours: the devices that can exchange packets."""
 
     name: str
     spec: LinkSpec
@@ -117,6 +117,11 @@ class Channel(msgspec.Struct, frozen=True):
     """The part of each direction's loss that all hearers of a sender share."""
     windows: WindowRules = WindowRules()
     """The receive windows of the members that are LoRaWAN class A devices."""
+    bystanders: tuple[tuple[str, str], ...] = ()
+    """The pairs that are in range of each other but exchange no packets, such as two Wi-Fi stations.
+
+    They sense, disturb and overhear each other like neighbours. They have no hop that a fault could cut.
+    """
 
     def spec_between(self, sender: str, hearer: str) -> LinkSpec:
         """The spec of one direction."""
@@ -135,6 +140,21 @@ class Channel(msgspec.Struct, frozen=True):
         if self.spec.duty_cycle_period_s:
             return 1.0
         return self.duty_cycle_ratio
+
+    @property
+    def pairs_in_range(self) -> tuple[tuple[str, str], ...]:
+        """The pairs that share the air: neighbours and bystanders."""
+        return self.pairs + self.bystanders
+
+    def bystanders_by_member(self) -> dict[str, list[str]]:
+        """The bystanders of each member."""
+        by_member: dict[str, list[str]] = {member: [] for member in self.members}
+        for a, b in self.bystanders:
+            # A device that is out of everyone else's range is no member.
+            if a in by_member and b in by_member:
+                by_member[a].append(b)
+                by_member[b].append(a)
+        return by_member
 
     @property
     def members(self) -> tuple[str, ...]:

@@ -66,7 +66,7 @@ def _loads(channel: Channel, ratios: Mapping[str, float]) -> Iterator[tuple[floa
         yield ratios[busiest], f"{airtime} at {busiest}"
     else:
         around = defaultdict(float, ratios)
-        for a, b in channel.pairs:
+        for a, b in channel.pairs_in_range:
             around[a] += ratios.get(b, 0.0)
             around[b] += ratios.get(a, 0.0)
         busiest = max(around, key=around.__getitem__)

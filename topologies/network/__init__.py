@@ -2,7 +2,7 @@
 
 - Which devices does a name or pattern mean? `roles`. Which names are unknown? `references`.
 - How is a device built? `devices` and `boards`. Which currents does it draw? `power` and `transmit_current`.
-- Which devices do not forward? `leaves` and `stations`.
+- Which devices do not forward? `leaves`. Whom does a Wi-Fi station reach? `stations`.
 - Where are the sink and the storage hosts? `sink` and `tier`.
 - Which settings does a link get? `links` and `link_classes`; from a file: `file_links` and `sites`.
 - Which links does a second gateway get? `further_sinks`.

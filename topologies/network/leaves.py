@@ -6,7 +6,7 @@ forwarding neighbour. Planning relies on that.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from topologies.network.roles import Roles
 from topologies.spec.graph import hops_from
@@ -56,36 +56,44 @@ def _is_server(name: str, names: Roles) -> bool:
     return name == names.hub or names.roles[name] in ("sink", "storage")
 
 
+def stated_forwarding(settings: Sequence[DeviceSettings]) -> bool | None:
+    """The `forwards` of the last table that sets it."""
+    for table in reversed(settings):
+        if table.forwards is not None:
+            return table.forwards
+    return None
+
+
 def leaves_of(
     settings_of: Mapping[str, Sequence[DeviceSettings]],
     names: Roles,
     links: Sequence[Link],
     channels: Sequence[Channel],
-    stations: Mapping[str, Sequence[str]],
+    stations: Collection[str],
 ) -> frozenset[str]:
     """Find the devices that sleep or have `forwards = false`, and by default end devices and stations.
 
-    `stations` has those of each Wi-Fi cell, by the name of its channel.
+    `stations` are those that forward only if some device has no other path.
     """
-    # By default, a device forwards unless it is an end device or a station on each of its links and channels.
+    # By default, a device forwards unless it is a station, or an end device on each of its media.
     can_forward: set[str] = set()
     for link in links:
         if not link.profile.startswith("lorawan-"):
             can_forward.update((link.a, link.b))
     for channel in channels:
-        cell = stations.get(channel.name, ())
-        can_forward.update(set(channel.members).difference(channel.end_devices, cell))
+        can_forward.update(set(channel.members).difference(channel.end_devices))
+    can_forward.difference_update(stations)
     end_devices = (name for channel in channels for name in channel.end_devices)
     forwards = {name: name in can_forward for name in (*names.birdhouses, *end_devices)}
     forwards |= dict.fromkeys((names.hub, *names.sinks), True)
-    default_stations = {name for cell in stations.values() for name in cell if not forwards[name]}
+    default_stations = {name for name in stations if not forwards[name]}
     for name, settings in settings_of.items():
-        choices = [table.forwards for table in settings if table.forwards is not None]
+        stated = stated_forwarding(settings)
         if sleep_of(settings):
-            _check_sleeper(name, names, must_forward=bool(choices) and choices[-1])
+            _check_sleeper(name, names, must_forward=bool(stated))
             forwards[name] = False
-        elif choices:
-            forwards[name] = choices[-1]
+        elif stated is not None:
+            forwards[name] = stated
         else:
             continue
         default_stations.discard(name)

@@ -44,8 +44,11 @@ def place_nats(links: Iterable[NatLink], network: Network, names: Roles) -> tupl
     for sink in names.sinks:
         for device, hops in hops_from(network.edges(), sink, network.leaves).items():
             to_sink[device] = min(hops, to_sink.get(device, inf))
+    bystanders = {(channel.name, *pair) for channel in network.channels for pair in channel.bystanders}
     nats = []
     for a, b, settings, table, medium in links:
+        if (medium, a, b) in bystanders:
+            continue
         hops_a, hops_b = to_sink.get(a, inf), to_sink.get(b, inf)
         if hops_a == hops_b and names.sinks and not table.startswith("link["):
             continue
@@ -78,6 +81,10 @@ class Barriers:
     def __init__(self, network: Network) -> None:
         self._inwards = {(nat.outside, nat.inside): nat for nat in _on_first_media(network)}
         self._router = Router(network) if network.nats else None
+
+    def filters(self, a: str, b: str) -> bool:
+        """Whether there is a NAT between two neighbours, in either direction."""
+        return (a, b) in self._inwards or (b, a) in self._inwards
 
     def between(self, client: str, server: str) -> Nat | None:
         if self._router is None or client == server:

@@ -14,19 +14,24 @@ from contextlib import suppress
 
 from topologies.network.further_sinks import link_tables
 from topologies.network.link_classes import class_of
+from topologies.network.nat import Barriers
 from topologies.network.roles import Roles, roles_of
 from topologies.spec.files.sites.layout import SiteLayout
 from topologies.spec.graph import bottlenecks, hops_from
-from topologies.spec.layout import SINK, Attachment, Edge, Layout
+from topologies.spec.layout import SINK, Attachment, Edge, Layout, Provenance
 from topologies.spec.model import Spec
 from topologies.spec.shapes import Custom, NetworkFile, Star, Tree
 from underlay.errors import InputError
+from underlay.network import Network
+
+_SECOND_PATH = "the hub, and a backhaul relay for a second path"
 
 
 def default_attachment(spec: Spec, layout: Layout) -> Attachment:
     """Choose where to attach the sink.
 
     `layout` has no sink yet. Errors in the spec's names are left to the code that builds the links.
+    Whether a second uplink `leads_around_nat` is known only once they are built.
     """
     roles = roles_of(layout)
     names = Roles({**roles.roles, SINK: "sink"}, roles.labels, roles.spellings)
@@ -38,9 +43,31 @@ def default_attachment(spec: Spec, layout: Layout) -> Attachment:
     if {second, SINK} in named_pairs:
         return Attachment((names.hub, second), f"the hub, and {second} because the spec names that link")
     is_backhaul_relay = isinstance(spec.network, Star | Tree) and second in names.relays
-    if is_backhaul_relay and not _is_on_a_channel(second, spec, names) and not _has_own_nat(spec):
-        return Attachment((names.hub, second), "the hub, and a backhaul relay for a second path")
+    if is_backhaul_relay and not _is_on_a_channel(second, spec, names):
+        return Attachment((names.hub, second), _SECOND_PATH)
     return Attachment((names.hub,), "the default")
+
+
+def doubtful_uplink(spec: Spec, provenance: Provenance) -> str | None:
+    """The relay that got a second uplink by default, if that has no NAT but some other medium does."""
+    if provenance.sink_reason != _SECOND_PATH or spec.links.backhaul.nat:
+        return None
+    if not any(table.nat for table in (spec.links.radio, *spec.link, *spec.channel)):
+        return None
+    _, relay = provenance.sink_at
+    return relay
+
+
+def leads_around_nat(relay: str, names: Roles, with_uplink: Network, without_uplink: Network) -> bool:
+    """Whether a device whose route to the sink passes a NAT could avoid all NATs over the relay's uplink.
+
+    A path through the hub does not count, because it can go on to the sink without that uplink.
+    """
+    barriers = Barriers(with_uplink)
+    open_edges = [edge for edge in with_uplink.edges() if not barriers.filters(*edge)]
+    beside_uplink = hops_from(open_edges, relay, {*with_uplink.leaves, names.hub, *names.sinks})
+    former_barriers = Barriers(without_uplink)
+    return any(former_barriers.between(names.sink, device) for device in beside_uplink)
 
 
 def added_links(spec: Spec, layout: Layout, names: Roles) -> frozenset[frozenset[str]]:
@@ -71,11 +98,6 @@ def plain_cables(spec: Spec, layout: Layout, names: Roles, edges: Iterable[Edge]
         # A map does not list the uplinks of its LoRaWAN gateways, and the hub is one of these gateways.
         listed = [edge for edge in listed if edge.link_class]
     return added if listed else set()
-
-
-def _has_own_nat(spec: Spec) -> bool:
-    """Whether a link or channel has a NAT that a further link of the backhaul would not have."""
-    return not spec.links.backhaul.nat and any(table.nat for table in (*spec.link, *spec.channel))
 
 
 def _routers_with_nat(spec: Spec, names: Roles) -> tuple[str, ...]:

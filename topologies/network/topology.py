@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import cached_property, partial
 from pathlib import Path
@@ -15,7 +15,7 @@ from topologies.network.assumptions import assumptions, single_point
 from topologies.network.devices import build_devices, placed, settings_by_device
 from topologies.network.file_links import with_joined_parts, with_overrides
 from topologies.network.ipv6 import ipv4_only
-from topologies.network.leaves import check_leaves, leaves_of, sleep_of
+from topologies.network.leaves import check_leaves, leaves_of, sleep_of, stated_forwarding
 from topologies.network.link_classes import class_of, links_by_class, with_surveyed_radios
 from topologies.network.links import build_links
 from topologies.network.maps.placing import lacks_positions, with_map
@@ -37,16 +37,16 @@ from topologies.network.origins import Origins, stated_keys
 from topologies.network.receivers import with_class_a, without_peer_reception
 from topologies.network.roles import Roles, roles_of
 from topologies.network.sharing import shares_by_default
-from topologies.network.sink import added_links, default_attachment
+from topologies.network.sink import added_links, default_attachment, doubtful_uplink, leads_around_nat
 from topologies.network.sites import tracked_patterns, with_site_board, with_site_radio
-from topologies.network.stations import stations_by_cell
+from topologies.network.stations import stations_by_cell, unneeded_stations, without_station_hops
 from topologies.network.terrain.channels import terrain_of
 from topologies.network.tier import with_storage
 from topologies.rules import specs as rules
 from topologies.spec.graph import cut_off_by, hops_from, part_sizes
-from topologies.spec.layout import Layout, Provenance
+from topologies.spec.layout import Attachment, Layout, Provenance
 from topologies.spec.model import Spec
-from topologies.spec.shapes import Geometric, NetworkFile
+from topologies.spec.shapes import Geometric, NetworkFile, at_hub
 from topologies.spec.validation.changes import host_count
 from topologies.spec.validation.fault_rules import fault_tables
 from topologies.spec.validation.timing import with_job_overtime
@@ -118,7 +118,20 @@ def build_topology(spec: Spec, folder: Path = Path()) -> Topology:
             'for an experiment with your own names, use shape = "custom" and a [[sensor]]',
         )
     spec = with_job_overtime(spec)  # Tracks and measured links must cover the whole run.
-    spec, base = with_site_radio(spec, _layout(spec, folder))
+    topology = _build_attached(spec, folder, partial(default_attachment, spec))
+    relay = doubtful_uplink(spec, topology.provenance)
+    if relay is not None:
+        # A network that is not valid without the uplink has no routes to compare.
+        with suppress(InputError):
+            without_uplink = _build_attached(spec, folder, at_hub)
+            if leads_around_nat(relay, topology, topology.network, without_uplink.network):
+                return without_uplink
+    return topology
+
+
+def _build_attached(spec: Spec, folder: Path, attach_sink: Callable[[Layout], Attachment]) -> Topology:
+    """Build the network. `attach_sink` chooses the sink's neighbours, unless the spec does."""
+    spec, base = with_site_radio(spec, _layout(spec, folder, attach_sink))
     layout = with_storage(base, replace(spec.storage, hosts=host_count(spec)))
     layout = with_site_board(layout)
     if not shares_by_default(spec):
@@ -166,7 +179,14 @@ def _assemble(
     channels = [replace(channel, signal=signals.get(channel.name, channel.signal)) for channel in channels]
     settings_of = settings_by_device(spec, layout, names, origins)
     channels = list(with_antennas(channels, settings_of, names))
-    leaves = leaves_of(settings_of, names, links, channels, stations_by_cell(spec, names, channels, tracks))
+    cells = stations_by_cell(spec, names, channels, tracks)
+    # `forwards = true` makes a station a mesh node, which keeps all its neighbours.
+    mesh_nodes = {names.hub, *(name for name, tables in settings_of.items() if stated_forwarding(tables))}
+    channels = [
+        without_station_hops(channel, set(cells.get(channel.name, ())) - mesh_nodes) for channel in channels
+    ]
+    stations = unneeded_stations(cells, names, links, channels, tracks)
+    leaves = leaves_of(settings_of, names, links, channels, stations)
     terrain = terrain_of(tuple(channels), placement, leaves, spec, folder)
     channels = within_range(terrain.channels, links, tracks, spec, leaves, _fault_pairs(spec, names))
     sleepers = {name for name, settings in settings_of.items() if sleep_of(settings)}
@@ -236,10 +256,11 @@ def _heard(network: Network, silent: frozenset[tuple[str, str]]) -> list[tuple[s
 
 def device_names(spec: Spec, folder: Path) -> Roles:
     """The devices of the spec's network, without building their links. Raises InputError."""
-    return roles_of(with_storage(_layout(spec, folder), replace(spec.storage, hosts=host_count(spec))))
+    layout = _layout(spec, folder, partial(default_attachment, spec))
+    return roles_of(with_storage(layout, replace(spec.storage, hosts=host_count(spec))))
 
 
-def _layout(spec: Spec, folder: Path) -> Layout:
+def _layout(spec: Spec, folder: Path, attach_sink: Callable[[Layout], Attachment]) -> Layout:
     shape = spec.network
     shape.check_size()
     if isinstance(shape, NetworkFile):
@@ -259,7 +280,7 @@ def _layout(spec: Spec, folder: Path) -> Layout:
         sink_at = tuple(names.device(name, "network.sink_at") for name in shape.sink_at)
         shape = replace(shape, sink_at=sink_at)
         base = with_surveyed_radios(base, spec.links)
-    return shape.with_sink(base, partial(default_attachment, spec))
+    return shape.with_sink(base, attach_sink)
 
 
 def _check_connected(topology: Topology, spec: Spec) -> None:

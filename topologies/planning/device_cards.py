@@ -62,7 +62,11 @@ class _FactReader:
     def __init__(self, experiment: Experiment) -> None:
         self._experiment = experiment
         self._topology = experiment.topology
-        self._neighbours = self._topology.network.neighbours()
+        network = self._topology.network
+        self._in_range = {name: list(peers) for name, peers in network.neighbours().items()}
+        for channel in network.channels:
+            for name, bystanders in channel.bystanders_by_member().items():
+                self._in_range[name] += bystanders
         self._role_counts = Counter[str](self._topology.roles.values())
         self._framed = set(experiment.fixed_header_sources)
         self._sent = sensors_as_sent(experiment) if self._framed else {}
@@ -199,7 +203,7 @@ class _FactReader:
         roles = self._topology.roles
         if roles[device.name] != "birdhouse" or device.sleep:  # A sleeper cannot forward.
             return
-        if any(roles[peer] == "birdhouse" for peer in self._neighbours[device.name]):
+        if any(roles[peer] == "birdhouse" for peer in self._in_range[device.name]):
             text = "forwards for others" if device.forwards else "forwards for nobody"
             yield self._fact(device, "forwarding", text, "forwards", decides=True)
 

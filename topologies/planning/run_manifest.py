@@ -53,6 +53,9 @@ def manifest_of(experiment: Experiment, chosen: FabricChoice, validity: Emulatio
         devices=device_infos(topology.network, topology.roles, topology.labels),
         links=link_infos(topology.network),
         nats=topology.network.nats,
+        bystanders={
+            channel.name: channel.bystanders for channel in topology.network.channels if channel.bystanders
+        },
         ways=sampled_tracks_of(topology.network, spec.duration_s, spec.seed),
         versions=dict(_versions()),
         expect=spec.expect,

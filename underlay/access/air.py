@@ -36,7 +36,7 @@ class Transmission(msgspec.Struct, eq=False):
 
     sender: str
     reach: frozenset[str]
-    """The sender's neighbours, without those that were cut off when it began."""
+    """The sender's bystanders, and its neighbours that were not cut off when it began."""
     start_s: float
     end_s: float
     reserved_s: float = 0.0

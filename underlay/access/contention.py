@@ -90,11 +90,13 @@ class ContendedChannel(ChannelBase):
         neighbours: defaultdict[str, dict[str, None]] = defaultdict(dict)
         for a, b in channel.pairs:
             neighbours[a][b] = neighbours[b][a] = None
+        bystanders = channel.bystanders_by_member()
         self._stations = {
-            name: Station(name, list(near), frozenset(near)) for name, near in neighbours.items()
+            name: Station(name, list(near), frozenset(near), frozenset(bystanders[name]))
+            for name, near in neighbours.items()
         }
-        self._reaches = {name: station.reach for name, station in self._stations.items()}
-        """An index of `Station.reach` for carrier sense, which reads it for each frame on the air."""
+        self._reaches = {name: station.reach | station.bystanders for name, station in self._stations.items()}
+        """By sender: the devices at which its frames are on the air."""
         self._air: Air
         if channel.measured:
             self._air = MeasuredAir(channel.access, channel.measured)
@@ -197,10 +199,12 @@ class ContendedChannel(ChannelBase):
         for source, changed in targets.items():
             station = self._stations[source]
             if cut:
-                station.reach = self._reaches[source] = station.reach.difference(changed)
-                self._drop_unreachable(station, keeps_sending=self.sends_unheard(source))
+                station.reach = station.reach.difference(changed)
             else:
-                station.reach = self._reaches[source] = station.reach.union(changed)
+                station.reach = station.reach.union(changed)
+            self._reaches[source] = station.reach | station.bystanders
+            if cut:
+                self._drop_unreachable(station, keeps_sending=self.sends_unheard(source))
 
     def lose_power(self, device: str) -> None:
         """Stop a sleeper's transmission and empty its queue.
@@ -465,7 +469,7 @@ class ContendedChannel(ChannelBase):
     def _ack(self, csma: Csma, frame: Transmission, hearer: str) -> Transmission:
         start_s = frame.end_s + csma.turnaround_s
         end_s = frame.reserved_s
-        return Transmission(hearer, self._stations[hearer].reach, start_s, end_s, end_s, frame.factor)
+        return Transmission(hearer, self._reaches[hearer], start_s, end_s, end_s, frame.factor)
 
     def _transmit(
         self,
@@ -527,7 +531,7 @@ class ContendedChannel(ChannelBase):
             end_s = now_s + frame_bytes * 8e-3 / (self._frame_spec(station, packet).rate_kbps * ratio)
         else:
             end_s = now_s + csma.preamble_s + frame_bytes * self._byte_s(csma, packet.spec, ratio)
-        frame = Transmission(station.name, station.reach, now_s, end_s, end_s, packet.factor)
+        frame = Transmission(station.name, self._reaches[station.name], now_s, end_s, end_s, packet.factor)
         if self._frequencies > 1:
             share = draw(self._key, "frequency", station.name, packet.number, packet.fragments_sent)
             frame.frequency = int(share * self._frequencies)

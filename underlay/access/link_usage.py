@@ -51,6 +51,8 @@ class Listeners(NamedTuple):
     """The members whose radio on this channel is not always on."""
     addressed: bool
     """Whether records have `addressed_bytes`."""
+    bystanders: dict[str, tuple[str, ...]]
+    """By sender: the devices that overhear its frames without being its neighbours."""
 
 
 def listeners_of(network: Network) -> dict[str, Listeners]:
@@ -71,7 +73,12 @@ def listeners_of(network: Network) -> dict[str, Listeners]:
             listens_part_time = radio is not None and radio.listen_ratio < 1.0
             if device.sleep or listens_part_time:
                 selective.append(device.name)
-        listeners[channel.name] = Listeners(frozenset(selective), addressed)
+        always_on = set(channel.members).difference(selective)
+        bystanders = {
+            sender: tuple(name for name in names if name in always_on)
+            for sender, names in channel.bystanders_by_member().items()
+        }
+        listeners[channel.name] = Listeners(frozenset(selective), addressed, bystanders)
     return listeners
 
 
@@ -84,12 +91,13 @@ class ChannelMeter:
     The receive windows of a class A device are recorded with that device as both source and target.
 
     With `overheard`, receive time is recorded only for sleepers. The caller writes an `Overheard` record for
-    the other hearers.
+    the other hearers. Without it, `bystanders` get a record of the receive time too.
     """
 
     __slots__ = (
         "_addressed",
         "_addressed_s",
+        "_bystanders",
         "_channel",
         "_missed",
         "_overheard",
@@ -107,7 +115,9 @@ class ChannelMeter:
         *,
         overheard: bool = False,
         addressed: bool = False,
+        bystanders: tuple[str, ...] = (),
     ) -> None:
+        self._bystanders = bystanders
         self._addressed = addressed
         self._overheard = overheard
         self._sleepers = sleepers
@@ -163,6 +173,9 @@ class ChannelMeter:
             if received_s or lost or cut:
                 self._missed[target] = (lost_total, cut_total)
                 yield LinkUsage(channel, source, target, received_s=received_s, lost=lost, cut=cut)
+        if airtime_s:
+            for bystander in self._bystanders:
+                yield LinkUsage(channel, source, bystander, received_s=airtime_s)
 
     def _since(self, hearer: str, total_s: float) -> float:
         before_s = self._addressed_s.get(hearer, 0.0)

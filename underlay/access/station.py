@@ -50,6 +50,8 @@ class Station:
     neighbours: list[str]
     reach: frozenset[str]
     """The neighbours that no fault cuts off."""
+    bystanders: frozenset[str] = frozenset()
+    """The other devices at which its frames are on the air. See `Channel.bystanders`."""
     queue: deque[Packet] = field(default_factory=deque)
     queued_bytes: int = 0
     peak_bytes: int = 0

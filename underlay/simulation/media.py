@@ -207,6 +207,7 @@ class Antenna:
         listeners: Listeners,
     ) -> None:
         overhearers = tuple(hop.target for hop in hops if hop.target not in listeners.selective)
+        overhearers += listeners.bystanders[source]
         self._meter = ChannelMeter(
             channel.name, source, sleepers=listeners.selective, addressed=listeners.addressed, overheard=True
         )

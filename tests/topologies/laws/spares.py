@@ -71,16 +71,9 @@ def _with_spare(case, name):
     spec = case.spec()
     camera = case.named("cam4")
     members = [Router(_experiment(spec).topology.network).next_hop(camera, "sink"), camera]
-    # A spare with a NAT would take away the default second uplink, so the spec states the uplinks.
-    spec = merged(spec, {"network": {"sink_at": _uplinks(spec)}})
     spec = merged(spec, {"channel": [{"name": "main", "profile": "wifi-good", "members": members}]})
     channel = {"name": name, "members": members} | SPARES[case.seed % len(SPARES)]
     return spec, merged(spec, {"channel": [channel]})
-
-
-def _uplinks(spec):
-    neighbours = _experiment(spec).topology.network.neighbours()["sink"]
-    return [name for name in neighbours if not name.startswith(("store", "sink"))]
 
 
 def _experiment(spec):

@@ -103,6 +103,17 @@ ROUTER_LINK = ROUTER["link"][0]
 
 RELAY_LINK = {"between": ["relay1", "sink"]}
 CAM_LINK = {"between": ["cam1", "sink"], "profile": "lte", "nat": True}
+TREE = {"network.shape": "tree", "network.relays": 2}
+
+
+def nat_on(*between):
+    return {"link": [{"between": list(between), "nat": True}]}
+
+
+def with_nat(*members, profile):
+    channel = {"name": "air", "profile": profile, "members": list(members), "nat": True}
+    main = {"name": "main", "profile": "wifi-good", "members": list(members)}
+    return {"channel": [channel, main]}
 
 
 @pytest.mark.parametrize(
@@ -114,7 +125,12 @@ CAM_LINK = {"between": ["cam1", "sink"], "profile": "lte", "nat": True}
         pytest.param(ROUTER | {"storage": {"kind": "paxos", "gateways": 2}}, "hub", id="two gateways"),
         pytest.param({"link": [{"between": ["relay1", "hub"], "nat": True}]}, "hub", id="before the relay"),
         pytest.param({"link": [RELAY_LINK | {"nat": True}]}, "relay1", id="the relay is the router"),
-        pytest.param({"link": [CAM_LINK]}, "cam1 hub", id="a birdhouse's modem leaves the hub its cable"),
+        pytest.param({"link": [CAM_LINK]}, "cam1 hub relay1", id="a birdhouse's spare modem"),
+        pytest.param(with_nat("hub", "cam1", profile="lora-sf12"), "hub relay1", id="a spare channel"),
+        pytest.param(with_nat("hub", "cam*", profile="ideal"), "hub", id="the birdhouses' way to the hub"),
+        pytest.param(TREE | nat_on("relay1", "hub"), "hub relay2", id="before another branch"),
+        pytest.param(TREE | nat_on("relay2", "hub"), "hub", id="before the uplink's branch"),
+        pytest.param(TREE | nat_on("cam2", "relay2"), "hub relay2", id="a birdhouse's only link"),
         pytest.param(ROUTER | {"network.sink_at": ["hub", "relay1"]}, "hub relay1", id="the user chose both"),
         pytest.param({"link": [ROUTER_LINK, RELAY_LINK]}, "hub relay1", id="or wrote the link"),
         pytest.param({"links.backhaul.nat": True}, "hub relay1", id="both uplinks have a NAT"),

@@ -1,4 +1,4 @@
-"""A station of a Wi-Fi cell forwards for nobody. Meshes and chains keep forwarding."""
+"""A station of a Wi-Fi cell reaches only access points and forwards for nobody, unlike a mesh node."""
 
 import pytest
 import tomli_w
@@ -6,6 +6,7 @@ import tomli_w
 import birdhouse
 from topologies.network.topology import build_topology
 from topologies.spec.reader import parse_spec
+from underlay.paths.routes import Router
 
 CELL = {"name": "wifi", "profile": "wifi-good", "members": ["pi", "bed", "valve"]}
 GARDEN = {
@@ -15,6 +16,20 @@ GARDEN = {
 }
 WITH_SHED = {"network": {"shape": "custom", "hub": "pi", "relays": ["shed"]}}
 SHED_CELL = CELL | {"name": "shed", "members": ["shed", "bed"]}
+
+UPLINK = {"between": ["pi", "sink"]}
+MODEM = {"between": ["bed", "sink"], "profile": "lte"}
+BACKUP = {"name": "backup", "profile": "802.15.4", "members": ["pi", "bed", "valve"]}
+WATERING = {
+    "duration_s": 900,
+    "deadline_s": 1,
+    "route_convergence_s": 0.1,
+    "architectures": ["watering"],
+}
+
+
+def network_of(keys):
+    return build_topology(parse_spec(tomli_w.dumps(GARDEN | keys))).network
 
 
 def cell(**keys):
@@ -50,11 +65,70 @@ def placed(**valve):
             "bed valve",
             id="two wired access points",
         ),
+        pytest.param({"link": [UPLINK, MODEM]}, "bed valve", id="its own modem"),
+        pytest.param({"link": [MODEM]}, "valve", id="the site's only modem"),
+        pytest.param({"link": [{"between": ["bed", "pi"]}]}, "bed valve", id="its own cable"),
+        pytest.param({"link": [{"between": ["bed", "valve"]}]}, "", id="a link between stations"),
+        pytest.param({"channel": [CELL, BACKUP]}, "bed valve", id="a second radio on each"),
+        pytest.param(
+            {"channel": [CELL, BACKUP | {"pairs": [["pi", "bed"], ["bed", "valve"]]}]},
+            "valve",
+            id="a chain as the backup",
+        ),
+        pytest.param(
+            {"channel": [CELL, BACKUP | {"members": ["pi", "bed", "probe"]}]}, "valve", id="also in a mesh"
+        ),
     ],
 )
 def test_which_birdhouses_are_stations(keys, leaves):
-    topology = build_topology(parse_spec(tomli_w.dumps(GARDEN | keys)))
-    assert topology.network.leaves == set(leaves.split())
+    assert network_of(keys).leaves == set(leaves.split())
+
+
+@pytest.mark.parametrize(
+    ("keys", "path"),
+    [
+        pytest.param({}, "bed pi valve", id="a cell"),
+        pytest.param(placed(position_m=[11, 0]), "bed pi valve", id="side by side"),
+        pytest.param({"link": [{"between": ["bed", "probe"]}]}, "bed pi valve", id="a bridge is a station"),
+        pytest.param({"device": [{"devices": "bed", "forwards": False}]}, "bed pi valve", id="a stated leaf"),
+        pytest.param({"device": [{"devices": "bed", "forwards": True}]}, "bed valve", id="a mesh node"),
+        pytest.param(cell(end_devices=[]), "bed valve", id="a mesh"),
+        pytest.param(cell(profile="802.15.4"), "bed valve", id="another radio"),
+    ],
+)
+def test_the_route_between_two_birdhouses(keys, path):
+    assert Router(network_of(keys)).path("bed", "valve") == path.split()
+
+
+@pytest.mark.parametrize(("x_m", "bystanders"), [(20, (("bed", "valve"),)), (-90, ())])
+def test_only_stations_in_range_of_each_other_are_bystanders(x_m, bystanders):
+    keys = cell(signal={"range_m": 95, "shadowing_db": 0}) | placed(position_m=[x_m, 0])
+    (channel,) = network_of(keys).channels
+    assert (channel.pairs, channel.bystanders) == ((("pi", "bed"), ("pi", "valve")), bystanders)
+
+
+def test_a_stations_modem_carries_only_its_own_packets():
+    router = Router(network_of({"link": [UPLINK, MODEM]}))
+    router.change(cut=[("pi", "sink"), ("sink", "pi")])
+    assert (router.path("bed", "sink"), router.path("valve", "sink")) == (["bed", "sink"], None)
+
+
+def test_a_fault_between_two_stations_is_refused():
+    fault = {"kind": "link-down", "between": ["bed", "valve"], "at_s": 1}
+    with pytest.raises(birdhouse.InputError, match="bed and valve are not neighbours"):
+        birdhouse.check(GARDEN | {"fault": [fault]})
+
+
+@pytest.mark.parametrize(("device", "missed"), [([], 5), ([{"devices": "bed", "forwards": True}], 0)])
+def test_stations_do_not_reach_each_other_while_their_access_point_is_down(tmp_path, device, missed):
+    spec = GARDEN | cell(loss_ratio=0) | WATERING
+    spec |= {
+        "variant": {"watering": {"of": "offload", "options": {"at": "sensor", "result_to": "valve"}}},
+        "fault": [{"kind": "crash", "device": "pi", "at_s": 300, "for_s": 300}],
+        "device": device,
+    }
+    fates = birdhouse.run(spec, fabric="simulation", out=tmp_path / "run", report=False).summary.ledger.fates
+    assert fates.scheduled - fates.on_time == missed
 
 
 @pytest.mark.parametrize("shape", ["star", "tree", "line", "grid"])
@@ -69,11 +143,8 @@ def test_a_valve_that_lost_its_access_point_misses_its_commands(tmp_path, device
     spec = (
         GARDEN
         | cell(loss_ratio=0)
+        | WATERING
         | {
-            "duration_s": 900,
-            "deadline_s": 1,
-            "route_convergence_s": 0.1,
-            "architectures": ["watering"],
             "variant": {"watering": {"of": "offload", "options": {"at": "hub", "result_to": "valve"}}},
             "fault": [{"kind": "link-down", "between": ["pi", "valve"], "at_s": 300, "for_s": 300}],
             "device": device,

@@ -104,12 +104,16 @@ class Reachability:
 
     @cached_property
     def _hearers(self) -> defaultdict[str, defaultdict[str, set[str]]]:
-        """By channel and member: its neighbours on that channel."""
+        """By channel and member: its neighbours and bystanders on that channel."""
         hearers: defaultdict[str, defaultdict[str, set[str]]] = defaultdict(lambda: defaultdict(set))
         for pair in self._trace.manifest.links:
             if pair.channel:
                 hearers[pair.name][pair.a].add(pair.b)
                 hearers[pair.name][pair.b].add(pair.a)
+        for name, pairs in self._trace.manifest.bystanders.items():
+            for a, b in pairs:
+                hearers[name][a].add(b)
+                hearers[name][b].add(a)
         return hearers
 
     def epoch(self, t_s: float) -> int:

@@ -91,6 +91,7 @@ def within_range(
         for _, number, a, b in spare_pairs:
             if frozenset((a, b)) in missing:
                 kept_pairs[number].add((a, b))
+    channels = [_with_bystanders_in_range(channel, tracks, spec) for channel in channels]
     return [_with_pairs(channel, pairs) for channel, pairs in zip(channels, kept_pairs, strict=True)]
 
 
@@ -227,6 +228,11 @@ def _pairs_in_range(channel: Channel, tracks: Mapping[str, Track], spec: Spec) -
         )
     coverage = Coverage(channel.signal, tracks, spec.seed)
     return (pair for pair in channel.pairs if any(coverage.contacts(*pair, spec.duration_s)))
+
+
+def _with_bystanders_in_range(channel: Channel, tracks: Mapping[str, Track], spec: Spec) -> Channel:
+    in_range = _pairs_in_range(msgspec.structs.replace(channel, pairs=channel.bystanders), tracks, spec)
+    return msgspec.structs.replace(channel, bystanders=tuple(in_range))
 
 
 def _with_pairs(channel: Channel, pairs: Collection[tuple[str, str]]) -> Channel:

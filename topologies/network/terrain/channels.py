@@ -101,7 +101,7 @@ def _relevant_pairs(
     Two leaves that are out of range even on flat ground are skipped. Most pairs of a large site are of that
     kind.
     """
-    for a, b in channel.pairs:
+    for a, b in channel.pairs_in_range:
         if a not in fixed or b not in fixed:
             continue
         both_are_leaves = a in leaves and b in leaves

@@ -424,7 +424,7 @@ def _spacing_s(media: Sequence[LinkSpec], size_bytes: int) -> float:
 
 def _turn_s(channel: Channel, size_bytes: int) -> float:
     """The time in which every other device in range of the busiest receiver sends one packet."""
-    in_range = Counter(device for pair in channel.pairs for device in pair)
+    in_range = Counter(device for pair in channel.pairs_in_range for device in pair)
     return (max(in_range.values(), default=1) - 1) * channel.spec.airtime_s(size_bytes)
 
 

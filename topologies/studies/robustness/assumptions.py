@@ -345,7 +345,7 @@ class _Variant:
             if not access or not access.csma or channel.signal or channel.measured:
                 continue
             if getattr(self._tables[name], _SENSING_KEY) is None:
-                span = span_hops(channel.pairs)
+                span = span_hops(channel.pairs_in_range)
                 current = min(access.sensing_hops, span)
                 useful = [hops for hops in _SENSING_HOPS if hops <= span and hops != current]
                 others[f"{name}.{_SENSING_KEY}"] = useful

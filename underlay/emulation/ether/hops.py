@@ -315,9 +315,14 @@ class Transmitter:
     def restart(self) -> None:
         """Reset the usage meter, and put all directions on the channel."""
         self.private = PrivateHops(self._shared)
-        selective, addressed = self._shared.listeners
+        selective, addressed, bystanders = self._shared.listeners
         self._meter = ChannelMeter(
-            self._shared.channel.name, self.source, self._cuts(), selective, addressed=addressed
+            self._shared.channel.name,
+            self.source,
+            self._cuts(),
+            selective,
+            addressed=addressed,
+            bystanders=bystanders[self.source],
         )
 
     def carry(

@@ -1,0 +1,68 @@
+"""Stations of a Wi-Fi cell share the air like a mesh, but depend on their access point."""
+
+import pytest
+
+import birdhouse
+from tests.topologies.laws.generator import merged
+
+pytestmark = pytest.mark.experiment
+
+STATIONS = ["a", "b", "c", "d"]
+CELL = {"name": "wifi", "profile": "wifi-good", "members": ["ap", *STATIONS]}
+SITE = {
+    "duration_s": 12,
+    "deadline_s": 2,
+    "architectures": ["unconfirmed"],
+    "network": {"shape": "custom", "hub": "ap"},
+    "channel": [CELL],
+    "sensor": [{"kind": "temperature", "period_s": 1}],
+}
+BUSY = {"traffic": [{"source": name, "target": "ap", "rate_kbps": 500} for name in STATIONS]}
+MESH = {"device": [{"devices": "birdhouses", "forwards": True}]}
+PLACED = {
+    "device": [{"devices": name, "position_m": [5 * n, 0]} for n, name in enumerate(CELL["members"])],
+}
+FIGURES = ("delivery_ratio_ever", "latency_p50_s", "latency_p99_s", "bytes_on_air")
+
+
+def figures_of(run):
+    summary = run.summary
+    energy_j = {name: summary.energy.by_device[name].parts_j for name in STATIONS}
+    return {name: summary.row[name] for name in FIGURES}, energy_j
+
+
+@pytest.mark.parametrize("keys", [{}, PLACED], ids=["without positions", "with positions"])
+def test_packets_to_the_access_point_fare_as_in_a_mesh(keys, runs):
+    """Stations sense and overhear each other. As hidden terminals they would collide."""
+    cell = SITE | BUSY | keys
+    assert figures_of(runs.of(cell)) == figures_of(runs.of(merged(cell, MESH)))
+
+
+@pytest.mark.parametrize("architecture", ["star", "caching", "gossip", "unconfirmed"])
+def test_a_stations_modem_delivers_nothing_for_the_others(architecture, runs):
+    spec = SITE | {
+        "architectures": [architecture],
+        "route_convergence_s": 0.1,
+        "sensor": [{"kind": "temperature", "period_s": 1, "devices": "b"}],
+        "link": [{"between": ["ap", "sink"]}, {"between": ["a", "sink"], "profile": "lte"}],
+        "fault": [{"kind": "crash", "device": "ap", "at_s": 0}],
+    }
+    assert runs.of(spec).summary.row["delivery_ratio_ever"] == 0
+
+
+@pytest.mark.parametrize(
+    "fabric", ["simulation", pytest.param("mininet", marks=[pytest.mark.emulation, pytest.mark.patient])]
+)
+@pytest.mark.parametrize("is_down", [False, True])
+def test_stations_reach_each_other_only_through_the_access_point(fabric, is_down, tmp_path):
+    spec = SITE | {
+        "channel": [CELL | {"loss_ratio": 0}],
+        "architectures": ["local"],
+        "variant": {"local": {"of": "offload", "options": {"at": "sensor", "result_to": "b"}}},
+        "sensor": [{"kind": "temperature", "period_s": 1, "devices": "a"}],
+        "fault": [{"kind": "crash", "device": "ap", "at_s": 0}] if is_down else [],
+    }
+    summary = birdhouse.run(spec, fabric=fabric, out=tmp_path / "run", report=False).summary
+    assert summary.row["delivery_ratio_ever"] == (0 if is_down else 1)
+    if not is_down:
+        assert summary.energy.by_device["c"].parts_j["receive"] > 0
