@@ -297,10 +297,9 @@ def test_spreading_energy_over_the_time_down_raises_battery_life(monkeypatch, tm
         return {part: part_j * meter.on.at(20) / 20 for part, part_j in joules(meter, read).items()}
 
     monkeypatch.setattr(DeviceMeter, "joules", spread)
+    batteries = [{"devices": "cam[1-3]", "battery_j": 4e4}, {"devices": "cam4", "battery_j": 1e6}]
     with pytest.raises(AssertionError, match="raised the battery life"):
-        death_raises_nothing(
-            small_case("star", device=[{"devices": "cam4", "battery_j": 1e6}]), Runs(tmp_path), 9
-        )
+        death_raises_nothing(small_case("star", device=batteries), Runs(tmp_path), 9)
 
 
 @pytest.mark.parametrize("law", laws.LAWS_OF_LIFE)
